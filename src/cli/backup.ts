@@ -1,4 +1,4 @@
-/** `tercet backup FILE`: writes a running cluster, or one of its databases, into one file. */
+/** The CLI command `tercet backup FILE`, run by main.ts: saves a running cluster, or one database, in one file. */
 
 import { existsSync } from 'node:fs';
 import type { Writable } from 'node:stream';

@@ -1,4 +1,4 @@
-/** `tercet dev`: runs three nodes with sample data on this machine, and prints things to try. */
+/** The CLI command `tercet dev`, run by main.ts: starts a local trial cluster with sample data, and prints a guide. */
 
 import { realpathSync } from 'node:fs';
 import { OptionsError } from '../config/config.ts';

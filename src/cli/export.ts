@@ -1,4 +1,4 @@
-/** `tercet export DB FILE`: writes a database, or the documents that a selector finds, as JSON or CSV. */
+/** The CLI command `tercet export`, run by main.ts: writes the documents of a database into a JSON or CSV file. */
 
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';

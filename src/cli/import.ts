@@ -1,4 +1,4 @@
-/** `tercet import DB FILE`: puts the rows of a JSON or CSV file into a database. */
+/** The CLI command `tercet import`, run by main.ts: loads the rows of a JSON or CSV file into a database. */
 
 import { createDatabaseIfMissing, createDatabasePostSender } from '../admin/database-requests.ts';
 import { OptionsError } from '../config/config.ts';

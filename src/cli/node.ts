@@ -1,4 +1,4 @@
-/** `tercet node list|add|promote|remove|replace`: shows and changes the members of a running cluster's group. */
+/** The CLI command `tercet node`, run by main.ts: lists, adds, promotes, removes and replaces nodes of a cluster. */
 
 import {
   type ClusterMembersResponse,

@@ -1,4 +1,4 @@
-/** `tercet promote NODE`: appoints a leader, or says what that would change. */
+/** The CLI command `tercet promote NODE`, run by main.ts: makes a node the cluster's leader, or shows a dry run. */
 
 import { formatTextTable } from '../reporting/text-table.ts';
 import { nodeConnectionFlags } from './input/connection-flags.ts';

@@ -1,4 +1,4 @@
-/** `tercet restore FILE`: puts a backup into a running cluster, the same one or another. */
+/** The CLI command `tercet restore FILE`, run by main.ts: loads a backup file into a running cluster. */
 
 import { RunningNodeError } from '../admin/running-node-client.ts';
 import { withRereadableBackupFile } from '../backup/format/backup-file.ts';

@@ -1,4 +1,4 @@
-/** The frame of every command that talks to a running node: its help, its flags, and one line when the node fails. */
+/** Runs each CLI command that talks to a running node: parses its flags, prints help, connects, reports failures. */
 
 import { type RunningNodeClient, RunningNodeError } from '../admin/running-node-client.ts';
 import { type CliProgressReporter, createCliProgressReporter } from '../reporting/progress.ts';

@@ -1,4 +1,4 @@
-/** `tercet serve`: runs one node as a process, prints its URL, and stops cleanly when asked to. */
+/** The CLI command `tercet serve`, run by main.ts: starts one database node, and stops it cleanly on a signal. */
 
 import { readFileSync } from 'node:fs';
 import { type NodeOptions, resolveNodeOptions } from '../config/config.ts';

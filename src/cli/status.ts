@@ -1,4 +1,4 @@
-/** `tercet status`: shows the leader and how far the other nodes are, from the nodes' own answers. */
+/** The CLI command `tercet status`, run by main.ts: shows the health, the leader and the lag of a cluster's nodes. */
 
 import { fetchClusterOverview } from '../admin/cluster-overview.ts';
 import { englishHealthMessages } from '../overview/core/health-messages.ts';

@@ -1,4 +1,4 @@
-/** `tercet switch DATABASE STRATEGY`: gives a live database another strategy, or says what that would do. */
+/** The CLI command `tercet switch`, run by main.ts: gives a live database another replication strategy. */
 
 import { createStrategySwitchClient, type StrategySwitchClient } from '../admin/strategy-switch-client.ts';
 import type { SwitchProgress } from '../client/switch-types.ts';

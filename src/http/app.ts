@@ -1,10 +1,10 @@
 /**
- * The HTTP API of a node: its server, this project's router, and limits on memory and time.
+ * Assembles the HTTP API of a node: its server, its router, and the limits on memory, connections and time. The wiring
+ * of a node creates it at the start, and drains it at shutdown.
  *
- * The path of a request: app (limits, errors) → gate (who asks) → settling (what the database's strategy needs first, and the
- * terms of the answer) → router (finds the handler and checks its access level) → a handler in `endpoints/`, which speaks to
- * the database → respond or streamed-answer. A plain document read of a multi-leader database takes that path without a single
- * promise.
+ * The path of a request: app (limits, errors) → request/router.ts (authenticates, finds the handler, checks rights, and
+ * forwards or waits as the database's strategy needs) → a handler in `endpoints/` → respond.ts or streamed-response.ts.
+ * A plain document read of a multi-leader database takes that path without a single promise.
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -33,7 +33,7 @@ import { destroySocketWithError } from './server/client-errors.ts';
 import { rejectOversizedHeaders } from './server/header-size.ts';
 import { HttpServer } from './server/http-server.ts';
 
-/** Share of the memory for answers that pieces may fill. The rest is for freed pieces that V8 has not collected yet. */
+/** Share of the memory for responses that buffers may fill. The rest is for those that V8 has not collected yet. */
 const heldMemoryShare = 0.75;
 /** How long `leave` waits for large requests before it hands over leadership, and again for clients to disconnect. */
 const finishMsMax = 8_000;
@@ -63,7 +63,7 @@ export function createHttpApp(services: NodeServices): HttpApp {
   const tenantOf = (socket: ClientSocket) => connectionLimiter.tenantOf(socket);
   const responseMemory = new ResponseMemoryLimiter({
     clock,
-    // The largest document always has room, whatever the limit.
+    // The largest document always fits, whatever the limit.
     bytesMax: Math.max(heldMemoryShare * limits.answerMemoryBytesMax, 2 * limits.documentBytesMax),
     timeMsMax: limits.answerTimeMsMax,
     tenantOf,

@@ -1,4 +1,4 @@
-/** Opens the server's port, and explains why if that fails. */
+/** Binds the HTTP port when a node starts, and explains a failure. `tercet serve` also probes the port with it. */
 
 import { createServer } from 'node:net';
 import { type NodeSettings, OptionsError } from '../config/config.ts';
@@ -38,12 +38,10 @@ export async function requireFreePort(settings: Pick<NodeSettings, 'listen' | 't
   await listenOnHttpPort({ listen: probePort }, settings);
 }
 
-/** The scheme in the URL of a node. */
 export function urlSchemeOf({ cert }: NodeSettings['tls']): 'http' | 'https' {
   return cert === undefined ? 'http' : 'https';
 }
 
-/** The form of a host in a URL. */
 export function formatUrlHost(host: string): string {
   return host.includes(':') ? `[${host}]` : host;
 }

@@ -1,4 +1,4 @@
-/** Every endpoint of the node: its path, its methods, who may use it, and which handler answers. */
+/** The route table of the HTTP API, which app.ts gives to the router: each path's methods, access level and handler. */
 
 import { failure } from '../errors/errors.ts';
 import { type AllDocsScope, handleAllDocs, handleAllDocsQueries } from './endpoints/all-documents.ts';
@@ -121,7 +121,7 @@ const search = refusingEndpoint('not_implemented', 'Search indexes are not offer
 /** CouchDB plans to remove show, list, update and rewrite functions, so they do not exist here. */
 const gone = database('document', { GET: throwMissing, POST: throwMissing, PUT: throwMissing, DELETE: throwMissing });
 
-/** A plain `throwMissing` would make the client look for a document. */
+/** A plain "missing" would make the client look for a document. */
 const partitions = refusingEndpoint('not_found', 'Databases have no partitions on this node.');
 
 function throwMissing(): never {

@@ -1,4 +1,4 @@
-/** Whose a database is: its name and its access rights, as CouchDB's `couch_peruser` makes them. */
+/** Maps users to the names and `_security` of their private databases, as `couch_peruser` does, for the provisioner. */
 
 import { isUtf8 } from 'node:buffer';
 import type { SecurityGroup, SecurityObject } from '../database/model.ts';
@@ -37,7 +37,7 @@ export function addUserToSecurity(
   return { ...security, admins: right === 'admin' ? added(admins) : others, members: added(members) };
 }
 
-/** Takes the user's name out. Undefined: the object does not name the user. */
+/** Undefined: the object does not name the user. */
 export function removeUserFromSecurity(security: SecurityObject, user: string): SecurityObject | undefined {
   const { admins, members } = security;
   if (!admins.names.includes(user) && !members.names.includes(user)) return undefined;

@@ -1,9 +1,10 @@
 /**
- * The databases of users, as requests meet them on any node.
+ * The service for the private database of each user, on every node. The HTTP layer asks it for owners and settings, and
+ * waits here until a new user's database exists.
  *
- * The leader makes a database a moment after its user (user-database-provisioner.ts), or much later when thousands of users come at once. An app
- * that syncs in between would take the 404 or 403 for final. So its request waits, and the node asks the leader to do this user
- * first.
+ * The leader makes a database a moment after its user (user-database-provisioner.ts), or much later when thousands of
+ * users come at once. An app that syncs in between would take the 404 or 403 for final. So its request waits, and the
+ * node asks the leader to provision this user first.
  */
 
 import { settingsAllowSignUp } from '../access/user-documents.ts';

@@ -1,5 +1,6 @@
 /**
- * Keeps the databases of users in step with `_users`. This runs on the leader of the cluster.
+ * Creates and deletes the private database of each user as `_users` changes. `PerUserDatabases` owns this background
+ * task, which works only on the leader of the cluster.
  *
  *     a change of `_users` ─► the user exists ─► create the database ─► name the user in `_security` ─┬─► checkpoint
  *                          └► is deleted ──────► delete the database, or take the name out ───────────┘
@@ -92,7 +93,7 @@ export class UserDatabaseProvisioner extends UserChangesTask<UserDatabaseProvisi
     );
   }
 
-  /** Rule 5. @throws TercetError */
+  /** Invariant 5. @throws TercetError */
   async provisionTokenUser(person: string): Promise<void> {
     const { cluster, section } = this.context;
     const unlock = await this.#locks.acquire([person]);
@@ -208,7 +209,7 @@ export class UserDatabaseProvisioner extends UserChangesTask<UserDatabaseProvisi
     return this.context.section().member_only === 'true' ? 'member' : 'admin';
   }
 
-  /** A failure holds the checkpoint back, but not the users behind it: deleting their databases may make the room that is missing. */
+  /** A failure holds the checkpoint back, but not the users behind it: deleting their databases may free the missing space. */
   protected async readChanges(users: Database): Promise<void> {
     if (this.#users() === undefined) return;
     const rules = this.#rules();

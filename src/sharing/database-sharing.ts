@@ -1,4 +1,4 @@
-/** Shared databases, as every node sees them: their templates, their people, and the rules that their templates give them. */
+/** The service for databases that users share. HTTP handlers and write checks ask it for templates, people, limits. */
 
 import { grantedDatabaseRight } from '../access/database-security.ts';
 import type { TemplateValidationFunction } from '../database/admission/write-validator.ts';
@@ -157,7 +157,7 @@ export class DatabaseSharing implements DatabaseSharingServices {
     return template === 'unreadable' ? undefined : template;
   }
 
-  /** Does not throw, because other databases ask while they apply the log. */
+  /** Does not throw, because other databases call this while they apply the log. */
   #template(name: string): DatabaseTemplate | 'unreadable' | undefined {
     try {
       return this.#templates.get(name);

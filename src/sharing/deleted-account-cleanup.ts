@@ -1,5 +1,6 @@
 /**
- * Takes the names of deleted accounts out of shared databases. This runs on the leader of the cluster.
+ * Takes the names of deleted accounts out of the `_security` of shared databases. `DatabaseSharing` owns this
+ * background task, which works only on the leader of the cluster.
  *
  * 1. Each step follows from the present state, so it may be repeated. A node that leads for the first time reads the feed of `_users`
  *    from its beginning, and so does the rest for an earlier leader.

@@ -1,5 +1,6 @@
 /**
- * Changes rights on the leader of the cluster.
+ * Creates and deletes shared databases and changes their rights and invitations, on the leader of the cluster. The HTTP
+ * handlers of sharing call it, and so do the tasks that follow `_users`.
  *
  *     lock the person ─► lock the database ─► read barrier ─► the next `_security` (rights.ts) ─► one entry in the log
  *

@@ -1,7 +1,8 @@
 /**
- * `tercet restore --replace` deletes a database and creates it again. A device clears its copy of a shared database that is missing in its
- * person's list, and it may have the last copy of newer documents. So the command first writes the `_security` into a local document of
- * `_templates`, and lists name the database by that document until it has its rights again. Its maker cannot create it meanwhile.
+ * Reads which shared databases `tercet restore --replace` is deleting and creating again, for the sharing service. A
+ * device clears its copy of a database that is missing in its person's list, and it may have the last copy of newer
+ * documents. So the command first writes the `_security` into a local document of `_templates`, and lists name the
+ * database by that document until it has its rights again. Its maker cannot create it meanwhile.
  *
  *     { "_id": "_local/tercet-replacing", "databases": { "list-5d1f…e2-groceries": { "members": … } } }
  */

@@ -1,6 +1,6 @@
 /**
- * The changes that people make to the `_security` of a shared database. Each is a function from one object to the next. It returns
- * the same object if nothing changes, and throws the refusal that the person gets.
+ * The rules by which people change the `_security` of a shared database, which `LeaderSharingCommands` applies. Each is
+ * a function from one object to the next. It returns the same object if nothing changes, or throws the refusal.
  *
  *     { members:         { names: ['anna', 'ben'], roles: ['_admin'] },
  *       tercet_managers: { names: ['anna'], roles: [] },

@@ -1,6 +1,6 @@
 /**
- * Which shared databases name a person or a role. Every node has the `_security` of all databases in memory, so the index is made
- * at the start and is not stored.
+ * An index from users and roles to their shared databases, which the sharing service reads for lists and limits. Every
+ * node has the `_security` of all databases in memory, so the index is built at the start and is not stored.
  */
 
 import { higherAccessRight, listGrantedRights } from '../access/database-security.ts';

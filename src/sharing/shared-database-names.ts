@@ -1,6 +1,7 @@
 /**
- * The name of a shared database: `list-5d1f…e2-groceries` has a template, a maker and an id. The maker is a digest of a person's
- * name. So a device can name a database while it is offline, and nobody can take a name that another person will choose.
+ * Parses the names of shared databases, for the sharing service and for restores. `list-5d1f…e2-groceries` has a
+ * template, a digest of its creator's name, and an id. So a device can name a database while it is offline, and nobody
+ * can take a name that another person will choose.
  */
 
 import { createHash } from 'node:crypto';

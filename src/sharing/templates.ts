@@ -1,4 +1,7 @@
-/** The design documents of `_templates`: which ones an admin may write, and what they say now. */
+/**
+ * Validates and caches the templates from which users create shared databases, for the sharing service. A template is a
+ * design document of `_templates` with limits, replication settings and a validation function.
+ */
 
 import { requireServerAdmin } from '../access/database-security.ts';
 import type { Database } from '../database/database.ts';

@@ -1,4 +1,4 @@
-/** Reads from flags and the environment which node a command talks to, and with which credentials. */
+/** Builds the HTTP client of the admin commands of the CLI from `--url`, `--user`, `--tls-ca` and the environment. */
 
 import { readFileSync } from 'node:fs';
 import { unescape as percentDecoded } from 'node:querystring';

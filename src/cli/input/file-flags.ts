@@ -1,4 +1,4 @@
-/** What `tercet import` and `tercet export` share: flags with words or lists as values, and the flags that messages point at. */
+/** Parses flags of the CLI commands `tercet import` and `tercet export`, and adds advice on flags to their errors. */
 
 import { RunningNodeError } from '../../admin/running-node-client.ts';
 import { ImportExportError, type ImportExportOptionName } from '../../files/rows.ts';
@@ -24,14 +24,14 @@ export function appendFlagAdvice(text: string, option: ImportExportOptionName | 
   return option === undefined ? text : `${text} ${advice[option]}`;
 }
 
-/** The sentence of a failure that is no defect of the program. @throws every other error */
+/** The message for an expected failure. @throws every other error */
 export function formatImportExportError(error: unknown): string {
   if (error instanceof ImportExportError) return `tercet: ${appendFlagAdvice(error.message, error.option)}`;
   if (error instanceof RunningNodeError) return `tercet: ${error.message}`;
   throw error;
 }
 
-/** The meaning of a flag that takes one of a few words. @throws OptionsError */
+/** @throws OptionsError */
 export function parseEnumFlag<Meaning>(
   values: CliFlagValues,
   flag: string,

@@ -1,10 +1,10 @@
 /**
- * Reads a command line against a table of the flags that exist. Pure: text in, values out.
+ * The argument parser of every `tercet` command: checks a command line against a table of flags, and formats `--help`.
  *
  *   parseCommandLine({ port: { value: 'PORT', help: '…' } }, ['--port', '80']) → { kind: 'values', values: { port: ['80'] } }
  *
  * The value of a flag is the next argument, or the text after `=`. The only short flag is `-h`. Words without a flag
- * are refused unless the command names them (its operands), because a stray word is more often a mistake than a wish.
+ * are refused unless the command names them (its operands), because a stray word is usually a mistake.
  */
 
 import { OptionsError } from '../../config/config.ts';
@@ -79,12 +79,10 @@ export function parseCommandLine(
   return { kind: 'values', values, operands };
 }
 
-/** The error for a name that is not in a closed list. */
 export function unknownNameError(what: string, name: string, known: readonly string[]): OptionsError {
   return new OptionsError(formatUnknownNameMessage(what, name, known));
 }
 
-/** The help text of a command: its usage, what it does, its flags. */
 export function formatCommandHelp(usage: string, description: string, table: CliFlagTable, epilog = ''): string {
   const left = Object.entries(table).map(([name, { value }]) => `  --${name}${value === undefined ? '' : ` ${value}`}`);
   const width = Math.max(...left.map((text) => text.length)) + 2;

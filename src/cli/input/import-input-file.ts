@@ -1,4 +1,4 @@
-/** Opens the file or the standard input that `tercet import` reads, and counts the bytes for its progress line. */
+/** Opens the file or standard input for the CLI command `tercet import`, and counts the bytes for its progress line. */
 
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';

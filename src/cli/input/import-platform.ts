@@ -1,4 +1,4 @@
-/** The text decoders and the digest with which `tercet import` reads a file. The console uses those of the browser. */
+/** Gives the CLI command `tercet import` its text decoders and digest. The web console uses those of the browser. */
 
 import iconv from 'iconv-lite';
 import type { TextDecoderFactory } from '../../files/file-text.ts';

@@ -1,12 +1,11 @@
-/** The signals that stop `tercet serve` and `tercet dev`. */
+/** Turns SIGTERM, Ctrl-C and the like into one graceful shutdown for the commands `tercet serve` and `tercet dev`. */
 
 /**
  * Calls back once when the process is asked to stop: by SIGTERM, by Ctrl-C, by a closed terminal, or because the
  * process that started it with a channel has ended. An orphan would keep a port and a data directory. A second Ctrl-C
  * ends the process at once.
  *
- * @param onHangUp does the work of SIGHUP in a process that goes on after it. Default: the process stops, because its
- * terminal was closed
+ * @param onHangUp handles SIGHUP. By default SIGHUP stops the process too.
  */
 export function onShutdownSignal(callback: (reason: string) => void, onHangUp?: () => void): void {
   let isRequested = false;

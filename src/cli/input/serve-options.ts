@@ -1,6 +1,6 @@
 /**
- * Reads a node's options from four places: flags, `TERCET_…` environment variables, a config file, and defaults. The
- * first place that names an option counts. Pure except for reading files, which is an argument.
+ * Reads the options with which the command `tercet serve` starts a node: from flags, `TERCET_…` environment variables,
+ * a config file, and defaults. The first of these sources that names an option counts.
  *
  *   tercet serve --node n1 --config node.json      with TERCET_ADMIN=anna:secret in the environment
  */
@@ -289,10 +289,7 @@ function fileLimits(value: unknown): Partial<AdjustableLimits> {
   return value;
 }
 
-/**
- * The order of places is: a secret file named by a flag, the secret in the environment, a secret file named by the
- * environment or the config file.
- */
+/** A secret file named by a flag comes first, then `TERCET_SECRET`, then a secret file named elsewhere. */
 function readSecret(
   fromFlags: Settings,
   environment: ServeOptionSources['environment'],
@@ -376,10 +373,7 @@ function readOnOff(flag: ServeFlag, text: string | undefined): boolean | undefin
   return choice && choice === 'on';
 }
 
-/**
- * Users also write lists with one item a line, or with semicolons. That is clear, because no name or URL has either,
- * or a space.
- */
+/** Users also separate items by line ends or semicolons. No name or URL contains those, or a space. */
 function splitList(text: string): string[] {
   return text
     .replaceAll(/\s*=\s*/g, '=')

@@ -1,4 +1,4 @@
-/** Writes a file under another name until everything is on the disk, so a file with the final name is always complete. */
+/** Writes the output file of `tercet backup` and `tercet export` atomically: under another name, synced, renamed. */
 
 import { createWriteStream } from 'node:fs';
 import { rename, rm, stat } from 'node:fs/promises';
@@ -8,7 +8,7 @@ import { OptionsError } from '../../config/config.ts';
 import { fsyncDirectory, systemErrorCodeOf } from '../../store/data-directory.ts';
 
 /**
- * @param toWriteError words a failure of the disk
+ * @param toWriteError makes the error for a failure of the disk
  * @param finalPath may choose another name when the content is known
  * @throws OptionsError, and what `write` throws
  */

@@ -1,4 +1,4 @@
-/** Tells the operator what a restore did: a line for each database, or one sum when there are many. */
+/** Prints the results of the CLI command `tercet restore`: counts of documents per database, or one sum for many. */
 
 import type { DatabaseRestoreResult } from '../../backup/restore/database-restorer.ts';
 import type { DocumentRestoreOutcome, RestoreOutcomeCounts } from '../../backup/restore/documents.ts';
@@ -23,7 +23,7 @@ const outcomeTexts: Readonly<Record<DocumentRestoreOutcome, string>> = {
 export class RestoreResultPrinter implements RestoreListener {
   readonly #progress: CliProgressReporter;
   readonly #outcomeCounts: RestoreOutcomeCounts = new Map();
-  /** For each note that was not printed, the databases that have it. */
+  /** For each remark that was not printed, the number of databases that have it. */
   readonly #notes = new Map<string, number>();
   #databases = 0;
   #done = 0;

@@ -1,4 +1,4 @@
-/** Tells the operator who has access after `tercet restore`, and whose rights are not those of the backup. */
+/** Formats the last report of the CLI command `tercet restore`: who has access, and where the backup differs. */
 
 import { isPublicDatabase, listGrantedRights } from '../../access/database-security.ts';
 import type { RestoreRightsReport } from '../../backup/restore/rights-report.ts';
@@ -51,7 +51,7 @@ function differencesOf({ backedUp, database, now }: RestoredRightsOutcome): stri
   return [`${database} keeps its _security, unlike that of the backup: ${differences.join('; ')}.`];
 }
 
-/** The right of each name and role. Their words have a form that tells them apart. */
+/** The right of each user and role. The keys are worded so that a user and a role never share one. */
 function rightsByHolder(security: SecurityObject): ReadonlyMap<string, string> {
   return new Map<string, string>([
     ...(isPublicDatabase(security) ? [['everybody', 'write'] as const] : []),

@@ -83,7 +83,7 @@ test('a region is led although one of its nodes has lost touch with the leader',
   ]);
 });
 
-test('a node that is being filled is named, and does not pass for a voter of its region', () => {
+test('a node that is bootstrapping is named, and does not pass for a voter of its region', () => {
   const disks = [{ name: 'n1' }, { name: 'n2', kind: 'voter' }, { name: 'n2', kind: 'learner' }];
   const region = { name: 'seoul', term: 1, leader: 'n1', nodes: disks };
   const filled = { ...follower, filling: 'this node is bootstrapping, and waits for seoul' };

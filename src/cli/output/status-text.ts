@@ -1,4 +1,4 @@
-/** The text of `tercet status`. Pure: the nodes' answers in, text out. */
+/** Formats the output of the CLI command `tercet status`: a table of the nodes, their leader and lag, and warnings. */
 
 import {
   type ClusterStatusResponse,
@@ -168,7 +168,7 @@ function rowOf(
   const { kind, removed, role, term, applied, leader: knownLeader } = cluster;
   if (isStranger) return [name, 'other group', String(term), String(applied), '-', knownLeader ?? '-', url ?? '-'];
   const hasOlderTerm = leader !== undefined && term < leader.term;
-  // A member can be without a part when its disk is full or when it was just added.
+  // A member may take no part in the Raft group when its disk is full or when it was just added.
   const withoutPart = known === undefined && !cluster.disk ? 'no member' : 'no part';
   const roleText = kind === 'voter' ? role : (kind ?? (removed ? 'removed' : withoutPart));
   return [

@@ -1,4 +1,4 @@
-/** The texts of `tercet switch`: the progress of a switch, and the plan of a dry run. */
+/** Formats the progress and the dry run of the CLI command `tercet switch`, which changes a replication strategy. */
 
 import type { SwitchPlan, SwitchProgress } from '../../client/switch-types.ts';
 import { formatDiskSize } from '../../errors/format-size.ts';

@@ -1,7 +1,11 @@
 /**
- * The member `device` of `_bulk_docs`: `{"user":"anna","author":"Anna","merges":{"3-d":{"parents":["2-c","2-b"]}}}`. A merge
- * with `attachments` names the SHA-256 of each. `"ages":{"3-d tea":5000}` says that the device made the revision 3-d of
- * the document `tea` five seconds before it sent the request. `fieldVersions` has the marks of revisions under the same names.
+ * Stores the revisions that an offline device pushes, with their authors, times and merge parents. The handler of
+ * `_bulk_docs` calls it for a request with a `device` field:
+ *
+ *     {"user":"anna","author":"Anna","merges":{"3-d":{"parents":["2-c","2-b"]}},"ages":{"3-d tea":5000}}
+ *
+ * A merge with `attachments` names the SHA-256 of each. The device made the revision 3-d of the document `tea` five
+ * seconds before it sent the request. The key `marks` of this format has the field versions, named like the ages.
  */
 
 import { isLogReplicated } from '../../config/strategies.ts';
@@ -61,7 +65,7 @@ function parseMerge(value: unknown): Merge {
   return { parents, attachmentDigests: digests as [string, string][] };
 }
 
-/** No function judges a revision that is known already. So a reader could end a side by calling it a parent of such a one. */
+/** No validation function checks a known revision. So a reader could end a side by naming it as the parent of one. */
 function provenParents(
   { body, deleted, revision }: ReplicatedRevision,
   merge: Merge | undefined,
@@ -103,7 +107,7 @@ export async function insertDeviceRevisions(
   return tombstones.length === 0 ? failed : [...failed, ...(await database.insert(tombstones, writeOptions))];
 }
 
-/** A merge ignores marks that it cannot read, so only their size counts here. */
+/** A merge ignores field versions that it cannot read, so only their size counts here. */
 function fieldVersionsFor(
   { id, revision }: ReplicatedRevision,
   fieldVersions: DevicePushMetadata['fieldVersions'],

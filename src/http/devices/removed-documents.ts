@@ -1,4 +1,4 @@
-/** What a replica still knows of documents that it does not send. By that a device tells a removal from a loss. */
+/** Looks up graves and purges for the handler of `_sync`, so that a device can tell a removal from lost data. */
 
 import type { Database } from '../../database/database.ts';
 import { emptyRevisionGraph } from '../../document/graph/revision-graph.ts';
@@ -8,7 +8,7 @@ import {
   type SyncedDocument,
 } from '../../document/synced-document.ts';
 
-/** A function that gives the traces of a document, as the replica has it and whether the device gets it. */
+/** The lookup takes a document as this replica has it, and whether the device receives it. */
 export async function createRemovedDocumentLookup(
   database: Database,
 ): Promise<(document: SyncedDocument, isSent: boolean) => RemovedDocumentInfo> {

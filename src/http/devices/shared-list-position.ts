@@ -1,6 +1,7 @@
 /**
- * A person's list lacks a database after a removal, and also when the cluster has gone back to older data. A device must clear its copy in
- * the first case, and keep it in the second. So each current list has a mark, which the device shows with its next request.
+ * The position that `GET /_shared` sends with a person's list of shared databases, and that a device returns with its
+ * next request. The list lacks a database after a removal, and also when the cluster has gone back to older data. The
+ * device must clear its copy in the first case and keep it in the second, and the position tells the cases apart.
  *
  *     8412….5.120        the instance of `_templates`, the term, and the last committed entry of the cluster's log
  *
@@ -18,7 +19,7 @@ export function formatSharedListPosition({ commit, instance, term }: ClusterLogH
   return `${instance}.${term}.${commit}`;
 }
 
-/** Whether the cluster has lost changes that it had at the mark. @throws TercetError `bad_request` */
+/** Whether the cluster has lost changes that it had at the position. @throws TercetError `bad_request` */
 export function wasClusterRolledBack({ commit, epochs, instance }: ClusterLogHistory, listPosition: string): boolean {
   const [, seenInstance, term, index] = /^(\w+)\.(\d+)\.(\d+)$/.exec(listPosition) ?? [];
   if (seenInstance === undefined) throw failure('bad_request', '`mark` must be one that `_shared` has given.');

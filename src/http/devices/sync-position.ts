@@ -1,5 +1,6 @@
 /**
- * How far a device has read a database. The device keeps the text, and may show it to any node.
+ * Parses, checks and formats the checkpoint of an offline device: how far it has read a database. The handlers of
+ * `_sync` and `_news` use it. The device keeps the text, and may send it to any node.
  *
  *     basis expiry since~v5f1c….42.1767225600000_a1b2c3d4~s1767225609000 from
  *
@@ -40,7 +41,6 @@ const visitPattern = /~v([\w.]{1,32})\.(\d{1,15})\.(\d{1,15})(?:_([0-9a-f]{1,16}
 const strandedPattern = /~s(\d{1,15})/;
 const lag = 'This node has not yet got everything that the device saw at another node.';
 
-/** The position at which a first sync would begin now. */
 export function initialSyncPosition(exchange: HttpExchange, database: Database, selector: unknown): DeviceSyncPosition {
   const facts = [databaseInstanceStartTime(exchange, database), database.feed.indexedNow().purged, selector];
   const horizonMs = exchange.services.databases.replication(database.name).settings?.tombstoneHorizonMs;

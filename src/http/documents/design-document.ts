@@ -1,6 +1,6 @@
 /**
- * Checks the design documents that clients write. Replicated ones are taken as they are, since another database holds them
- * already.
+ * Validates the fields and functions of a design document before an HTTP handler writes it for a client. Replicated
+ * design documents are taken as they are, since another database holds them already.
  */
 
 import { failure } from '../../errors/errors.ts';
@@ -13,8 +13,8 @@ import type { IncomingDocument } from './document-input.ts';
 
 type JsonType = 'array' | 'boolean' | 'object' | 'string';
 
-/** Members by their path from the top, where `*` is any name, and the types that CouchDB allows for each. */
-const fieldTypes: readonly (readonly [way: string, allowed: readonly JsonType[]])[] = [
+/** Fields by their path from the top, where `*` is any name, and the types that CouchDB allows for each. */
+const fieldTypes: readonly (readonly [path: string, allowed: readonly JsonType[]])[] = [
   ['language', ['string']],
   ['rewrites', ['array', 'string']],
   ['options', ['object']],

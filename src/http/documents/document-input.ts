@@ -1,4 +1,4 @@
-/** Reads documents from requests: parses them, runs the database's hooks, and stores their attachments as blobs. */
+/** The steps that the HTTP handlers of document writes share: parse, check rights, store attachments, build edits. */
 
 import { limits } from '../../config/config.ts';
 import { checkRevisionAndAttachmentCounts } from '../../database/admission/document-limits.ts';
@@ -149,10 +149,7 @@ export function needsWriteAdmission(exchange: HttpExchange, database: Database, 
   return id.startsWith('_design/') || documentAccessHooksOf(exchange, database) !== undefined;
 }
 
-/**
- * Refuses an edit that cannot succeed before its attachments are stored, because contents without a revision stay on the disk
- * for a while. @throws TercetError `conflict`
- */
+/** Contents without a revision stay on the disk for a while, so this precedes storing them. @throws `conflict` */
 export async function refuseStaleEditEarly(
   exchange: HttpExchange,
   database: Database,
@@ -169,7 +166,6 @@ export async function refuseStaleEditEarly(
   if (leaf !== base) throw failure('conflict');
 }
 
-/** Whether another replica may have the base revision, which this one does not know. */
 export function mayOtherReplicaHaveRevision(database: Database, id: string, base: Revision | undefined): boolean {
   if (database.leaderless === undefined || base === undefined) return false;
   return database.revisionsDifference(new Map([[id, [base]]])).size > 0;
@@ -194,7 +190,7 @@ export function reserveAttachmentQuota(
 
 /**
  * Stores inline contents, so that an edit only names blobs.
- * @param attachmentSpooler of a multipart body, whose reader has reserved the room
+ * @param contents of a multipart body, whose reader has reserved the quota
  * @throws TercetError `too_large`, `bad_request`, `quota_exceeded`
  */
 export async function storeAttachments(
@@ -265,7 +261,7 @@ async function storeInline(
   );
 }
 
-/** Stores the content of an attachment. @throws TercetError `too_large`, `quota_exceeded` */
+/** @throws TercetError `too_large`, `quota_exceeded` */
 export function storeAttachmentBlob(
   exchange: HttpExchange,
   database: Database,
@@ -342,7 +338,7 @@ function clampRevpos(generation: number): (attachment: AttachmentEdit) => Attach
   };
 }
 
-/** The revision that was written. @throws the error of a failed write */
+/** @throws the error of a failed write */
 export function writtenRevisionOrThrow(outcome: EditOutcome | undefined): Revision {
   if (outcome === undefined) throw new Error('invariant broken: every edit has an outcome');
   if (outcome.kind === 'failed') throw outcome.error;

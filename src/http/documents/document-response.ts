@@ -1,8 +1,9 @@
 /**
- * Writes documents into answers. A body is never parsed: renderDocument inserts the underscore members in front of it.
+ * Writes documents into HTTP responses, for all handlers that read documents. A body is never parsed: renderDocument
+ * inserts the underscore fields in front of it.
  *
- * Inline attachments are streamed. The document is rendered with a marker in place of each content. The text between the
- * markers is then sent, with each content in its place as it is read.
+ * Inline attachments are streamed. The document is rendered with a placeholder for each content. The text between the
+ * placeholders is then sent, with each content in its place as it is read.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -31,9 +32,7 @@ export interface DocumentResponseOptions {
   readonly path: boolean;
 }
 
-/**
- * Bytes of a content that are encoded at once, a multiple of three. Longer texts would trigger a full garbage collection each.
- */
+/** Bytes that are encoded at once, a multiple of three. Each longer text would trigger a full garbage collection. */
 const base64Bytes = 49_152;
 /** The store keeps contents in chunks of this many bytes. */
 const contentChunkBytes = 262_144;
@@ -143,7 +142,6 @@ export function streamDocumentWithStubs(
   stream.bytes(rest);
 }
 
-/** The attachments whose content a view shows. */
 export function attachmentsToSend(
   document: DocumentRevision,
   view: DocumentResponseOptions,
@@ -190,29 +188,29 @@ async function streamWithAttachments(
   output: DocumentOutput,
 ): Promise<void> {
   const { stream, document, wanted } = output;
-  const markers = new Map(wanted.map((attachment) => [attachment.name, randomBytes(24).toString('hex')]));
+  const placeholders = new Map(wanted.map((attachment) => [attachment.name, randomBytes(24).toString('hex')]));
   let rest = Buffer.from(
     applyAfterReadHook(
       exchange,
       database,
-      renderDocument(document, { attachmentData: markers, ...historyRenderOptions(exchange, database, document) }),
+      renderDocument(document, { attachmentData: placeholders, ...historyRenderOptions(exchange, database, document) }),
     ),
   );
   const positions = wanted
-    .map((attachment) => ({ attachment, marker: markers.get(attachment.name) ?? '' }))
-    .map(({ attachment, marker }) => ({ attachment, marker, at: rest.indexOf(marker) }))
+    .map((attachment) => ({ attachment, placeholder: placeholders.get(attachment.name) ?? '' }))
+    .map(({ attachment, placeholder }) => ({ attachment, placeholder, at: rest.indexOf(placeholder) }))
     .filter((position) => position.at >= 0)
     .toSorted((a, b) => a.at - b.at);
-  for (const { attachment, marker } of positions) {
-    const at = rest.indexOf(marker);
+  for (const { attachment, placeholder } of positions) {
+    const at = rest.indexOf(placeholder);
     stream.bytes(rest.subarray(0, at));
     await streamBase64(stream, readAttachmentChunks(exchange, database, stream, attachment));
-    rest = rest.subarray(at + marker.length);
+    rest = rest.subarray(at + placeholder.length);
   }
   stream.bytes(rest);
 }
 
-/** The content of an attachment, or a range of it, read in turns with other large answers. */
+/** The content of an attachment, or a range of it, throttled together with other large responses. */
 export async function* readAttachmentChunks(
   { services }: HttpExchange,
   database: Database,

@@ -1,6 +1,7 @@
 /**
- * A true answer to a repeated write in a multi-leader database. Another node may have made the first attempt, of which this one has
- * not heard yet. So a write with an idempotency key is a conflict only once this node has the revisions of the others.
+ * Makes the edits of the HTTP write handlers safe to retry at another node of a multi-leader database. The first
+ * attempt may not have been replicated here yet. So a write with an idempotency key is a conflict only once this node
+ * has fetched the revisions of the others.
  */
 
 import { isPullReplicated } from '../../config/strategies.ts';
@@ -10,7 +11,7 @@ import { failure, type TercetError, toUnknownOutcomeError } from '../../errors/e
 import type { SessionConsistencyService } from '../../services/sessions.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 
-/** Makes the edits of a request. @throws TercetError `write_outcome_unknown`, ... */
+/** @throws TercetError `write_outcome_unknown`, ... */
 export function writeEditsIdempotently(
   exchange: HttpExchange,
   database: Database,

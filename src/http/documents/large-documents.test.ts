@@ -14,7 +14,7 @@ const bodyOf = (document: object) => canonicalizeLargeDocument(exchange as unkno
 const parsed = (document: object) =>
   parseDocument(document, { depthMax, documentIdBytesMax: 100, attachmentNameBytesMax: 100 });
 
-it('makes the same body as for a short document, and lets others have their turns meanwhile', async () => {
+it('makes the same body as for a short document, and lets other work run meanwhile', async () => {
   const items = Array.from({ length: 200_000 }, (_, number) => ({ text: 'é'.repeat(20), number }));
   const document = { _id: 'a', items, _replication_id: 'b', 10: 'ten' };
   let ticks = 0;

@@ -1,6 +1,6 @@
 /**
- * Makes the canonical bodies of long documents in turns, so that other requests are served in between. A document of 50 MB
- * takes more than a second, and a leader that is silent for so long would be taken for dead.
+ * Encodes long documents as canonical JSON in time slices, for the HTTP write handlers, so that other requests are
+ * served in between. A document of 50 MB takes over a second, and a leader that is silent so long is taken for dead.
  */
 
 import { bodyFieldNamesOf } from '../../document/document.ts';

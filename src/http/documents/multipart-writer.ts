@@ -1,6 +1,6 @@
 /**
- * Documents with their attachments as `multipart/related` (the JSON first, then each content as it is), and several
- * revisions as `multipart/mixed` of those.
+ * Writes MIME multipart responses for the handlers of `GET /{db}/{doc}` and `_bulk_get`: a document with its
+ * attachments as `multipart/related` (the JSON, then each raw content), and several revisions as `multipart/mixed`.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -44,7 +44,6 @@ export class MultipartWriter {
   }
 }
 
-/** The database and the exchange of a document, and the multipart body that it belongs to. */
 export interface MultipartResponseContext {
   readonly exchange: HttpExchange;
   readonly database: Database;
@@ -91,7 +90,7 @@ export async function writeMultipartDocument(
   parts.end();
 }
 
-/** One part of a `multipart/mixed` answer: a document, a document with contents, or a note that it is missing. */
+/** One part of a `multipart/mixed` answer: a document, a document with contents, or the error that it is missing. */
 export async function writeMultipartRevision(
   context: MultipartResponseContext,
   revision: OpenRevisionOutcome,

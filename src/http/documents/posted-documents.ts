@@ -1,4 +1,4 @@
-/** The body of a POST that writes documents. People send whole files this way, so a refusal of its form names the command for them. */
+/** Reads the JSON body for the handlers of `POST /{db}` and `_bulk_docs`, and suggests `tercet import` for files. */
 
 import type { Database } from '../../database/database.ts';
 import { keysInSourceOrder } from '../../document/json/json-values.ts';

@@ -1,6 +1,7 @@
 /**
- * Bounds the JSON that nodes themselves read: design documents, users and `_security`. Every node parses and copies such a
- * definition in one step, and does so again for many later requests. Ordinary documents stay bytes, and need no such bound.
+ * Limits the size of design documents, users and `_security` in the HTTP handlers that write them. Every node parses
+ * and copies such JSON in one step, and again for many later requests. Ordinary documents stay bytes, and need no such
+ * limit.
  */
 
 import { limits } from '../../config/config.ts';
@@ -11,11 +12,11 @@ import { isJsonWithinSize } from '../../query/selector.ts';
 import type { ClientJsonDocument } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 
-/** Copying a member of a wide object takes as long as copying several values. */
+/** Copying a field of a wide object takes as long as copying several values. */
 const nameWeight = 4;
 
 /**
- * @param namesOf the members that count. By default these are not the attachments and the history of a document.
+ * @param namesOf the fields that count. By default these are not the attachments and the history of a document.
  * @throws TercetError `forbidden`, because replicators then skip the document and go on with the others
  */
 export function limitSystemDocumentSize(
@@ -25,7 +26,7 @@ export function limitSystemDocumentSize(
 ): void {
   if (principal.isAdmin) return;
   const { definitionSizeMax } = limits;
-  // The names are counted first, because copying very many members takes long.
+  // The names are counted first, because copying very many fields takes long.
   if (keysInSourceOrder(definition).length * nameWeight <= definitionSizeMax) {
     const counted = Object.fromEntries(namesOf(definition).map((name) => [name, definition[name]]));
     if (isJsonWithinSize(counted, definitionSizeMax, nameWeight)) return;

@@ -1,4 +1,4 @@
-/** Bounds a write that cannot be cut into turns, because all its documents change together. */
+/** Limits the revisions that one transaction touches, for the handler of `_transact`: its write cannot yield. */
 
 import type { Database } from '../../database/database.ts';
 import { failure } from '../../errors/errors.ts';

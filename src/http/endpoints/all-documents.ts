@@ -1,4 +1,4 @@
-/** `_all_docs`, `_design_docs` and `_local_docs`: documents in the order of their ids, by range or by name. */
+/** HTTP handler (routes.ts) of `_all_docs`, `_design_docs` and `_local_docs`: lists documents by id range or keys. */
 
 import type { Database } from '../../database/database.ts';
 import type { AllDocumentsQuery, AllDocumentsRow } from '../../database/model.ts';
@@ -14,7 +14,6 @@ import { renderLocalDocument } from './local-documents.ts';
 
 const designIds = { startKey: '_design/', endKey: '_design0' } as const;
 
-/** The documents that a list covers. */
 export type AllDocsScope = 'all' | 'design' | 'local';
 
 interface ListOutput {

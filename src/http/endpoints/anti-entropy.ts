@@ -1,4 +1,4 @@
-/** `POST /{db}/_anti_entropy`: compares the replicas of a leaderless database now, whatever its settings say. */
+/** HTTP handler (routes.ts) of `_anti_entropy`, which compares leaderless replicas now, and their status as JSON. */
 
 import type { Database } from '../../database/database.ts';
 import { failure } from '../../errors/errors.ts';

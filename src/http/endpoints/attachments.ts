@@ -1,4 +1,4 @@
-/** `/{db}/{doc}/{attachment}`: contents on their own, streamed both ways, with ranges. */
+/** HTTP handlers (routes.ts) that download, upload and delete one attachment of a document, streamed, with ranges. */
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';

@@ -1,6 +1,6 @@
 /**
- * `GET /_backup`: databases at one moment, as lines of JSON that `tercet restore` puts back (docs/operating/backup.md). `?database=`
- * names one; the default is all.
+ * HTTP handlers (routes.ts) of `/_backup`. GET streams a snapshot of the databases to `tercet backup`, as lines of JSON
+ * that `tercet restore` puts back (docs/operating/backup.md). `?database=` names one; the default is all.
  *
  *     {"tercet_backup":1,"made_at":…,"databases":["_users","calendar"],…}
  *     {"database":"calendar","documents":2,"replication":…,"security":…}
@@ -14,7 +14,7 @@
  * A file without the last line is not a complete backup.
  *
  * 1. Each database is in `databases` or in `elsewhere`. One in `databases` is written as it was at `made_at`, even if it is switched,
- *    replaced or deleted before its turn.
+ *    replaced or deleted before it is written.
  * 2. The metric counts only a backup of all databases that lacks nothing.
  */
 
@@ -63,7 +63,7 @@ export async function handleGetBackup(exchange: HttpExchange): Promise<void> {
       behind.push(`the rest of a restore, whose note cannot be read: ${error.reason}`);
       return new Set<string>();
     });
-    // All snapshots are taken in one turn of the event loop, so they show the same moment.
+    // All snapshots are taken in one tick of the event loop, so they show the same moment.
     for (const { database, release } of held) {
       if (readableHere(exchange, database.name) !== database) release();
       else snapshots.push(takeSnapshot(exchange, database, release, unfinishedRestores));
@@ -132,7 +132,7 @@ async function selectDatabases(exchange: HttpExchange) {
   throw failure('service_unavailable', 'This node does not know the database, and no leader says whether it exists.');
 }
 
-/** Undefined unless this node has a whole replica that it can read now. */
+/** Undefined unless this node has a caught-up replica that it can read now. */
 function readableHere({ services }: HttpExchange, name: string): Database | undefined {
   const { databases, leaderless, readiness } = services;
   if (!databases.has(name) || leaderless?.placementOf(name)?.isCaughtUp === false) return undefined;
@@ -182,7 +182,7 @@ function takeSnapshot(
   return { database, settings: settingsOf(exchange, database), snapshot, lacks };
 }
 
-/** Returns a handler that notes damage, and throws any other error again. */
+/** Returns a handler that records damage, and throws any other error again. */
 function recordLoss(lacks: string[], what: string): (error: unknown) => void {
   return (error) => {
     if (!isDamagedDataError(error)) throw error;
@@ -238,7 +238,7 @@ async function writeLeaf(lines: BackupLineWriter, database: Database, document: 
     length,
   }));
   const origin = { stamp: document.stamp, parents: document.parents, marks: database.fieldVersionsOf(document) };
-  // Earlier releases refuse a line of a new kind, but skip a new member. So they can restore this backup too.
+  // Earlier releases refuse a line of a new kind, but skip a new field. So they can restore this backup too.
   if (Object.values(origin).some((value) => value !== undefined)) lines.json({ attachments, origin });
   else if (attachments.length > 0) lines.json({ attachments });
   lines.wrapped('doc', renderDocument({ ...document, attachments: [] }));
@@ -258,7 +258,7 @@ async function writeLeaf(lines: BackupLineWriter, database: Database, document: 
 
 /**
  * Whether a local document is a checkpoint of a replication with this replica: its sequences mean nothing where the backup is
- * restored. Applications keep local documents of their own, so a single member in common with a checkpoint does not make one.
+ * restored. Applications keep local documents of their own, so a single field in common with a checkpoint does not make one.
  */
 function isCheckpoint(body: Uint8Array): boolean {
   const value = JSON.parse(Buffer.from(body).toString()) as object;
@@ -270,7 +270,6 @@ function localText(id: string, body: Uint8Array): string {
   return `{"_id":${JSON.stringify(id)}${rest === '}' ? '' : ','}${rest}`;
 }
 
-/** Writes the lines, and keeps their number and their digest. */
 class BackupLineWriter {
   readonly #stream: StreamedResponse;
   readonly #digest = createHash('sha256');

@@ -1,4 +1,4 @@
-/** `_bulk_get`: named revisions of many documents, as JSON or, when asked for, as `multipart/mixed`. */
+/** HTTP handler (routes.ts) of `_bulk_get`, by which replicators fetch many revisions, as JSON or as multipart. */
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
@@ -55,7 +55,7 @@ interface Row {
   readonly found: LookupResult;
 }
 
-/** Rows that are looked up together, and asked of other nodes in one question. */
+/** Rows that are looked up together, and asked of other nodes in one request. */
 const groupRowsMax = 250;
 /** Kept small, because a client that reads slowly keeps a group in memory for a long time. */
 const groupBytesMax = 65_536;

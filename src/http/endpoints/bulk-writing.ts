@@ -1,4 +1,4 @@
-/** `_bulk_docs`: many documents in one request. Each is written or refused by itself. */
+/** HTTP handler (routes.ts) of `_bulk_docs`: writes many edits or replicated revisions. Each may fail by itself. */
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
@@ -61,7 +61,7 @@ type PreparedRow =
   | FinishedRow;
 
 interface FinishedRow {
-  readonly kind: 'settled';
+  readonly kind: 'finished';
   readonly result: RowResult;
 }
 
@@ -141,7 +141,7 @@ async function writeRows(
   } catch (cause) {
     await preparing.allDone().catch(() => undefined);
     // `_local` documents are written before all others, so the request may have changed something already.
-    const isBegun = prepared.some((row) => row.kind === 'settled' && row.result.kind === 'written');
+    const isBegun = prepared.some((row) => row.kind === 'finished' && row.result.kind === 'written');
     throw isBegun ? toUnknownOutcomeError(cause) : cause;
   }
 }
@@ -172,11 +172,11 @@ function parseEdit(exchange: HttpExchange, rawRow: RawRow, index: number): Row {
     // A document beyond a limit for users is well formed, and always fails alone.
     if (error.code !== 'forbidden' && !booleanQueryParameter(exchange.query, 'bad_rows_alone')) throw error;
     const id = isJsonObject(rawRow.value) ? ownJsonField(rawRow.value, '_id') : undefined;
-    return { kind: 'settled', result: { kind: 'failed', id: typeof id === 'string' ? id : '', error } };
+    return { kind: 'finished', result: { kind: 'failed', id: typeof id === 'string' ? id : '', error } };
   }
 }
 
-/** A replicated document that breaks a rule fails alone: its sender cannot mend it, and the others must not wait for it. */
+/** A replicated document that breaks a rule fails alone: its sender cannot repair it, and the others must not wait for it. */
 function parseReplicated(exchange: HttpExchange, rawRow: RawRow): Row {
   const object = requireJsonObject(rawRow.value, 'Document must be a JSON object');
   // The row of a refused document repeats these two.
@@ -189,7 +189,7 @@ function parseReplicated(exchange: HttpExchange, rawRow: RawRow): Row {
     return row;
   } catch (error) {
     if (typeof id !== 'string' || !(error instanceof TercetError) || error.status >= 500) throw error;
-    return { kind: 'settled', result: { kind: 'failed', id, error } };
+    return { kind: 'finished', result: { kind: 'failed', id, error } };
   }
 }
 
@@ -209,12 +209,12 @@ async function prepare(
   database: Database,
   { row, newEdits }: { readonly row: Row; readonly newEdits: boolean },
 ): Promise<PreparedRow> {
-  if (row.kind === 'settled') return row;
+  if (row.kind === 'finished') return row;
   const id = row.kind === 'local' ? row.write.id : row.incoming.id;
   try {
     if (row.kind === 'local') {
       const revision = await authorizeAndWriteLocalDocument(exchange, database, row.write);
-      return { kind: 'settled', result: { kind: 'written', id, revision } };
+      return { kind: 'finished', result: { kind: 'written', id, revision } };
     }
     const incoming = await admitDocumentWrite(exchange, database, row.incoming, row.value);
     if (newEdits) {
@@ -226,7 +226,7 @@ async function prepare(
   } catch (error) {
     // An error from 500 up is the node's fault, not the document's, and so ends the whole request. A full database is neither.
     if (!(error instanceof TercetError) || (error.status >= 500 && error.code !== 'quota_exceeded')) throw error;
-    return { kind: 'settled', result: { kind: 'failed', id, error } };
+    return { kind: 'finished', result: { kind: 'failed', id, error } };
   }
 }
 
@@ -247,7 +247,7 @@ async function edit(
   const outcomes = edits.length === 0 ? [] : await writeEditsIdempotently(exchange, database, edits);
   let next = 0;
   return prepared.map((row) => {
-    if (row.kind === 'settled') return row.result;
+    if (row.kind === 'finished') return row.result;
     const outcome = outcomes[next++] as EditOutcome;
     return outcome;
   });

@@ -1,5 +1,6 @@
 /**
- * `POST /_news`: one connection on which a client waits for all its feeds. Browsers open only six connections to a host.
+ * HTTP handler (routes.ts) of `POST /_news`: one connection on which a client learns of changes in many databases.
+ * Browsers open only six connections to a host.
  *
  *     {"databases": ["orders", "stock"]}   ─►   {"db_name":"orders"}   a line for each at once, and again after changes
  *

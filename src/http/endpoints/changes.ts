@@ -1,4 +1,4 @@
-/** `/{db}/_changes` in all its forms; feed.ts has the frame around the rows. */
+/** HTTP handler (routes.ts) of `/{db}/_changes`: streams the change feed of a database to clients and replicators. */
 
 import type { Database } from '../../database/database.ts';
 import type { ChangeRow, ChangesFilter, ChangesQuery } from '../../database/model.ts';

@@ -1,4 +1,4 @@
-/** `/_cluster/overview`, `/_cluster/events` and `/_cluster/traces`. */
+/** HTTP handlers for monitoring, called by cluster.ts: the cluster's overview, its event stream, and write traces. */
 
 import { failure } from '../../errors/errors.ts';
 import { Ticker } from '../../runtime/ticker.ts';
@@ -11,10 +11,13 @@ import { integerQueryParameter } from '../input/query-parameters.ts';
 const heartbeatMsDefault = 15_000;
 const pollMs = 1_000;
 
-export async function handleClusterOverview(exchange: HttpExchange, watching: ClusterMonitoringService): Promise<void> {
+export async function handleClusterOverview(
+  exchange: HttpExchange,
+  monitoring: ClusterMonitoringService,
+): Promise<void> {
   const { query } = exchange;
   const options = { limit: integerQueryParameter(query, 'limit'), events: integerQueryParameter(query, 'events') };
-  sendJsonResponse(exchange, 200, await watching.overview(options));
+  sendJsonResponse(exchange, 200, await monitoring.overview(options));
 }
 
 export async function handleGetWriteTrace(exchange: HttpExchange): Promise<void> {

@@ -1,4 +1,4 @@
-/** `/_cluster/nodes`: lists the members of the group, and adds, promotes and removes them. */
+/** HTTP handlers of `/_cluster/nodes`, called by cluster.ts: list, add, promote and remove the Raft group's members. */
 
 import { failure, TercetError } from '../../errors/errors.ts';
 import type {
@@ -59,7 +59,6 @@ export function clusterMemberToJson(
   };
 }
 
-/** Rounds milliseconds, since clocks give fractions. */
 export function roundMsOrNull(milliseconds: number | undefined): number | null {
   return milliseconds === undefined ? null : Math.round(milliseconds);
 }
@@ -105,9 +104,7 @@ export async function handleRemoveNode(exchange: HttpExchange, cluster: ClusterS
   });
 }
 
-/**
- * `GET /_cluster/nodes/{name}/removal`: what a removal would do now. This node answers by itself.
- */
+/** `GET /_cluster/nodes/{name}/removal`: what a removal would do now. This node answers by itself. */
 async function handleRemovalDryRun(exchange: HttpExchange, cluster: ClusterServices, name: string): Promise<void> {
   if (!cluster.hasDocuments())
     throw failure('service_unavailable', 'This node is a witness and knows no databases: ask another node.');

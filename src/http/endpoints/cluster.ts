@@ -1,4 +1,4 @@
-/** `/_cluster`: the group of single-leader databases, and its leader. */
+/** HTTP handlers (routes.ts) of `/_cluster`: the status of the cluster's Raft group, and changes of its leader. */
 
 import { failure, TercetError } from '../../errors/errors.ts';
 import type {
@@ -249,7 +249,7 @@ async function transfer(exchange: HttpExchange, cluster: ClusterServices): Promi
 }
 
 /**
- * The body is held, because the request may have to go on to another node. Unknown members are refused, so that a misspelt
+ * The body is held, because the request may have to go on to another node. Unknown fields are refused, so that a misspelt
  * `dry_run` does not change anything.
  * @throws TercetError `bad_request`
  */

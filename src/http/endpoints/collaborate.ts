@@ -1,6 +1,6 @@
 /**
- * Live editing: `/{db}/_collaborate/{id}` speaks the protocol of y-websocket to clients that ask for a WebSocket, and shows the
- * history of the text to others:
+ * HTTP handlers (routes.ts) of live text editing. `/{db}/_collaborate/{id}` speaks the protocol of y-websocket to
+ * clients that ask for a WebSocket, and shows the history of the text to others:
  *
  *     GET …/home                      {"id": "home", "rev": "7-…", "versions": [{"version": 1, "time": …, "by": ["Ann"]}, …], …}
  *     GET …/home?version=2            the same version with its text

@@ -1,7 +1,7 @@
 /**
- * `/_node/{name}/_config`: the node's settings in CouchDB's sections. Most come from the node's options and are read-only.
- * Admins, allowed origins and the settings for users can be written, as Fauxton and set-up scripts do; such a change is permanent
- * and counts for all nodes of the cluster. A setting that an option fixes is refused with the name of that option.
+ * Reads and writes CouchDB's `/_node/{name}/_config`, for the HTTP handlers in node-info.ts. Most settings come from
+ * the node's options and are read-only. Admins, allowed origins and the settings for users can be written, as Fauxton
+ * and set-up scripts do. Such a change is permanent and counts for all nodes of the cluster.
  */
 
 import { OptionsError } from '../../config/config.ts';

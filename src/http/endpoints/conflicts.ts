@@ -1,11 +1,11 @@
 /**
- * Documents that were changed in several places at once: lists them, explains one, and settles it.
+ * HTTP handlers (routes.ts) for documents that were changed concurrently: they list, explain and resolve conflicts.
  *
  *     GET  /{db}/_conflicts?limit=2            {"total": 3, "rows": [{"id": "plan", "sides": ["3-b…", "3-a…"]}, …], "next": "40-…"}
  *     GET  /{db}/plan?explain_conflicts=true   where the sides come from, who made them, and what differs
  *     POST /{db}/_conflicts/plan               {"keep": "3-a…", "sides": ["3-b…", "3-a…"]}, or {"merged": {…}, "sides": […]}
  *
- * Settling writes one revision that replaces all sides. The bodies of the sides stay until a compaction. Until then the same
+ * Resolving writes one revision that replaces all sides. The bodies of the sides stay until a compaction. Until then the same
  * request, with the new revision as the only side, brings one of them back.
  */
 
@@ -45,7 +45,7 @@ import { fetchMissingRevisions } from '../request/roaming.ts';
 const rowsDefault = 100;
 const rowsMax = 1_000;
 
-// --- finding
+// --- listing
 
 export async function handleListConflicts(exchange: HttpExchange, database: Database): Promise<void> {
   if (exchange.segments.length > 2) throw failure('method_not_allowed', 'Only POST allowed');
@@ -60,11 +60,11 @@ export async function handleListConflicts(exchange: HttpExchange, database: Data
 }
 
 /** The first side is the winner, which readers see. */
-function rowOf({ count: sideCount, id, sides }: ConflictListRow) {
-  return { id, sides, ...(sideCount > sides.length && { side_count: sideCount }) };
+function rowOf({ count, id, sides }: ConflictListRow) {
+  return { id, sides, ...(count > sides.length && { side_count: count }) };
 }
 
-// --- looking
+// --- explaining
 
 /** Shows parts of several revisions, and so needs the right to list documents. @throws TercetError `not_found`, `forbidden` */
 export async function handleExplainConflict(exchange: HttpExchange, database: Database, id: string): Promise<void> {
@@ -86,7 +86,7 @@ export async function handleExplainConflict(exchange: HttpExchange, database: Da
     })),
     ...(found.count > sides.length && { side_count: found.count }),
   };
-  // The members of both objects in one.
+  // Joins the fields of both objects.
   const text = `${stringifyLosslessJson(outline).slice(0, -1)},${found.differences.slice(1)}\n`;
   sendBytesResponse(exchange, 200, 'application/json', Buffer.from(text));
 }
@@ -112,7 +112,7 @@ function ruleOf({ sides }: ConflictSummary): string {
     : 'The side with more edits wins.';
 }
 
-// --- settling
+// --- resolving
 
 export async function handleResolveConflict(exchange: HttpExchange, database: Database): Promise<void> {
   const id = checkDocumentId(exchange.segments.slice(2).join('/'), limits.documentIdBytesMax);

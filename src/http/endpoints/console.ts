@@ -1,4 +1,4 @@
-/** `/_console/`: the files of the console, and the ways that lead people there. The files hold no data, so anybody may read them. */
+/** HTTP handlers (routes.ts) that serve the static files of the web console to anybody, and redirect browsers there. */
 
 import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';

@@ -1,4 +1,4 @@
-/** `/{db}`: creating, describing and deleting a database, and how it is replicated. */
+/** HTTP handlers (routes.ts) that create, describe and delete a database, and read or set its replication settings. */
 
 import { includesAccessRight, listGrantedRights, requireServerAdmin } from '../../access/database-security.ts';
 import { isLogReplicated, isPullReplicated, replicationStrategyNames } from '../../config/strategies.ts';
@@ -66,7 +66,7 @@ function refuseMisnamedShared({ principal, services: { sharing } }: HttpExchange
   throw failure('unauthorized', `You are not a server admin. ${remedy}`, { subcode: 'not_admin' });
 }
 
-/** Whether the sender is no server admin, and may ask nevertheless. @throws TercetError `unauthorized` for all others who are none */
+/** True for a user who names a shared database, false for a server admin. @throws `unauthorized` for all others */
 function isForSharing({ principal, services }: HttpExchange, name: string): boolean {
   if (principal.isAdmin) return false;
   if (principal.name === undefined || services.sharing?.hasSharedForm(name) !== true) requireServerAdmin(principal);
@@ -100,10 +100,7 @@ function checkShards(query: QueryParameters): void {
   if ((query.get('engine') ?? 'couch') !== 'couch') throw failure('bad_request', 'invalid_engine_extension');
 }
 
-/**
- * Reads the strategy from the query, or from a body `{"replication": {"strategy": …}}`. @throws TercetError `not_implemented`,
- * `bad_request`
- */
+/** From the query, or from `{"replication": {"strategy": …}}`. @throws TercetError `not_implemented`, `bad_request` */
 async function readRequestedReplication(exchange: HttpExchange) {
   const { query, services, request } = exchange;
   const inQuery = query.get('strategy');
@@ -156,7 +153,6 @@ export async function handleGetDatabaseInfo(exchange: HttpExchange, database: Da
   sendJsonResponse(exchange, 200, await databaseInfoToJson(exchange, database));
 }
 
-/** The answer to `GET /{db}`. */
 export async function databaseInfoToJson(exchange: HttpExchange, database: Database): Promise<object> {
   const info = await database.info();
   return {

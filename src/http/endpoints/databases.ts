@@ -1,4 +1,4 @@
-/** Lists of databases: `/_all_dbs`, `/_dbs_info`, `/_db_updates`. */
+/** HTTP handlers (routes.ts) over all databases of a node: `/_all_dbs`, `/_dbs_info` and the feed `/_db_updates`. */
 
 import { isLogReplicated } from '../../config/strategies.ts';
 import { failure } from '../../errors/errors.ts';
@@ -43,7 +43,7 @@ export async function handleDatabasesInfo(exchange: HttpExchange): Promise<void>
   const { cluster, databases } = exchange.services;
   await exchange.services.readiness?.admitAll('contents');
   const names = await requestedNames(exchange);
-  // The figures have the same consistency as those of `GET /{db}`.
+  // The counts have the same consistency as those of `GET /{db}`.
   if (cluster !== undefined && names.some((name) => isLogReplicated(databases.replication(name)))) {
     exchange.handling = await awaitReadConsistency(exchange, cluster);
   }

@@ -1,4 +1,4 @@
-/** GET and HEAD of a document: plain, a revision of it, several at once (`open_revs`), with its attachments. */
+/** HTTP handler (routes.ts) of GET and HEAD of one document: its winner, named revisions, and their attachments. */
 
 import type { Database } from '../../database/database.ts';
 import type { DocumentReadOptions, DocumentRevision, OpenRevisionOutcome } from '../../database/model.ts';

@@ -1,4 +1,4 @@
-/** PUT, POST, DELETE and COPY of one document; a PUT may be a `multipart/related` body with its attachments. */
+/** HTTP handlers (routes.ts) that write one document: PUT (as JSON or multipart), POST, DELETE and COPY. */
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
@@ -83,7 +83,7 @@ async function admitPut(
 ): Promise<AdmittedWrite> {
   // The id in the path wins over an `_id` in the body.
   const isNamedOtherwise = Object.hasOwn(object, '_id') && object._id !== id;
-  // The object belongs to this request, and a copy of a million members would take a second.
+  // The object belongs to this request, and a copy of a million fields would take a second.
   const value = isNamedOtherwise ? Object.assign(object, { _id: id }) : object;
   const canonicalizing = canonicalizeLargeDocument(exchange, value);
   const canonicalBody = canonicalizing && (await canonicalizing);

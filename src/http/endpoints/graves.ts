@@ -1,7 +1,7 @@
 /**
- * `POST /{db}/_graves` `{"id": …}` of a leaderless database: this replica asks the others whether they have forgotten the
- * document as deleted, and takes over the grave of one that has. A client that coordinates sends this request when it has read
- * a grave on another replica. This replica takes graves only from other replicas, never from a client.
+ * HTTP handler (routes.ts) of `POST /{db}/_graves` in a leaderless database. A grave is what remains of a deleted
+ * document after its tombstone is dropped. A client that coordinates its own reads sends `{"id": …}` when it has read a
+ * grave on another replica. This replica then fetches the grave from the other replicas, never from the client.
  */
 
 import { limits } from '../../config/config.ts';
@@ -13,9 +13,7 @@ import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { ownJsonField } from '../input/request-json.ts';
 
-/**
- * Answers `{"ok": false}` if no replica that answers has a grave, or if quarantine has no room for this replica's revisions.
- */
+/** Answers `{"ok": false}` if no replica in reach has a grave, or if this replica's quarantine is too full. */
 export async function handleFetchGraves(exchange: HttpExchange, database: Database): Promise<void> {
   const id = checkDocumentId(ownJsonField(await readJsonObjectBody(exchange), 'id'), limits.documentIdBytesMax);
   const { leaderless } = exchange.services;

@@ -1,5 +1,6 @@
 /**
- * `_local/{id}`: documents that are never replicated. They have no history: their revision is `0-1`, `0-2` ...
+ * Reads and writes `_local/{id}` documents for the HTTP handlers of documents. Local documents are never replicated,
+ * and have no history: their revision is `0-1`, `0-2` ...
  *
  * As in CouchDB the last write wins, whatever revision it names, and `_attachments` are left out. CouchDB's
  * replicator keeps its checkpoints here and sends `"_revisions":{"start":0,"ids":["1"]}` along.
@@ -98,7 +99,7 @@ export function parseLocalDocumentWrite(
   return { id: parsed.id as string, named, deleted: parsed.deleted, body: parsed.body };
 }
 
-/** A long document may have a million other members, and copying them takes a second. */
+/** A long document may have a million other fields, and copying them takes a second. */
 function underscoreFields(object: ClientJsonDocument): ClientJsonDocument {
   const names = keysInSourceOrder(object).filter((name) => name.startsWith('_'));
   return Object.fromEntries(names.map((name) => [name, object[name]]));

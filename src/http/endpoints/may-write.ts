@@ -1,4 +1,4 @@
-/** `POST /{db}/_may_write`: whether the database would take `doc` as the next revision of its document. Nothing is written. */
+/** HTTP handler (routes.ts) of `_may_write`: a dry run that tells a device whether the database would take an edit. */
 
 import { readOnlyAccessError } from '../../access/database-security.ts';
 import type { Database } from '../../database/database.ts';

@@ -1,4 +1,4 @@
-/** `/metrics`, in Prometheus' text format. */
+/** HTTP handler (routes.ts) of `/metrics`: the gauges and counters of a node and its replication, for Prometheus. */
 
 import { memoryUsage } from 'node:process';
 import type { Databases } from '../../database/databases.ts';

@@ -1,6 +1,7 @@
 /**
- * `multipart/related` documents: the JSON first, then the content of every attachment that it says `follows`, each
- * streamed into the blob store. A part names its attachment in Content-Disposition, or comes in the document's order.
+ * Reads a `multipart/related` upload for the HTTP handlers of `PUT /{db}/{doc}` and `_restore`: the document's JSON,
+ * then the content of every attachment that it says `follows`, each streamed into the blob store. A part names its
+ * attachment in Content-Disposition, or comes in the document's order.
  *
  * Contents that CouchDB has compressed arrive compressed, as do those that its clients uploaded with `Content-Encoding: gzip`.
  * They are stored decompressed; lengths and digests in the document describe the bytes as sent.

@@ -1,4 +1,4 @@
-/** `/_node/{name}`: the figures of one node for operators' tools. `_local` is the node that answers. */
+/** HTTP handlers (routes.ts) of CouchDB's `/_node/{name}`: a node's statistics and settings, for operators' tools. */
 
 import { memoryUsage } from 'node:process';
 import { failure, type TercetError } from '../../errors/errors.ts';

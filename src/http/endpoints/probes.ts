@@ -1,4 +1,4 @@
-/** Probes for orchestrators: `/livez`, `/readyz`. */
+/** HTTP handlers (routes.ts) of `/livez` and `/readyz`, the health probes for orchestrators and load balancers. */
 
 import { isLogReplicated } from '../../config/strategies.ts';
 import type { RaftGroupStatus } from '../../services/node-services.ts';
@@ -71,9 +71,7 @@ function certificateOf({ services: { clock, tls } }: HttpExchange): object {
   };
 }
 
-/**
- * A whole node stays ready while it copies from others: otherwise two nodes that copy from each other would both be out of service.
- */
+/** A caught-up node stays ready while it copies, or two nodes that copy from each other would both be unready. */
 function bootstrapProgressOf({ services: { copyProgress } }: HttpExchange): object {
   const bootstrapping = copyProgress?.laggingDatabases() ?? [];
   if (bootstrapping.length === 0) return {};

@@ -1,6 +1,6 @@
 /**
- * `_quarantine` of a leaderless database: revisions that would bring back a document that was deleted and forgotten everywhere.
- * An admin of the database accepts or discards them.
+ * HTTP handlers (routes.ts) of the quarantine of a leaderless database. It holds revisions that would bring back a
+ * document that was deleted and forgotten everywhere. An admin of the database accepts or discards them.
  *
  *     GET  /{db}/_quarantine?limit=            {"total": 1, "rows": [{"id": …, "rev": …, "deleted": …, "since": …}]}
  *     GET  /{db}/_quarantine?after=["id","rev"]    the rows behind that one
@@ -27,42 +27,42 @@ const rowsDefault = 100;
 const rowsMax = 1_000;
 
 export async function handleListQuarantine(exchange: HttpExchange, database: Database): Promise<void> {
-  const part = leaderlessPart(database);
+  const replica = leaderlessReplicaOf(database);
   const { query } = exchange;
-  if (query.has('id') || query.has('rev')) return sendQuarantinedRevision(exchange, part);
+  if (query.has('id') || query.has('rev')) return sendQuarantinedRevision(exchange, replica);
   const limit = Math.min(integerQueryParameter(query, 'limit') ?? rowsDefault, rowsMax);
   const after = jsonQueryParameter(query, 'after');
-  const rows = limit === 0 ? [] : await part.quarantine(limit, after === undefined ? undefined : pairOf(after));
-  sendJsonResponse(exchange, 200, { total: part.counts().quarantined, rows: rows.map(rowOf) });
+  const rows = limit === 0 ? [] : await replica.quarantine(limit, after === undefined ? undefined : pairOf(after));
+  sendJsonResponse(exchange, 200, { total: replica.counts().quarantined, rows: rows.map(rowOf) });
 }
 
 export async function handleQuarantineDecisions(exchange: HttpExchange, database: Database): Promise<void> {
-  const part = leaderlessPart(database);
+  const replica = leaderlessReplicaOf(database);
   const request = await readJsonObjectBody(exchange);
   const [accept, discard] = [namedRevisions(request, 'accept'), namedRevisions(request, 'discard')];
   if (accept.length + discard.length > rowsMax) {
     throw failure('too_large', `The request names more than ${rowsMax} revisions.`);
   }
-  const accepted = await part.acceptQuarantined(accept);
-  const discarded = await part.discardQuarantined(discard);
+  const accepted = await replica.acceptQuarantined(accept);
+  const discarded = await replica.discardQuarantined(discard);
   sendJsonResponse(exchange, 200, {
     accepted: accept.map((named, index) => acceptedRow(named, accepted[index]!)),
     discarded: discard.map((named, index) => discardedRow(named, discarded[index]!)),
   });
 }
 
-async function sendQuarantinedRevision(exchange: HttpExchange, part: LeaderlessReplicaState): Promise<void> {
+async function sendQuarantinedRevision(exchange: HttpExchange, replica: LeaderlessReplicaState): Promise<void> {
   const id = exchange.query.get('id');
   const text = exchange.query.get('rev');
   if (id === undefined || text === undefined) {
     throw failure('query_parse_error', 'A revision in quarantine is named by `id` and `rev`.');
   }
-  const found = part.quarantined({ id, revision: parseRevisionParameter(text) });
+  const found = replica.quarantined({ id, revision: parseRevisionParameter(text) });
   if (found === undefined) throw failure('not_found', 'missing');
   sendBytesResponse(exchange, 200, 'application/json', renderDocument(found));
 }
 
-function leaderlessPart(database: Database): LeaderlessReplicaState {
+function leaderlessReplicaOf(database: Database): LeaderlessReplicaState {
   if (database.leaderless !== undefined) return database.leaderless;
   throw failure('bad_request', 'Only leaderless databases have a quarantine.');
 }

@@ -1,4 +1,4 @@
-/** Replications: `/_replicate`, `/_scheduler/*`, `/_active_tasks`. */
+/** HTTP handlers (routes.ts) that start and list replication jobs: `/_replicate`, `/_scheduler`, `/_active_tasks`. */
 
 import { failure } from '../../errors/errors.ts';
 import type { IndexerTask } from '../../services/indexes.ts';

@@ -1,13 +1,14 @@
 /**
- * `/{db}/_restore`: the way on which `tercet restore` brings documents back. It is for server admins alone.
+ * HTTP handlers (routes.ts) of `/{db}/_restore`, to which `tercet restore` sends the documents of a backup. They are
+ * for server admins alone.
  *
- * The cluster accepted each of these revisions once. So they enter like copies from another node: without an author, whom a function
- * or a quota could judge, and with the time and the user that they had.
+ * The cluster accepted each of these revisions once. So they enter like copies from another node: without an author for a validation
+ * function or a quota to check, and with the time and the user that they had.
  *
  *     POST {"docs":[…],"origins":[{"stamp":…,"parents":…,"marks":…},…]}     joins revisions, and writes local documents
  *     POST {"docs":[…],"new_edits":true}                                     writes old contents as new revisions
  *
- * The answer lists the refused documents by their place in `docs`. One document may come as `multipart/related`, with its attachments.
+ * The answer lists the refused documents by their index in `docs`. One document may come as `multipart/related`, with its attachments.
  * Behind a proxy that limits the size of requests, long values come in pieces:
  *
  *     PUT  bytes                                          →  {"piece":"9f86…"}
@@ -169,7 +170,7 @@ async function restoreAll(
   sendJsonResponse(exchange, 201, refused);
 }
 
-/** Writes a local document at once. The hooks of `_users` run for the others, because they settle what a former account has left. */
+/** Writes a local document at once. The hooks of `_users` run for the others, because they clean up what a former account has left. */
 async function admitRestored(
   exchange: HttpExchange,
   database: Database,

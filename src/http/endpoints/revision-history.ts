@@ -1,4 +1,4 @@
-/** `GET /{db}/{doc}?revisions=graph`: all branches of a document, and all parents of its merges. */
+/** HTTP handler of `GET /{db}/{doc}?revisions=graph`, called by document-reading.ts: a document's revision graph. */
 
 import type { Database } from '../../database/database.ts';
 import { failure } from '../../errors/errors.ts';

@@ -1,4 +1,4 @@
-/** `_revs_diff` and `_missing_revs`: the revisions of a replication source that this database does not have. */
+/** HTTP handlers (routes.ts) of `_revs_diff` and `_missing_revs`: tell a replicator which revisions are missing. */
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
@@ -24,7 +24,7 @@ export async function handleMissingRevs(exchange: HttpExchange, database: Databa
   await streamJsonList(exchange, { around: ['{"missing_revs":{', '}}'] }, fields, String);
 }
 
-/** The members of the answer as text, written one by one: an object with 100,000 members takes long to build and to write. */
+/** The fields of the response as texts, because an object with 100,000 fields takes long to build and to write. */
 async function differences(
   exchange: HttpExchange,
   database: Database,

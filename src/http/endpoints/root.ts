@@ -1,4 +1,4 @@
-/** `/`, `/_up`, `/_uuids`, `/_membership`, `/_cluster_setup`. */
+/** HTTP handlers (routes.ts) of CouchDB's server paths: `/`, `/_up`, `/_uuids`, `/_membership`, `/_cluster_setup`. */
 
 import { failure } from '../../errors/errors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
@@ -9,9 +9,7 @@ import { ownJsonField } from '../input/request-json.ts';
 import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
 import { redirectToConsole, shouldRedirectToConsole } from './console.ts';
 
-/**
- * Clients choose features by this version, so it names the CouchDB whose API this is. Tercet's own version is under `vendor`.
- */
+/** Clients choose features by this version, so it is that of CouchDB's API. Tercet's own is under `vendor`. */
 const couchdbVersion = '3.5.0';
 const uuidsMax = 1_000;
 const setUpBytesMax = 65_536;

@@ -1,4 +1,4 @@
-/** `/_session`: signs a user in, shows the present user, signs out. */
+/** HTTP handlers (routes.ts) of `/_session`: sign a user in with a cookie, show the present user, and sign out. */
 
 import { effectiveRolesOf } from '../../database/admission/write-validator.ts';
 import { failure } from '../../errors/errors.ts';

@@ -1,4 +1,4 @@
-/** A database's settings and upkeep: `_security`, `_revs_limit`, `_purged_infos_limit`, `_compact`, `_purge` ... */
+/** HTTP handlers (routes.ts) of a database's settings and maintenance: `_security`, limits, compaction and purge. */
 
 import {
   effectiveDatabaseRight,
@@ -38,7 +38,7 @@ export async function handleGetSecurity(exchange: HttpExchange, database: Databa
     exchange.principal.isAdmin &&
     cluster?.status().leader !== undefined &&
     !isLogReplicated(databases.replication(database.name));
-  // Managers edit that of a shared database. The name decides, because a node that is behind may not know yet that it is shared.
+  // Managers edit the `_security` of a shared database. The name decides, because a node that is behind may not know yet that it is shared.
   if (mayWriteBack || sharing?.hasSharedForm(database.name) === true) {
     await tryClusterReadBarrier(exchange);
     requireDatabaseAccessLevel(exchange, database, 'list');
@@ -63,7 +63,7 @@ export async function handleSetSecurity(exchange: HttpExchange, database: Databa
     return security;
   };
   await (exchange.services.sharing?.changes.changeSecurity(database, next) ?? database.setSecurity(security));
-  // No list of misspellings is complete, and an app may keep members of its own here.
+  // No list of misspellings is complete, and an app may keep fields of its own here.
   if (isPublicDatabase(security) && Object.keys(security).length + Object.keys(security.members).length > 4)
     exchange.services.warn?.(
       { database: database.name },
@@ -73,7 +73,7 @@ export async function handleSetSecurity(exchange: HttpExchange, database: Databa
 }
 
 /**
- * Missing groups and lists are empty; unknown members stay as they are. `readers`, CouchDB's older name of `members`, counts if
+ * Missing groups and lists are empty; unknown fields stay as they are. `readers`, CouchDB's older name of `members`, counts if
  * there are no `members`. @throws TercetError `bad_request`
  */
 function parseSecurity(object: ClientJsonDocument): SecurityObject {
@@ -203,7 +203,7 @@ export async function handleEnsureFullCommit(exchange: HttpExchange, database: D
 export async function handlePurge(exchange: HttpExchange, database: Database): Promise<void> {
   const request = parseRevisionsByDocumentId(await readJsonObjectBody(exchange), limits.purgedRevisionsMax);
   const { purged, purgeSequence } = await database.purge(request, exchange.writeOptions);
-  // Object.fromEntries defines members, so an id `__proto__` is handled like any other.
+  // Object.fromEntries defines own properties, so an id `__proto__` is handled like any other.
   sendJsonResponse(exchange, 201, { purge_seq: purgeSequence, purged: Object.fromEntries(purged) });
 }
 

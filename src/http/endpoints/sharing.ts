@@ -1,6 +1,6 @@
 /**
- * Shared databases: `/{db}/_people`, `/{db}/_invitations`, `/{db}/_join` and `/_shared`. A change arrives here on the cluster's leader,
- * which checks the sender's right against the latest `_security`.
+ * HTTP handlers (routes.ts) by which users share databases: `/{db}/_people`, `/{db}/_invitations`, `/{db}/_join` and
+ * `/_shared`. A change runs on the cluster's leader, which checks the sender's right against the latest `_security`.
  */
 
 import {
@@ -86,7 +86,7 @@ export async function handleAcceptInvitation(exchange: HttpExchange, database: D
   sendJsonResponse(exchange, 200, { ok: true, right });
 }
 
-/** A misspelt `uses` or `days` would give more than its sender meant, so unknown members are refused. */
+/** A misspelt `uses` or `days` would give more than its sender meant, so unknown fields are refused. */
 async function readKnownFields(exchange: HttpExchange, known: readonly string[]): Promise<ClientJsonDocument> {
   requireJsonContentType(exchange);
   const body = requireJsonObject(parseRequestJson(await bufferRawBody(exchange, bodyBytesMax), 2));
@@ -135,6 +135,7 @@ export async function handleListSharedDatabases(exchange: HttpExchange): Promise
   sendJsonResponse(exchange, 200, { current, ...(current && listPositionOf(exchange)), templates, ...list });
 }
 
+/** `mark` is the name of the list's position in the HTTP API. */
 function listPositionOf(exchange: HttpExchange): { readonly mark: string; readonly rewound?: true } | undefined {
   const { cluster, databases } = exchange.services;
   if (cluster === undefined || !databases.has(templatesDatabaseName)) return undefined;

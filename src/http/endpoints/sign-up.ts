@@ -1,6 +1,6 @@
 /**
- * A person without an account creates a user. This request has a handler of its own, which can do nothing but create: it reads no
- * revision, no `new_edits` and no attachment.
+ * HTTP handler (routes.ts) by which a person without an account creates a user in `_users`. It can do nothing but
+ * create: it reads no revision, no `new_edits` and no attachment.
  */
 
 import { userDocumentIdPrefix } from '../../access/user-documents.ts';

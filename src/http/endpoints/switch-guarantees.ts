@@ -1,4 +1,4 @@
-/** Says what changes for the clients of a database when it switches its strategy. Programs may translate the codes. */
+/** Lists the guarantees that change with a database's replication strategy, for the HTTP dry run in switching.ts. */
 
 import { isLogReplicated, type ReplicationStrategyName } from '../../config/strategies.ts';
 

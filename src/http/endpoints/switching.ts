@@ -1,4 +1,4 @@
-/** The part of `/{db}/_replication` that switches a live database to another strategy, or to another `n`. */
+/** HTTP handlers behind `/{db}/_replication` that begin, cancel and show a live switch of the replication strategy. */
 
 import type { Database } from '../../database/database.ts';
 import type { EndedStrategySwitch, ReplicationStrategyChoice } from '../../database/model.ts';
@@ -64,7 +64,7 @@ function guaranteesOf(
   return { strategy, rule: rule === 'siblings' ? 'keep' : rule, replicas: settings?.n };
 }
 
-/** The members `switch` and `last_switch`, each if there is one. */
+/** The fields `switch` and `last_switch`, each if there is one. */
 export async function strategySwitchStatusToJson(exchange: HttpExchange, { name }: Database): Promise<object> {
   const { lastSwitch, switching } = exchange.services.databases.replication(name);
   const last = lastSwitch && { last_switch: endedSwitchToJson(lastSwitch) };

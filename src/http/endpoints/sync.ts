@@ -1,7 +1,8 @@
 /**
- * `POST /{db}/_sync`: the changes after a device's position, each with its history and content, as lines of JSON.
+ * HTTP handler (routes.ts) of `POST /{db}/_sync`, by which an offline device pulls the changes after its position. Each
+ * comes with its history and content, as a line of JSON.
  *
- *     {"position": …, "selector": …, "ids": […], "fine": true}   ─►   an opening, then documents with marks between them
+ *     {"position": …, "selector": …, "ids": […], "fine": true}   ─►   a header, then documents and checkpoints
  *
  * document/synced-document.ts has the lines. An answer is finite and holds no snapshot. The device asks again while there is
  * more, and then waits at `_news`. Documents that `ids` names come first, with their whole history.
@@ -36,9 +37,9 @@ const idsMax = 1_000;
 /** A device sends its own edits between two answers, so an answer ends after this much. */
 const responseLengthMax = 8_000_000;
 const responseRowsMax = 20_000;
-/** A device stores the lines up to a mark at once. */
+/** A device stores the lines up to a checkpoint at once. */
 const checkpointIntervalLength = 400_000;
-/** A device that asks for `fine` marks gathers them itself, and keeps the lines up to the last one when the line breaks. */
+/** A device that asks for `fine` checkpoints batches them itself, and keeps more when its connection breaks. */
 const fineCheckpointIntervalLength = 16_000;
 /** A device that follows the changes knows the earlier history, or asks for it by `ids`. */
 const recentGenerations = 20;
@@ -48,7 +49,7 @@ interface SyncContext {
   readonly database: Database;
   readonly isWanted: (document: SyncedDocument) => Promise<boolean>;
   readonly tenant: Tenant;
-  /** Adds a document. A mark that follows it names `since`. Gives the length of all documents so far. */
+  /** Adds a document. A checkpoint that follows it names `since`. Gives the length of all documents so far. */
   readonly add: (document: SyncedDocument & RemovedDocumentInfo, since: string) => number;
 }
 
@@ -59,7 +60,7 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
   const selector = ownJsonField(body, 'selector');
   const isWanted = await compileDocumentFilter(exchange, selector);
   const first = initialSyncPosition(exchange, database, selector);
-  const { start, ...opening } = await decideDeviceSyncStart(exchange, database, ownJsonField(body, 'position'), first);
+  const { start, ...header } = await decideDeviceSyncStart(exchange, database, ownJsonField(body, 'position'), first);
   const removalInfoOf = ids.length > 0 ? await createRemovedDocumentLookup(database) : undefined;
   const stream = new StreamedResponse(exchange, { contentType: 'application/x-ndjson' });
   const add = createCheckpointingWriter(stream, ownJsonField(body, 'fine') === true, (since) =>
@@ -68,7 +69,7 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
   addLine(stream, {
     ...rulesOf(exchange, database),
     instance: databaseInstanceStartTime(exchange, database),
-    ...opening,
+    ...header,
   });
   for (const id of ids) {
     await stream.throttle();

@@ -1,4 +1,4 @@
-/** `_transact`: writes all documents of a request or none, if the documents that the client has read are unchanged. */
+/** HTTP handler (routes.ts) of `_transact`: writes several documents atomically if the client's reads are current. */
 
 import { createHash } from 'node:crypto';
 import { limits } from '../../config/config.ts';

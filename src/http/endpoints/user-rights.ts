@@ -1,4 +1,4 @@
-/** `GET /_shared?name=` for server admins: the right of one person in every database, shared or not. */
+/** Lists one user's right in every database, for the HTTP handler of `GET /_shared?name=`, which server admins call. */
 
 import {
   grantedDatabaseRight,

@@ -1,6 +1,6 @@
 /**
- * Views: `GET|POST /{db}/_design/{ddoc}/_view/{view}`, several queries in one request below `…/queries`, and the state of their
- * indexes, `GET /{db}/_design/{ddoc}/_info`.
+ * HTTP handlers (routes.ts) that query map/reduce views: `/{db}/_design/{ddoc}/_view/{view}`, several queries in one
+ * request below `…/queries`, and the state of the indexes at `/{db}/_design/{ddoc}/_info`.
  *
  *     rows         {"total_rows":3,"offset":0,"rows":[{"id":"a","key":2001,"value":1}, …]}
  *     reductions   {"rows":[{"key":2001,"value":7}, …]}
@@ -57,10 +57,7 @@ export async function handleQueryView(exchange: HttpExchange, database: Database
   }
 }
 
-/**
- * CouchDB has one index for each design document, Tercet one for each view: the answer describes the view that is furthest
- * behind.
- */
+/** CouchDB has one index for a design document, Tercet one for each view. This shows the one furthest behind. */
 export async function handleViewIndexInfo(exchange: HttpExchange, database: Database): Promise<void> {
   const [, , name = ''] = exchange.segments;
   const { definitions, language, views } = await loadDesignDocumentViews(database, name);
@@ -109,7 +106,7 @@ function indexesOf({ services: { indexes } }: HttpExchange): IndexService {
   return indexes;
 }
 
-// --- answers
+// --- responses
 
 /** An answer whose first part is read, so that an error of the query or the view still gets its own status. */
 interface PreparedResponse {

@@ -1,4 +1,4 @@
-/** The `filter` of a changes feed, in CouchDB's words. */
+/** Builds the filter for the HTTP handler of `_changes`: by ids, design documents, a selector or a user's function. */
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
@@ -108,7 +108,7 @@ async function selectorFilter({ tenant }: HttpExchange, body: ClientJsonDocument
   const shared = await TimeLimitedSelector.compile(tenant, selector);
   const paths = fieldPaths(ownJsonField(body, 'fields') ?? []);
   return {
-    // A selector may name underscore members too, so it sees the document as clients do.
+    // A selector may name underscore fields too, so it sees the document as clients do.
     filter: { kind: 'matcher', matches: (document) => shared.matches(renderDocument(document)) },
     ...(paths.length > 0 && { project: (document) => shared.project(document, paths) }),
   };

@@ -1,5 +1,6 @@
 /**
- * The four forms of a feed (`_changes`, `_db_updates`). The endpoints make the rows.
+ * Frames the rows of a streaming HTTP feed, and keeps its heartbeat and timeout. The handlers of `_changes`,
+ * `_db_updates`, `_news` and `/_cluster/events` make the rows. A feed has one of four modes:
  *
  * - `normal`: `{"results":[` rows `],"last_seq":…,"pending":…}`, at once
  * - `longpoll`: the same, but held open until there is a row or `timeout` has passed
@@ -81,7 +82,7 @@ function timingOf(query: QueryParameters): Timing {
   return { heartbeatMs, timeoutMs };
 }
 
-/** How long a feed may wait for news. Undefined: a normal feed does not wait. */
+/** How long a feed may wait for changes. Undefined: a normal feed does not wait. */
 export function feedWaitTimeoutMs(query: QueryParameters): number | undefined {
   if (parseFeedMode(query.get('feed')) === 'normal') return undefined;
   return timingOf(query).timeoutMs ?? Number.POSITIVE_INFINITY;
@@ -95,9 +96,7 @@ export class ChangesFeedResponse {
   readonly #waitAbort = new AbortController();
   /** Aborts when the client has gone. */
   readonly signal: AbortSignal = this.#clientAbort.signal;
-  /**
-   * Aborts when the client has gone, or when the time to wait for news is over: the feed then ends with the rows that it has.
-   */
+  /** Aborts when the client has gone or the timeout has passed. The feed then ends with the rows that it has. */
   readonly waitSignal: AbortSignal = this.#waitAbort.signal;
   readonly #exchange: HttpExchange;
   readonly #timing: Timing;

@@ -1,6 +1,6 @@
 /**
- * Marks the end of a page of results. It names the last row, not its number, so the next page continues after that row whatever
- * was written or deleted in between.
+ * Encodes and decodes the bookmark by which clients page through the results of a Mango query (`_find`). It names the
+ * last row, not its number, so the next page continues after that row whatever was written or deleted in between.
  */
 
 import { failure } from '../../errors/errors.ts';

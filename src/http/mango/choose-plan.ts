@@ -1,4 +1,4 @@
-/** Chooses the plan for a request from the indexes of its database, its bookmark and the index that it names. */
+/** Chooses the query plan for the handlers of `_find` and `_explain`, from the indexes, `use_index` and bookmark. */
 
 import { failure, type TercetError } from '../../errors/errors.ts';
 import { type MangoIndex, type MangoIndexName, matchesIndexName, type QueryPlan } from '../../query/mango/planner.ts';
@@ -64,7 +64,6 @@ async function missingSortIndexError(database: string, { selector, wanted }: Man
   return failure('no_usable_index', reason + (remedy ?? ''));
 }
 
-/** The request that would create an index, for messages. */
 export function formatCreateIndexRequest(database: string, fields: readonly string[]): string {
   return `POST /${encodeURIComponent(database)}/_index ${JSON.stringify({ index: { fields } })}`;
 }

@@ -1,4 +1,4 @@
-/** `_explain`: shows how `_find` would answer, why other indexes were not chosen, and which index is missing. */
+/** HTTP handler (routes.ts) of `_explain`: shows the plan of a Mango query, and the rejected and missing indexes. */
 
 import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors/errors.ts';

@@ -1,4 +1,4 @@
-/** The body of `_find` and `_explain`. Every member is checked before anything is read. */
+/** Parses and validates the JSON body of a Mango query for the HTTP handlers of `_find` and `_explain`. */
 
 import { limits } from '../../config/config.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
@@ -41,7 +41,7 @@ const knownFields = [
 export interface MangoFindRequest {
   readonly selector: TimeLimitedSelector;
   readonly wanted: QueryPlanOptions;
-  /** Members of documents that are shown. Undefined: all. */
+  /** Fields of documents that are shown. Undefined: all. */
   readonly fields: readonly string[] | undefined;
   readonly limit: number;
   readonly skip: number;

@@ -1,4 +1,4 @@
-/** `_find`: documents that match a selector, a page at a time. */
+/** HTTP handler (routes.ts) of `_find`: runs a Mango query, and streams one page of the matching documents. */
 
 import type { Database } from '../../database/database.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';

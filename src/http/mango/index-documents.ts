@@ -1,11 +1,12 @@
 /**
- * Indexes in the design documents of a database, kept there as CouchDB keeps them, so that both can replicate them:
+ * Reads and caches the definitions of Mango indexes, for the HTTP handlers of `_find`, `_explain`, `_index` and views.
+ * They are stored in design documents as CouchDB stores them, so that both can replicate them:
  *
  *     {"_id":"_design/books","language":"query","views":{"by-year":{
  *       "map":{"fields":{"title":"asc","year":"asc"},"partial_filter_selector":{}},
  *       "reduce":"_count","options":{"def":{"fields":["year","title"]}}}}}
  *
- * Stored documents have their members sorted by name, so the order of the fields is that in `options`.
+ * Stored documents have their keys sorted, so the order of the indexed fields is that in `options`.
  */
 
 import { limits } from '../../config/config.ts';

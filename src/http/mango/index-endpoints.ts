@@ -1,4 +1,4 @@
-/** `/{db}/_index`: lists, creates and deletes indexes. Each is a part of a design document. */
+/** HTTP handlers (routes.ts) of `/{db}/_index`: list, create and delete Mango indexes by editing design documents. */
 
 import { createHash } from 'node:crypto';
 import { limits } from '../../config/config.ts';
@@ -183,7 +183,7 @@ function textOf(value: unknown): string {
 }
 
 /**
- * Writes the design document with other views, or deletes it if it has neither views nor other members left. If another client
+ * Writes the design document with other views, or deletes it if it has neither views nor other fields left. If another client
  * changes it at the same moment, it is read again.
  * @throws TercetError `invalid_ddoc_lang`, `conflict`, …
  */

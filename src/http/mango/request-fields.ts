@@ -1,4 +1,4 @@
-/** Reads members of a Mango request, and refuses wrong ones before any document is read. */
+/** Reads and type-checks single JSON fields, such as `sort`, for the HTTP handlers of Mango queries and indexes. */
 
 import { limits } from '../../config/config.ts';
 import { isLargeJsonValue } from '../../document/json/canonical-json.ts';
@@ -8,7 +8,7 @@ import { ownJsonField } from '../input/request-json.ts';
 
 const formattedLengthMax = 200;
 
-/** @throws TercetError `invalid_key` for an unknown member, which may be misspelt */
+/** @throws TercetError `invalid_key` for an unknown field, which may be misspelt */
 export function refuseUnknownFields(body: JsonObject, known: readonly string[]): void {
   const unknown = Object.keys(body).find((name) => !known.includes(name));
   if (unknown !== undefined) throw failure('invalid_key', `Invalid key ${unknown} for this request.`);
@@ -53,7 +53,6 @@ function invalidFieldError(name: string, value: unknown, expected: string): Terc
   return failure('bad_request', `\`${name}\` must be ${expected}, not ${formatValueForError(value)}.`);
 }
 
-/** A value in the form in which messages show it. */
 export function formatValueForError(value: unknown): string {
   if (isLargeJsonValue(value)) return 'a very long value';
   const text = JSON.stringify(value) ?? 'nothing';

@@ -1,6 +1,6 @@
 /**
- * Runs a plan: yields documents that may match, one by one, in the order of the answer. Each document is read in its present
- * state, even if the index has an older one, so the caller compares the selector with current data.
+ * Runs the plan of a Mango query for the handler of `_find`: scans indexes or ids, and yields the documents that may
+ * match, in the order of the response. Each is read in its present state, even if the index has an older one.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -21,7 +21,7 @@ import { cachedIndexDefinitionsOf, mangoIndexDefinitionOf } from './index-docume
 const unionIdsMax = 100_000;
 /** Most rows that are read of an index at once. A page needs few, unless the selector is much narrower than the index. */
 const rowsAtOnceMax = 4_000;
-/** Ranges that are read at once: each is a question to another thread, and the answers need not wait for each other. */
+/** Ranges that are read at once: each is a request to another thread, and the requests need not wait for each other. */
 const rangesAtOnce = 16;
 const allIds: FieldValueIntervals = [{ low: null, high: undefined }];
 

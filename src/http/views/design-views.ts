@@ -1,4 +1,4 @@
-/** Reads the views of design documents. A member of the wrong type counts as missing: replicated documents are not checked. */
+/** Parses and caches the map/reduce views of design documents, for view queries and the clean-up of unused indexes. */
 
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
@@ -45,7 +45,6 @@ export async function loadDesignDocumentViews(database: Database, name: string):
   });
 }
 
-/** Indexes that the design documents of a database define, for views and for queries. */
 export async function listIndexDefinitionsInUse(database: Database): Promise<readonly IndexDefinition[]> {
   const found: IndexDefinition[] = [];
   const range = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false, includeDocuments: true };
@@ -56,6 +55,7 @@ export async function listIndexDefinitionsInUse(database: Database): Promise<rea
   return found;
 }
 
+/** A field of the wrong type counts as missing, because replicated design documents are not checked. */
 async function readViews(database: Database, { body, id }: DocumentRevision): Promise<DesignDocumentViews> {
   await yieldIfTimeSliceOver(`database:${database.name}`);
   const design = JSON.parse(Buffer.from(body).toString()) as JsonObject;
