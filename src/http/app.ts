@@ -9,7 +9,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { getHeapStatistics } from 'node:v8';
-import { failure, type TercetError } from '../errors/errors.ts';
+import { failure } from '../errors/errors.ts';
 import type { NodeServices } from '../services/node-services.ts';
 import { AccessRevocationMonitor } from './exchange/access-revocation.ts';
 import { createAscendingIdGenerator } from './exchange/ascending-ids.ts';
@@ -138,11 +138,15 @@ function handleRequest(
   try {
     exchange = new HttpExchange(shared, request, response, options);
   } catch (error) {
-    respondToUnparsable(shared, request, response, error);
+    // The target could not be parsed, so the answer is made for the path `/`, which always can.
+    request.url = '/';
+    respondToThrownError(new HttpExchange(shared, request, response, { expectsContinue: false }), error);
     return;
   }
   try {
-    if (request.headers.host === undefined && request.httpVersion === '1.1') throw missingHostError();
+    // RFC 9112 §3.2 requires status 400.
+    if (request.headers.host === undefined && request.httpVersion === '1.1')
+      throw failure('bad_request', 'A request needs a Host header.');
     rejectOversizedHeaders(request, shared.services.http.limits.headerBytesMax);
     rejectCrossOriginWrite(exchange);
     const pending = dispatchRequest(httpRoutes, exchange);
@@ -150,20 +154,4 @@ function handleRequest(
   } catch (error) {
     respondToThrownError(exchange, error);
   }
-}
-
-/** RFC 9112 §3.2 requires status 400. */
-function missingHostError(): TercetError {
-  return failure('bad_request', 'A request needs a Host header.');
-}
-
-/** The target could not be parsed, so the answer is made for the path `/`, which always can. */
-function respondToUnparsable(
-  shared: HttpServerState,
-  request: IncomingMessage,
-  response: ServerResponse,
-  error: unknown,
-): void {
-  request.url = '/';
-  respondToThrownError(new HttpExchange(shared, request, response, { expectsContinue: false }), error);
 }

@@ -1,7 +1,7 @@
 /** The route table of the HTTP API, which app.ts gives to the router: each path's methods, access level and handler. */
 
 import { failure } from '../errors/errors.ts';
-import { type AllDocsScope, handleAllDocs, handleAllDocsQueries } from './endpoints/all-documents.ts';
+import { type AllDocsScope, handleAllDocs } from './endpoints/all-documents.ts';
 import { handleRunAntiEntropy } from './endpoints/anti-entropy.ts';
 import { handleDeleteAttachment, handleGetAttachment, handlePutAttachment } from './endpoints/attachments.ts';
 import { handleConfirmBackup, handleGetBackup } from './endpoints/backup.ts';
@@ -78,7 +78,6 @@ import { handleCancelStrategySwitch } from './endpoints/switching.ts';
 import { handleDeviceSync } from './endpoints/sync.ts';
 import { handleTransaction } from './endpoints/transactions.ts';
 import { handleQueryView, handleUnsupportedTempView, handleViewIndexInfo } from './endpoints/views.ts';
-import type { HttpExchange } from './exchange/exchange.ts';
 import { handleMangoExplain } from './mango/explain.ts';
 import { handleMangoFind } from './mango/find.ts';
 import { handleDeleteIndex, handleListIndexes, handlePostIndex } from './mango/index-endpoints.ts';
@@ -128,18 +127,9 @@ function throwMissing(): never {
   throw failure('not_found', 'missing');
 }
 
-/** One list, or several below `queries`. */
 function listEndpoint(scope: AllDocsScope): EndpointsByMethod<DatabaseEndpoint> {
-  const list: DatabaseEndpoint['handle'] = (exchange, target) =>
-    isQueries(exchange) ? handleAllDocsQueries(exchange, target, scope) : handleAllDocs(exchange, target, scope);
+  const list: DatabaseEndpoint['handle'] = (exchange, target) => handleAllDocs(exchange, target, scope);
   return database('list', { GET: list, POST: list });
-}
-
-function isQueries(exchange: HttpExchange): boolean {
-  const rest = exchange.segments.slice(2).join('/');
-  if (rest === 'queries' && exchange.method !== 'POST') throw failure('method_not_allowed', 'Only POST allowed');
-  if (rest !== '' && rest !== 'queries') return throwMissing();
-  return rest === 'queries';
 }
 
 export const httpRoutes: HttpRouteTable = {

@@ -99,12 +99,8 @@ export class UserDatabaseProvisioner extends UserChangesTask<UserDatabaseProvisi
     const unlock = await this.#locks.acquire([person]);
     try {
       cluster.log.requireLeading();
-      if (this.isTokenUserDue(person))
-        await this.#createAndAuthorize(
-          perUserDatabaseNameOf(section().database_prefix, person),
-          person,
-          this.#ownerRight(),
-        );
+      const name = perUserDatabaseNameOf(section().database_prefix, person);
+      if (this.isTokenUserDue(person)) await this.#createAndAuthorize(name, person, this.#ownerRight());
     } finally {
       unlock();
     }

@@ -54,12 +54,10 @@ export function parseCommandLine(
       throw new OptionsError(`${word} is not a flag: flags start with "--"; see --help.`);
     }
     const flag = Object.hasOwn(table, name) ? table[name] : undefined;
-    if (flag === undefined)
-      throw unknownNameError(
-        'flag',
-        `--${name}`,
-        Object.keys(table).map((known) => `--${known}`),
-      );
+    if (flag === undefined) {
+      const known = Object.keys(table).map((each) => `--${each}`);
+      throw unknownNameError('flag', `--${name}`, known);
+    }
     if (values.has(name) && flag.repeatable === undefined)
       throw new OptionsError(`--${name} is given twice: keep one.`);
     if (flag.value === undefined) {

@@ -154,7 +154,8 @@ interface FileSettings {
 }
 
 /** @throws OptionsError whose message says what to do next */
-export function readServeCommandOptions({ argv, environment, readFile }: ServeOptionSources): ParsedServeOptions {
+export function readServeCommandOptions(sources: ServeOptionSources): ParsedServeOptions {
+  const { argv, environment, readFile } = sources;
   const read = parseCommandLine(serveCommandFlags, argv);
   if (read.kind === 'help') return read;
   const fromFlags: Settings = Object.fromEntries(read.values);
@@ -162,7 +163,7 @@ export function readServeCommandOptions({ argv, environment, readFile }: ServeOp
   const path = (fromFlags.config ?? fromEnvironment.config)?.[0];
   const file: FileSettings = path === undefined ? { settings: {}, limits: {} } : readConfigFile(path, readFile);
   const settings: Settings = { ...file.settings, ...fromEnvironment, ...fromFlags };
-  const secret = readSecret(fromFlags, environment, settings, readFile);
+  const secret = readSecret(fromFlags, settings, sources);
   const copy = copyChoice(read.values);
   const once = { ...(copy && { copy }), ...(read.values.has('no-admin') && { noAdmin: true }) };
   return { kind: 'options', options: { ...toOptions(settings, file.limits, secret), ...once } };
@@ -170,6 +171,7 @@ export function readServeCommandOptions({ argv, environment, readFile }: ServeOp
 
 function toOptions(settings: Settings, limits: Partial<AdjustableLimits>, secret: string | undefined): NodeOptions {
   const one = (name: ServeFlag) => settings[name]?.[0];
+  const onOff = (name: ServeFlag) => readOnOff(name, one(name));
   const present = {
     name: one('node'),
     listen: one('listen'),
@@ -178,7 +180,7 @@ function toOptions(settings: Settings, limits: Partial<AdjustableLimits>, secret
     advertise: one('advertise'),
     leaderChoice: oneOf('leader-choice', one('leader-choice'), leaderChoiceModes),
     followerWrites: oneOf('follower-writes', one('follower-writes'), followerWriteModes),
-    readLease: readOnOff('read-lease', one('read-lease')),
+    readLease: onOff('read-lease'),
     region: one('region'),
     topology: one('topology'),
     cluster: one('cluster'),
@@ -187,18 +189,18 @@ function toOptions(settings: Settings, limits: Partial<AdjustableLimits>, secret
     tlsCert: one('tls-cert'),
     tlsKey: one('tls-key'),
     tlsCa: one('tls-ca'),
-    tlsOptional: readOnOff('tls-optional', one('tls-optional')),
+    tlsOptional: onOff('tls-optional'),
     corsOrigins: settings['cors-origins'] && splitList(settings['cors-origins'].join(',')),
-    console: readOnOff('console', one('console')),
+    console: onOff('console'),
     sessionMinutes: one('session-minutes') && Number(one('session-minutes')),
-    oldPassword: readOnOff('old-password', one('old-password')),
-    signUp: readOnOff('sign-up', one('sign-up')),
+    oldPassword: onOff('old-password'),
+    signUp: onOff('sign-up'),
     providers: readProviders(one('providers')),
-    perUser: readOnOff('per-user', one('per-user')),
+    perUser: onOff('per-user'),
     perUserStrategy: one('per-user-strategy'),
     perUserPrefix: one('per-user-prefix'),
-    perUserDelete: readOnOff('per-user-delete', one('per-user-delete')),
-    perUserMemberOnly: readOnOff('per-user-member-only', one('per-user-member-only')),
+    perUserDelete: onOff('per-user-delete'),
+    perUserMemberOnly: onOff('per-user-member-only'),
     perUserBytesMax: readBytes('per-user-bytes-max', one('per-user-bytes-max')),
     logLevel: oneOf('log-level', one('log-level'), logLevels),
   };
@@ -290,18 +292,13 @@ function fileLimits(value: unknown): Partial<AdjustableLimits> {
 }
 
 /** A secret file named by a flag comes first, then `TERCET_SECRET`, then a secret file named elsewhere. */
-function readSecret(
-  fromFlags: Settings,
-  environment: ServeOptionSources['environment'],
-  settings: Settings,
-  readFile: ServeOptionSources['readFile'],
-): string | undefined {
-  const direct = environment.TERCET_SECRET;
+function readSecret(fromFlags: Settings, settings: Settings, sources: ServeOptionSources): string | undefined {
+  const direct = sources.environment.TERCET_SECRET;
   if (fromFlags['secret-file'] === undefined && direct !== undefined && direct !== '') return direct;
   const path = settings['secret-file']?.[0];
   if (path === undefined) return undefined;
   // Any bytes may be a secret if all nodes read the same. A byte-order mark and line ends do not belong to it.
-  const bytes = readRequiredFile(path, 'secret file (--secret-file)', readFile);
+  const bytes = readRequiredFile(path, 'secret file (--secret-file)', sources.readFile);
   const secret = Buffer.from(bytes).toString('utf8').trim();
   if (secret === '') throw new OptionsError(`The secret file ${path} is empty: openssl rand -hex 32 > ${path}`);
   return secret;

@@ -10,11 +10,8 @@ import { listOpenInvitations } from '../../sharing/rights.ts';
 /** About one screen. A new cluster gets thousands of databases and accounts, and nobody would read their names. */
 const listedMax = 20;
 
-export function formatRestoreRightsReport({
-  changedAccounts,
-  databases,
-  revivedAccounts,
-}: RestoreRightsReport): string[] {
+export function formatRestoreRightsReport(report: RestoreRightsReport): string[] {
+  const { changedAccounts, databases, revivedAccounts } = report;
   const given = databases.filter(({ kind }) => kind === 'given').flatMap(sentencesOf);
   const differing = databases.filter(({ kind }) => kind !== 'given').flatMap(sentencesOf);
   const changed = [...changedAccounts];

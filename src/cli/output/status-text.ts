@@ -10,17 +10,13 @@ import {
 } from '../../overview/core/status-responses.ts';
 import { alignTableColumns } from '../../reporting/text-table.ts';
 
-interface TextOptions {
-  /** Whether the text has escape sequences for a terminal. */
-  readonly isStyled: boolean;
-}
-
 const listedEpochsMax = 5;
 export const statusListedDatabasesMax = 8;
 
 const columns = ['NODE', 'ROLE', 'TERM', 'APPLIED', 'LAG', 'LEADER', 'URL', 'VERSION'];
 
-export function formatClusterStatus(statuses: readonly PolledNodeStatus[], { isStyled }: TextOptions): string {
+/** With `isStyled` the text has escape sequences for a terminal. */
+export function formatClusterStatus(statuses: readonly PolledNodeStatus[], { isStyled = false }): string {
   const style = (code: string, text: string): string => (isStyled ? `\u001b[${code}m${text}\u001b[0m` : text);
   const leader = findLeaderStatus(statuses);
   const regions = statuses.map((node) => regionOf(node, statuses));

@@ -237,28 +237,16 @@ async function storeAttachment(
   }
   const { contentType } = input;
   if (input.kind === 'inline') {
-    const blob = await storeInline(exchange, database, input.data, input.encoding);
+    const spooled = exchange.attachmentSpooler?.contentOf(input.data);
+    const bytes = spooled?.read() ?? singleChunkStream(Buffer.from(input.data, 'base64'));
+    const content = input.encoding === 'gzip' ? gunzipAttachment(exchange, bytes) : (spooled ?? bytes);
+    const blob = await storeAttachmentBlob(exchange, database, content);
     return { kind: 'stored', name, contentType, blob, ...revpos };
   }
   const blob = contents?.get(name);
   if (blob === undefined)
     throw failure('bad_request', `The content of attachment ${JSON.stringify(name)} does not follow.`);
   return { kind: 'stored', name, contentType, blob, ...revpos };
-}
-
-async function storeInline(
-  exchange: HttpExchange,
-  database: Database,
-  base64: string,
-  encoding: 'gzip' | undefined,
-): Promise<BlobReference> {
-  const arrived = exchange.attachmentSpooler?.contentOf(base64);
-  const bytes = arrived?.read() ?? singleChunkStream(Buffer.from(base64, 'base64'));
-  return storeAttachmentBlob(
-    exchange,
-    database,
-    encoding === 'gzip' ? gunzipAttachment(exchange, bytes) : (arrived ?? bytes),
-  );
 }
 
 /** @throws TercetError `too_large`, `quota_exceeded` */
@@ -320,9 +308,8 @@ export function buildReplicatedRevision(
   const { revision, deleted, body, stamp } = parsed;
   if (revision === undefined) throw missingRevError();
   const path = parsed.path ?? { start: generationOf(revision), ids: [revisionDigestOf(revision)] };
-  const generation = generationOf(revision);
   const from = principal.isPeer ? undefined : { user: principal.name };
-  const contents = attachments.map(clampRevpos(generation));
+  const contents = attachments.map((attachment) => clampRevpos(attachment, generationOf(revision)));
   return { id, revision, path, deleted, body, attachments: contents, stamp, from, author: principal };
 }
 
@@ -331,11 +318,9 @@ export function missingRevError(): TercetError {
 }
 
 /** Corrects a content that claims to be newer than its revision: `atts_since` would send it again and again. */
-function clampRevpos(generation: number): (attachment: AttachmentEdit) => AttachmentEdit {
-  return (attachment) => {
-    if (attachment.kind === 'keep' || attachment.revpos === undefined) return attachment;
-    return { ...attachment, revpos: Math.min(Math.max(attachment.revpos, 1), generation) };
-  };
+function clampRevpos(attachment: AttachmentEdit, generation: number): AttachmentEdit {
+  if (attachment.kind === 'keep' || attachment.revpos === undefined) return attachment;
+  return { ...attachment, revpos: Math.min(Math.max(attachment.revpos, 1), generation) };
 }
 
 /** @throws the error of a failed write */

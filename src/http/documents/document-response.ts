@@ -37,7 +37,16 @@ const base64Bytes = 49_152;
 /** The store keeps contents in chunks of this many bytes. */
 const contentChunkBytes = 262_144;
 
-export const attachmentStubsOnly: DocumentResponseOptions = { content: 'stubs', since: undefined, path: true };
+export interface DocumentOutput {
+  readonly exchange: HttpExchange;
+  readonly database: Database;
+  readonly stream: StreamedResponse;
+}
+
+/** For the documents that `include_docs` adds to the rows of a list. */
+export function includedDocumentOptions(withAttachments: boolean): DocumentResponseOptions {
+  return { content: withAttachments ? 'all' : 'stubs', since: undefined, path: true };
+}
 
 /** The document as its reader may see it, attachments as stubs. @throws TercetError when a hook hides it */
 export function renderDocumentForReader(
@@ -45,11 +54,8 @@ export function renderDocumentForReader(
   database: Database,
   document: DocumentRevision,
 ): Uint8Array {
-  return applyAfterReadHook(
-    exchange,
-    database,
-    renderDocument(document, historyRenderOptions(exchange, database, document)),
-  );
+  const rendered = renderDocument(document, historyRenderOptions(exchange, database, document));
+  return applyAfterReadHook(exchange, database, rendered);
 }
 
 /**
@@ -121,7 +127,7 @@ export function streamDocument(
 ): Promise<void> | undefined {
   const visible = omitUnrequestedHistory(document, view);
   const wanted = attachmentsToSend(document, view);
-  if (wanted.length > 0) return streamWithAttachments(exchange, database, { stream, document: visible, wanted });
+  if (wanted.length > 0) return streamWithAttachments({ exchange, database, stream }, visible, wanted);
   streamDocumentWithStubs(exchange, database, stream, visible);
   return undefined;
 }
@@ -176,26 +182,14 @@ function knownGeneration(document: DocumentRevision, since: readonly Revision[])
   return since.filter(onPath).reduce((highest, revision) => Math.max(highest, generationOf(revision)), 0);
 }
 
-interface DocumentOutput {
-  readonly stream: StreamedResponse;
-  readonly document: DocumentRevision;
-  readonly wanted: readonly AttachmentStub[];
-}
-
 async function streamWithAttachments(
-  exchange: HttpExchange,
-  database: Database,
-  output: DocumentOutput,
+  { exchange, database, stream }: DocumentOutput,
+  document: DocumentRevision,
+  wanted: readonly AttachmentStub[],
 ): Promise<void> {
-  const { stream, document, wanted } = output;
   const placeholders = new Map(wanted.map((attachment) => [attachment.name, randomBytes(24).toString('hex')]));
-  let rest = Buffer.from(
-    applyAfterReadHook(
-      exchange,
-      database,
-      renderDocument(document, { attachmentData: placeholders, ...historyRenderOptions(exchange, database, document) }),
-    ),
-  );
+  const options = { attachmentData: placeholders, ...historyRenderOptions(exchange, database, document) };
+  let rest = Buffer.from(applyAfterReadHook(exchange, database, renderDocument(document, options)));
   const positions = wanted
     .map((attachment) => ({ attachment, placeholder: placeholders.get(attachment.name) ?? '' }))
     .map(({ attachment, placeholder }) => ({ attachment, placeholder, at: rest.indexOf(placeholder) }))

@@ -97,21 +97,13 @@ export async function writeMultipartRevision(
   view: DocumentResponseOptions,
 ): Promise<void> {
   const { exchange, database, parts } = context;
-  if (revision.kind === 'missing') {
-    writeMultipartError(parts, { missing: revision.revision });
-    return;
-  }
+  if (revision.kind === 'missing') return writeMultipartError(parts, { missing: revision.revision });
   const { document } = revision;
   if (attachmentsToSend(document, view).length > 0) {
     const boundary = newMultipartBoundary();
     const type = `Content-Type: ${multipartContentType('related', boundary)}`;
     parts.begin([`X-Doc-Id: ${escapeControlCharacters(document.id)}`, `X-Rev-Id: ${document.revision}`, type]);
-    await writeMultipartDocument(
-      { exchange, database, parts: new MultipartWriter(parts.stream, boundary) },
-      document,
-      view,
-    );
-    return;
+    return writeMultipartDocument({ ...context, parts: new MultipartWriter(parts.stream, boundary) }, document, view);
   }
   parts.begin([jsonHeader]);
   streamDocumentWithStubs(exchange, database, parts.stream, omitUnrequestedHistory(document, view));

@@ -1,12 +1,13 @@
 /** HTTP handler (routes.ts) of `_all_docs`, `_design_docs` and `_local_docs`: lists documents by id range or keys. */
 
 import type { Database } from '../../database/database.ts';
-import type { AllDocumentsQuery, AllDocumentsRow } from '../../database/model.ts';
+import type { AllDocumentsRow } from '../../database/model.ts';
+import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { attachmentStubsOnly, type DocumentResponseOptions, streamDocument } from '../documents/document-response.ts';
+import { type DocumentOutput, includedDocumentOptions, streamDocument } from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readMultiQueryParameters, readQueryParameters } from '../exchange/read-query-parameters.ts';
-import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
+import { startStreamedResponse } from '../exchange/streamed-response.ts';
 import { type AllDocsQuery, parseAllDocsQuery } from '../input/all-docs-query.ts';
 import { clampIdRange, type DocumentIdRange } from '../input/id-range.ts';
 import type { QueryParameters } from '../input/query-parameters.ts';
@@ -16,40 +17,24 @@ const designIds = { startKey: '_design/', endKey: '_design0' } as const;
 
 export type AllDocsScope = 'all' | 'design' | 'local';
 
-interface ListOutput {
-  readonly exchange: HttpExchange;
-  readonly database: Database;
-  readonly stream: StreamedResponse;
-}
+type WriteList = (list: DocumentOutput) => Promise<void>;
 
-type WriteList = (list: ListOutput) => Promise<void>;
-
+/** One list, or several below `…/queries`. */
 export async function handleAllDocs(exchange: HttpExchange, database: Database, scope: AllDocsScope): Promise<void> {
-  const write = prepareList(database, await readQueryParameters(exchange, 'list'), scope);
+  const below = exchange.segments.slice(2).join('/');
+  const isOne = below === '';
+  if (!isOne && below !== 'queries') throw failure('not_found', 'missing');
+  if (!isOne && exchange.method !== 'POST') throw failure('method_not_allowed', 'Only POST allowed');
+  const queries = isOne ? [await readQueryParameters(exchange, 'list')] : await readMultiQueryParameters(exchange);
+  const lists = queries.map((query) => prepareList(database, query, scope));
   const stream = startStreamedResponse(exchange);
   if (stream === undefined) return;
-  await write({ exchange, database, stream });
-  stream.text('\n');
-  stream.end();
-}
-
-/** `…/queries`: several lists in one answer. */
-export async function handleAllDocsQueries(
-  exchange: HttpExchange,
-  database: Database,
-  scope: AllDocsScope,
-): Promise<void> {
-  const lists = (await readMultiQueryParameters(exchange)).map((query) => prepareList(database, query, scope));
-  const stream = startStreamedResponse(exchange);
-  if (stream === undefined) return;
-  stream.text('{"results":[\n');
-  let separator = '';
-  for (const write of lists) {
-    stream.text(separator);
+  if (!isOne) stream.text('{"results":[\n');
+  for (const [at, write] of lists.entries()) {
+    if (at > 0) stream.text(',\n');
     await write({ exchange, database, stream });
-    separator = ',\n';
   }
-  stream.text('\n]}\n');
+  stream.text(isOne ? '\n' : '\n]}\n');
   stream.end();
 }
 
@@ -90,11 +75,14 @@ async function designCount(database: Database): Promise<number> {
   return total;
 }
 
-async function writeRange(list: ListOutput, range: DocumentIdRange, wanted: AllDocsQuery): Promise<void> {
+async function writeRange(list: DocumentOutput, range: DocumentIdRange, wanted: AllDocsQuery): Promise<void> {
   const { stream } = list;
   let separator = '';
   if (range.kind === 'range') {
-    for await (const rows of list.database.allDocuments(toAllDocumentsQuery(range, wanted))) {
+    const { kind: _kind, ...bounds } = range;
+    const { conflicts, includeDocuments, limit, skip } = wanted;
+    const query = { ...bounds, conflicts, includeDocuments, limit, skip, showsLost: true };
+    for await (const rows of list.database.allDocuments(query)) {
       for (const row of rows) {
         stream.text(separator);
         separator = ',\n';
@@ -107,16 +95,7 @@ async function writeRange(list: ListOutput, range: DocumentIdRange, wanted: AllD
   stream.text('\n]}');
 }
 
-function toAllDocumentsQuery(
-  range: Extract<DocumentIdRange, { kind: 'range' }>,
-  wanted: AllDocsQuery,
-): AllDocumentsQuery {
-  const { kind: _kind, ...bounds } = range;
-  const { conflicts, includeDocuments, limit, skip } = wanted;
-  return { ...bounds, conflicts, includeDocuments, limit, skip, showsLost: true };
-}
-
-async function writeByKeys(list: ListOutput, keys: readonly unknown[], wanted: AllDocsQuery): Promise<void> {
+async function writeByKeys(list: DocumentOutput, keys: readonly unknown[], wanted: AllDocsQuery): Promise<void> {
   const { stream, database } = list;
   let separator = '';
   // Documents are read one at a time, so that many large ones are never in memory together.
@@ -145,7 +124,7 @@ function missingRow(key: unknown): string {
 
 /** Synchronous unless attachments have to be read. */
 function writeRow(
-  { exchange, database, stream }: ListOutput,
+  { exchange, database, stream }: DocumentOutput,
   row: AllDocumentsRow,
   { attachments, includeDocuments }: AllDocsQuery,
 ): Promise<void> | undefined {
@@ -165,15 +144,14 @@ function writeRow(
     return undefined;
   }
   stream.text(`${head},"doc":`);
-  const view: DocumentResponseOptions = { ...attachmentStubsOnly, content: attachments ? 'all' : 'stubs' };
-  const pending = streamDocument(exchange, database, stream, row.document, view);
+  const pending = streamDocument(exchange, database, stream, row.document, includedDocumentOptions(attachments));
   if (pending !== undefined) return pending.then(() => stream.text('}'));
   stream.text('}');
   return undefined;
 }
 
 /** Local documents have no totals, as in CouchDB. */
-async function writeLocalList({ stream, database }: ListOutput, wanted: AllDocsQuery): Promise<void> {
+async function writeLocalList({ stream, database }: DocumentOutput, wanted: AllDocsQuery): Promise<void> {
   stream.text('{"total_rows":null,"offset":null,"rows":[\n');
   let separator = '';
   for await (const rows of localRows(database, wanted)) {

@@ -16,7 +16,11 @@ import {
   synthesizeIncomingDocument,
   writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
-import { readAttachmentChunks, requireDocumentReadAccess } from '../documents/document-response.ts';
+import {
+  readAttachmentChunks,
+  readDocumentOrThrow,
+  requireDocumentReadAccess,
+} from '../documents/document-response.ts';
 import { waitForBaseRevision, writeEditsIdempotently } from '../documents/idempotent-writes.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { gunzipAttachment, isBodyGzipped, streamRawBody } from '../exchange/request-body.ts';
@@ -37,12 +41,11 @@ export async function handleGetAttachment(
 ): Promise<void> {
   refuseLocal(target);
   const named = exchange.query.get('rev');
-  const reader = exchange.handling.documents ?? database;
-  const outcome = reader.read(target.id, named === undefined ? {} : { revision: parseRevisionParameter(named) });
-  if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
+  const options = named === undefined ? {} : { revision: parseRevisionParameter(named) };
+  const document = readDocumentOrThrow(exchange.handling.documents ?? database, target.id, options);
   // A reader who may not see the document may not see its attachments either.
-  requireDocumentReadAccess(exchange, database, outcome.document);
-  const attachment = outcome.document.attachments.find((stub) => stub.name === target.attachment);
+  requireDocumentReadAccess(exchange, database, document);
+  const attachment = document.attachments.find((stub) => stub.name === target.attachment);
   if (attachment === undefined) throw failure('not_found', 'Document is missing attachment');
   await sendContent(exchange, database, attachment);
 }
@@ -53,19 +56,14 @@ async function sendContent(exchange: HttpExchange, database: Database, attachmen
   if (sendIfNotModified(exchange, etag)) return;
   // New content types are checked on arrival, but older data may have one that no header can carry.
   const contentType = isValidContentType(attachment.contentType) ? attachment.contentType : contentTypeDefault;
-  const headers = [
-    'Content-Type',
-    contentType,
-    'ETag',
-    etag,
-    'Accept-Ranges',
-    'bytes',
+  const headers = Object.entries({
+    'Content-Type': contentType,
+    ETag: etag,
+    'Accept-Ranges': 'bytes',
     // Users store arbitrary files as attachments: a browser must not run them with the node's own rights.
-    'Content-Security-Policy',
-    'sandbox',
-    'Cache-Control',
-    'must-revalidate',
-  ];
+    'Content-Security-Policy': 'sandbox',
+    'Cache-Control': 'must-revalidate',
+  }).flat();
   const { length } = attachment;
   const condition = exchange.header('if-range');
   const range = condition === undefined || condition === etag ? exchange.header('range') : undefined;
@@ -79,21 +77,12 @@ async function sendContent(exchange: HttpExchange, database: Database, attachmen
   if (parsedRange.kind === 'piece') headers.push('Content-Range', `bytes ${start}-${end - 1}/${length}`);
   else headers.push('Content-MD5', digest);
   writeResponseHead(exchange, parsedRange.kind === 'piece' ? 206 : 200, headers);
-  await sendBytesOf(exchange, database, attachment, { start, end });
-}
-
-async function sendBytesOf(
-  exchange: HttpExchange,
-  database: Database,
-  attachment: AttachmentStub,
-  range: { readonly start: number; readonly end: number },
-): Promise<void> {
-  if (exchange.method === 'HEAD' || range.start === range.end) {
+  if (exchange.method === 'HEAD' || start === end) {
     exchange.response.end();
     return;
   }
   const stream = new StreamedResponse(exchange, {});
-  for await (const chunk of readAttachmentChunks(exchange, database, stream, attachment, range)) {
+  for await (const chunk of readAttachmentChunks(exchange, database, stream, attachment, { start, end })) {
     stream.bytes(chunk);
     if (stream.isFull) await stream.flush();
   }

@@ -37,7 +37,7 @@ import { sendJsonResponse } from '../exchange/respond.ts';
 import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
 import { ownJsonField } from '../input/request-json.ts';
 import { databaseReplicationToJson } from './database.ts';
-import { tryClusterReadBarrier } from './sharing.ts';
+import { tryClusterReadBarrier } from './leader-requests.ts';
 
 const backupFormat = 1;
 /** Bytes of a content in one line, before base64: a multiple of three, so that each line can be decoded by itself. */

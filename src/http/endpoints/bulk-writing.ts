@@ -2,7 +2,7 @@
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
-import type { AttachmentEdit, DocumentEdit, EditOutcome, ReplicatedRevision } from '../../database/model.ts';
+import type { AttachmentEdit, DocumentEdit, ReplicatedRevision } from '../../database/model.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
@@ -53,11 +53,7 @@ type Row =
 
 /** A row after its hooks ran and its attachments were stored. */
 type PreparedRow =
-  | {
-      readonly kind: 'ready';
-      readonly incoming: IncomingDocument;
-      readonly attachments: readonly AttachmentEdit[];
-    }
+  | { readonly kind: 'ready'; readonly incoming: IncomingDocument; readonly attachments: readonly AttachmentEdit[] }
   | FinishedRow;
 
 interface FinishedRow {
@@ -125,14 +121,14 @@ async function writeRows(
   try {
     for (const [index, row] of rows.entries()) {
       const work = async (): Promise<void> => {
-        prepared[index] = await prepare(exchange, database, { row, newEdits });
+        prepared[index] = await prepare(exchange, database, row, newEdits);
       };
       // Rows with a hook go one after the other: many passwords that are hashed at once would fill the queue, and some would be
       // refused.
       if (isOfReader || row.kind !== 'document' || needsWriteAdmission(exchange, database, row.incoming.id))
         await work();
-      else if (row.incoming.parsed.attachments.length === 0) prepared[index] = ready(row);
-      else await preparing.begin(attachedBytes(exchange, row), work);
+      else if (row.incoming.parsed.attachments.length === 0) prepared[index] = ready(row.incoming);
+      else await preparing.begin(attachedBytes(exchange, row.incoming), work);
       const pause = yieldIfTimeSliceOver(exchange.tenant);
       if (pause !== undefined) await pause;
     }
@@ -193,22 +189,16 @@ function parseReplicated(exchange: HttpExchange, rawRow: RawRow): Row {
   }
 }
 
-type DocumentRow = Extract<Row, { kind: 'document' }>;
-
-function attachedBytes(exchange: HttpExchange, { incoming }: DocumentRow): number {
-  return incoming.parsed.attachments.reduce((sum, input) => sum + inlineAttachmentBytes(exchange, input), 0);
+function attachedBytes(exchange: HttpExchange, { parsed }: IncomingDocument): number {
+  return parsed.attachments.reduce((sum, input) => sum + inlineAttachmentBytes(exchange, input), 0);
 }
 
 /** Most rows need no hook and no stored content, so they are ready at once. */
-function ready(row: DocumentRow): PreparedRow {
-  return { kind: 'ready', incoming: row.incoming, attachments: noAttachments };
+function ready(incoming: IncomingDocument): PreparedRow {
+  return { kind: 'ready', incoming, attachments: noAttachments };
 }
 
-async function prepare(
-  exchange: HttpExchange,
-  database: Database,
-  { row, newEdits }: { readonly row: Row; readonly newEdits: boolean },
-): Promise<PreparedRow> {
+async function prepare(exchange: HttpExchange, database: Database, row: Row, newEdits: boolean): Promise<PreparedRow> {
   if (row.kind === 'finished') return row;
   const id = row.kind === 'local' ? row.write.id : row.incoming.id;
   try {
@@ -246,11 +236,7 @@ async function edit(
   }
   const outcomes = edits.length === 0 ? [] : await writeEditsIdempotently(exchange, database, edits);
   let next = 0;
-  return prepared.map((row) => {
-    if (row.kind === 'finished') return row.result;
-    const outcome = outcomes[next++] as EditOutcome;
-    return outcome;
-  });
+  return prepared.map((row) => (row.kind === 'finished' ? row.result : outcomes[next++]!));
 }
 
 /** Lists only failures, because a replicator takes a missing row for success. */

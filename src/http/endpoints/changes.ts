@@ -7,8 +7,8 @@ import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { ClientJsonDocument } from '../../services/node-services.ts';
 import {
-  attachmentStubsOnly,
   type DocumentResponseOptions,
+  includedDocumentOptions,
   renderDocumentForReader,
   streamDocument,
 } from '../documents/document-response.ts';
@@ -147,7 +147,7 @@ function rowView(query: QueryParameters): Omit<RowView, 'project'> {
   if (sequenceInterval === 0) throw failure('bad_request', '`seq_interval` must be a whole number above 0.');
   return {
     includeDocuments: booleanQueryParameter(query, 'include_docs'),
-    document: { ...attachmentStubsOnly, content: booleanQueryParameter(query, 'attachments') ? 'all' : 'stubs' },
+    document: includedDocumentOptions(booleanQueryParameter(query, 'attachments')),
     sequenceInterval,
   };
 }

@@ -9,14 +9,13 @@ import type {
   NodeServices,
 } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { bufferRawBody, hasRequestBody } from '../exchange/request-body.ts';
+import { hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { booleanQueryParameter } from '../input/query-parameters.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
-import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
+import { ownJsonField } from '../input/request-json.ts';
+import { answerThroughLeader, readForwardableBody } from './leader-requests.ts';
 
-const requestBytesMax = 4_096;
-const requestDepthMax = 4;
+export const clusterBodyLimits = { bytesMax: 4_096, depthMax: 4 };
 const attemptsMax = 3;
 
 export function handleGetClusterNodes(exchange: HttpExchange, cluster: ClusterServices): void | Promise<void> {
@@ -73,15 +72,14 @@ export async function handleAddOrPromoteNode(exchange: HttpExchange, cluster: Cl
   if (rest.length > 0 || (name !== undefined && action !== 'promote')) throw failure('not_found', 'missing');
   const partner = exchange.query.get('with');
   if (name !== undefined) {
-    await runOnLeader(exchange, cluster, async () => {
+    return runOnLeader(exchange, async () => {
       const replaced = exchange.query.get('replaces');
       const promoted = await cluster.nodes.promote(name, replaced, partner);
       sendJsonResponse(exchange, 200, addedNodeToJson(promoted));
     });
-    return;
   }
   const node = await readNewNode(exchange);
-  await runOnLeader(exchange, cluster, async () => {
+  await runOnLeader(exchange, async () => {
     const added = await cluster.nodes.add(node, partner);
     sendJsonResponse(exchange, 201, addedNodeToJson(added));
   });
@@ -94,7 +92,7 @@ export async function handleRemoveNode(exchange: HttpExchange, cluster: ClusterS
   if (name === undefined) throw failure('bad_request', 'Name the node: DELETE /_cluster/nodes/n4.');
   if (booleanQueryParameter(exchange.query, 'dry_run')) return handleRemovalDryRun(exchange, cluster, name);
   const isForced = booleanQueryParameter(exchange.query, 'force');
-  await runOnLeader(exchange, cluster, async () => {
+  await runOnLeader(exchange, async () => {
     const isSilent = await removeAfterHandoff(exchange, cluster, { name, isForced });
     sendJsonResponse(exchange, 200, {
       ok: true,
@@ -143,16 +141,11 @@ function uncopiedWritesWarning(name: string): string {
 }
 
 /** A leader does not remove itself: it hands over, and its successor answers the request. */
-async function runOnLeader(
-  exchange: HttpExchange,
-  cluster: ClusterServices,
-  change: () => Promise<void>,
-): Promise<void> {
+async function runOnLeader(exchange: HttpExchange, change: () => Promise<void>): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
-    if ((await forwardUnlessLeader(exchange, cluster, { policy: 'always' })) === 'answered') return;
+    if (await answerThroughLeader(exchange, 'always')) return;
     try {
-      await change();
-      return;
+      return await change();
     } catch (error) {
       const hasMoved = error instanceof TercetError && error.code === 'not_leader';
       if (!hasMoved || attempt === attemptsMax) throw error;
@@ -160,10 +153,9 @@ async function runOnLeader(
   }
 }
 
-/** The body is held, because the request may have to go on to the leader. */
 async function readNewNode(exchange: HttpExchange): Promise<AddNodeRequest> {
   if (!hasRequestBody(exchange.request)) throw malformed('nothing');
-  const wanted = requireJsonObject(parseRequestJson(await bufferRawBody(exchange, requestBytesMax), requestDepthMax));
+  const wanted = await readForwardableBody(exchange, clusterBodyLimits);
   const [name, url, kind = 'learner'] = ['name', 'url', 'kind'].map((key) => ownJsonField(wanted, key));
   if (typeof name !== 'string' || typeof url !== 'string') throw malformed('no `name` and `url`');
   if (kind === 'learner' || kind === 'witness') return { name, url, kind };

@@ -9,7 +9,7 @@ import type {
 } from '../../services/node-services.ts';
 import { describeDiskFault, diskFaultCodeOf, diskLostWritesMessage } from '../exchange/disk-faults.ts';
 import { forwardedByNodeHeader, type HttpExchange } from '../exchange/exchange.ts';
-import { bufferRawBody, hasRequestBody } from '../exchange/request-body.ts';
+import { hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import {
   explainLostQuorum,
@@ -19,10 +19,10 @@ import {
 } from '../exchange/unreachable-peers.ts';
 import { ackSettingsToJson } from '../input/ack-parameters.ts';
 import { booleanQueryParameter, integerQueryParameter } from '../input/query-parameters.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
-import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
+import { ownJsonField } from '../input/request-json.ts';
 import { handleClusterEventStream, handleClusterOverview, handleGetWriteTrace } from './cluster-monitoring.ts';
 import {
+  clusterBodyLimits,
   clusterMemberToJson,
   handleAddOrPromoteNode,
   handleGetClusterNodes,
@@ -30,9 +30,8 @@ import {
   nodeUrlOf,
   roundMsOrNull,
 } from './cluster-nodes.ts';
+import { answerThroughLeader, readForwardableBody } from './leader-requests.ts';
 
-const requestBytesMax = 4_096;
-const requestDepthMax = 4;
 /** Covers an election, or a transfer to a node that has to catch up first. */
 const promotionMsMax = 10_000;
 
@@ -211,31 +210,22 @@ async function forwardToNode(exchange: HttpExchange, name: string): Promise<void
   }
   // The request needs a body that can be held back until the other node asks for it.
   exchange.bufferedBody ??= Buffer.from('{}');
-  const forwarded = await forwarder
-    .forward(exchange, peer, { answerMsMax: promotionMsMax })
-    .catch(throwNoResponse(name));
+  const forwarded = await forwarder.forward(exchange, peer, { answerMsMax: promotionMsMax }).catch((cause: unknown) => {
+    throw cause instanceof TercetError ? noResponseError(name, cause) : cause;
+  });
   if (forwarded.kind === 'not_taken') {
     throw failure('service_unavailable', `The node ${name} cannot be reached; nothing was changed.`);
   }
 }
 
-/**
- * The error for a node that does not answer. If it was paused before it asked for the body, it does nothing; if it has the
- * body, it may still act.
- */
-function throwNoResponse(name: string): (cause: unknown) => never {
-  return (cause) => {
-    if (!(cause instanceof TercetError)) throw cause;
-    throw cause.code === 'write_outcome_unknown'
-      ? failure(
-          cause.code,
-          `${name} does not answer, and may still stand for it later: see who leads before you try again.`,
-        )
-      : failure(
-          'service_unavailable',
-          `${name} does not answer; nothing was changed, and it will not stand for it later.`,
-        );
-  };
+/** A node that was paused before it asked for the body does nothing. One that has the body may still act. */
+function noResponseError(name: string, { code }: TercetError): TercetError {
+  return code === 'write_outcome_unknown'
+    ? failure(code, `${name} does not answer, and may still stand for it later: see who leads before you try again.`)
+    : failure(
+        'service_unavailable',
+        `${name} does not answer; nothing was changed, and it will not stand for it later.`,
+      );
 }
 
 async function transfer(exchange: HttpExchange, cluster: ClusterServices): Promise<void> {
@@ -244,18 +234,14 @@ async function transfer(exchange: HttpExchange, cluster: ClusterServices): Promi
   if (node !== undefined && typeof node !== 'string') {
     throw failure('bad_request', '`node` must be the name of a node.');
   }
-  if ((await forwardUnlessLeader(exchange, cluster, { policy: 'always' })) === 'answered') return;
+  if (await answerThroughLeader(exchange, 'always')) return;
   sendJsonResponse(exchange, 200, await cluster.transfer(node));
 }
 
-/**
- * The body is held, because the request may have to go on to another node. Unknown fields are refused, so that a misspelt
- * `dry_run` does not change anything.
- * @throws TercetError `bad_request`
- */
+/** Refuses unknown fields, so that a misspelt `dry_run` changes nothing. @throws TercetError `bad_request` */
 async function readKnownFields(exchange: HttpExchange, known: readonly string[]): Promise<ClientJsonDocument> {
   if (!hasRequestBody(exchange.request)) return {};
-  const body = requireJsonObject(parseRequestJson(await bufferRawBody(exchange, requestBytesMax), requestDepthMax));
+  const body = await readForwardableBody(exchange, clusterBodyLimits);
   const extra = Object.keys(body).find((name) => !known.includes(name));
   if (extra === undefined) return body;
   throw failure('bad_request', `${JSON.stringify(extra)} means nothing here; known are ${known.join(', ')}.`);

@@ -12,7 +12,7 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { corsSettingValidators, isBooleanString } from '../exchange/stored-cors-settings.ts';
-import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
+import { answerThroughLeader } from './leader-requests.ts';
 
 type Sections = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
@@ -51,11 +51,9 @@ const optionBySetting: Readonly<Record<string, string>> = {
 export async function handleChangeConfig(exchange: HttpExchange, path: readonly string[]): Promise<void> {
   const [section = '', name = '', ...below] = path;
   if (name === '' || below.length > 0) throw unknownSetting();
-  const { cluster } = exchange.services;
   const key = `${currentName(section)}/${name}`;
   if (section !== 'admins') refuseUnwritable(exchange, key);
-  if (cluster !== undefined && (await forwardUnlessLeader(exchange, cluster, { policy: 'always' })) === 'answered')
-    return;
+  if (await answerThroughLeader(exchange, 'always')) return;
   const value = exchange.method === 'DELETE' ? undefined : textOf(await readJsonBody(exchange));
   const current = buildCouchConfigSections(exchange)[currentName(section)] ?? {};
   const before = Object.hasOwn(current, name) ? current[name] : '';

@@ -135,10 +135,8 @@ export async function handleResolveConflict(exchange: HttpExchange, database: Da
   const edit = { ...buildDocumentEdit(exchange, incoming, base, attachments), sides };
   const [outcome] = await writeEditsIdempotently(exchange, database, [edit]);
   const rev = writtenRevisionOrThrow(outcome);
-  sendJsonResponse(exchange, 201, { ok: true, id, rev, settled: sides, undo: { keep: base, sides: [rev] } }, [
-    'ETag',
-    `"${rev}"`,
-  ]);
+  const undo = { keep: base, sides: [rev] };
+  sendJsonResponse(exchange, 201, { ok: true, id, rev, settled: sides, undo }, ['ETag', `"${rev}"`]);
 }
 
 /** Revisions in the order of the winner rule, best first. @throws TercetError `bad_request` */
@@ -178,12 +176,8 @@ async function mergedContent(
   merged: ClientJsonDocument,
 ): Promise<Content> {
   const value = { ...merged, _id: id };
-  const incoming = await admitAndValidate(
-    exchange,
-    database,
-    { id, parsed: parseIncomingDocument(exchange, value) },
-    value,
-  );
+  const parsed = parseIncomingDocument(exchange, value);
+  const incoming = await admitAndValidate(exchange, database, { id, parsed }, value);
   return { incoming, attachments: await storeAttachments(exchange, database, incoming) };
 }
 

@@ -77,14 +77,8 @@ export function redirectToConsole(exchange: HttpExchange): void {
   // A proxy passes both `/db` and `/db/` on as `/`, and no relative address fits both.
   const ofRoot = prefix === undefined ? '' : `${prefix}/`;
   const root = length === 0 ? ofRoot : '../'.repeat(endsWithSlash(exchange) ? length : length - 1);
-  sendEmptyResponse(exchange, 302, [
-    'Location',
-    `${root}_console/`,
-    'Cache-Control',
-    'no-store',
-    'Content-Length',
-    '0',
-  ]);
+  const location = `${root}_console/`;
+  sendEmptyResponse(exchange, 302, ['Location', location, 'Cache-Control', 'no-store', 'Content-Length', '0']);
 }
 
 function endsWithSlash({ request }: HttpExchange): boolean {

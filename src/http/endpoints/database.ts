@@ -9,7 +9,7 @@ import { defaultReplicationStrategy } from '../../database/replication-default.t
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
 import type { ClientJsonDocument, ReplicaOwnerReplacement } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { bufferRawBody, hasRequestBody } from '../exchange/request-body.ts';
+import { hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { parameterSourceOfJson, parameterSourceOfQuery } from '../input/parameter-source.ts';
 import type { QueryParameters } from '../input/query-parameters.ts';
@@ -22,15 +22,13 @@ import {
   replicationWithResolverToJson,
   resolverAfterStrategySwitch,
 } from '../input/replication-parameters.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
+import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
-import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
 import { replicaStatusToJson } from './anti-entropy.ts';
+import { answerThroughLeader, readForwardableBody } from './leader-requests.ts';
 import { handleBeginStrategySwitch, strategySwitchStatusToJson } from './switching.ts';
 
-/** A body with replication settings is small. */
-const settingsBytesMax = 65_536;
-const settingsDepthMax = 8;
+const settingsBodyLimits = { bytesMax: 65_536, depthMax: 8 };
 
 export async function handleCreateDatabase(exchange: HttpExchange): Promise<void> {
   const { cluster, databases, sharing } = exchange.services;
@@ -43,13 +41,17 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
   if (name === templatesDatabaseName && !isLogReplicated(wanted))
     throw failure('bad_request', `${templatesDatabaseName} must be a single-leader database.`);
   if (cluster !== undefined) {
-    if ((await forwardUnlessLeader(exchange, cluster)) === 'answered') return;
+    if (await answerThroughLeader(exchange, 'as_configured')) return;
     // An admin's app names no strategy, and gets a database as everybody does. A restore names one.
     const isOwn = parameters.read('strategy') === undefined && sharing?.isMadeBy(name, exchange.principal) === true;
     if (isOwn && sharing.mayBeShared(name)) return createFromTemplate(exchange, name);
     await cluster.createDatabase(name, wanted);
   } else if (isPullReplicated(wanted)) await databases.create(name);
-  else throw notOffered(wanted.strategy);
+  else
+    throw failure(
+      'not_implemented',
+      `The ${wanted.strategy} strategy is not offered here; databases are multi-leader.`,
+    );
   if (resolver !== undefined) await databases.get(name).setResolver(resolver);
   // A node that joined while `_users` was deleted has kept no settings, so the log brings them again.
   const { settings } = exchange.services;
@@ -74,9 +76,8 @@ function isForSharing({ principal, services }: HttpExchange, name: string): bool
 }
 
 async function createFromTemplate(exchange: HttpExchange, name: string): Promise<void> {
-  const { cluster, sharing } = exchange.services;
-  if (cluster !== undefined && (await forwardUnlessLeader(exchange, cluster)) === 'answered') return;
-  await sharing?.changes.create(name, exchange.principal);
+  if (await answerThroughLeader(exchange, 'as_configured')) return;
+  await exchange.services.sharing?.changes.create(name, exchange.principal);
   sendCreated(exchange, name);
 }
 
@@ -111,7 +112,7 @@ async function readRequestedReplication(exchange: HttpExchange) {
     rejectOtherStrategySettings(query, wanted);
     return { parameters, wanted };
   }
-  const body = requireJsonObject(parseRequestJson(await bufferRawBody(exchange, settingsBytesMax), settingsDepthMax));
+  const body = await readForwardableBody(exchange, settingsBodyLimits);
   const replication = requireJsonObject(
     ownJsonField(body, 'replication') ?? {},
     '`replication` must be a JSON object.',
@@ -125,10 +126,6 @@ async function readRequestedReplication(exchange: HttpExchange) {
 /** How many nodes can hold a database. */
 function nodesOf({ services }: HttpExchange): number {
   return services.cluster?.ownersMax() ?? services.node.peers.length + 1;
-}
-
-function notOffered(strategy: string): TercetError {
-  return failure('not_implemented', `The ${strategy} strategy is not offered here; databases are multi-leader.`);
 }
 
 export async function handleDeleteDatabase(exchange: HttpExchange): Promise<void> {
@@ -206,7 +203,7 @@ export function databaseReplicationToJson({ services: { databases } }: HttpExcha
 
 /** Changes the settings that the body names; all others stay. Another strategy or another `n` begins a switch. */
 export async function handleSetReplicationSettings(exchange: HttpExchange, database: Database): Promise<void> {
-  const body = requireJsonObject(parseRequestJson(await bufferRawBody(exchange, settingsBytesMax), settingsDepthMax));
+  const body = await readForwardableBody(exchange, settingsBodyLimits);
   const { databases } = exchange.services;
   for (;;) {
     const basis = databases.replication(database.name);
@@ -228,10 +225,7 @@ async function changeReplication(exchange: HttpExchange, database: Database, bod
   const present = databases.replication(name);
   if (present.switching !== undefined && !isDryRun)
     throw failure('conflict', `The database is being switched to ${present.switching.to.strategy} already.`);
-  if (ownJsonField(body, 'owners') !== undefined) {
-    await replaceOwner(exchange, { name, wanted: body, present });
-    return;
-  }
+  if (ownJsonField(body, 'owners') !== undefined) return replaceOwner(exchange, name, present, body);
   const wanted = withInheritedRule(named, present, database);
   const choice = parseReplicationSettings(parameterSourceOfJson(wanted), {
     nodes: nodesOf(exchange),
@@ -264,14 +258,13 @@ function withInheritedRule(
   return resolver === undefined ? wanted : { resolver, ...wanted };
 }
 
-interface OwnersChange {
-  readonly name: string;
-  readonly wanted: ClientJsonDocument;
-  readonly present: ReplicationStrategyChoice;
-}
-
 /** Replaces one owner in the list. A list equal to the present one changes nothing. */
-async function replaceOwner(exchange: HttpExchange, { name, present, wanted }: OwnersChange): Promise<void> {
+async function replaceOwner(
+  exchange: HttpExchange,
+  name: string,
+  present: ReplicationStrategyChoice,
+  wanted: ClientJsonDocument,
+): Promise<void> {
   const { cluster, leaderless } = exchange.services;
   const owners = present.owners?.map(({ node }) => node);
   if (owners === undefined || cluster === undefined || leaderless === undefined) {

@@ -31,7 +31,7 @@ import {
 } from '../documents/document-input.ts';
 import { readDocumentOrThrow, requireDocumentReadAccess } from '../documents/document-response.ts';
 import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
-import { type CanonicalBodyOrError, canonicalizeLargeDocument } from '../documents/large-documents.ts';
+import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { readPostedDocuments } from '../documents/posted-documents.ts';
 import { withDocumentsFromBody } from '../exchange/attachment-spooler.ts';
 import { decodeHeaderValue, type HttpExchange } from '../exchange/exchange.ts';
@@ -87,25 +87,14 @@ async function admitPut(
   const value = isNamedOtherwise ? Object.assign(object, { _id: id }) : object;
   const canonicalizing = canonicalizeLargeDocument(exchange, value);
   const canonicalBody = canonicalizing && (await canonicalizing);
-  return await admitWrite(exchange, database, parseNamed(exchange, id, { value, canonicalBody }), value);
-}
-
-/** @throws TercetError as parseIncomingDocument; `forbidden` if a replicated document breaks a rule */
-function parseNamed(
-  exchange: HttpExchange,
-  id: string,
-  {
-    value,
-    canonicalBody,
-  }: { readonly value: ClientJsonDocument; readonly canonicalBody: CanonicalBodyOrError | undefined },
-): IncomingDocument {
+  let parsed: ParsedDocument;
   try {
-    const parsed = parseIncomingDocument(exchange, value, canonicalBody);
+    parsed = parseIncomingDocument(exchange, value, canonicalBody);
     checkDocumentId(id, limits.documentIdBytesMax);
-    return { id, parsed };
   } catch (error) {
     throw isReplicatedWriteRequest(exchange) ? toSkippableDocumentError(error) : error;
   }
+  return await admitWrite(exchange, database, { id, parsed }, value);
 }
 
 export async function handlePostDocument(exchange: HttpExchange, database: Database): Promise<void> {
@@ -114,16 +103,13 @@ export async function handlePostDocument(exchange: HttpExchange, database: Datab
 
 async function create(exchange: HttpExchange, database: Database, value: ClientJsonDocument): Promise<void> {
   const named = Object.hasOwn(value, '_id') ? value._id : undefined;
+  const canonicalBody = await canonicalizeLargeDocument(exchange, value);
   if (typeof named === 'string' && named.startsWith('_local/')) {
-    const rev = await authorizeAndWriteLocalDocument(
-      exchange,
-      database,
-      parseLocalDocumentWrite(exchange, value, await canonicalizeLargeDocument(exchange, value)),
-    );
-    sendJsonResponse(exchange, 201, { ok: true, id: named, rev });
-    return;
+    const local = parseLocalDocumentWrite(exchange, value, canonicalBody);
+    const rev = await authorizeAndWriteLocalDocument(exchange, database, local);
+    return sendJsonResponse(exchange, 201, { ok: true, id: named, rev });
   }
-  const parsed = parseIncomingDocument(exchange, value, await canonicalizeLargeDocument(exchange, value));
+  const parsed = parseIncomingDocument(exchange, value, canonicalBody);
   const id = parsed.id ?? idempotencyKeyOf(exchange) ?? exchange.shared.newId();
   await write(exchange, database, await admitWrite(exchange, database, { id, parsed }, value));
 }
@@ -213,12 +199,8 @@ export async function handleDeleteDocument(
     throw outcome.kind === 'found' ? failure('conflict') : failure('not_found', outcome.kind);
   }
   await requireAlive(exchange, database, id, base);
-  const admitted = await admitDocumentWrite(
-    exchange,
-    database,
-    synthesizeIncomingDocument(id, { revision: base, deleted: true }),
-    {},
-  );
+  const deletion = synthesizeIncomingDocument(id, { revision: base, deleted: true });
+  const admitted = await admitDocumentWrite(exchange, database, deletion, {});
   const [outcome] = await writeEditsIdempotently(exchange, database, [buildDocumentEdit(exchange, admitted, base, [])]);
   const revision = await deletedRevision(database, id, outcome);
   sendJsonResponse(exchange, 200, { ok: true, id, rev: revision }, ['ETag', `"${revision}"`]);
@@ -250,43 +232,27 @@ export async function handleCopyDocument(
   database: Database,
   target: DocumentOrAttachmentPath,
 ): Promise<void> {
-  const destination = parseDestination(exchange.header('destination'));
+  const { id, rev: replaced } = parseDestination(exchange.header('destination'));
   const named = exchange.query.get('rev');
   await database.readable(target.id);
   const options = named === undefined ? {} : { revision: parseRevisionParameter(named) };
   const { body, attachments } = readDocumentOrThrow(database, target.id, options);
-  if (destination.id.startsWith('_local/')) return copyToLocal(exchange, database, { body, destination });
-  const base = destination.rev === undefined ? undefined : parseRevisionParameter(destination.rev);
-  const parsed: ParsedDocument = {
-    ...parseIncomingDocument(exchange, { _id: destination.id }),
-    revision: base,
-    body,
-  };
-  const admitted = await admitDocumentWrite(exchange, database, { id: destination.id, parsed });
+  if (id.startsWith('_local/')) {
+    const local = parseLocalDocumentWrite(exchange, { _id: id, _rev: replaced }, body);
+    const rev = await authorizeAndWriteLocalDocument(exchange, database, local);
+    return sendJsonResponse(exchange, 201, { ok: true, id, rev }, ['ETag', `"${rev}"`]);
+  }
+  const base = replaced === undefined ? undefined : parseRevisionParameter(replaced);
+  const parsed: ParsedDocument = { ...parseIncomingDocument(exchange, { _id: id }), revision: base, body };
+  const admitted = await admitDocumentWrite(exchange, database, { id, parsed });
   await validateDesignDocument(exchange, admitted);
   const edit = buildDocumentEdit(exchange, admitted, base, attachments.map(copyAttachmentReference));
   const [outcome] = await writeEditsIdempotently(exchange, database, [edit]);
-  sendDocumentWriteResponse(exchange, database, { id: destination.id, revision: writtenRevisionOrThrow(outcome) });
-}
-
-async function copyToLocal(
-  exchange: HttpExchange,
-  database: Database,
-  { body, destination }: { readonly body: Uint8Array; readonly destination: Destination },
-): Promise<void> {
-  const { id, rev: named } = destination;
-  const write = parseLocalDocumentWrite(exchange, { _id: id, _rev: named }, body);
-  const rev = await authorizeAndWriteLocalDocument(exchange, database, write);
-  sendJsonResponse(exchange, 201, { ok: true, id, rev }, ['ETag', `"${rev}"`]);
-}
-
-interface Destination {
-  readonly id: string;
-  readonly rev: string | undefined;
+  sendDocumentWriteResponse(exchange, database, { id, revision: writtenRevisionOrThrow(outcome) });
 }
 
 /** `Destination: id?rev=1-a`, the id encoded as in a path, or plain text in UTF-8. */
-function parseDestination(raw: string | undefined): Destination {
+function parseDestination(raw: string | undefined): { readonly id: string; readonly rev: string | undefined } {
   if (raw === undefined || raw === '') throw failure('bad_request', 'Destination header is mandatory for COPY.');
   const header = decodeHeaderValue(raw);
   if (/^https?:\/\//i.test(header)) throw failure('bad_request', 'Destination URL must be relative.');

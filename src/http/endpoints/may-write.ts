@@ -14,11 +14,8 @@ import { requireDeviceUserSignedIn } from '../request/device-user.ts';
 export async function handleWritePermissionCheck(exchange: HttpExchange, database: Database): Promise<void> {
   const body = await readJsonObjectBody(exchange);
   requireDeviceUserSignedIn(exchange, ownJsonField(body, 'user'));
-  const parsed = parseIncomingDocument(
-    exchange,
-    ownJsonField(body, 'doc'),
-    await canonicalizeLargeDocument(exchange, ownJsonField(body, 'doc')),
-  );
+  const document = ownJsonField(body, 'doc');
+  const parsed = parseIncomingDocument(exchange, document, await canonicalizeLargeDocument(exchange, document));
   const id = parsed.id ?? exchange.shared.newId();
   if (isReadOnlyUser(exchange, database))
     return sendJsonResponse(exchange, 200, { allowed: false, reason: readOnlyAccessError().reason });

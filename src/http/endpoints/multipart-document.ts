@@ -43,11 +43,6 @@ const readAheadBytesMax = 262_144;
 
 type FollowingAttachment = Extract<AttachmentInput, { kind: 'follows' }>;
 
-export interface MultipartDocumentBody<Admitted> {
-  readonly admitted: Admitted;
-  readonly contents: MultipartAttachmentBlobs;
-}
-
 /**
  * @param admit parses the document and decides whether it may be written, before any content is stored
  * @throws TercetError `bad_request`, `too_large` and what `admit` throws
@@ -56,7 +51,7 @@ export async function readMultipartDocument<Admitted extends { readonly incoming
   exchange: HttpExchange,
   database: Database,
   admit: (value: ClientJsonDocument) => Promise<Admitted>,
-): Promise<MultipartDocumentBody<Admitted>> {
+): Promise<{ readonly admitted: Admitted; readonly contents: MultipartAttachmentBlobs }> {
   const { attachmentBytesMax } = exchange.contentLimits;
   const boundary = parseMultipartBoundary(exchange.header('content-type') ?? '');
   const body = streamRequestBody(exchange, attachmentBytesMax * largestAttachmentsPerBody)[Symbol.asyncIterator]();
@@ -75,7 +70,7 @@ export async function readMultipartDocument<Admitted extends { readonly incoming
       const input = takeFollowing(waiting, part);
       if (input === undefined) throw failure('bad_request', 'The multipart body has a part that no attachment names.');
       const store = async (content: AsyncIterable<Uint8Array>) => {
-        contents.set(input.name, await storePart(exchange, database, { part: { ...part, content }, input }));
+        contents.set(input.name, await storePart(exchange, database, { ...part, content }, input));
       };
       const { bytes, content, isComplete } = await readAhead(part.content);
       if (isComplete) await storing.begin(isGzip(part, input) ? gunzipMemoryBytes : bytes, () => store(content));
@@ -182,7 +177,8 @@ function isGzip({ headers }: MultipartPart, { encoding }: FollowingAttachment): 
 async function storePart(
   exchange: HttpExchange,
   database: Database,
-  { part, input }: { readonly part: MultipartPart; readonly input: FollowingAttachment },
+  part: MultipartPart,
+  input: FollowingAttachment,
 ): Promise<BlobReference> {
   const compressed = isGzip(part, input) ? new Md5AndLengthStream(part.content) : undefined;
   const content = compressed === undefined ? part.content : gunzipAttachment(exchange, compressed);

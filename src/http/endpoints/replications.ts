@@ -53,7 +53,7 @@ export async function handleReplicationScheduler(exchange: HttpExchange): Promis
     const name = end === 0 ? first : segments.slice(2, end).join('/');
     const id = end === 0 ? rest.join('/') : segments.slice(end).join('/');
     const all = (await replications.documents()).filter(
-      (row) => name === undefined || fieldOf(row, 'database') === name,
+      (row) => name === undefined || Reflect.get(row, 'database') === name,
     );
     if (id === '') sendPage(exchange, 'docs', all);
     else sendOne(exchange, all, 'doc_id', id);
@@ -73,23 +73,19 @@ export async function handleReplicationDryRun(exchange: HttpExchange): Promise<v
 async function listedJobs({ query, services }: HttpExchange): Promise<readonly object[]> {
   const jobs = await services.replications.jobs();
   if (!booleanQueryParameter(query, 'waiting')) return jobs;
-  return jobs.filter((job) => fieldOf(fieldOf(job, 'info') as object, 'changes_pending') !== 0);
+  return jobs.filter((job) => Reflect.get(Reflect.get(job, 'info'), 'changes_pending') !== 0);
 }
 
 function sendPage(exchange: HttpExchange, name: 'jobs' | 'docs', all: readonly object[]): void {
   const states = exchange.query.get('states')?.split(',');
-  const wanted = states === undefined ? all : all.filter((row) => states.includes(String(fieldOf(row, 'state'))));
+  const wanted = states === undefined ? all : all.filter((row) => states.includes(String(Reflect.get(row, 'state'))));
   const skip = integerQueryParameter(exchange.query, 'skip') ?? 0;
   const page = wanted.slice(skip, skip + (integerQueryParameter(exchange.query, 'limit') ?? listLengthDefault));
   sendJsonResponse(exchange, 200, { total_rows: wanted.length, offset: skip, [name]: page });
 }
 
 function sendOne(exchange: HttpExchange, all: readonly object[], key: string, value: string): void {
-  const found = all.find((row) => fieldOf(row, key) === value);
+  const found = all.find((row) => Reflect.get(row, key) === value);
   if (found === undefined) throw failure('not_found', 'missing');
   sendJsonResponse(exchange, 200, found);
-}
-
-function fieldOf(row: object, name: string): unknown {
-  return (row as Readonly<Record<string, unknown>>)[name];
 }

@@ -179,11 +179,8 @@ async function admitRestored(
   const document = requireJsonObject(value, 'Document must be a JSON object');
   const id = ownJsonField(document, '_id');
   if (typeof id === 'string' && id.startsWith('_local/')) {
-    await authorizeAndWriteLocalDocument(
-      exchange,
-      database,
-      parseLocalDocumentWrite(exchange, document, await canonicalizeLargeDocument(exchange, document)),
-    );
+    const local = parseLocalDocumentWrite(exchange, document, await canonicalizeLargeDocument(exchange, document));
+    await authorizeAndWriteLocalDocument(exchange, database, local);
     return undefined;
   }
   const incoming = await parse(exchange, document);

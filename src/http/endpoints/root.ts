@@ -6,8 +6,8 @@ import { bufferRawBody, readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse, writeResponseHead } from '../exchange/respond.ts';
 import { integerQueryParameter } from '../input/query-parameters.ts';
 import { ownJsonField } from '../input/request-json.ts';
-import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
 import { redirectToConsole, shouldRedirectToConsole } from './console.ts';
+import { answerThroughLeader } from './leader-requests.ts';
 
 /** Clients choose features by this version, so it is that of CouchDB's API. Tercet's own is under `vendor`. */
 const couchdbVersion = '3.5.0';
@@ -44,22 +44,15 @@ export function handleGetUuids(exchange: HttpExchange): void {
   if (wanted > uuidsMax) throw failure('bad_request', 'count parameter too large');
   const list = Array.from({ length: wanted }, exchange.shared.newId);
   const text = `${JSON.stringify({ uuids: list })}\n`;
-  // A cache that repeated this answer would give two clients the same ids.
-  const uncached = [
-    'Cache-Control',
-    'must-revalidate, no-cache',
-    'Pragma',
-    'no-cache',
-    'ETag',
-    `"${exchange.shared.newId()}"`,
-  ];
-  writeResponseHead(exchange, 200, [
-    'Content-Type',
-    'application/json',
-    'Content-Length',
-    String(text.length),
-    ...uncached,
-  ]);
+  const headers = {
+    'Content-Type': 'application/json',
+    'Content-Length': String(text.length),
+    // A cache that repeated this answer would give two clients the same ids.
+    'Cache-Control': 'must-revalidate, no-cache',
+    Pragma: 'no-cache',
+    ETag: `"${exchange.shared.newId()}"`,
+  };
+  writeResponseHead(exchange, 200, Object.entries(headers).flat());
   exchange.response.end(text);
   exchange.shared.responseMemory.watch(exchange.response);
 }
@@ -84,10 +77,8 @@ export async function handlePostClusterSetup(exchange: HttpExchange): Promise<vo
   if (action === 'enable_single_node') {
     const [name, password] = [ownJsonField(wanted, 'username'), ownJsonField(wanted, 'password')];
     if (typeof name !== 'string' || typeof password !== 'string') return sendJsonResponse(exchange, 201, { ok: true });
-    const { access, cluster } = exchange.services;
-    const routed = cluster && (await forwardUnlessLeader(exchange, cluster, { policy: 'always' }));
-    if (routed === 'answered') return;
-    await access.admins?.write(name, password);
+    if (await answerThroughLeader(exchange, 'always')) return;
+    await exchange.services.access.admins?.write(name, password);
     return sendJsonResponse(exchange, 201, { ok: true });
   }
   throw failure('bad_request', 'Cluster is already finished: nodes are named by the --peers flag.');

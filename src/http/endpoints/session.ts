@@ -56,19 +56,13 @@ export function handleLogout(exchange: HttpExchange): void {
 
 function credentialsOf(contentType: string | undefined, bytes: Buffer): { name: string; password: string } {
   const isForm = contentType?.toLowerCase().startsWith('application/x-www-form-urlencoded') === true;
-  const [name, password] = isForm ? formCredentials(bytes) : jsonCredentials(bytes);
+  const fields = isForm
+    ? Object.fromEntries(parseQueryString(bytes.toString('utf8')))
+    : requireJsonObject(parseRequestJson(bytes, signInDepthMax));
+  const name = ownJsonField(fields, 'name') ?? ownJsonField(fields, 'username');
+  const password = ownJsonField(fields, 'password');
   if (typeof name !== 'string' || typeof password !== 'string') {
     throw failure('bad_request', 'The sign-in needs a `name` and a `password`, both strings.');
   }
   return { name, password };
-}
-
-function formCredentials(bytes: Buffer): [unknown, unknown] {
-  const form = parseQueryString(bytes.toString('utf8'));
-  return [form.get('name') ?? form.get('username'), form.get('password')];
-}
-
-function jsonCredentials(bytes: Buffer): [unknown, unknown] {
-  const object = requireJsonObject(parseRequestJson(bytes, signInDepthMax));
-  return [ownJsonField(object, 'name') ?? ownJsonField(object, 'username'), ownJsonField(object, 'password')];
 }

@@ -25,9 +25,8 @@ import { startStreamedResponse } from '../exchange/streamed-response.ts';
 import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { requireDatabaseAccessLevel } from '../request/access-control.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
-import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
 import { listIndexDefinitionsInUse } from '../views/design-views.ts';
-import { tryClusterReadBarrier } from './sharing.ts';
+import { answerThroughLeader, tryClusterReadBarrier } from './leader-requests.ts';
 
 /** Only managers see invitations. With the digest of a weak secret, a reader could guess it without asking a node. */
 export async function handleGetSecurity(exchange: HttpExchange, database: Database): Promise<void> {
@@ -173,7 +172,7 @@ async function compactDatabase(exchange: HttpExchange, database: Database): Prom
   const { cluster, node } = exchange.services;
   if (cluster?.isInCatalog(database.name) === true) {
     try {
-      if ((await forwardUnlessLeader(exchange, cluster, { policy: 'always' })) === 'answered') return;
+      if (await answerThroughLeader(exchange, 'always')) return;
     } catch (error) {
       if (!(error instanceof TercetError) || error.code !== 'no_leader') throw error;
       await readOptionalJsonBody(exchange);

@@ -13,22 +13,22 @@ import {
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import { isSystemDatabase, templatesDatabaseName } from '../../database/databases.ts';
-import { failure, TercetError } from '../../errors/errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { formatUnknownNameMessage } from '../../errors/nearest-name.ts';
 import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { type DatabaseSharingServices, grantableRights } from '../../services/sharing.ts';
 import { formatSharedListPosition, wasClusterRolledBack } from '../devices/shared-list-position.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { bufferRawBody, requireJsonContentType } from '../exchange/request-body.ts';
+import { requireJsonContentType } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { parameterSourceOfJson, readEnumParameter, readIntegerParameter } from '../input/parameter-source.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
+import { ownJsonField } from '../input/request-json.ts';
 import { requireDatabaseAccessLevel } from '../request/access-control.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
-import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
+import { answerThroughLeader, readForwardableBody, tryClusterReadBarrier } from './leader-requests.ts';
 import { listUserDatabaseRights } from './user-rights.ts';
 
-const bodyBytesMax = 4_096;
+const bodyLimits = { bytesMax: 4_096, depthMax: 2 };
 const daysDefault = 7;
 
 // --- one database
@@ -89,7 +89,7 @@ export async function handleAcceptInvitation(exchange: HttpExchange, database: D
 /** A misspelt `uses` or `days` would give more than its sender meant, so unknown fields are refused. */
 async function readKnownFields(exchange: HttpExchange, known: readonly string[]): Promise<ClientJsonDocument> {
   requireJsonContentType(exchange);
-  const body = requireJsonObject(parseRequestJson(await bufferRawBody(exchange, bodyBytesMax), 2));
+  const body = await readForwardableBody(exchange, bodyLimits);
   const unknown = Object.keys(body).find((name) => !known.includes(name));
   if (unknown !== undefined) throw failure('bad_request', formatUnknownNameMessage('field', unknown, known));
   return body;
@@ -119,11 +119,7 @@ export async function handleListSharedDatabases(exchange: HttpExchange): Promise
   const { cluster } = exchange.services;
   const sharing = sharingOf(exchange);
   const name = personOf(exchange);
-  if (
-    cluster?.hasDocuments() === false &&
-    (await forwardUnlessLeader(exchange, cluster, { policy: 'always' })) === 'answered'
-  )
-    return;
+  if (cluster?.hasDocuments() === false && (await answerThroughLeader(exchange, 'always'))) return;
   const isCaughtUp = await tryClusterReadBarrier(exchange);
   // A restore brings the templates last. They are read first, so that a list with a template has all its databases.
   const templates = await sharing.templateNames();
@@ -148,9 +144,8 @@ function listPositionOf(exchange: HttpExchange): { readonly mark: string; readon
 }
 
 export async function handleLeaveSharedDatabases(exchange: HttpExchange): Promise<void> {
-  const { cluster } = exchange.services;
   const name = personOf(exchange);
-  if (cluster !== undefined && (await forwardUnlessLeader(exchange, cluster)) === 'answered') return;
+  if (await answerThroughLeader(exchange, 'as_configured')) return;
   await sharingOf(exchange).changes.leaveAll(name, exchange.principal);
   sendJsonResponse(exchange, 200, { ok: true });
 }
@@ -161,17 +156,6 @@ function personOf({ principal, query }: HttpExchange): string {
   if (name === undefined) throw failure('unauthorized', 'Sign in to use shared databases.');
   if (name !== principal.name) requireServerAdmin(principal);
   return name;
-}
-
-/** Returns whether the leader has confirmed that this node has all changes. */
-export async function tryClusterReadBarrier({ services }: HttpExchange): Promise<boolean> {
-  try {
-    await services.cluster?.readBarrier();
-    return true;
-  } catch (cause) {
-    if (cause instanceof TercetError && cause.code === 'service_unavailable') return false;
-    throw cause;
-  }
 }
 
 function sharingOf({ services }: HttpExchange): DatabaseSharingServices {

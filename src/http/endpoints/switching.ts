@@ -100,15 +100,8 @@ function blockersToJson(blockers: StrategySwitchSurvey['blockers']): readonly ob
   return blockers.map(({ kind, node, reason }) => ({ code: kind, node, text: reason }));
 }
 
-function endedSwitchToJson({
-  endedAtMs,
-  from,
-  identity,
-  startedAtMs,
-  takenBack,
-  to,
-  tries,
-}: EndedStrategySwitch): object {
+function endedSwitchToJson(ended: EndedStrategySwitch): object {
+  const { endedAtMs, from, identity, startedAtMs, takenBack, to, tries } = ended;
   return {
     id: identity,
     outcome: takenBack === undefined ? 'succeeded' : 'taken_back',

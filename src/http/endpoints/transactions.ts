@@ -39,13 +39,10 @@ export async function handleTransaction(exchange: HttpExchange, database: Databa
   requireJsonContentType(exchange);
   await withDocumentsFromBody(exchange, database, 'documents', async (value) => {
     const transaction = await transactionOf(exchange, database, requireJsonObject(value));
-    await refuseTooManyRevisions(
-      exchange,
-      database,
-      transaction.edits.map(({ id }) => id),
-    );
+    const ids = transaction.edits.map(({ id }) => id);
+    await refuseTooManyRevisions(exchange, database, ids);
     const revisions = await database.transact(transaction, exchange.writeOptions);
-    const rows = transaction.edits.map(({ id }, index) => ({ ok: true, id, rev: revisions[index] }));
+    const rows = ids.map((id, index) => ({ ok: true, id, rev: revisions[index] }));
     sendJsonResponse(exchange, 201, rows);
   });
 }

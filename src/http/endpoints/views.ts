@@ -18,7 +18,7 @@ import type {
   ReducedViewRow,
   ReduceFunctionSource,
 } from '../../services/indexes.ts';
-import { attachmentStubsOnly, type DocumentResponseOptions, streamDocument } from '../documents/document-response.ts';
+import { type DocumentOutput, includedDocumentOptions, streamDocument } from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readMultiQueryParameters, readQueryParameters } from '../exchange/read-query-parameters.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
@@ -42,7 +42,7 @@ export async function handleQueryView(exchange: HttpExchange, database: Database
   const queries = isOne ? [await readQueryParameters(exchange, 'view')] : await readMultiQueryParameters(exchange);
   const prepared: PreparedResponse[] = [];
   try {
-    for (const query of queries) prepared.push(await prepare(exchange, database, { view, query, design: definitions }));
+    for (const query of queries) prepared.push(await prepare(exchange, database, definitions, view, query));
     const stream = startStreamedResponse(exchange);
     if (stream === undefined) return;
     if (!isOne) stream.text('{"results":[\n');
@@ -119,13 +119,10 @@ interface PreparedResponse {
 async function prepare(
   exchange: HttpExchange,
   database: Database,
-  {
-    design,
-    query,
-    view,
-  }: { readonly design: DesignDocumentIndexes; readonly view: MapReduceView; readonly query: QueryParameters },
+  design: DesignDocumentIndexes,
+  { definition, reduce }: MapReduceView,
+  query: QueryParameters,
 ): Promise<PreparedResponse> {
-  const { definition, reduce } = view;
   const isRaw = definition.kind === 'map' && definition.collation === 'raw';
   const wanted = parseViewQuery(query, { hasReduce: reduce !== undefined, isRaw });
   const requester = exchange.principal.isAdmin ? undefined : exchange.tenant;
@@ -193,14 +190,8 @@ interface Prefetched<Item> {
   readonly rest: AsyncIterator<Item, unknown>;
 }
 
-interface ViewOutput {
-  readonly exchange: HttpExchange;
-  readonly database: Database;
-  readonly stream: StreamedResponse;
-}
-
 async function writeRows(
-  output: ViewOutput,
+  output: DocumentOutput,
   { first, rest: pages }: Prefetched<readonly string[]>,
   wanted: ViewQuery,
 ): Promise<void> {
@@ -216,7 +207,7 @@ async function writeRows(
   }
 }
 
-async function writeWithDocuments(output: ViewOutput, page: readonly string[], wanted: ViewQuery): Promise<void> {
+async function writeWithDocuments(output: DocumentOutput, page: readonly string[], wanted: ViewQuery): Promise<void> {
   const { stream } = output;
   for (const [at, row] of page.entries()) {
     if (at > 0) stream.text(',\n');
@@ -229,7 +220,7 @@ async function writeWithDocuments(output: ViewOutput, page: readonly string[], w
 
 /** Adds the row's document, or the document that the row's value names. */
 async function writeWithDocument(
-  { stream, database, exchange }: ViewOutput,
+  { stream, database, exchange }: DocumentOutput,
   lines: string,
   { attachments, conflicts }: ViewQuery,
 ): Promise<void> {
@@ -245,8 +236,7 @@ async function writeWithDocument(
   });
   stream.text(`${row.slice(0, -1)},"doc":`);
   if (outcome.kind === 'found') {
-    const view: DocumentResponseOptions = { ...attachmentStubsOnly, content: attachments ? 'all' : 'stubs' };
-    await streamDocument(exchange, database, stream, outcome.document, view);
+    await streamDocument(exchange, database, stream, outcome.document, includedDocumentOptions(attachments));
   } else stream.text('null');
   stream.text('}');
 }

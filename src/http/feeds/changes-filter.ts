@@ -72,12 +72,8 @@ async function functionFilter(
     body: method === 'POST' ? JSON.stringify(body) : undefined,
     peer: incoming.socket.remoteAddress ?? '',
   });
-  return exchange.services.functions.filter(
-    database,
-    filterName,
-    request,
-    principal.isAdmin ? undefined : exchange.tenant,
-  );
+  const requester = principal.isAdmin ? undefined : exchange.tenant;
+  return exchange.services.functions.filter(database, filterName, request, requester);
 }
 
 /** Headers with CouchDB's capitals (`User-Agent`), without credentials: other users may have written the filter function. */

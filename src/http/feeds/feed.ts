@@ -39,23 +39,13 @@ export function startFeedResponse(
   const contentType = kind === 'eventsource' ? 'text/event-stream' : 'application/json';
   const stream = startStreamedResponse(exchange, { contentType, live: kind !== 'normal' });
   if (stream === undefined) return undefined;
-  return new ChangesFeedResponse(exchange, { kind, since: since ?? query.get('since') ?? '0', stream, timing });
+  return new ChangesFeedResponse(exchange, { kind, since: since ?? query.get('since') ?? '0', stream }, timing);
 }
 
-function parseFeedMode(name: string | undefined): ChangesFeedMode {
-  switch (name) {
-    case undefined:
-    case 'normal':
-      return 'normal';
-    case 'longpoll':
-    case 'continuous':
-    case 'eventsource':
-      return name;
-    case 'live':
-      return 'continuous';
-    default:
-      throw failure('bad_request', 'Supported `feed` types: normal, continuous, live, longpoll, eventsource');
-  }
+function parseFeedMode(name = 'normal'): ChangesFeedMode {
+  if (name === 'live') return 'continuous';
+  if (name === 'normal' || name === 'longpoll' || name === 'continuous' || name === 'eventsource') return name;
+  throw failure('bad_request', 'Supported `feed` types: normal, continuous, live, longpoll, eventsource');
 }
 
 /**
@@ -109,17 +99,13 @@ export class ChangesFeedResponse {
 
   constructor(
     exchange: HttpExchange,
-    settings: {
-      readonly kind: ChangesFeedMode;
-      readonly since: string;
-      readonly stream: StreamedResponse;
-      readonly timing: Timing;
-    },
+    settings: Pick<ChangesFeedResponse, 'kind' | 'since' | 'stream'>,
+    timing: Timing,
   ) {
     this.kind = settings.kind;
     this.since = settings.since;
     this.stream = settings.stream;
-    this.#timing = settings.timing;
+    this.#timing = timing;
     this.#exchange = exchange;
     this.#stopWatching = exchange.whenOver(() => {
       this.#clientAbort.abort(clientDisconnectedError);

@@ -124,7 +124,7 @@ async function loadIndexesAfterWrites(database: Database, id: string): Promise<r
 
 /** The same definition gets the same name on every node. */
 function digestOf(name: string | undefined, { filter, spec }: CreateIndexRequest): string {
-  const text = canonicalJson([name ?? null, spec.fields, spec.descending, filter], limits.jsonDepthMax);
+  const text = textOf([name ?? null, spec.fields, spec.descending, filter]);
   return createHash('sha1').update(text).digest('hex');
 }
 
@@ -223,12 +223,8 @@ async function changeOnce(
   const isEmpty = Object.keys(after).length === 1;
   const revision = document && { _rev: document.revision };
   const value = { ...(isEmpty ? { _deleted: true } : after), _id: id, ...revision };
-  const incoming = await admitDocumentWrite(
-    exchange,
-    database,
-    { id, parsed: parseIncomingDocument(exchange, value) },
-    value,
-  );
+  const parsed = parseIncomingDocument(exchange, value);
+  const incoming = await admitDocumentWrite(exchange, database, { id, parsed }, value);
   await validateDesignDocument(exchange, incoming);
   const kept = isEmpty ? [] : (document?.attachments ?? []).map(({ name }) => ({ kind: 'keep', name }) as const);
   const edit = buildDocumentEdit(exchange, incoming, document?.revision, kept);

@@ -60,10 +60,9 @@ export async function* scanQueryCandidates(
 }
 
 /** Yields undefined for a row without a document, so that the caller can let other requests run. */
-function candidates(
-  execution: MangoQueryExecution,
-  plan: QueryPlan,
-): AsyncIterable<QueryCandidateDocument | undefined> | [] {
+type CandidateScan = AsyncIterable<QueryCandidateDocument | undefined>;
+
+function candidates(execution: MangoQueryExecution, plan: QueryPlan): CandidateScan | [] {
   switch (plan.kind) {
     case 'nothing':
       return [];
@@ -78,10 +77,7 @@ function candidates(
 
 // --- by id
 
-async function* scanById(
-  execution: MangoQueryExecution,
-  ids: FieldValueIntervals,
-): AsyncGenerator<QueryCandidateDocument | undefined> {
+async function* scanById(execution: MangoQueryExecution, ids: FieldValueIntervals): CandidateScan {
   const { counts, database, request } = execution;
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
@@ -131,10 +127,7 @@ function compareIds(a: string, b: string): number {
 
 // --- through indexes
 
-async function* scanIndex(
-  execution: MangoQueryExecution,
-  { index, ranges }: IndexScan,
-): AsyncGenerator<QueryCandidateDocument | undefined> {
+async function* scanIndex(execution: MangoQueryExecution, { index, ranges }: IndexScan): CandidateScan {
   const { counts, request } = execution;
   const { bookmark, wanted } = request;
   const { design, name } = index;
@@ -161,22 +154,14 @@ async function skippedByKey({ request: { selector }, skipping }: MangoQueryExecu
 }
 
 /** Yields documents by id, in the same order as a read of all documents. */
-async function* scanUnion(
-  execution: MangoQueryExecution,
-  scans: readonly IndexScan[],
-): AsyncGenerator<QueryCandidateDocument | undefined> {
+async function* scanUnion(execution: MangoQueryExecution, scans: readonly IndexScan[]): CandidateScan {
   const { counts, request } = execution;
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
   const ids = new Set<string>();
   for (const { index, ranges } of scans) {
     const opened = await openIndex(execution, index);
-    for await (const { id } of rowsOf(opened, {
-      ranges,
-      descending: false,
-      after: undefined,
-      first: rowsAtOnceMax,
-    })) {
+    for await (const { id } of rowsOf(opened, { ranges, descending: false, after: undefined, first: rowsAtOnceMax })) {
       counts.keys += 1;
       ids.add(id);
       if (ids.size > unionIdsMax) {
