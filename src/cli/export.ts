@@ -71,15 +71,22 @@ async function writeFile({ node, operands, progress, values }: CliCommandContext
 }
 
 function exportOptions(values: CliFlagValues, path: string): ExportOptions {
-  const ending = /\.(json|csv)(?:\.gz)?$/i.exec(path)?.[1]?.toLowerCase() ?? 'jsonl';
   const selector = values.get('selector')?.[0];
   return {
-    format: parseEnumFlag(values, 'format', formats) ?? formats[ending]!,
+    format: parseEnumFlag(values, 'format', formats) ?? formatOfFileName(path),
     selector: selector === undefined ? undefined : selectorOf(selector),
     fields: parseCommaListFlag(values, 'fields'),
     withoutAttachments: values.has('no-attachments'),
     plain: values.has('plain'),
   };
+}
+
+/** A name that promises another kind of table is refused, because its reader could not open JSON lines. */
+function formatOfFileName(path: string): ExportFormat {
+  const ending = /\.(json|csv|tsv|xlsx?|ods)(?:\.gz)?$/i.exec(path)?.[1] ?? 'jsonl';
+  const format = formats[ending.toLowerCase()];
+  if (format !== undefined) return format;
+  throw new OptionsError(`Documents cannot be written as .${ending}: name a .csv file, which spreadsheets open.`);
 }
 
 function selectorOf(text: string): JsonObject {
