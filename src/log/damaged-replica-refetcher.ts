@@ -1,10 +1,10 @@
 /**
- * Repairs single-leader databases that the disk of this node damaged. It fetches them whole from the leader, as a node does that
- * was away too long (state-transfer/snapshot-fetcher.ts). The same revisions come with the same sequences.
+ * A background task of ReplicatedLog that repairs databases which the disk of this node damaged, if a Raft log carries their
+ * content. It fetches them in full from the leader, as a snapshot (snapshot-fetcher.ts), so revisions keep their sequences.
  *
  *     a value changed ─► this node leads? then another takes over ─► the database comes anew ─► the old records are swept
  *
- * A replica that is lacking since a switch of strategy (catalog/switch-cutover.ts) comes in the same way.
+ * A replica that needs a bootstrap after a switch of strategy (catalog/switch-cutover.ts) comes in the same way.
  *
  * Left out: multi-leader and leaderless databases, because each of their replicas may have revisions that no other has.
  */
@@ -41,7 +41,7 @@ export function waitForReplicaRepairToStart(clock: Clock): Promise<void> {
 
 export class DamagedReplicaRefetcher extends BackgroundTask {
   readonly #context: DamagedReplicaRefetcherContext;
-  /** The names of the damaged databases that the log mentioned last. */
+  /** The names of the damaged databases in the last warning. */
   #loggedNames = '';
 
   constructor(context: DamagedReplicaRefetcherContext) {
@@ -76,7 +76,6 @@ export class DamagedReplicaRefetcher extends BackgroundTask {
     await target.idle();
   }
 
-  /** The damaged databases, with the references that the group has for them. */
   #findDamaged(): readonly (readonly [reference: number, name: string])[] {
     const { catalog, databases, store } = this.#context;
     const { keys } = store.damage();

@@ -1,4 +1,7 @@
-/** Who leads a group, for requests that need the leader, or data that is as current as its own. */
+/**
+ * Tells request handlers where the leader of a Raft group is, and lets them wait for a leader or a read barrier. Cluster extends
+ * it and RegionManager has one; the HTTP layer uses both as LeadershipServices.
+ */
 
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';

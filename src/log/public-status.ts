@@ -1,4 +1,4 @@
-/** The group's status in the words that HTTP shows. */
+/** Converts the internal status of a Raft group to the form that the HTTP API reports. Cluster and RegionManager call it. */
 
 import { majoritySizeOf } from '../replication/quorum.ts';
 import type { RaftGroupStatus } from '../services/node-services.ts';

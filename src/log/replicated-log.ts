@@ -1,6 +1,6 @@
 /**
- * A log that carries databases, as one node has it. A node has two: the cluster's, and that of its region. They differ in their
- * content and their founders ({@link ReplicatedLogOpenOptions}), and share everything else:
+ * Assembles a Raft log that carries databases, with its write path and snapshot transfer. A node (node.ts) has two: the
+ * cluster's, and that of its region. They differ in content and founders ({@link ReplicatedLogOpenOptions}), and share the rest:
  *
  *     group/             members, elections, the entries on disk
  *     writes/            edits become entries on the leader; followers forward theirs

@@ -1,4 +1,4 @@
-/** Hands leadership over when an operator asks for it, and explains each refusal. The node that takes over is in leader-promotion.ts. */
+/** Handles an operator's request to transfer Raft leadership, and turns each refusal into an HTTP error. Cluster calls it. */
 
 import { failure, type TercetError } from '../errors/errors.ts';
 import type { LeadershipTransferOutcome } from './group/raft/events.ts';

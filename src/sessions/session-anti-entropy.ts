@@ -1,4 +1,7 @@
-/** The comparisons of leaderless replicas that sessions need. However many requests wait, they share one round with each peer. */
+/**
+ * Runs anti-entropy between leaderless replicas on demand, so that a client's session can read its writes at another node.
+ * SessionConsistencyManager calls it. However many requests wait, they share one round with each peer.
+ */
 
 import type { Database } from '../database/database.ts';
 import { TercetError } from '../errors/errors.ts';
@@ -6,7 +9,7 @@ import type { Clock } from '../runtime/ports.ts';
 import { sleepOnClock } from '../runtime/sleep.ts';
 import type { AntiEntropyResult, LeaderlessServices } from '../services/leaderless-services.ts';
 
-/** A replica that changes all the time is spread this often. */
+/** A replica that changes all the time is compared with its peers this often. */
 const spreadMs = 1_000;
 
 export interface SessionAntiEntropyContext {
@@ -22,7 +25,7 @@ export class SessionAntiEntropyRounds {
   /** By peer and database. A round that has begun may miss data that a client saw since, so requests share only the next one. */
   readonly #running = new Map<string, Promise<boolean>>();
   readonly #next = new Map<string, Promise<boolean>>();
-  /** The last place of each replica that a session has seen. */
+  /** The last sequence of each replica that a session has seen. */
   readonly #seen = new WeakMap<Database, number>();
   readonly #spreading = new Set<Database>();
   #isClosed = false;

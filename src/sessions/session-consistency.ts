@@ -1,11 +1,12 @@
 /**
- * Brings a replica as far as a client has been at other nodes. Mostly the replica knows that it is that far. If not, the node asks
- * all peers, and each one that has the data names a place in its own feed that includes it:
+ * Session consistency (read your writes, monotonic reads) for multi-leader and leaderless databases. The HTTP layer calls it to
+ * wait until the local replica has the data that a client saw at other nodes. Mostly the replica knows that it has. If not, the
+ * node asks all peers, and each one that has the data names a position in its own feed that includes it:
  *
  *     the client has seen Seoul through 42 ─► Paris: "within my 17" ─► the leader here: "within our 90" ─► 90 is applied here
  *
- * So a mark follows its data through any topology, and the node that gave it out may be down. Multi-leader data comes by itself. A
- * leaderless replica compares itself with a peer that has the data.
+ * So a session position follows its data through any topology, and the node that gave it out may be down. Multi-leader data comes
+ * by itself. A leaderless replica compares itself with a peer that has the data.
  */
 
 import { leaderWaitTimeoutMs } from '../config/config.ts';
@@ -33,7 +34,7 @@ type SessionsContext = SessionPeerRequestsContext &
     readonly peers: () => readonly string[];
   };
 
-/** The peers that were asked about one mark. A peer has at most one open question, and a silent one delays no other. */
+/** The peers that were asked about one position. A peer has at most one open request, and a silent one delays no other. */
 interface Inquiry {
   readonly open: Set<string>;
   readonly responses: Map<string, SessionDataAvailability | undefined>;
@@ -106,7 +107,7 @@ export class SessionConsistencyManager implements SessionConsistencyService {
       const equivalent = [position, ...holders.map(({ within }) => within)];
       if ((await this.#requests.localAvailability(database, equivalent)).kind === 'holds')
         return { where: 'here', positions: [position] };
-      // The replica of the mark exists no more, so no wait would bring anything.
+      // The replica of the position exists no more, so no wait would bring anything.
       if (peers().every((peer) => responses.get(peer)?.kind === 'lacks')) return { where: 'nowhere', positions: [] };
       if (wait === 'briefly' && holders.length === 0 && responses.size >= peers().length) break;
       for (const peer of peers()) this.#inquire(inquiry, peer, database, equivalent).catch(this.#context.onDefect);

@@ -1,4 +1,7 @@
-/** The questions with which a node finds out whether another replica has data that a client may have seen, and their answers. */
+/**
+ * The peer requests by which SessionConsistencyManager asks other replicas whether they have data that a client's session has
+ * seen, and the handlers that answer them.
+ */
 
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
@@ -24,6 +27,7 @@ export type SessionDataAvailability = DecodedValueOf<typeof sessionPositionsMess
 interface RequestEnvelope<Payload> {
   readonly name: string;
   readonly identity: string | undefined;
+  /** The payload. The key is part of the wire format. */
   readonly question: Payload;
 }
 
@@ -45,13 +49,13 @@ const position = json.unionOf<SessionPosition, 'kind'>('kind', {
 const availability = json.union('kind', {
   /** The replica has the data within this part of its own feed. */
   holds: { within: json.object({ kind: json.oneOf('place', 'entry'), ...inFeed }) },
-  /** The mark names the replica, which is being filled again. */
+  /** The position names the replica, which is bootstrapping again. The key is part of the wire format. */
   filling: {},
   lacks: {},
 });
 const idsWithLeaves = json.array(json.tuple(json.string, json.strings));
 
-/** The marks all stand for the same data. */
+/** The positions all stand for the same data. */
 export const sessionPositionsMessage = declarePeerRequest(
   'sessionPositions',
   declarationOf(json.array(position), availability),
@@ -96,15 +100,15 @@ export class SessionPeerRequests {
     if (placement?.isOwner === false) return { kind: 'lacks' };
     if (placement?.isCaughtUp === false) return { kind: own === undefined ? 'lacks' : 'filling' };
     if (own !== undefined) {
-      // A write may be acknowledged before it is applied here, and by stand-ins alone before it is on this disk.
+      // A write may be acknowledged before it is applied here, and by fallback nodes alone before it is on this disk.
       const isApplied = own.kind === 'holders' ? own.nodes.length > 1 : database.feed.hasReached(own);
       if (!isApplied) await database.ensureFullCommit();
-      // The directory was put back, and the feed has given that place to another change.
+      // The directory was put back, and the feed has given that sequence to another change.
       if (own.kind !== 'holders' && own.chapter !== undefined && !database.feed.hasReached(own))
         return { kind: 'lacks' };
     } else if (!positions.some((position) => position.kind !== 'holders' && database.feed.hasReached(position)))
       return { kind: 'lacks' };
-    // The leader of a region notes a copy once it is committed, and applies it later.
+    // The leader of a region records a copy once it is committed, and applies it later.
     else if (databases.replication(database.name).region !== undefined) await database.ensureFullCommit();
     const namesChapter = positions.some((position) => position.kind !== 'holders' && position.chapter !== undefined);
     return {

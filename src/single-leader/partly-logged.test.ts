@@ -51,7 +51,7 @@ describe('A request of which something is logged', () => {
 describe('A long request', () => {
   const many = Array.from({ length: 1_500 }, (_, n) => documentEdit(`doc-${n}`, {}));
 
-  it('is checked and logged a part at a time, and others have their turn in between', async () => {
+  it('is checked and logged a part at a time, and other work runs in between', async () => {
     const { ledger, log } = await opened();
     const { answer } = log;
     const ticks = new Set<number>();

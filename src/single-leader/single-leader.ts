@@ -1,6 +1,6 @@
 /**
- * Single-leader databases of a node. Their writes go through the group's log. Writes that only a deposed leader had come back
- * through the present one.
+ * The single-leader replication strategy, which node.ts registers beside the other two. It routes the writes of such databases
+ * through the cluster's Raft log, and recovers writes that only a deposed leader had.
  */
 
 import type { Cluster } from '../cluster/cluster.ts';

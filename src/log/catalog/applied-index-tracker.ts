@@ -1,4 +1,7 @@
-/** How far this node has applied the log of a group. The work on entries runs one piece after the other. */
+/**
+ * Records how far this node has applied a Raft log, and serializes applying with snapshot transfers. The state machines of the
+ * cluster's log and of a region's log each have one.
+ */
 
 import { TercetError } from '../../errors/errors.ts';
 import { appliedLogPositionKey } from '../../store/keys.ts';
@@ -9,17 +12,14 @@ import type { CommittedLogEntry } from '../group/raft-group.ts';
 export interface AppliedLogIndexTrackerContext {
   readonly store: KeyValueStore;
   readonly group: number;
-  /**
-   * Resolves when data that the disk damaged was fetched from another node, or could have been. No entry can be applied to
-   * damaged data.
-   */
+  /** Resolves once data that the disk damaged was fetched again, or could have been. No entry can be applied to damaged data. */
   readonly repair?: (() => Promise<void>) | undefined;
 }
 
 export class AppliedLogIndexTracker {
   readonly #context: AppliedLogIndexTrackerContext;
   #index: number;
-  /** The last entry that a fetched state contains. Entries up to this index must not be applied again. */
+  /** The last entry that a snapshot contains. Entries up to this index must not be applied again. */
   #snapshotIndex = 0;
   #work: Promise<unknown> = Promise.resolve();
 
@@ -37,12 +37,12 @@ export class AppliedLogIndexTracker {
     return this.#context.group;
   }
 
-  /** Notes that everything up to this entry is applied, after its {@link operation} became durable. */
+  /** Records that everything up to this entry is applied, after its {@link operation} became durable. */
   recordApplied(index: number): void {
     this.#index = index;
   }
 
-  /** Tells that the store now holds a fetched state. Only for work that runs {@link runExclusive}. */
+  /** Call this within {@link runExclusive}, once the store holds the snapshot. */
   snapshotInstalled(index: number): void {
     this.#index = index;
     this.#snapshotIndex = index;
@@ -55,7 +55,7 @@ export class AppliedLogIndexTracker {
     return result;
   }
 
-  /** Runs work on the entries that are news here; once more after a repair, if it met damaged data. */
+  /** Runs work on the entries that no installed snapshot contains; once more after a repair, if it met damaged data. */
   async apply(
     entries: readonly CommittedLogEntry[],
     through: LogPosition,

@@ -1,15 +1,14 @@
 /**
- * Applies the log of a group on this node. The log says which databases there are, and carries everything in the single-leader
- * ones.
+ * The state machine of the cluster's Raft group: the group calls it to apply committed entries to the databases of this node. The
+ * log says which databases exist (the catalog), and carries all content of the single-leader ones.
  *
  * For databases with another strategy the log says only that they exist and how they are set up; their content does not travel by
- * the log. A database of this node alone may have the name of one of the group. It then gives up that name, unless both are
- * multi-leader: in that case it becomes this node's replica of the group's database, just as two nodes replicate databases of the
- * same name.
+ * the log. A node-local database may have the name of one of the group. It then gives up that name, unless both are multi-leader:
+ * in that case it becomes this node's replica of the group's database, just as two nodes replicate databases of the same name.
  *
- * Entries are applied in order, in batches. Consecutive changes of one database become one turn. After a crash the last entries
- * may be applied again. A single-leader database knows the last entry that changed it, and skips repeated ones: otherwise a
- * revision that was purged or forgotten since would return, and take a sequence that the other replicas do not give. Other
+ * Entries are applied in order, in batches. Consecutive changes of one database become one write batch. After a crash the last
+ * entries may be applied again. A single-leader database knows the last entry that changed it, and skips repeated ones: otherwise
+ * a revision that was purged or forgotten since would return, and take a sequence that the other replicas do not give. Other
  * entries change nothing the second time.
  */
 
@@ -52,7 +51,7 @@ export interface CatalogStateMachineContext {
   readonly diskUuid: string;
   /** The region whose log carries the content of multi-leader databases here; undefined: this node writes them by itself. */
   readonly region?: (() => string | undefined) | undefined;
-  /** Called when a database of this node alone had to give its name to one of the group. */
+  /** Called when a node-local database had to give its name to one of the group. */
   readonly onMovedAside: (name: string, newName: string) => void;
   /**
    * Ends the writes of a dropped database whose content the log does not carry. Resolves with whether this node may have
@@ -71,7 +70,7 @@ export interface CatalogStateMachineContext {
 export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases {
   readonly log: AppliedLogIndexTracker;
   /**
-   * By the number of its records: the place at which a replica was equal to the base of a switch. A node that replays two switches
+   * By database number: the sequence at which a replica was equal to the base of a switch. A node that replays two switches
    * learns from this that its replica has no write of its own.
    */
   readonly baseSequences = new Map<number, number>();
@@ -100,12 +99,10 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     });
   }
 
-  /** The names that the group's databases have on this node. */
   names(): ReadonlyMap<DatabaseRef, string> {
     return this.#names;
   }
 
-  /** The names of the databases whose content the log carries. */
   loggedNames(): ReadonlyMap<DatabaseRef, string> {
     return new Map([...this.#names].filter(([reference]) => this.#isLogged(reference)));
   }
@@ -114,7 +111,6 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     return isLogReplicated(this.#context.databases.replication(name));
   }
 
-  /** Tells the catalog that the store now holds a fetched state. Only for work that runs {@link AppliedLogIndexTracker.alone}. */
   snapshotInstalled(index: number): void {
     this.log.snapshotInstalled(index);
     this.#forced = undefined;
@@ -122,7 +118,6 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     this.#readNames();
   }
 
-  /** The name of the database that is this node's replica of the given one, or can become it. Undefined: it has to be created. */
   replicaOf({ choice, identity, name, reference }: CatalogDatabaseDescriptor): string | undefined {
     const { databases } = this.#context;
     const known = this.#names.get(reference);
@@ -132,7 +127,6 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     return databases.replication(name).reference === undefined ? name : undefined;
   }
 
-  /** The options with which this node creates its replica. */
   createOptions({ choice, identity, reference }: CatalogDatabaseDescriptor): CreateDatabaseOptions {
     const region = isPullReplicated(choice) ? this.#region() : undefined;
     return {
@@ -146,7 +140,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
   }
 
   /**
-   * Renames a database of this node alone, so that one of the group can have its name.
+   * Renames a node-local database, so that one of the group can have its name.
    * @param into the identity of that one, if the documents then move into it
    */
   async freeName(name: string, into?: string): Promise<void> {
@@ -157,7 +151,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     if (isNameTaken) await this.renameToNodeLocal(name, into);
   }
 
-  /** Renames a database that the group does not have, or does not have any more. It becomes a database of this node alone. */
+  /** Renames a database that the group does not have, or does not have any more. It becomes node-local. */
   async renameToNodeLocal(name: string, into?: string): Promise<void> {
     const { databases, onMovedAside } = this.#context;
     const database = databases.get(name);
@@ -173,7 +167,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     onMovedAside(name, newName);
   }
 
-  /** The place of a dropped database that has to stay on this node; undefined: it may be deleted. */
+  /** The node-local form of a dropped database that has to stay here; undefined: it may be deleted. */
   async keepDroppedIfNeeded(name: string): Promise<ReplacementDatabase | undefined> {
     const { databases, keepsDropped } = this.#context;
     if (this.logsContentOf(name) || (await keepsDropped?.(name)) !== true) return undefined;
@@ -201,7 +195,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
       store: this.#context.store,
       log: this.log,
       database: (reference) => this.database(reference),
-      // The other databases take nothing but settings from this log. They keep their counters when a state is fetched.
+      // The other databases take nothing but settings from this log. They keep their counters when a snapshot is installed.
       tracksAppliedIndex: (reference) => this.#isLogged(reference),
     });
     for (const { index, term, data } of entries) {
@@ -249,10 +243,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     this.#names.set(reference, name);
   }
 
-  /**
-   * Makes a database of this node alone the replica of one of the group. It keeps content and incarnation; its writes take
-   * another way.
-   */
+  /** Makes a node-local database the replica of one of the group. It keeps its content and its incarnation. */
   async #adopt(descriptor: CatalogDatabaseDescriptor): Promise<void> {
     const { databases, store } = this.#context;
     const { name } = descriptor;

@@ -1,6 +1,7 @@
 /**
- * Copies that a node has reported as equal to the base of a switch. The cluster may then end the old database and delete the base,
- * so such a copy has to outlive a crash. A note takes the place of the marker by which the next start would remove its records.
+ * Records on disk that this node's copy of a database equals the base replica of a strategy switch. The cluster may then delete
+ * the base, so the copy has to outlive a crash: the record replaces the marker by which the next start would remove the copy.
+ * LiveReplicaCopy writes the record, and switch-cutover.ts turns the copy into the new replica.
  */
 
 import type { FeedPosition } from '../../replication/feed-position.ts';
@@ -9,7 +10,7 @@ import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 
 export interface CaughtUpReplicaCopy {
   readonly name: string;
-  /** The switch, and the try in which the copy was reported. */
+  /** The log indexes that identify the switch, and the attempt in which the copy was reported. */
   readonly prepared: number;
   readonly closed: number;
   /** The reserved number under which the records are. */

@@ -1,6 +1,7 @@
 /**
- * Applies the writes in a stretch of a group's log. Consecutive writes of one database become one turn, or several
- * if they cost too much for one. Attachments go to the disk together, before the writes that may name them.
+ * Applies a run of committed writes from a Raft log to the databases, for the state machines of the cluster and of a region.
+ * Consecutive writes of one database become one write batch, or several if they cost too much for one. Attachments go to the disk
+ * together, before the writes that may name them.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -18,16 +19,14 @@ import type { DatabaseRef, LoggedRevision, RaftCommand } from './raft-commands.t
 
 type BatchCommand = Extract<RaftCommand, { kind: 'write' | 'local' | 'purge' | 'settings' }>;
 type BlobCommand = Extract<RaftCommand, { kind: 'chunk' | 'blob' }>;
-/** A command about what is in a database. */
 export type DatabaseContentCommand = BatchCommand | BlobCommand;
 
-/** A command with the index of its log entry. */
 interface PendingCommand {
   readonly index: number;
   readonly command: BatchCommand;
 }
 
-/** The most commands, and revisions in them, of one turn. During a longer turn the node would not answer its peers. */
+/** The most commands, and revisions in them, of one write batch. During a longer one the node would not answer its peers. */
 const COMMANDS_PER_BATCH = 256;
 const REVISIONS_PER_BATCH = 2_048;
 /**
@@ -36,7 +35,7 @@ const REVISIONS_PER_BATCH = 2_048;
  */
 const APPLY_DELAY_MS_MAX = 10;
 
-/** The store reads the patience when it makes the batch, because a client may have begun to wait by then. */
+/** The store reads the delay when it makes the batch, because a client may have begun to wait by then. */
 class ApplyCommitOptions implements StoreCommitOptions {
   readonly #isAwaited: () => boolean;
 
@@ -54,10 +53,7 @@ export interface CommittedWriteApplierContext {
   readonly log: AppliedLogIndexTracker;
   /** Undefined for a database that was dropped. */
   readonly database: (reference: DatabaseRef) => Database | undefined;
-  /**
-   * Whether this log carries the content of the database. Such a database knows the last entry that changed it, and skips
-   * repeated ones.
-   */
+  /** Whether this log carries the database's content. The database then knows its last entry, and skips repeated ones. */
   readonly tracksAppliedIndex: (reference: DatabaseRef) => boolean;
 }
 
@@ -72,12 +68,12 @@ export class CommittedWriteApplier {
 
   /** Undefined when there is nothing to wait for: attachments that follow each other then go to the disk together. */
   take(index: number, command: DatabaseContentCommand): Promise<void> | undefined {
-    // The replica will come whole, with this entry.
+    // The snapshot that bootstraps the replica will include this entry.
     if (command.kind !== 'settings' && this.#context.database(command.database)?.needsBootstrap === true)
       return undefined;
     if (isBlobCommand(command)) {
       const installing = this.#install(command);
-      installing.catch(() => undefined); // The error is thrown where `contents` is awaited.
+      installing.catch(() => undefined); // The error is thrown by `whenBlobsStored`.
       this.#blobWrites.push(installing);
       return undefined;
     }
@@ -90,7 +86,7 @@ export class CommittedWriteApplier {
     const pending = this.#waiting.get(command.database) ?? [];
     pending.push({ index, command });
     this.#waiting.set(command.database, pending);
-    // New settings count from the next turn on. They have to count for the same writes on every replica, so they end this turn.
+    // New settings count from the next batch on. They must count for the same writes on every replica, so they end this batch.
     return isFull(pending) || command.kind === 'settings' ? this.flush(command.database) : undefined;
   }
 
@@ -113,8 +109,8 @@ export class CommittedWriteApplier {
   }
 
   /**
-   * Runs the last turns. The very last one also records how far entries are applied. It runs after the others are durable, so the
-   * record never says too much.
+   * Writes the last batches. The very last one also records how far entries are applied. It runs after the others are durable, so
+   * the record never says too much.
    */
   async end(through: LogPosition, isAwaited: () => boolean): Promise<void> {
     await this.whenBlobsStored();
@@ -141,7 +137,7 @@ export class CommittedWriteApplier {
     });
   }
 
-  /** Returns the commands that had room. An entry is never split, because the database only records whole entries as applied. */
+  /** Returns the commands that fit. An entry is never split, because the database only records whole entries as applied. */
   #applyInBatch(batch: WriteBatch, pending: readonly PendingCommand[], database: Database): PendingCommand[] {
     return Array.from(takeUntilBatchFull(batch, pending), (one) => {
       const { command, index } = one;

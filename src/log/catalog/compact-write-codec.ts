@@ -1,6 +1,6 @@
 /**
- * The bytes of ordinary document writes. Nearly all entries of the log are such writes, so they have a format that costs little
- * to make and to read.
+ * The compact binary format of ordinary document writes in a Raft log. Nearly all entries are such writes, so they must cost
+ * little to encode and decode. raft-commands.ts tries this format before its general one.
  *
  *   u8 format │ u48 database │ u8 told early │ u16 count │ revisions: id │ u8 deleted │ u48 generation │ u16 digests │
  *   digests, 16 bytes each, newest first │ u32 length │ body
@@ -8,8 +8,8 @@
  * In the log of a region, the identity of the database stands before the revisions, and `u48 ms │ u32 counter │ author` before each
  * length: the revision's stamp. The counter is {@link noStamp} for a revision without one.
  *
- * The length of an id stands before its UTF-8 bytes. The general format (raft-commands.ts) takes revisions with attachments, parents
- * or marks, and revisions from elsewhere whose ids have another form.
+ * The length of an id stands before its UTF-8 bytes. The general format (raft-commands.ts) takes revisions with attachments,
+ * parents or field versions, and revisions from elsewhere whose ids have another form.
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
@@ -39,7 +39,7 @@ const withoutStamp: HlcStamp = { ms: 0, counter: noStamp, node: '' };
 /** A longer body is passed on without a copy. */
 const copiedBytesMax = 1_000_000;
 
-/** The bytes are all pieces, one behind the other. Undefined: the write needs the general format. */
+/** Returns the bytes in pieces. Undefined: the write needs the general format. */
 export function encodeCompactWriteCommand({
   database,
   identity,

@@ -1,5 +1,6 @@
 /**
- * The former log of a node that a forced membership left behind, if that log had more entries than the group knows.
+ * Records where this node's Raft log diverged from the group's, after a forced membership left the node behind. The snapshot
+ * installation writes the record, and the recovery of a deposed leader's writes (recovered-write-sender.ts) reads it.
  *
  * The log names a database by the index of the entry that created it, and both sides of a forced membership go on with
  * the same indexes:
@@ -7,8 +8,8 @@
  *     here        … 6 │ 7 create "lost"   8 a document of database 7        the group   … 6 │ 7 create "payroll"
  *                 both ┘
  *
- * The node brings its own writes to the group only after it has fetched the group's state. So before that state replaces the old
- * one, the node notes the last entry that both logs share, and which databases the old indexes meant.
+ * The node brings its own writes to the group only after it has fetched a snapshot. So before the snapshot replaces its data, the
+ * node records the last entry that both logs share, and which databases the old indexes meant.
  */
 
 import { formerRaftLogsKey } from '../../store/keys.ts';
@@ -38,10 +39,10 @@ export interface DivergedLogRecord {
   readonly databases: readonly (readonly [DatabaseRef, DatabaseNameAndIdentity])[];
 }
 
-/** Operations that note the former log. They belong in the batch that exchanges the state. */
+/** The operations belong in the batch that installs the snapshot. */
 export function putDivergedLogOperations(store: KeyValueStore, diverged: DivergedLogRecord): readonly StoreOperation[] {
   const known = readDivergedLogs(store);
-  // The first note of a lineage stays. A later state of the same lineage also replaces entries that came from the group.
+  // The first record of a lineage stays. A later snapshot of the same lineage also replaces entries that came from the group.
   if (diverged.lineage === 0 || known.some(({ lineage }) => lineage === diverged.lineage)) return [];
   return [{ kind: 'put', key: formerRaftLogsKey, value: Buffer.from(JSON.stringify([...known, diverged])) }];
 }
@@ -62,10 +63,7 @@ export interface LogEpochHistory {
   readonly lastIndex: number;
 }
 
-/**
- * The last entry up to which two logs are surely equal. Each term has one leader, so they are equal while both are in the same
- * epoch.
- */
+/** Each term has one leader, so two logs are surely equal while both are in the same epoch. */
 export function findLastCommonLogPosition(left: LogEpochHistory, right: LogEpochHistory): LastCommonLogPosition {
   const isSame = (one: LeaderEpoch, other: LeaderEpoch) =>
     one.term === other.term && one.leader === other.leader && one.firstIndex === other.firstIndex;
@@ -77,10 +75,7 @@ export function findLastCommonLogPosition(left: LogEpochHistory, right: LogEpoch
   return { term: shared.term, index };
 }
 
-/**
- * The last entry that surely belongs to the epoch. The next epoch may begin with a forced membership, which stands one entry
- * before it.
- */
+/** The last entry that surely belongs to the epoch. A forced membership may stand one entry before the next epoch. */
 function lastIndexOfEpoch({ epochs, lastIndex }: LogEpochHistory, at: number): number {
   return (epochs[at + 1]?.firstIndex ?? lastIndex + 1) - 2;
 }

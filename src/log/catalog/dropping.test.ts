@@ -71,7 +71,7 @@ it('one that is created and dropped before its creator is answered is of unknown
   await expect(creating).rejects.toMatchObject({ error: 'write_outcome_unknown' });
 });
 
-it.each(['log', 'state'])('a drop that comes by the %s keeps only replicas with later writes', async (path) => {
+it.each(['log', 'snapshot'])('a drop that comes by the %s keeps only replicas with later writes', async (path) => {
   const replication = { strategy: 'multi-leader' } as const;
   const entries = logOf(
     { kind: 'create', name: 'notes', incarnation: 'aa', replication },

@@ -79,7 +79,7 @@ it('all replicas count alike after it, wherever in the log they heard of it, and
   expect(incarnationsOf(early).ledger).not.toBe(ledger);
 });
 
-it.each(['changes', 'whole'] as const)('a state that is fetched as %s brings it along', async (scope) => {
+it.each(['changes', 'whole'] as const)('a snapshot that is fetched as %s brings it along', async (scope) => {
   const { log, leader, forced } = await opened();
   const follower = await openScriptedFollower();
   await applyEntriesInBatches(follower, log.entries, [1]);

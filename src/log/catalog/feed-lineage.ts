@@ -1,11 +1,12 @@
 /**
- * A single-leader database counts its changes under another incarnation after a membership was forced.
+ * Gives single-leader databases a new incarnation after a forced Raft membership, so that positions in their changes feeds stay
+ * unambiguous. The catalog state machine calls it. Write recovery uses it to find a database by its original identity.
  *
  *     log:  create "ledger" 5f1c…   writes   membership forced in term 19b2…   writes   create "orders" 77aa…
  *                                                                                              │
  *     ledger counts under 5f1c… , then under 5f1c….19b2…                                orders under 77aa…
  *
- * The lost side counts its acknowledged writes under 5f1c…, too, so the same place may stand for different changes on the two
+ * The lost side counts its acknowledged writes under 5f1c…, too, so the same sequence may stand for different changes on the two
  * sides. Each replica therefore takes the new incarnation before it applies entries that only the forced membership committed.
  * Both sides share everything that the replica has by then. So a token, old or new, always stands for the changes it was given
  * for.
@@ -63,10 +64,7 @@ export function identityAfterForcedMembership(
   return forced.term > Number.parseInt(lineage, 16) ? `${created}.${forced.term.toString(16)}` : identity;
 }
 
-/**
- * Gives the databases their new incarnations. Their changes feeds end and tell clients to try again, as when a fetched state
- * replaces the data here.
- */
+/** The changes feeds of these databases end and tell clients to try again, as when a snapshot is installed. */
 export async function renewIncarnationsForLineage(
   { databases, store }: { readonly databases: Databases; readonly store: KeyValueStore },
   names: ReadonlyMap<DatabaseRef, string>,

@@ -1,8 +1,10 @@
+/** The view that snapshot transfer has of a Raft group's databases. The state machines of cluster and region implement it. */
+
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import type { AppliedLogIndexTracker } from './applied-index-tracker.ts';
 import type { DatabaseRef } from './raft-commands.ts';
 
-/** A database as a log, or a fetched state, describes it. */
+/** A database as a log or a snapshot describes it. */
 export interface CatalogDatabaseDescriptor {
   readonly name: string;
   readonly reference: DatabaseRef;
@@ -10,7 +12,6 @@ export interface CatalogDatabaseDescriptor {
   readonly choice: ReplicationStrategyChoice;
 }
 
-/** The databases of a group on this node, for nodes that fetch them from each other. */
 export interface RaftGroupDatabases {
   readonly log: AppliedLogIndexTracker;
   /** The names that the group's databases have on this node. */
@@ -21,6 +22,6 @@ export interface RaftGroupDatabases {
   logsContentOf(name: string): boolean;
   /** The name of the database that is this node's replica of the given one, or can become it. Undefined: it has to be created. */
   replicaOf(descriptor: CatalogDatabaseDescriptor): string | undefined;
-  /** Tells that the store now holds a fetched state. Only for work that runs alone; see {@link AppliedLogIndexTracker.alone}. */
+  /** Call this within {@link AppliedLogIndexTracker.runExclusive}, once the store holds the snapshot. */
   snapshotInstalled(index: number): void;
 }

@@ -1,4 +1,7 @@
-/** The incarnation of a replica. replication-choice.ts explains why replicas of one database may have different ones. */
+/**
+ * Derives the incarnation of a database replica: the id of its changes feed. The catalog and the regions call it when they create
+ * a replica. replication-choice.ts explains why replicas of one database may have different incarnations.
+ */
 
 import { isLogReplicated } from '../../config/strategies.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
@@ -7,7 +10,7 @@ import { sha256Digest128 } from '../../runtime/digest.ts';
 const incarnationLength = 16;
 
 /**
- * Gives the same incarnation for the same place, whether the node learned of the database from the log or from a fetched state.
+ * The result is the same whether the node learned of the database from the log or from a snapshot.
  * @param diskOrRegion the disk whose replica counts by itself, or the region whose replicas count alike
  */
 export function deriveReplicaIncarnation(

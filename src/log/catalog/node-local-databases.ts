@@ -1,6 +1,6 @@
 /**
- * A database that the group does not have, or does not have any more, stays on this node under another name, as a database of
- * this node alone.
+ * Sets a database aside under a new name as a node-local one, when the cluster does not have it but its data must not be lost.
+ * The catalog state machine and the snapshot installation call it after a drop, a clash of names or a forced membership.
  *
  *     ledger, identity 7f3a…   ─►   ledger-local-7f3a…
  */
@@ -11,14 +11,13 @@ import { applySettingsChange } from '../../database/writing/local-store-write-pa
 import type { CatalogStateMachine } from './catalog-state-machine.ts';
 import { clusterWideDatabaseIdentityOf } from './replication-choice.ts';
 
-/** The name of a database after it was set aside. */
 export function nodeLocalDatabaseNameOf(name: string, incarnation: string): string {
   const stem = isSystemDatabase(name) ? name.slice(1) : name.slice(0, 200);
   // A lineage follows a point, which no database name may contain.
   return `${stem}-local-${incarnation.replace('.', '-')}`;
 }
 
-/** Sets a database of the group aside, in the same batch that drops it or puts another one in its place. */
+/** Sets a database of the group aside, in the same batch that drops it or replaces it. */
 export async function prepareNodeLocalDatabase(
   { catalog, databases }: { readonly catalog: CatalogStateMachine; readonly databases: Databases },
   name: string,

@@ -1,5 +1,6 @@
 /**
- * The commands in a group's log: changes that every replica applies in the same order.
+ * The commands in the Raft log of the cluster or of a region, and their encoding: changes that every replica applies in the same
+ * order. The leader's write path proposes them, and the state machines decode them.
  *
  * The leader has checked them, so a replica decides nothing: a document write carries the revision that it makes. A crash may
  * repeat the last commands, which change nothing the second time.
@@ -50,16 +51,16 @@ export interface LoggedRevision {
   /** All parents of a merge. The cluster's log has them only for the merges of a rule, also restored ones. */
   readonly parents?: readonly Revision[] | undefined;
   readonly stamp?: HlcStamp | undefined;
+  /** The field versions. The key is part of the log's format. */
   readonly marks?: string | undefined;
 }
 
 /** Only the log of a region has this: a forced membership of the cluster may use a reference a second time. */
 interface WithIdentity {
-  /** The identity of the database. */
   readonly identity?: string;
 }
 
-/** A command that may give places in the feed. */
+/** A command that may add changes to the feed. */
 interface WithChapter extends WithIdentity {
   /** The chapter that begins or goes on with this command; see chapter-tagger.ts. A release that does not know it ignores it. */
   readonly chapter?: string;
@@ -94,7 +95,7 @@ export type RaftCommand =
       readonly database: DatabaseRef;
       readonly replication: ReplicationStrategyChoice;
     }
-  /** An owner of a leaderless database that is gone for good gives its place to another node; see withReplacedOwner. */
+  /** An owner of a leaderless database that is gone for good is replaced by another node; see applyReplicaOwnerReplacement. */
   | {
       readonly kind: 'replace_owner';
       readonly database: DatabaseRef;
@@ -112,7 +113,7 @@ export type RaftCommand =
       readonly revisions: readonly LoggedRevision[];
       /** A client may hear of this write before it is committed. A node that holds it alone must therefore not throw it away. */
       readonly isToldEarly?: true;
-      /** The revisions count only together. Applying does not need this mark, so a node that does not know it may ignore it. */
+      /** The revisions count only together. Applying does not need this flag, so a node that does not know it may ignore it. */
       readonly isTransaction?: true;
       /** The `_revs_limit` of a region's leader, unless it is the default. Replicas hear of the setting at different times. */
       readonly revisionsLimit?: number;
@@ -153,7 +154,7 @@ export function encodeRaftCommand(command: RaftCommand): Uint8Array {
   return concatMessageBuffers(encodeToBuffers(command));
 }
 
-/** Does the same as {@link encodeRaftCommand}. A long command is encoded in several turns of the event loop, so the result is a promise. */
+/** Encodes a long command over several ticks of the event loop, and returns a promise then. */
 export function encodeRaftCommandYielding(command: RaftCommand): Uint8Array | Promise<Uint8Array> {
   const buffers = encodeToBuffers(command);
   return messageByteLength(buffers) > AT_ONCE_BYTES ? concatBuffersYielding(buffers) : concatMessageBuffers(buffers);

@@ -1,5 +1,6 @@
 /**
- * How a database of the group is replicated: the settings in the log, and the settings that each node derives from them.
+ * Converts between the replication settings of a database in the cluster's log and those that each node derives from them, and
+ * validates the owners of leaderless databases. Cluster calls it before it proposes a change, the catalog when it applies one.
  *
  *     log: create "cart", identity 7f3a…, leaderless     n1: incarnation of its own, from identity and disk
  *                                                        n2: another one
@@ -74,9 +75,7 @@ interface PlacementOptions {
   readonly place: ChooseReplicaOwners;
 }
 
-/**
- * Only voters can own replicas. A witness has no documents. A learner may never become a voter, and a database keeps its owners.
- */
+/** A witness has no documents. A learner may never become a voter, and a database keeps its owners. */
 export function canMemberOwnReplicas({ kind }: Pick<RaftMemberStatus, 'kind'>): boolean {
   return kind === 'voter';
 }
@@ -100,10 +99,7 @@ export function assignInitialReplicaOwners(
   return { ...choice, owners: nodes.map((node) => ({ node, disk: disks.get(node)! })) };
 }
 
-/**
- * @throws TercetError `bad_request` for another N: a new owner has to be filled first, and the others have to wait for one that
- * goes
- */
+/** @throws TercetError `bad_request`: a new owner would have to bootstrap first, and the others to wait for one that goes */
 export function requireSameReplicaCount(present: ReplicationStrategyChoice, wanted: ReplicationStrategyChoice): void {
   if (present.settings === undefined || wanted.settings === undefined) return;
   const { n } = present.settings;
@@ -111,10 +107,7 @@ export function requireSameReplicaCount(present: ReplicationStrategyChoice, want
     throw failure('bad_request', `The database keeps its n=${n} replicas: only a switch changes that.`);
 }
 
-/**
- * The new owner as the log will name it. It takes the place of the one that goes.
- * @throws TercetError `bad_request`; `precondition_failed` while the old owner may still answer requests
- */
+/** @throws TercetError `bad_request`; `precondition_failed` while the old owner may still answer requests */
 export function buildReplacementReplicaOwner(
   present: DatabaseReplicationConfig,
   { by, node }: ReplicaOwnerReplacement,
@@ -144,10 +137,7 @@ interface ReassignmentOptions {
   readonly members: readonly RaftMemberStatus[];
 }
 
-/**
- * The same choice with these owners. New ones are marked as joined, because they have to be filled. @throws TercetError
- * `bad_request`
- */
+/** New owners get `joined`, because they have to bootstrap. @throws TercetError `bad_request` */
 export function reassignReplicaOwners(
   present: DatabaseReplicationConfig,
   { joined, members, nodes, settings }: ReassignmentOptions,
@@ -179,7 +169,6 @@ export function applyReplicaOwnerReplacement(
   return { ...present, owners: changed };
 }
 
-/** The identity by which the group knows a database on this node. */
 export function clusterWideDatabaseIdentityOf(databases: Databases, name: string): string {
   const replication = databases.replication(name);
   return 'identity' in replication ? replication.identity : databases.get(name).incarnation;

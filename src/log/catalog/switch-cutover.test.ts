@@ -74,7 +74,7 @@ const anyCase = fc.record({
   way: fc.constantFrom('log', 'state'),
 });
 
-test('a node that meets a switch late loses no write, and shows no replica that only seems whole', async () => {
+test('a node that meets a switch late loses no write, and shows no replica that only seems complete', async () => {
   await fc.assert(
     fc.asyncProperty(anyCase, async ({ from, part, region, switches, way }) => {
       const [base, node] = [await openNode('n1'), await openNode('n2', region)];

@@ -1,5 +1,6 @@
 /**
- * The end of a switch on this node: one batch retires the old database and begins its successor, which has the same name.
+ * Completes a database's switch of replication strategy on this node: one batch retires the old database and begins its successor
+ * of the same name. The catalog calls it for the log entry `succeed`, and the snapshot installation for a switch that was missed.
  *
  *     entry 12: create "notes", identity 7f3a…     entry 90: succeed     "notes" is database 90, identity 5c1d…
  *
@@ -9,9 +10,10 @@
  * A node that took no part in the switch has neither the base nor a copy. It joined later, or was removed and has returned:
  *
  *     the successor has no log     the old records stay as its replica, and the usual copying or comparing goes both ways
- *     it has a log                 the replica is marked as lacking until damaged-replica-refetcher.ts has fetched it whole
+ *     it has a log                 the replica is flagged `needsBootstrap` until damaged-replica-refetcher.ts has fetched it
  *
- * An old replica that does not stay, and may have writes that the base never got, is set aside and moves in.
+ * An old replica that does not stay, and may have writes that the base never got, is set aside. Its documents are then copied
+ * into the successor.
  */
 
 import { isLogReplicated } from '../../config/strategies.ts';
@@ -112,7 +114,7 @@ export function findLocalPreSwitchDatabase(
 /**
  * Decides what takes the place of the predecessor here.
  * @param feeds those that ended with the last switch; without them, their readers begin again
- * @param whole the number under which a fetched state has brought all records of the successor
+ * @param snapshotNumber the number under which a snapshot has brought all records of the successor
  */
 export async function preparePostSwitchReplica(
   context: StrategySwitchCutoverContext,
@@ -148,7 +150,7 @@ export async function preparePostSwitchReplica(
   }
   const number = snapshotNumber ?? (await databases.reserve());
   const needsBootstrap = hasLog && snapshotNumber === undefined;
-  // A replica that is not sealed may be taking a write at this moment.
+  // A replica whose gate is not frozen may be taking a write at this moment.
   const takesNoWrites = isLogReplicated(former) || old.gate.isFrozen;
   const movesIn = !takesNoWrites || ('old' in decided && decided.old === 'moves_in');
   const nodeLocal = movesIn ? [keepReplacedReplica(context, successor, predecessor)] : [];
@@ -213,7 +215,7 @@ function pastOf(
   return [...(replication.past ?? []), ended].slice(-pastMax);
 }
 
-/** Makes the records of the base, or of a copy of it, those of a whole replica of the successor. */
+/** Makes the records of the base, or of a copy of it, those of a caught-up replica of the successor. */
 function continueReplicaOperations(
   store: KeyValueStore,
   number: number,
@@ -221,7 +223,7 @@ function continueReplicaOperations(
   feeds: readonly PreSwitchFeed[] | undefined,
 ): readonly StoreOperation[] {
   const keys = new DatabaseKeyBuilder(number);
-  // All owners count as joined, so an owner without this note is filled before it answers.
+  // All owners count as joined, so an owner without this marker bootstraps before it answers.
   const caughtUp: StoreOperation = {
     kind: 'put',
     key: keys.single(databaseKeyKinds.caughtUp),

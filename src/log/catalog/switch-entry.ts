@@ -1,4 +1,7 @@
-/** Applies the commands of a switch to the record of a database. replication/switch-state.ts decides which of them count. */
+/**
+ * Computes how a log entry of a strategy switch changes the replication settings of a database, for the catalog state machine.
+ * replication/switch-state.ts decides which entries count.
+ */
 
 import type { ActiveStrategySwitch, DatabaseReplicationConfig, EndedStrategySwitch } from '../../database/model.ts';
 import { applySwitchCommand } from '../../replication/switch-state.ts';

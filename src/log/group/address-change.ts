@@ -1,4 +1,4 @@
-/** A member whose address has changed has to tell the group. Its own membership shows the address that the group knows. */
+/** Detects that a Raft membership has an outdated URL for this node, so that the group's maintenance can tell the leader. */
 
 import type { NodeId } from '../../replication/replication-core.ts';
 import type { RaftMembership } from './raft/log-entry.ts';

@@ -1,4 +1,7 @@
-/** Changes that an operator wants in a group: another leader, more or fewer members. Any node may be asked for them. */
+/**
+ * An operator's commands for a Raft group: transfer or force leadership, and add, promote or remove members. They work on any
+ * node. RaftGroup inherits them, and the cluster's admin code (membership-admin.ts, leader-promotion.ts) calls them.
+ */
 
 import type { NodeId } from '../../replication/replication-core.ts';
 import { sleepOnClock } from '../../runtime/sleep.ts';
@@ -11,7 +14,6 @@ import type { RaftGroupRpcEndpoint } from './rpc-endpoint.ts';
 import type { RaftHelloResponse } from './rpc-messages.ts';
 import type { RaftGroupSettings } from './settings.ts';
 
-/** A node that is to become a member. */
 export interface NewRaftMember {
   readonly name: string;
   readonly kind: 'learner' | 'witness';
@@ -38,7 +40,6 @@ export type AddRaftMemberOutcome =
    */
   | 'outdated_witness';
 
-/** One member's answer when all members are asked. */
 export interface RaftMemberProbeResult {
   readonly name: string;
   readonly kind: RaftMemberKind;
@@ -85,8 +86,7 @@ export class RaftGroupAdministration {
    */
   async forcePromotion(voters: readonly string[]): Promise<LeaderPromotionOutcome> {
     const { requests, id, options, record, removal } = this.#supervisor;
-    // A removed node hears nothing from the others, so it looks alone to itself. It may not have asked yet whether it was
-    // removed.
+    // A removed node hears from no other, so it seems to be the last one. It may not have asked yet whether it was removed.
     if (record !== undefined) await removal.poll(record.founders);
     if (this.#supervisor.statusSummary().removal !== undefined) return 'no_voter';
     const { leftBehind = [], lineage = 0, members: known, term } = this.#supervisor.status();
@@ -95,8 +95,7 @@ export class RaftGroupAdministration {
       id,
       ...voters.flatMap((name) => (known.findLast((each) => each.name === name)?.id as NodeId | undefined) ?? []),
     ];
-    // Nodes that return look for this one at the address in the membership. It may have moved since it was last a member of
-    // theirs.
+    // Returning nodes look for this one at the address in the membership, and it may have moved since they last saw it.
     const ownUrl = options.urlOf?.(options.self);
     const members = [...new Set(ids)].map((member) => {
       const url = (member === id ? ownUrl : undefined) ?? known.find((each) => each.id === member)?.url;
@@ -129,10 +128,7 @@ export class RaftGroupAdministration {
       : this.#giveVote({ kind: 'add_witness', ...newcomer }, accompanying);
   }
 
-  /**
-   * Greets a node until it answers. The node's own stream to this one may still be on its way, and its answers before that are
-   * lost.
-   */
+  /** Greets a node until it answers. Its answers are lost until its own stream to this node is open. */
   async #awaitHello(name: string): Promise<RaftHelloResponse | undefined> {
     const { options, settings } = this.#supervisor;
     const deadline = options.clock.monotonic() + settings.helloWaitMsMax;
@@ -175,10 +171,7 @@ export class RaftGroupAdministration {
     return this.#rpc.changeMembers(vote, 'lagging');
   }
 
-  /**
-   * Removes a member. A leader that is removed leads until that is committed. After that there is no leader until another member
-   * misses it.
-   */
+  /** A removed leader leads until that is committed. The group then has no leader until another member misses it. */
   async removeMember(name: string): Promise<MembershipChangeOutcome> {
     const { leftBehind } = this.#supervisor.status();
     const missing = leftBehind?.find((each) => each.id === name || each.name === name);

@@ -1,11 +1,12 @@
 /**
- * Spares members the news of a commit while writes come in a row. The next append tells the commit, too.
+ * Holds back a Raft leader's commit index updates while writes come in a row, because the next append carries the index too.
+ * RaftReplica sends every message of its core through it.
  *
  *     a lone write      append 7 ─► commit 7
  *     writes in a row   append 7 ─► (commit 7 is held, and dropped) ─► append 8 with commit 7 ─► … 3 ms ─► commit 8
  *
- * News is held only if an append overtook the last news to that member. So a client that reads after each write does not wait.
- * The core allows any message to be late or lost, and the next heartbeat tells the commit again.
+ * An update is held only if an append overtook the last update to that member. So a client that reads after each write does not
+ * wait. The core allows any message to be late or lost, and the next heartbeat tells the commit again.
  */
 
 import type { NodeId } from '../../replication/replication-core.ts';
@@ -17,7 +18,7 @@ const heldMsMax = 3;
 type Send = (to: NodeId, message: RaftMessage) => void;
 
 interface MemberChannel {
-  /** When the core gave the last news, if it has sent the member nothing since. */
+  /** When the core gave the last update, if it has sent the member nothing since. */
   commitUpdateAtMs: number | undefined;
   isInBurst: boolean;
   held: { readonly message: RaftMessage; readonly cancel: () => void } | undefined;

@@ -100,7 +100,7 @@ describe('members of a group', () => {
 });
 
 describe('promises of a group', () => {
-  it('are all settled when it closes, those that may come about as unknown', async () => {
+  it('all end when it closes, those that may come about as unknown', async () => {
     const { leader, follower, other } = await startThree();
     follower.setCut(true);
     other.setCut(true);
@@ -181,7 +181,7 @@ describe('promises of a group', () => {
     expect(alone.group.statusSummary().visible).toEqual({ index, term });
   });
 
-  it('are not touched by letters to a disk that is no more', async () => {
+  it('are not touched by messages to a disk that is no more', async () => {
     const alone = await startRaftMember({ name: 'n1', peers: [] });
     const { term, id } = (await waitForRaftLeader([alone])).group.status();
     const from = buildNodeId('n2', 'aaaaaaaa');

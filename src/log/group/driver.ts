@@ -1,5 +1,6 @@
 /**
- * The driver of a replication core: it carries out the effects of the core, and tells the core what happened.
+ * Drives a pure replication state machine such as the Raft core: it feeds the core with ticks, messages and requests, and carries
+ * out its effects on disk and network. RaftReplica runs it in a node, and the simulator with simulated ports.
  *
  *     event ──► core.step ──► persist   one batch on its way to the disk, the rest gathers for the next
  *                             send      at once
@@ -33,9 +34,9 @@ export interface ReplicationDriverPorts<Message, Write, Entry, Notice> {
   /** For how many milliseconds the disk has not answered a write; undefined: it always answers. */
   readonly diskSilentMs?: () => number;
   readonly send: (to: NodeId, message: Message) => void;
-  /** Makes all writes durable in this order, as one batch. The driver does not call it again before it has settled. */
+  /** Makes all writes durable in this order, as one batch. The driver does not call it again before it has called back. */
   readonly persist: (writes: readonly Write[], onDone: DiskWriteCallback) => void;
-  /** Makes entries visible, durably. The driver does not call it again before it has settled. */
+  /** Makes entries visible, durably. The driver does not call it again before it has called back. */
   readonly apply: (entries: readonly Entry[], onDone: DiskWriteCallback) => void;
   /** Called in the order of the effects. The ports for later effects are called after it. */
   readonly notice: (notice: Notice) => void;
@@ -51,13 +52,11 @@ export interface ReplicationDriverOptions<Message, Request, Write, Entry, Notice
   readonly ports: ReplicationDriverPorts<Message, Write, Entry, Notice>;
   /** Milliseconds of monotonic time in one tick of the core. */
   readonly tickMs: number;
-  /**
-   * The timer tells this many ticks as one while the core rests: it has had no request, write or notice for a while. Default: 1.
-   */
+  /** The timer fires once in this many ticks while the core is idle, with no recent request, write or notice. Default: 1. */
   readonly idleTicks?: number;
 }
 
-/** A core rests after this many times `idleTicks` of quiet. Its short waits, for votes and reads, are over by then. */
+/** A core is idle after this many times `idleTicks` of quiet. Its short waits, for votes and reads, are over by then. */
 const idleAfterIntervals = 8;
 
 interface QueuedEvent<Event, Write> {
@@ -116,7 +115,6 @@ export class ReplicationCoreDriver<
     return this.#tick - this.#busyTick >= idleAfterIntervals * this.#idleTicks;
   }
 
-  /** Begins to tick. */
   start(): void {
     this.#busyTick = this.#dueTick();
     this.#drain();
@@ -130,7 +128,6 @@ export class ReplicationCoreDriver<
     this.#events = [];
   }
 
-  /** Tells the core that a peer said something. */
   receive(from: NodeId, message: Message): void {
     this.#enqueue({ kind: 'received', from, message });
   }
@@ -162,7 +159,7 @@ export class ReplicationCoreDriver<
       isDrained = true;
     } finally {
       this.#isStepping = false;
-      // A core that threw broke an invariant: it must not say another word.
+      // A core that threw broke an invariant: it must not send or write anything more.
       if (!isDrained) this.stop();
     }
   }

@@ -77,7 +77,7 @@ function appends(): fc.Arbitrary<unknown> {
 
 const sent = (message: RaftMessage): Uint8Array => concatMessageBuffers(encodeRaftEnvelope({ from, to, message }));
 
-describe('the letters of a group', () => {
+describe('the messages of a group', () => {
   it('come out as they went in, whatever they say', () => {
     fc.assert(
       fc.property(messages(), (message) => {

@@ -1,13 +1,14 @@
 /**
- * The messages between members of a group, as bytes.
+ * The binary wire format of Raft messages. A Raft group encodes and decodes the messages between its members with it, and the
+ * tracing code reads them.
  *
  *   u8 kind │ 8 disk of the sender │ 8 disk of the receiver │ u48 term │ u48 lineage │ the fields of the kind
  *
  *   append_request   u48 previous index │ u48 previous term │ u48 commit │ u32 count │ entries: u48 term │ u8 kind │
- *                    u32 length │ payload; an entry's index follows from its place
+ *                    u32 length │ payload; an entry's index follows from its position
  *
  * Names are not sent, because the transport knows the sender. Both disks are named so that a message to a disk that is gone never
- * reaches the one that took its place. Numbers are big endian; indexes and terms stay below 2^48, as on the disk.
+ * reaches the one that replaced it. Numbers are big endian; indexes and terms stay below 2^48, as on the disk.
  */
 
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
@@ -26,7 +27,7 @@ export interface RaftMessageEnvelope {
   readonly message: RaftMessage;
 }
 
-/** The code of a kind is its place in this list, so new kinds go to the end. */
+/** The code of a kind is its index in this list, so new kinds go to the end. */
 const kinds: readonly RaftMessage['kind'][] = [
   ...(['pre_vote_request', 'pre_vote_response', 'vote_request', 'vote_response', 'append_request'] as const),
   ...(['append_accepted', 'append_rejected', 'heartbeat_request', 'heartbeat_response'] as const),
@@ -36,14 +37,14 @@ const reasons: readonly CandidacyReason[] = ['timeout', 'transfer', 'appointment
 const proofs = ['quorum', 'lease'] as const;
 
 const headerBytes = 1 + 2 * diskIdHexDigits + 2 * 6;
-/** Room for the fields of any message. The entries of an append come on top. */
+/** Enough for the fields of any message. The entries of an append come on top. */
 const fieldsBytesMax = 32;
 const entryHeaderBytes = 11;
 
-/** Longer entries are not copied: the letter refers to the bytes in the log. */
+/** Longer entries are not copied: the message refers to the bytes in the log. */
 const copiedBytesMax = 262_144;
 
-/** The letter is all pieces, one behind the other. */
+/** Returns the bytes in pieces. */
 export function encodeRaftEnvelope({ from, to, message }: RaftMessageEnvelope): readonly Uint8Array[] {
   const payloads = payloadsOf(message);
   const payloadBytes = payloads.reduce(

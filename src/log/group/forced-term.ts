@@ -1,11 +1,12 @@
 /**
- * The term of a forced membership. It must be higher than any term that the lost side could ever reach or choose.
+ * Chooses the Raft term when an operator forces a new membership after the majority is lost (RaftGroupAdministration). The term
+ * must be higher than any that the lost side could ever reach or choose.
  *
  *     two sides of n1 n2 n3, forced at the same moment     n1 │ …000 + 0
  *                                                       n2 n3 │ …000 + 1     this one wins
  *
  * Clocks may agree to the millisecond, and two sides with equal lineages would both be led for good. So the clock counts in
- * strides, and the node's place among the members that both sides know decides within a stride.
+ * strides, and the node's rank among the members that both sides know decides within a stride.
  */
 
 import { asRaftTerm, type RaftTerm } from './raft/log-entry.ts';
@@ -23,7 +24,7 @@ export interface ForcedElectionTermInput {
    * membership was forced.
    */
   readonly known: number;
-  /** The place of the node that is to lead, among all former members of the group. */
+  /** The position of the node that is to lead, among all former members of the group. */
   readonly rank: number;
 }
 

@@ -1,5 +1,6 @@
 /**
- * How a group is founded, once, and how its nodes learn of it.
+ * Decides which node founds a new Raft group, and stores and reads the group's record on disk. The group's maintenance task calls
+ * it until the node knows a group, and RaftReplicaSupervisor reads the record when it starts a replica.
  *
  * Nodes of a new cluster start in any order and ask each other. The first node by name founds the group, once all others have
  * said that there is none. It writes down the founders, disk by disk, and the others learn of them when they ask again.
@@ -35,10 +36,9 @@ import { initialRaftDurableState } from './raft/raft.ts';
 import type { InitializedRaftLog } from './replica.ts';
 import type { RaftHelloResponse } from './rpc-messages.ts';
 
-/** The index that stands for a state from before the log. The log begins behind it, so every other member fetches the state. */
+/** The index that stands for data from before the log. The log begins behind it, so every other member fetches a snapshot. */
 export const preLogSnapshotIndex = asLogIndex(1);
 
-/** The place of a group in the store of this node. */
 export interface RaftGroupKeyspace {
   readonly store: KeyValueStore;
   readonly group: number;
@@ -57,7 +57,6 @@ export interface RaftGroupRecord {
   readonly disk?: string;
 }
 
-/** The record of a node that has its place in the group. */
 export function toJoinedGroupRecord({ disk, founders }: RaftGroupRecord): RaftGroupRecord {
   return { founders, isJoining: false, ...(disk !== undefined && { disk }) };
 }
@@ -101,7 +100,7 @@ async function repairLog(
 
 export interface RaftGroupFoundingOptions {
   readonly urlOf?: ((name: string) => string | undefined) | undefined;
-  /** Whether the founder has a state from before the log; see {@link GroupOptions.hasState}. */
+  /** See {@link RaftGroupOptions.hasState}. */
   readonly hasState?: boolean | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** The groups of a node. Each number names a part of the store, and is the same on all members. */
+/** The numbers of a node's Raft groups. They prefix a group's keys in the store, and RaftGroupRouter routes messages by them. */
 
 /** The group that every node of a cluster belongs to. */
 export const clusterRaftGroupNumber = 1;

@@ -1,5 +1,6 @@
 /**
- * Several groups on one node. Each has a number, which is the same on all its members, and members of its own.
+ * Routes peer messages to the Raft groups of a node, which share one transport. A node has one router, and each ReplicatedLog
+ * registers its group there. A group has the same number on all its members.
  *
  *     group 1, the cluster's      n1  n2  n3  n4
  *     group 2                     n1  n2

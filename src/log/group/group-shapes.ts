@@ -1,4 +1,4 @@
-/** The shapes of a group's members and positions in JSON from a peer: for Raft's messages, a group's calls and state transfers. */
+/** JSON validators for Raft members and log positions from peers, shared by the codecs of Raft messages, RPCs and snapshots. */
 
 import { json } from '../../peers/json-shapes.ts';
 import { isNodeId, isPeerUrl } from './node-id.ts';

@@ -1,5 +1,6 @@
 /**
- * How a leader takes in a node with a new disk. It goes one step further each time the node asks:
+ * Decides the next membership change by which a Raft leader admits a new node, or one whose disk was replaced.
+ * RaftGroupRpcEndpoint calls it each time that the node asks to join:
  *
  *     not a member ─► learner ─► … catches up … ─► its old disk is left behind ─► voter   ─► its old disk is forgotten
  *     not a member ──────────────────────────────► its old disk is left behind ─► witness ─► its old disk is forgotten
@@ -120,7 +121,7 @@ function votersToBe(membership: RaftMembership, joiningNodes: JoiningNodesView):
     .map(({ id }) => id);
 }
 
-/** Whether another node could get its vote together with this one. Two witnesses cannot, because one of a pair is a learner first. */
+/** Whether another node could get its vote with this one. Two witnesses cannot, because one of a pair is a learner first. */
 function expectsThird(membership: RaftMembership, vote: VoteGrantingChange, joiningNodes: JoiningNodesView): boolean {
   const { leftBehind = [], lineage } = membership;
   const missing = leftBehind.filter(
@@ -154,7 +155,7 @@ function wouldNeedNewcomer(raft: RaftState, role: LeaderRole, membership: RaftMe
 interface OldDisks {
   /** The disk that tells which kind of member the node was. */
   readonly before: RaftMember | undefined;
-  /** Another disk of the node, which was lost while it was being filled. */
+  /** Another disk of the node, which was lost while it was catching up. */
   readonly lostLearner: RaftMember | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** Remembers when the log grew beyond an index, so that a number of missing entries can be shown as a time. */
+/** Converts a Raft follower's lag from entries to milliseconds, by samples of when the log grew. The leader's status shows it. */
 
 const sampleEveryMs = 100;
 const samplesMax = 2_000;
@@ -11,7 +11,6 @@ export class ReplicationLagEstimator {
     this.#now = now;
   }
 
-  /** The log now reaches `index`. */
   recordAppend(index: number): void {
     const last = this.#samples.at(-1);
     const atMs = this.#now();

@@ -40,7 +40,7 @@ it('hurries what is applied for who waits, and for as long as somebody does', as
   expect(reads.isAwaited).toBe(false);
 });
 
-it('settles what is applied, without hurry, and everything when leadership is lost or it is closed', () => {
+it('calls back for applied entries without hurry, and for all when leadership is lost or it is closed', () => {
   const applied = { index: 1 };
   const { reads, hurried } = readsAt(applied);
   const calledBack: number[] = [];

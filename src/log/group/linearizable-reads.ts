@@ -1,9 +1,10 @@
 /**
- * Waits until entries are applied, and knows how old the applied state is.
+ * The read barrier of a Raft group: a linearizable read waits here until its read index is applied on this node. It also tracks
+ * how stale the local data may be. RaftGroup calls it for `readBarrier`, `appliedThrough` and `stalenessMs`.
  *
  *     read ─► the core finds the index to reach ─► wait until it is applied here ─► not stale
  *
- * Reads that arrive together become one question, which costs the core one step.
+ * Reads that arrive together become one request, which costs the core one step.
  *
  * A confirmed read says more than its own answer. The state that was applied when the read became ready includes everything that
  * was acknowledged when it began. So the time of its beginning limits how old the data of all later reads here can be, by this
@@ -22,7 +23,7 @@ import type { ReadBarrier } from './raft-group.ts';
 
 /** The longest pause before a refused read asks again. A new leader ends the pause. */
 const retryMs = 100;
-/** How often the age of the data is confirmed, and for how long after the last question. */
+/** How often the age of the data is confirmed, and for how long after the last request. */
 const confirmMs = 200;
 const wantedMs = 10_000;
 
@@ -35,7 +36,7 @@ export interface LinearizableReadsOptions {
   readonly lineage: () => number;
   /** The error for a node on which no leader will ever confirm a read. */
   readonly refusal: () => TercetError | undefined;
-  /** Tells the store that a caller now waits for entries that were applied patiently. */
+  /** Tells the store that a caller now waits for entries whose batch was allowed to wait. */
   readonly hurry: () => void;
 }
 
@@ -88,8 +89,8 @@ export class LinearizableReads {
   }
 
   /**
-   * Reads of one turn of the event loop become one question to the core, which is asked after all of them began. The question
-   * ends at the deadline of the first read; a later one may ask again.
+   * Reads of one tick of the event loop become one request to the core, which is asked after all of them began. The request ends
+   * at the deadline of the first read; a later one may ask again.
    */
   #requestInBatch(deadline: number): Promise<ReadIndexResult> {
     this.#batchedRequest ??= new Promise((resolve, reject) => {
@@ -123,15 +124,13 @@ export class LinearizableReads {
     if (!isApplied) throw failure('service_unavailable', 'This node has not caught up far enough in time.');
   }
 
-  /**
-   * Calls back once the entry is applied, or once this node does not lead or is closed. The call does not make applying faster.
-   */
+  /** Calls back once the entry is applied, or this node does not lead or is closed. The call does not make applying faster. */
   whenAppliedOrDeposed(index: number, callback: () => void): void {
     if (this.#isClosed || index <= this.#options.appliedIndex()) callback();
     else this.#applyCallbacks.push({ index, callback });
   }
 
-  /** Ends the waiting for entries that are still open: the next leader settles them. */
+  /** Ends the waiting for entries that are still open: the next leader commits or discards them. */
   leadershipLost(): void {
     const open = this.#applyCallbacks;
     this.#applyCallbacks = [];

@@ -1,12 +1,13 @@
 /**
- * Decides whether a replica may go on after the disk changed some entries of its group's log.
+ * Decides whether a Raft replica may go on after the disk corrupted entries of its log, and plans the repair. founding.ts calls
+ * it when it reads the log at the start of a replica.
  *
  *     entries  4 5 ✗ 7 8 9      applied through 7      the log begins after 7: the effect of 6 is in the applied state
  *     entries  4 5 6 7 ✗ 9      applied through 7      8 may be promised to others, and this node does not know it any more
  *
- * A replica goes on if the applied state has everything that was lost. Members that lack older entries then get a state instead.
- * A replica must not go on if it lost its vote, or an entry that it had acknowledged: it could help to elect a leader that lacks
- * committed entries. The same is true if the lost entry may have begun an epoch or changed the membership.
+ * A replica goes on if the applied state has everything that was lost. Members that lack older entries then get a snapshot
+ * instead. A replica must not go on if it lost its vote, or an entry that it had acknowledged: it could help to elect a leader
+ * that lacks committed entries. The same is true if the lost entry may have begun an epoch or changed the membership.
  */
 
 import { failure, type TercetError } from '../../errors/errors.ts';

@@ -93,7 +93,7 @@ it('forgets a prefix, and begins after its point', () => {
   expect(read().bounds).toEqual({ start: 2, last: 3 });
 });
 
-it('begins anew after a fetched state, and goes on from there, also after a restart', () => {
+it('begins anew after a snapshot, and goes on from there, also after a restart', () => {
   const { write, places, store } = logOn();
   write({ ...nothing, entries: [entry(1, 1), entry(2, 1)] });
   write({ ...nothing, reset: true, start: pointAt(9, 3) }, { ...nothing, entries: [entry(10, 3)] });
@@ -123,7 +123,7 @@ it('does not keep what the leader has before the log has forgotten it', () => {
   expect(read().recovered).toEqual([entry(2, 1)]);
 });
 
-it('writes a fetched state in its place, and says when it is durable', () => {
+it('writes a snapshot in order, and says when it is durable', () => {
   const { write, store } = logOn();
   const key = Uint8Array.of(0x41);
   let isDurable = false;

@@ -1,6 +1,6 @@
 /**
- * The log of a replication group as keys and values. The writes of a Raft core become operations of the store, and the content of
- * the store becomes the state from which a core goes on.
+ * Stores a Raft log in the key-value store: it turns the writes of a Raft core into store operations, and decodes the stored log
+ * after a restart. RaftReplica and the simulator write through it.
  *
  *   R group …            everything of one group
  *     h                    hard state: term, vote, lineage (JSON)
@@ -42,7 +42,7 @@ const NUMBER_BYTES = 6;
 const PREFIX_BYTES = 6;
 const HEADER_BYTES = 1 + NUMBER_BYTES;
 
-/** The code of a kind is its place in this list, on the disk and in messages. */
+/** The code of a kind is its index in this list, on the disk and in messages. */
 export const raftEntryKinds: readonly RaftEntryBody['kind'][] = ['data', 'epoch', 'membership', 'withheld'];
 
 const encoder = new TextEncoder();
@@ -63,7 +63,7 @@ export interface StoredLogBounds {
   readonly last: LogIndex;
 }
 
-/** A fetched state, which the node itself writes between the core's writes. */
+/** A snapshot, which the node itself writes between the core's writes. */
 export interface SnapshotStoreWrite {
   readonly kind: 'state';
   readonly operations: readonly StoreOperation[];
@@ -72,7 +72,6 @@ export interface SnapshotStoreWrite {
 
 export type RaftStorageWrite = RaftLogWrite | SnapshotStoreWrite;
 
-/** Writes one group's log. */
 export class RaftLogWriter {
   readonly #group: number;
   readonly #commit: CommitStoreBatch;
@@ -95,8 +94,7 @@ export class RaftLogWriter {
 
   /** Deletes entries that were kept, because the leader has them now. */
   forgetRecovered(entries: readonly RaftLogEntry[], onDone: DiskWriteCallback): void {
-    // Entries that wait for the next batch are dropped, too. If that batch wrote them after this delete, they would stay until
-    // the next start.
+    // Staged entries are dropped, too. If the next batch wrote them after this delete, they would stay until the next start.
     const forgotten = new Set(entries.map(({ index, term }) => `${index}:${term}`));
     this.#staged = this.#staged.filter(({ index, term }) => !forgotten.has(`${index}:${term}`));
     this.#commit(
@@ -148,7 +146,6 @@ export class RaftLogWriter {
   }
 }
 
-/** All keys of a group. */
 export function raftLogKeyRange(group: number): StoreKeyRange {
   return { from: keyOf(group, 0), to: keyOf(group + 1, 0) };
 }
@@ -192,7 +189,6 @@ export function decodeStoredLogEntry({ key, value }: StoredPair): RaftLogEntry |
   return key[PREFIX_BYTES - 1] === ENTRY ? decodeEntry(readUint48BE(key, PREFIX_BYTES), value) : undefined;
 }
 
-/** The term of an entry, read from the value under its key. */
 export function termOfStoredLogEntry(value: Uint8Array): number {
   return readUint48BE(value, 1);
 }
@@ -203,7 +199,6 @@ export function raftLogEntryKey(group: number, index: number): Uint8Array {
   return key;
 }
 
-/** The key of an entry that left the log and waits to be handed to the leader. */
 export function recoveredLogEntryKey(group: number, { term, index }: LogPosition): Uint8Array {
   const key = keyOf(group, RECOVERED, 2 * NUMBER_BYTES);
   writeUint48BE(key, PREFIX_BYTES, term);

@@ -1,5 +1,5 @@
 /**
- * Repeats these tasks until they are done, one round after the other and never two at once:
+ * The background task of a Raft group on this node, started by RaftGroup. Each round does what the node's situation needs:
  *
  *     no group known      found one, or find out which there is
  *     no replica          begin again when the disk takes writes
@@ -23,7 +23,7 @@ import type { RaftGroupRpcEndpoint } from './rpc-endpoint.ts';
 import { SplitClusterMonitor, type SplitClusterWarning } from './split-cluster.ts';
 import { encodeLogTruncationIndex, findLogTruncationIndex, LogSizeMeter } from './truncation.ts';
 
-/** A resting group has a round every half second, on the beat of the node's other work. */
+/** An idle group has a round every half second, on the beat of the node's other work. */
 const idleFactor = 2.5;
 
 export class RaftGroupMaintenance extends BackgroundTask {
@@ -86,10 +86,7 @@ export class RaftGroupMaintenance extends BackgroundTask {
     else await this.#supervisor.adopt(decision.record);
   }
 
-  /**
-   * A node that an operator removed stays out. A node that a forced membership left behind comes back as the kind of member that
-   * it was.
-   */
+  /** A node that an operator removed stays out. One that a forced membership left behind returns as its former kind of member. */
   async #join(replica: RaftReplica, record: RaftGroupRecord): Promise<void> {
     const { id, options } = this.#supervisor;
     const { fencedOut, leftBehind = [], members } = this.#supervisor.status();
@@ -139,10 +136,7 @@ export class RaftGroupMaintenance extends BackgroundTask {
     this.#supervisor.announce();
   }
 
-  /**
-   * An operator named these peers, but they are no members. They may be about to join, or may belong to another group and never
-   * will.
-   */
+  /** A peer that an operator named but that is no member may be about to join, or may belong to another group. */
   async #checkForSplit(record: RaftGroupRecord): Promise<void> {
     const { members } = this.#supervisor.status();
     const isMember = (name: string) => members.some((member) => member.name === name);

@@ -1,5 +1,6 @@
 /**
- * The id of a member: the name of its node, and the disk that holds its vote and log.
+ * Builds and parses the id of a Raft member, for the group's code and for all that show or address members. The id has the name
+ * of the node, and the disk that holds its vote and log.
  *
  *     n1#0a1b2c3d
  *

@@ -50,7 +50,7 @@ describe('a resting driver', () => {
   });
 });
 
-describe('news of a commit', () => {
+describe('updates of the commit index', () => {
   const messages = {
     a: { kind: 'append_request' },
     n: { kind: 'heartbeat_request', round: 0 },

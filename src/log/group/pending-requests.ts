@@ -1,7 +1,8 @@
 /**
- * Keeps the requests to the core that are not answered yet. Each request has a number, by which its answer finds the caller.
+ * Turns requests to the Raft core (proposals, reads, changes of leader or members) into promises, and completes each when the
+ * core's notice with its number arrives. RaftReplicaSupervisor owns it, and RaftGroup makes its requests through it.
  *
- * Proposals of one turn of the event loop go to the core as one event, so that they become one write and one message.
+ * Proposals of one tick of the event loop go to the core as one event, so that they become one write and one message.
  */
 
 import type { NodeId } from '../../replication/replication-core.ts';
@@ -20,7 +21,7 @@ import type { RaftProposalResult, ReadBarrier } from './raft-group.ts';
 
 export type ReadIndexResult = ({ readonly kind: 'ready' } & ReadBarrier) | { readonly kind: 'refused' };
 
-/** Open promises by the number of their request. Each settles once, whatever happens. */
+/** Open promises by the number of their request. Each completes once, whatever happens. */
 class PendingResults<Result> {
   readonly #open = new Map<number, (result: Result) => void>();
 
@@ -82,7 +83,6 @@ export class PendingRaftRequests {
     return this.#submit(this.#changes, (id) => ({ kind: 'change_membership', id, change }), 'not_leader');
   }
 
-  /** Settles the request that a notice answers. */
   handleNotice(notice: RaftNotice): void {
     switch (notice.kind) {
       case 'proposal_rejected':
@@ -111,7 +111,7 @@ export class PendingRaftRequests {
     }
   }
 
-  /** Settles all requests after the core is gone. Some of them may still come about. */
+  /** Completes all requests after the core is gone. Some of them may still come about. */
   failAll(): void {
     const unsent = this.#batch;
     this.#batch = [];

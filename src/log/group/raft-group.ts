@@ -1,16 +1,17 @@
 /**
- * The replication group of a cluster, in a real node: one log of entries in one order, on the disks of all its members.
+ * The interface through which a node uses a Raft group: one log of entries in one order, on the disks of all its members.
+ * ReplicatedLog opens one group for the cluster, and one for the node's region.
  *
  *   const group = await openRaftGroup({ store, diskUuid, self: 'n1', peers: ['n2', 'n3'], transport, stateMachine, … });
  *   const result = await group.propose(bytes, ack);           // on the leader; elsewhere 'rejected', with its name
  *   const { index } = await group.readBarrier();              // on any member: what is applied here is not stale
  *
- * The state machine knows the meaning of the entries, and the core (src/log/group/raft/raft.ts) keeps them safe. This file holds the
- * promises to both sides of the group. replica.ts runs the core over the node's store, founding.ts founds a group, and joining.ts
- * takes in a node with a new disk. A node that was away longer than the log reaches catches up by
- * log/state-transfer/snapshot-fetcher.ts.
+ * The state machine knows the meaning of the entries, and the core (src/log/group/raft/raft.ts) keeps them safe. This file
+ * declares what the group promises to its callers and its state machine. replica.ts runs the core over the node's store,
+ * founding.ts founds a group, and joining.ts takes in a node with a new disk. A node that was away longer than the log reaches
+ * catches up by log/state-transfer/snapshot-fetcher.ts.
  *
- * 1. Every promise that was given out is settled once, also when the disk fails or the group is closed.
+ * 1. Every promise that was given out is completed once, also when the disk fails or the group is closed.
  * 2. `rejected` means that the entry is in no log and never will be. Every less certain outcome is `unknown`.
  * 3. A listener hears of a change after `status` shows it.
  */
@@ -53,7 +54,6 @@ export interface CommittedLogEntry extends LogPosition {
 export type RaftProposalResult =
   | {
       readonly kind: 'acknowledged';
-      /** See ProposalAckOutcome. */
       readonly outcome: 'met' | 'degraded' | 'timed_out';
       readonly receipt: ProposalAckReceipt;
       readonly index: LogIndex;
@@ -144,8 +144,8 @@ export interface RaftGroup extends Pick<RaftGroupAdministration, keyof RaftGroup
   /** @throws TercetError service_unavailable when `index` is not applied here within `timeoutMs` */
   appliedThrough(index: number, timeoutMs: number): Promise<void>;
   /**
-   * Calls back once the entry is applied here, or once this node does not lead. In that case the next leader settles the entry
-   * before it checks anything. The call does not make applying faster.
+   * Calls back once the entry is applied here, or once this node does not lead. In that case the next leader commits or discards
+   * the entry before it checks anything. The call does not make applying faster.
    */
   whenAppliedOrDeposed(index: number, callback: () => void): void;
   /** Makes the group apply entries as soon as it can, until the returned function is called. */
@@ -159,9 +159,7 @@ export interface RaftGroup extends Pick<RaftGroupAdministration, keyof RaftGroup
   onChange(listener: (status: RaftNodeStatus) => void): () => void;
   /** The members of the group, for a node that may have been removed; undefined: this node is no member itself. */
   committedMembership(): CommittedMembership | undefined;
-  /**
-   * The facts that a node needs to install the state that is applied here through `index`; undefined: they are not known here.
-   */
+  /** The metadata for a snapshot of the entries through `index`; undefined: it is not known here. */
   snapshotMetadataAt(index: number): RaftSnapshotMetadata | undefined;
   /** See RaftReplica.installSnapshot. */
   installSnapshot(snapshot: FetchedSnapshot, operations: readonly StoreOperation[]): Promise<(() => void) | undefined>;
@@ -177,15 +175,15 @@ export interface RaftGroup extends Pick<RaftGroupAdministration, keyof RaftGroup
   close(): Promise<void>;
 }
 
-/** A state that this node needs, because the log of the group no longer reaches back to it. */
+/** A snapshot that this node needs, because the log of the group no longer reaches back to it. */
 export interface SnapshotFetchRequest {
-  /** The name of a node that has the state. */
+  /** The name of a node that has the data. */
   readonly from: string;
-  /** The state must include at least this index. */
+  /** The snapshot must include at least this index. */
   readonly atLeast: number;
   /** `whole`: the state that is applied here is not the group's. */
   readonly scope: 'changes' | 'whole';
-  /** References of databases that the disk damaged. They come whole, although the log reaches back to this node. */
+  /** References of databases that the disk damaged. They come in full, although the log reaches back to this node. */
   readonly damaged?: readonly number[];
 }
 
@@ -211,7 +209,7 @@ export interface RaftGroupOptions {
   readonly hasState?: boolean;
   /** The nodes that this one can reach at the moment. It may have learned of some after its start. */
   readonly contacts?: () => readonly string[];
-  /** Called while no leader is heard, with the members that others report, if those are newer than the own log. One may be the leader. */
+  /** Called while no leader is heard, with the members that peers report, if those are newer than the own log. One may lead. */
   readonly onNewerMembers?: (names: readonly string[]) => void;
   /** Whether every learner is on its way to a vote, because no operator promotes the members of this group. Default: no. */
   readonly promotesAll?: boolean;
@@ -221,9 +219,7 @@ export interface RaftGroupOptions {
   readonly arriving?: () => readonly string[];
   /** Its handlers call {@link RaftGroup.receive} and {@link RaftGroup.serve}. */
   readonly transport: Pick<PeerTransport, 'send' | 'request' | 'reportMalformed'>;
-  /**
-   * Asks another node for its {@link RaftGroup.committedMembership}, even if there is no stream to that node any more. Never rejects.
-   */
+  /** Asks another node for its {@link RaftGroup.committedMembership}, even without a stream to that node. Never rejects. */
   readonly fetchMembership: (peer: string) => Promise<CommittedMembership | undefined>;
   readonly clock: Clock;
   readonly random: RandomSource;

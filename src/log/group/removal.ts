@@ -1,5 +1,6 @@
 /**
- * How a node learns that it was removed from the group while it did not listen.
+ * Detects that this node was removed from its Raft group while it was away. The group's maintenance task polls the peers through
+ * it, and the status and errors of the node then report the removal.
  *
  * A removed member may never hear of its removal: no member sends it the entry, and none links to it any more. To itself it looks
  * cut off. So a node that has heard no leader for a while asks the nodes that it knows, over plain HTTP, which members the group
@@ -14,7 +15,8 @@
  * 3. The removal is forgotten when the process ends, and as soon as a leader is heard. A node that is taken in again under its
  *    old id gets the entry that says so.
  *
- * The answers also name members that were added while this node was away. It would refuse such a leader as a stranger otherwise.
+ * The answers also name members that were added while this node was away. It would refuse such a leader as an unknown peer
+ * otherwise.
  *
  * Left out: nodes that wait to be taken in, and nodes that know that a forced membership left them behind. Both ask to be taken
  * in by themselves (maintenance.ts).
@@ -33,10 +35,7 @@ export type CommittedMembership = DecodedValueOf<typeof committedMembershipShape
 export const committedMembershipShape = json.object({
   /** The founders tell which group it is. */
   founders: json.array(nodeIdShape),
-  /**
-   * The membership was committed at this index. Of two memberships the one with the higher lineage is newer, and then the one
-   * with the higher index.
-   */
+  /** The index at which the membership was committed. Memberships are ordered by lineage, and then by this index. */
   index: json.number,
   lineage: json.number,
   /** Name and disk of each member. */
@@ -96,7 +95,7 @@ export interface MemberRemovalMonitorContext {
   readonly peers: () => readonly string[];
   /** Undefined: no answer. */
   readonly fetchMembership: (peer: string) => Promise<CommittedMembership | undefined>;
-  /** The pause between two rounds of questions, and before the first. */
+  /** The pause between two rounds of requests, and before the first. */
   readonly pauseMs: number;
 }
 
@@ -134,7 +133,6 @@ export class MemberRemovalMonitor {
     if (now() >= this.#nextPollAt) await this.poll(founders);
   }
 
-  /** Asks at once. */
   async poll(founders: readonly NodeId[]): Promise<void> {
     const { fetchMembership, now, pauseMs, peers } = this.#context;
     this.#nextPollAt ??= now();

@@ -1,5 +1,6 @@
 /**
- * A group on this node: the facts on the disk, and one replica after the other.
+ * Starts this node's replica of a Raft group from the state on disk, handles the notices of its core, and starts another replica
+ * after the disk has failed. RaftGroup and its helpers reach the replica only through this supervisor.
  *
  *     no group ──adopt──► replica ──the disk refused a write──► none ──open again──► replica …
  *
@@ -117,7 +118,7 @@ export class RaftReplicaSupervisor {
     return buildNodeId(self, this.#record?.disk ?? diskUuid);
   }
 
-  /** See {@link Group.renewedDisk}. */
+  /** See {@link RaftGroup.renewedDisk}. */
   get renewedDisk(): string | undefined {
     return this.#record?.disk;
   }
@@ -326,8 +327,7 @@ export class RaftReplicaSupervisor {
   #send(to: NodeId, message: RaftMessage): void {
     // A message that cannot be sent is as lost as one that disappears on its way. The core repeats it.
     const envelope = encodeRaftEnvelope({ from: this.id, to, message });
-    // An append that arrived before its predecessor would be refused, so appends keep their order. Other messages need not wait
-    // for long appends.
+    // Appends keep their order, because one that overtook another would be refused. Other messages need not wait for them.
     const order = message.kind === 'append_request' ? 'kept' : 'any';
     this.options.transport.send(nodeNameOf(to), peerMessages.raftMessage.kind, envelope, order);
   }

@@ -82,7 +82,7 @@ function fence(replica: RaftReplica): void {
   replica.receive(other, { kind: 'heartbeat_request', ...stamp, commit: asLogIndex(0), round: 0 });
 }
 
-it('does not count what a forced membership went on without, from the moment the core takes another state for it', async () => {
+it('does not count what a forced membership went on without, from the moment the core takes a snapshot for it', async () => {
   const { gate, replica } = startReplica();
   fence(replica);
   expect(replica.appliedIndex).toBe(5);

@@ -1,13 +1,14 @@
 /**
- * One life of this node's member of a group: a core, its driver and its log over the node's store.
+ * Wires a Raft core and its driver to the node's store and state machine. RaftReplicaSupervisor creates one such replica at the
+ * start, and another one after each failure of the disk.
  *
  *     requests, messages ──► driver ──► core
- *                               ├── persist ──► driver-log ──► store
+ *                               ├── persist ──► RaftLogWriter ──► store
  *                               ├── apply   ──► state machine
- *                               └── notice  ──► the owner of this life (replica-supervisor.ts)
+ *                               └── notice  ──► RaftReplicaSupervisor
  *
- * A life ends when it is stopped, when the disk refuses something (`failed`), or when the core breaks an invariant of
- * its own (`broken`). After a refusal nobody knows what the disk holds, so the next life reads it again.
+ * A replica ends when it is stopped, when the disk refuses something (`failed`), or when the core breaks an invariant of its own
+ * (`broken`). After a refusal nobody knows what the disk holds, so the next replica reads it again.
  */
 
 import { assert } from '../../errors/errors.ts';
@@ -40,7 +41,7 @@ export type LogPersistObserver = (
 ) => DiskWriteCallback;
 
 export interface RaftReplicaOptions {
-  /** See {@link GroupOptions.number}. */
+  /** See {@link RaftGroupOptions.number}. */
   readonly group: number;
   readonly self: NodeId;
   readonly raft: RaftOptions;
@@ -65,7 +66,7 @@ export interface RaftReplicaOptions {
 
 export interface FetchedSnapshot {
   readonly point: RaftSnapshotMetadata;
-  /** The scope with which the state was asked for. */
+  /** The scope with which the snapshot was asked for. */
   readonly scope: SnapshotScope;
 }
 
@@ -128,8 +129,8 @@ export class RaftReplica {
   }
 
   /**
-   * The index through which the group's log is applied and visible here, or need not be applied. 0 while a fetched state is on
-   * its way: the present state may reach further, but may be one that the group went on without.
+   * The index through which the group's log is applied and visible here, or need not be applied. 0 while a snapshot is on its
+   * way: the present state may reach further, but may be one that the group went on without.
    */
   get appliedIndex(): number {
     return this.#isInstalling ? 0 : Math.max(this.#applied, this.#raft.log.start.index);
@@ -139,7 +140,6 @@ export class RaftReplica {
     return lastLogIndex(this.#raft.log);
   }
 
-  /** Whether the group has had nothing to do for a while. */
   get isIdle(): boolean {
     return this.#driver.isIdle;
   }
@@ -173,9 +173,8 @@ export class RaftReplica {
   }
 
   /**
-   * Installs a fetched state: makes `operations` durable together with the log that goes on after it. Resolves with a function to
-   * call once the state is visible, or with undefined if the state was not installed. That is so if this life ended, or if the
-   * replica needs another state by now.
+   * Installs a snapshot: makes `operations` durable together with the log that goes on after it. Resolves with a function to call
+   * once the snapshot is visible, or with undefined if the replica has ended or needs another snapshot by now.
    */
   async installSnapshot(
     { point, scope }: FetchedSnapshot,
@@ -197,7 +196,7 @@ export class RaftReplica {
     };
   }
 
-  /** Resolves once this life no longer uses the store and the state machine. */
+  /** Resolves once this replica no longer uses the store and the state machine. */
   async stop(): Promise<void> {
     this.#isOver = true;
     this.#driver.stop();
@@ -256,7 +255,7 @@ export class RaftReplica {
     };
   }
 
-  /** Runs a call of the driver. If the core throws, the driver has stopped already, and this life ends. */
+  /** Runs a call of the driver. If the core throws, the driver has stopped already, and this replica ends. */
   #guard(run: () => void): void {
     try {
       run();

@@ -1,4 +1,7 @@
-/** Asks other nodes of the cluster, and answers them. Questions about the whole group go to its leader. */
+/**
+ * Sends and serves the management RPCs of a Raft group (hello, join, leadership transfer, membership change), and finds the
+ * leader for them. The group's maintenance task and the operator's commands call it.
+ */
 
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
@@ -51,8 +54,7 @@ export class RaftGroupRpcEndpoint {
   async hello(peer: string): Promise<RaftHelloResponse | undefined> {
     const response = await this.#call(peer, { op: 'hello' }, helloMsMax);
     if (response?.kind !== 'hello') return undefined;
-    // This node must not say any more that it knows no group, even before it has written the group down. The asker might found
-    // another one.
+    // From now on this node must not say that it knows no group, even before that is on disk. The requester might found another.
     if (response.hello.founders !== undefined && this.#supervisor.record === undefined) this.#mayAnswerHello = false;
     return response.hello;
   }

@@ -1,4 +1,4 @@
-/** The rare requests between the nodes of a group, beside the messages of their cores. rpc-endpoint.ts sends and answers them. */
+/** Declares the management RPCs of a Raft group (hello, join, transfer, membership change), which rpc-endpoint.ts serves. */
 
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { declarePeerRequest } from '../../peers/typed-requests.ts';

@@ -1,4 +1,4 @@
-/** The time limits of a group, and how much of its log it keeps. */
+/** The timeouts and log retention limits of a Raft group, with the defaults that `openRaftGroup` applies. */
 
 import { leaderWaitTimeoutMs } from '../../config/config.ts';
 import { diskStallMsMax } from '../../store/disk-stall-monitor.ts';
@@ -20,14 +20,14 @@ export interface RaftGroupSettings {
   readonly absentThirdMsMax: number;
   /** The pause between two attempts to found a group, to join one, or to come back after a failed disk. */
   readonly retryMs: number;
-  /** A node without a leader asks this often whether it is still a member. It waits as long before the first question. */
+  /** A node without a leader asks this often whether it is still a member. It waits as long before the first request. */
   readonly askRemovalMs: number;
   /**
    * The number of entries that stay in the log although all members have them. No member needs them: they only save the store a
    * write for each entry. If they are few, LevelDB drops entries in its first merge instead of carrying them from level to level.
    */
   readonly logEntriesKept: number;
-  /** The most entries that are kept for members that are away. A member that lacks more fetches a state. */
+  /** The most entries that are kept for members that are away. A member that lacks more fetches a snapshot. */
   readonly logEntriesMax: number;
   /** The limits `logEntriesKept` and `logEntriesMax` in bytes, because the log is in memory. */
   readonly logBytesKept: number;

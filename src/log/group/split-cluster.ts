@@ -1,5 +1,6 @@
 /**
- * Finds out whether `--peers` names a node that will never replicate with this one.
+ * Detects that `--peers` names a node of another Raft group, which will never replicate with this one. The group's maintenance
+ * task runs the check.
  *
  * A node that runs alone founds a group of its own, and keeps it. If two such nodes are told of each other later, each leads a
  * group with one voter and takes writes. Each of them seems healthy to itself.
@@ -9,7 +10,7 @@
  *
  * Only an operator can decide whose data is kept. So the log and the status report the split, and the nodes change nothing.
  *
- * The questions go over plain HTTP, because such nodes often have no stream between them: each took its cluster's uuid from its
+ * The requests go over plain HTTP, because such nodes often have no stream between them: each took its cluster's uuid from its
  * own disk.
  */
 
@@ -29,7 +30,7 @@ export interface SplitClusterWarning {
 export interface SplitClusterMonitorContext {
   readonly self: string;
   readonly now: () => number;
-  /** The pause between two rounds of questions. */
+  /** The pause between two rounds of requests. */
   readonly pauseMs: number;
   /** Undefined: the node does not answer, or is no member of a group. */
   readonly fetchMembership: (peer: string) => Promise<CommittedMembership | undefined>;

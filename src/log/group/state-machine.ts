@@ -1,3 +1,5 @@
+/** The interface by which a Raft group applies committed entries. The cluster's catalog and the regions implement it. */
+
 import type { LogPosition } from './raft/log-entry.ts';
 import type { CommittedLogEntry } from './raft-group.ts';
 
@@ -7,7 +9,6 @@ import type { CommittedLogEntry } from './raft-group.ts';
  */
 export class UnappliableLogEntryError extends Error {}
 
-/** Gives the entries of a group's log their meaning. */
 export interface RaftStateMachine {
   /** The highest index whose effects are durable here; 0: nothing was applied yet. It is read again after a failed disk. */
   appliedIndex(): number;
@@ -19,7 +20,7 @@ export interface RaftStateMachine {
   enterLineage(forced: LogPosition): Promise<void>;
   /**
    * Applies entries in order. Resolves when their effects, and `through`, are durable and visible. It is never called again
-   * before it has settled. After a crash the last entries may come a second time.
+   * before it has ended. After a crash the last entries may come a second time.
    * @throws UnappliableLogEntryError, or an error of the disk
    * @param through the end of this batch. Entries that are not for the state machine are left out, so `entries` may be empty
    * @param isAwaited whether a caller waits for the batch; otherwise it may wait to share an fsync with the next one

@@ -72,7 +72,7 @@ function fetches({ complaints }: SingleLeaderTestNode): string[] {
 }
 
 describe('a member that was away longer than the log reaches', () => {
-  it('catches up by a state and goes on with the log', async () => {
+  it('catches up by a snapshot and goes on with the log', async () => {
     const { nodes, leader, follower } = await started();
     await follower.close();
     await outgrow(leader);
@@ -99,7 +99,7 @@ describe('a member that was away longer than the log reaches', () => {
     await untilEqual([...rest, again]);
   });
 
-  it('tries again when the disk refuses the state', async () => {
+  it('tries again when the disk refuses the snapshot', async () => {
     const { nodes, leader, follower } = await started();
     await follower.close();
     await outgrow(leader);
@@ -110,7 +110,7 @@ describe('a member that was away longer than the log reaches', () => {
     expect(back.complaints.join()).toContain('the replica stopped until the disk takes writes again');
   });
 
-  it('gets the whole with a new disk, and becomes a voter', async () => {
+  it('gets a full snapshot with a new disk, and becomes a voter', async () => {
     const { nodes, leader, follower } = await started();
     await follower.close();
     await outgrow(leader);

@@ -1,4 +1,4 @@
-/** The present status of a group: facts of the core, with names and milliseconds. */
+/** Builds a Raft group's status (role, leader, members, lag) from the state of the core, for RaftReplicaSupervisor. */
 
 import type { NodeId } from '../../replication/replication-core.ts';
 import { nodeNameOf } from './node-id.ts';

@@ -1,12 +1,12 @@
 /**
- * Decides when the beginning of the log may go: once every member has it. A few entries are kept, so that the log is not
- * truncated for each new one.
+ * Decides how much of the beginning of a Raft log may be compacted away: the entries that every member has, less a few, so that
+ * the log is not truncated for each new one. The group's maintenance task calls it on the leader.
  *
  *     members have    n1 900   n2 880   n3 (away) 120   → through 120, less what is kept
  *
  * Only the leader knows how far each member is, so it tells the others. The log is kept for a member that is away, up to a limit.
- * A member that comes back later than that, or with a new disk, fetches a state (log/state-transfer/snapshot-fetcher.ts). The log is in
- * memory and entries are of any size. So each limit is given in entries and in bytes, and the smaller one counts.
+ * A member that comes back later than that, or with a new disk, fetches a snapshot (log/state-transfer/snapshot-fetcher.ts). The
+ * log is in memory and entries are of any size. So each limit is given in entries and in bytes, and the smaller one counts.
  */
 
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';

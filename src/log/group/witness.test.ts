@@ -92,7 +92,7 @@ it('elects the voter that is left, once that one has what the leader and the wit
   expect(witness.disk.texts()).toEqual([]);
 });
 
-it('begins where the log does that it is too late for, without fetching any state', async () => {
+it('begins where the log does that it is too late for, without fetching a snapshot', async () => {
   const { leader, follower } = await startVoters({ settings: { logEntriesKept: 3 } });
   const texts = Array.from({ length: 20 }, (_, at) => `${at}`);
   for (const text of texts) await writeSoon(leader, text);

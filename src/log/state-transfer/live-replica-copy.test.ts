@@ -52,7 +52,7 @@ async function copied(base: ReplicaStreamTestNode, store = createMemoryStore()) 
 }
 
 describe('a copy of a replica that is being written', () => {
-  it('is in a state that the replica had whenever it is whole, and equal in the end', async () => {
+  it('is in a state that the replica had whenever it is complete, and equal in the end', async () => {
     const sizes = fc.record({
       pieceBytes: fc.constantFrom(20, 300, 5_000),
       changesBytesMax: fc.constantFrom(2_000, 1_000_000),
@@ -131,7 +131,7 @@ describe('a copy of a replica that is being written', () => {
     base.source.close();
   });
 
-  it('says that its disk is full, and goes on when there is room', async () => {
+  it('says that its disk is full, and goes on when there is space', async () => {
     const base = await openReplicaStreamNode('multi-leader');
     await writeDocument(base.database, 'a', {});
     let isFull = true;

@@ -1,7 +1,9 @@
 /**
- * A copy of another node's replica beside this node's own one. It follows that replica until it is held or abandoned.
+ * Copies another node's replica of a database beside this node's own, and follows its writes until the copy is held or abandoned.
+ * A strategy switch (cluster/switching/switch-copier.ts) uses it to give new owners the data before the cutover.
  *
- * 1. Once the copy is whole, its records are those that the replica had after one of its batches. The counters name that moment.
+ * 1. Once the copy is complete, its records are those that the replica had after one of its batches. The counters name that
+ *    moment.
  * 2. The records are under a reserved number. So no reader sees them, and the next start removes them unless the copy is held.
  *
  * The copy goes on where it was after a line was cut. It begins anew after either node has restarted, and when the other one could
@@ -31,13 +33,13 @@ export interface LiveReplicaCopyContext extends ReplicaStreamReaderContext {
 }
 
 export interface LiveReplicaCopyProgress {
-  /** Undefined until the copy is whole. */
+  /** Undefined until the copy is complete. */
   readonly counters: DatabaseCounters | undefined;
   /** The number under which the records are. Undefined before the first ones. */
   readonly number: number | undefined;
   /** The size of the records that have arrived. */
   readonly bytes: number;
-  /** Why the copy is not whole, or does not get on. Continues a sentence that begins with the name of this node. */
+  /** Why the copy is not complete, or makes no progress. Continues a sentence that begins with the name of this node. */
   readonly blocker: string | undefined;
 }
 
@@ -93,7 +95,7 @@ export class LiveReplicaCopy {
     await recordCaughtUpReplicaCopy(this.#databases.store, { ...attempt, name, number, at });
   }
 
-  /** Follows again, unless the copy is held for the try with this `close`. */
+  /** Follows again, unless the copy is held for the attempt that closed at this index. */
   async resumeUnless(closed: number | undefined): Promise<void> {
     if (this.#heldFor === undefined || this.#heldFor.closed === closed) return;
     await this.#release();

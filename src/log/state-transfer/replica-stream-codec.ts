@@ -1,7 +1,8 @@
 /**
- * The messages between replica-stream-server.ts and its readers. A request is JSON. An answer is empty if the session is over, otherwise
+ * The wire format by which a node streams a replica to another during a strategy switch, between ReplicaStreamServer and
+ * ReplicaStreamReader. A request is JSON. A response is empty if the session is over, and otherwise
  *
- *   u8 flags (1 ends a batch, 2 whole) │ u32 number of deletions │ a piece of snapshot-codec.ts, which has the deletions first
+ *   u8 flags (1 ends a batch, 2 has all records) │ u32 number of deletions │ a piece of snapshot-codec.ts, which has the deletions first
  */
 
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';

@@ -1,4 +1,7 @@
-/** Reads the records of a replica at another node, and then its batches: the other end of replica-stream-server.ts. */
+/**
+ * The client of ReplicaStreamServer: it reads all records of a replica at another node, and then each batch that the replica
+ * commits. A strategy switch uses it to copy a database (LiveReplicaCopy) and to gather revisions from multi-leader replicas.
+ */
 
 import { TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
@@ -63,7 +66,6 @@ export class ReplicaStreamReader {
     return 'an internal error';
   };
 
-  /** Fetches one piece. */
   async #step(signal: AbortSignal): Promise<'all' | 'more'> {
     const mayBeOld = this.#wasRequested;
     this.#wasRequested = true;

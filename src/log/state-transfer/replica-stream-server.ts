@@ -1,9 +1,10 @@
 /**
- * Gives the records of one replica to a peer while writes go on, and then every batch that the replica commits.
+ * Streams the records of one replica to a peer while writes go on, and then every batch that the replica commits. It serves the
+ * ReplicaStreamReader of a node that copies the database for a strategy switch.
  *
  *     scan      a … f │       │ g … m │ n … z │       │
  *     batches         │ 41 42 │       │ 43    │ 44 45 │ 46         one piece after the other
- *                                             └ whole from here
+ *                                             └ complete from here
  *
  * The scan of each piece has a snapshot of its own, so batches need not wait in memory until it ends. A scanned record may be newer
  * than the next batch, but its own batch follows. So the peer has an exact state of the replica once it has the batches that were
@@ -96,7 +97,7 @@ class Session {
   #sent = 0;
   /** Where the scan goes on. */
   #cursor: Uint8Array;
-  /** The peer is whole once so many committed records are sent. Undefined while the scan runs. */
+  /** The peer has all records once so many committed records are sent. Undefined while the scan runs. */
   #completeAfter: number | undefined;
   /** Kept for a peer that asks again because the answer was lost. */
   #last: { readonly piece: number; readonly answer: Promise<Uint8Array> } | undefined;

@@ -1,15 +1,17 @@
 /**
- * The messages between a node that fetches a state and the node that has it.
+ * The wire format of snapshot transfer, between the SnapshotFetcher of a node that is too far behind for the Raft log and the
+ * SnapshotServer of the node that has the data.
  *
- *     open ────────► which databases there are, and which come whole       session
+ *     open ────────► which databases there are, and which come in full     session
  *     next 0, 1, … ► records: database, key, value                         until the last piece
- *     contents ────► chunks of attachments that the asker lacks
+ *     contents ────► chunks of attachments that the requester lacks
  *
  * Requests are rare and small, so they are JSON. A piece is
  *
  *   u8 is it the last? │ u32 count │ records: u48 database │ u32 length │ key │ u32 length │ value
  *
- * A key is sent without the number of its database (see `suffixOf`), because each node numbers its databases itself.
+ * A key is sent without the number of its database (see `stripDatabaseKeyPrefix`), because each node numbers its databases
+ * itself.
  */
 
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
@@ -28,7 +30,7 @@ export type SnapshotTransferRequest = DecodedValueOf<typeof request>;
 const position = json.object({ reference: json.number, sequence: json.number, purgeSequence: json.number });
 
 const request = json.union('op', {
-  /** Databases that are not in `have` come whole. */
+  /** Databases that are not in `have` come in full. */
   open: { atLeast: json.number, have: json.array(position) },
   next: { session: json.number, piece: json.number },
   /** `keys` are in hex. */

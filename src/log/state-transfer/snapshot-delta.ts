@@ -1,10 +1,11 @@
 /**
- * Gathers the changes of one database since a sequence, while writes go on.
+ * Collects the documents of one database that changed since a sequence, while writes go on. SnapshotServer uses it to send a
+ * lagging Raft member an incremental snapshot.
  *
  *     by-sequence index   … 40 │ 41 a   42 b   43 c   44 a'         since 40: a (as it is now), b, c
  *
- * A document is read as it is now, which may be newer than its place in the index. It then stands further on in the index, too,
- * and is read again. So each gathering comes closer to the end. The last one runs while no entries are applied: it is short, and
+ * A document is read as it is now, which may be newer than its entry in the index. It then stands further on in the index, too,
+ * and is read again. So each round comes closer to the end. The last one runs while no entries are applied: it is short, and
  * gives exactly the applied state.
  *
  * Left out: purges, which leave no trace in the index. After a purge the whole database has to be sent.
@@ -57,12 +58,12 @@ export class SnapshotDeltaCollector {
     this.#purgeSequence = purgeSequence;
   }
 
-  /** The size of everything that was gathered. */
+  /** The size of everything that was collected. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** The number of sequences after those that were gathered. */
+  /** The number of sequences after those that were collected. */
   get remaining(): number {
     return readDatabaseCounters(this.#store, this.#database.keys).lastSequence - this.#sequence;
   }
@@ -78,7 +79,7 @@ export class SnapshotDeltaCollector {
     for (const records of this.#documents.values()) yield* records;
   }
 
-  /** Gathers through the present end of the index, or until there are more than `bytesMax` bytes. */
+  /** Collects through the present end of the index, or until there are more than `bytesMax` bytes. */
   async collect(bytesMax: number): Promise<void> {
     const { keys } = this.#database;
     const { lastSequence } = readDatabaseCounters(this.#store, keys);

@@ -1,5 +1,6 @@
 /**
- * Fetches a state from the leader when its log no longer reaches back to this node.
+ * Fetches and installs a snapshot of the databases when the leader's Raft log no longer reaches back to this node. ReplicatedLog
+ * runs it for the Raft core, and for the repair of damaged databases.
  *
  *     the core needs it ─► open ─► pieces ─► missing contents ─► nothing is applied ─► one batch ─► the core goes on
  *                           ▲                                                            │
@@ -55,18 +56,18 @@ export interface SnapshotFetcherContext {
 interface PendingInstall {
   /** Runs work while no entries are applied. */
   readonly runExclusive: AppliedLogIndexTracker['runExclusive'];
-  /** The last entry that was applied when the draft was begun. The draft fits only the state of that moment. */
+  /** The last entry that was applied when the transfer began. The staged snapshot fits only that state. */
   readonly basis: number;
   readonly manifest: SnapshotManifest;
   readonly staged: StagedSnapshot;
 }
 
-/** The other node may need long to gather the changes. */
+/** The other node may need long to collect the changes. */
 const openMsMax = 120_000;
 /** The next pieces are fetched while earlier ones go to the disk. */
 const piecesStoredAtOnce = 4;
 const retryMs = 250;
-/** After so many attempts the target waits until the core asks again. */
+/** After so many attempts the fetcher waits until the core asks again. */
 const attemptsMax = 40;
 
 export class SnapshotFetcher extends BackgroundTask {
@@ -79,7 +80,7 @@ export class SnapshotFetcher extends BackgroundTask {
     this.#context = context;
   }
 
-  /** Fetches a state. A later need replaces one that is not met yet, unless both are the same. */
+  /** Fetches a snapshot. A later need replaces one that is not met yet, unless both are the same. */
   need(need: SnapshotFetchRequest): void {
     if (this.#need?.from !== need.from || this.#need.scope !== need.scope) this.#need = need;
     this.wake();
@@ -92,7 +93,7 @@ export class SnapshotFetcher extends BackgroundTask {
       if (need === undefined || this.isClosed) break;
       try {
         await this.#fetch(need);
-        // If this state was not enough, the core asks again.
+        // If this snapshot was not enough, the core asks again.
         this.#need = undefined;
       } catch (cause) {
         log.warn({ err: cause, from: need.from, attempt }, 'the state of the group could not be fetched');
@@ -102,7 +103,7 @@ export class SnapshotFetcher extends BackgroundTask {
     this.#need = undefined;
   }
 
-  /** A repair holds entries up until the whole state is here, so that few of them meet damaged data. */
+  /** A repair holds entries up until the snapshot is installed, so that few of them meet damaged data. */
   #fetch(need: SnapshotFetchRequest): Promise<void> {
     const { catalog, runExclusive = (work) => catalog.log.runExclusive(work) } = this.#context;
     if (need.damaged === undefined) return this.#fetchSnapshot(need, runExclusive);
@@ -114,7 +115,7 @@ export class SnapshotFetcher extends BackgroundTask {
     runExclusive: AppliedLogIndexTracker['runExclusive'],
   ): Promise<void> {
     const { catalog, databases, log, store } = this.#context;
-    // This node was fenced or taken in again meanwhile: the core asks for the state that it needs now.
+    // This node was fenced or taken in again meanwhile: the core asks for the snapshot that it needs now.
     if (need.scope !== this.#scopeNeeded()) return;
     const basis = catalog.log.index;
     // Another leader's log may have reached back far enough in the meantime.
@@ -137,10 +138,7 @@ export class SnapshotFetcher extends BackgroundTask {
     log.info({ from: need.from, basis, index }, 'fetched the state of the group');
   }
 
-  /**
-   * The scope that the core needs now. The data of a fenced node is not part of the group's, and a witness has none: both need
-   * the whole state.
-   */
+  /** The data of a fenced node is not part of the group's, and a witness has none: both need a full snapshot. */
   #scopeNeeded(): SnapshotFetchRequest['scope'] {
     const { fencedOut, id, members } = this.#context.group().status();
     const isWitness = members.some((member) => member.id === id && member.kind === 'witness');
@@ -174,7 +172,7 @@ export class SnapshotFetcher extends BackgroundTask {
       }
       await Promise.all(storing);
     } finally {
-      // A draft that is given up is swept, and no record may arrive behind the sweep.
+      // A staged snapshot that is given up is swept, and no record may arrive behind the sweep.
       await Promise.allSettled(storing);
     }
     await staged.fetchMissingChunks(async (reference, suffixes) => {
@@ -215,7 +213,7 @@ export class SnapshotFetcher extends BackgroundTask {
     });
   }
 
-  /** Rejects early when the target is closed. */
+  /** Rejects early when the fetcher is closed. */
   async #request<Result>(
     peer: string,
     message: TypedPeerRequest<SnapshotTransferRequest, Result>,

@@ -1,4 +1,7 @@
-/** Decides which databases take the place of those that are here, when a fetched state of the cluster's group arrives. */
+/**
+ * Plans which local databases are replaced, dropped or set aside when a snapshot of the cluster's Raft group is installed.
+ * SnapshotFetcher asks for the plan once all records have arrived.
+ */
 
 import { isLogReplicated } from '../../config/strategies.ts';
 import type { Databases, ReplacementDatabase } from '../../database/databases.ts';
@@ -25,19 +28,19 @@ import type { RaftGroup, SnapshotFetchRequest } from '../group/raft-group.ts';
 import type { SnapshotManifestEntry, SnapshotRecord } from './snapshot-codec.ts';
 import { readDatabaseCounters } from './snapshot-delta.ts';
 
-/** A database of a fetched state, and where its records are or will be. */
+/** A database of a snapshot, and where its records are or will be. */
 export interface ReceivedSnapshotDatabase {
   readonly offered: SnapshotManifestEntry;
   readonly number: number;
   /** The name of the database here whose content stays. */
   readonly kept: string | undefined;
-  /** Records that wait in memory. Those of a database that comes whole are on the disk already. */
+  /** Records that wait in memory. Those of a database that comes in full are on the disk already. */
   readonly records: readonly SnapshotRecord[];
 }
 
 export interface ReceivedSnapshot {
   readonly scope: SnapshotFetchRequest['scope'];
-  /** The end of the log in the fetched state. */
+  /** The end of the log in the snapshot. */
   readonly point: RaftSnapshotMetadata;
   readonly databases: readonly ReceivedSnapshotDatabase[];
 }
@@ -60,7 +63,7 @@ export interface SnapshotInstallPlanContext {
   readonly log: Logger;
 }
 
-/** Arranges a state of the cluster's group. No entry is applied until it is installed. */
+/** No entry is applied from this call until the snapshot is installed. */
 export async function planClusterSnapshotInstall(
   context: SnapshotInstallPlanContext,
   { databases: received, point, scope }: ReceivedSnapshot,
@@ -97,7 +100,7 @@ export async function planClusterSnapshotInstall(
       ...(diverged === undefined ? [] : putDivergedLogOperations(store, diverged)),
     ],
     installed: () => {
-      // An heir may have kept records of its own. Numbers that are in use are not swept.
+      // A successor may have kept records of its own. Numbers that are in use are not swept.
       for (const { number } of switched) databases.sweepLater(number);
       for (const { name } of nodeLocal)
         log.warn({ name }, 'the group lacks writes of a database: this node keeps its copy under this name');
@@ -107,7 +110,7 @@ export async function planClusterSnapshotInstall(
 
 type SuccessorReplica = Pick<PreparedPostSwitchReplica, 'operations' | 'placed'>;
 
-/** The replica of a database that was switched while this node was away. The settings of the fetched state count for it. */
+/** The replica of a database that was switched while this node was away. The settings of the snapshot count for it. */
 async function prepareSuccessor(
   context: SnapshotInstallPlanContext,
   { number, offered, records }: ReceivedSnapshotDatabase,
@@ -123,8 +126,8 @@ async function prepareSuccessor(
 }
 
 /**
- * Makes room for the databases that arrive. A group that went on without this node may never have known some databases here. The
- * log does not carry the content of multi-leader and leaderless ones, so these are kept as databases of this node alone.
+ * Frees the names of the databases that arrive. A group that went on without this node may never have known some databases here.
+ * The log does not carry the content of multi-leader and leaderless ones, so these are kept as node-local databases.
  */
 async function freeNames(
   { catalog, databases }: SnapshotInstallPlanContext,
@@ -153,8 +156,8 @@ async function keepDroppedWithWrites(
 }
 
 /**
- * Sets single-leader databases aside that have writes the group cannot get. The group may have another database in the place of
- * each, so this is part of the exchange.
+ * Sets single-leader databases aside that have writes the group cannot get. The group may have another database of the same name,
+ * so this is part of the exchange.
  */
 async function keepDatabasesWithLostWrites(
   context: SnapshotInstallPlanContext,
@@ -209,8 +212,7 @@ function toReplacementDatabase(
   { kept, number, offered }: ReceivedSnapshotDatabase,
 ): ReplacementDatabase {
   const { incarnation, replication } = catalog.createOptions(offered);
-  // Replicas of a single-leader database count alike. Its incarnation may have changed with a forced membership, so it comes from
-  // the leader.
+  // Replicas of a single-leader database share the leader's incarnation, which a forced membership may have changed.
   const isShared = kept === undefined || isLogReplicated(replication);
   const own = isShared ? incarnation : databases.get(kept).incarnation;
   return { name: offered.name, number, incarnation: own, replication };

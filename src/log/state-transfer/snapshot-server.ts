@@ -1,14 +1,15 @@
 /**
- * Gives the state of the group's databases on this node to a peer that is too far behind for the log.
+ * Serves a snapshot of a Raft group's databases to a peer that is too far behind for the log. ReplicatedLog passes it the
+ * requests of that peer's SnapshotFetcher.
  *
- *     gather what changed, while writes go on      ─┐
+ *     collect what changed, while writes go on     ─┐
  *     nothing is applied for a moment:              │  open
  *        the last changes, scans begin, the point  ─┘
  *     writes go on; memory and scans are sent      ── next, next, …
  *
  * A scan sees the store as it was when the scan began, so all records that are sent were applied at one index of the log. A
- * database goes whole if the asking node has none of it, if documents were purged since, or if its changes would take too much
- * memory.
+ * database is sent in full if the asking node has none of it, if documents were purged since, or if its changes would take too
+ * much memory.
  */
 
 import type { Databases } from '../../database/databases.ts';
@@ -46,7 +47,7 @@ export const snapshotServerDefaults: SnapshotServerSettings = {
   idleMsMax: 60_000,
 };
 
-/** Gathering goes on until so few changes remain, or for so many rounds. Then the node stops applying entries for a moment. */
+/** Collecting goes on until so few changes remain, or for so many rounds. Then the node stops applying entries for a moment. */
 const remainingMax = 500;
 const roundsMax = 8;
 /** Each chunk of a scan wakes another thread, and the store begins a new iterator after chunks that are much larger. */
@@ -160,7 +161,7 @@ export class SnapshotServer {
     return changes;
   }
 
-  /** Gathers the latest changes, and takes out databases that have to go whole. */
+  /** Collects the latest changes, and takes out databases that have to be sent in full. */
   async #updateDeltas(changes: Map<number, SnapshotDeltaCollector>): Promise<void> {
     const { catalog, settings } = this.#context;
     const names = catalog.names();
@@ -183,7 +184,7 @@ export class SnapshotServer {
     return { reference, name, identity: clusterWideDatabaseIdentityOf(databases, name), choice, scope };
   }
 
-  /** All scans begin here, in one turn of the event loop. */
+  /** All scans begin here, in one tick of the event loop. */
   #begin(databases: readonly SnapshotManifestEntry[], changes: ReadonlyMap<number, SnapshotDeltaCollector>): Session {
     const { settings } = this.#context;
     const singles = databases.flatMap((database) => this.#singlesOf(database));

@@ -1,12 +1,12 @@
 /**
- * A state that is being fetched, beside the one that is in use.
+ * Stages the records of a snapshot beside the data in use, while SnapshotFetcher receives them from the Raft leader.
  *
  *     whole database     its records go to the disk at once, under a number that no database has yet
- *     changes            kept in memory, and laid over the database's own records in the batch that installs the state
+ *     changes            kept in memory, and laid over the database's own records in the batch that installs the snapshot
  *     settings           kept in memory too: of a database whose content does not travel by the log
  *     attachments        chunks that are not here yet go to the disk at once: nothing names them before that batch
  *
- * So the state in use stays whole until one batch exchanges it. A crash before that leaves records under an unused number, which
+ * So the data in use stays intact until one batch exchanges it. A crash before that leaves records under an unused number, which
  * the next start removes, and chunks, which the next compaction removes.
  */
 
@@ -106,7 +106,6 @@ export class StagedSnapshot {
     if (operations.length > 0) await this.#context.store.commit(operations);
   }
 
-  /** Fetches the contents of attachments that are not here. */
   async fetchMissingChunks(fetch: FetchAttachmentChunks): Promise<void> {
     for (const { offered, missing, keys } of this.#databases.values()) {
       for (let at = 0; at < missing.length; at += chunksPerRequest) {
@@ -148,7 +147,7 @@ export class StagedSnapshot {
     return operations;
   }
 
-  /** Gives the draft up, and removes its records from the disk. */
+  /** Gives the snapshot up, and removes its records from the disk. */
   abandon(): void {
     for (const { kept, number } of this.#databases.values()) {
       if (kept === undefined) this.#context.databases.sweepLater(number);

@@ -162,7 +162,7 @@ describe('A replica that the log no longer reaches', () => {
     await expectEqual(follower, leader);
   });
 
-  it('gets a database whole where documents were purged, or more changed than memory should hold', async () => {
+  it('gets a database in full where documents were purged, or more changed than memory should hold', async () => {
     const { log, leader, ledger } = await opened('ledger', 'orders');
     await fill(ledger, 'a');
     const follower = await followerOf(log);
@@ -176,7 +176,7 @@ describe('A replica that the log no longer reaches', () => {
     expect(follower.databases.get('ledger').read('a-5')).toEqual({ kind: 'missing' });
   });
 
-  it('gets the whole in place of a state that was never the group’s', async () => {
+  it('gets a full snapshot in place of a state that was never the group’s', async () => {
     const { log, leader, ledger } = await opened('ledger');
     await writeDocument(ledger, 'x', { of: 'the group' });
     await log.whenApplied();
@@ -204,8 +204,8 @@ describe('A replica that the log no longer reaches', () => {
   });
 });
 
-describe('A state on its way', () => {
-  it('is of one moment, however much is written meanwhile', async () => {
+describe('A snapshot on its way', () => {
+  it('is of one log index, however much is written meanwhile', async () => {
     const { log, leader, ledger } = await opened('ledger', 'orders');
     await fill(ledger, 'a');
     const follower = await followerOf(log);

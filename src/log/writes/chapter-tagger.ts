@@ -1,5 +1,6 @@
 /**
- * Puts the name of the leader's chapter into the commands that change a feed (database/feed/log-chapters.ts).
+ * Tags the write commands of a Raft leader with the name of its chapter: the part of a changes feed that this leader writes
+ * (database/feed/log-chapters.ts). RaftCommandProposer calls it before it logs the commands.
  *
  * The name is random and new in each term. The number of the term would not do, because a group that was put back from a copy has
  * the same terms again.
@@ -8,7 +9,7 @@
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
 import type { DatabaseRef, RaftCommand } from '../catalog/raft-commands.ts';
 
-/** A write with a name cannot have the short format, so few writes get one. A replica that was just upgraded learns it from these. */
+/** A tagged write cannot have the compact format, so tags repeat only this often, for a replica that was just upgraded. */
 const repeatMs = 1_000;
 
 export interface ChapterTaggedCommands {

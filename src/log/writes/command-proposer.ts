@@ -1,4 +1,7 @@
-/** Puts commands into the group's log on behalf of a request, and turns their fate into an answer to that request. */
+/**
+ * Proposes commands to a Raft group with the requested ack policy, and turns the outcome into a receipt or an error for the
+ * client. The write path of logged databases and the cluster's catalog changes go through it.
+ */
 
 import type { AckSettings } from '../../database/model.ts';
 import type { DatabaseWriteOptions } from '../../database/writing/write-path.ts';
@@ -128,10 +131,7 @@ export class RaftCommandProposer {
     return logged;
   }
 
-  /**
-   * Does the same as {@link propose}, but returns a failure as a value. A caller may have to keep a lock until the fate of the
-   * commands is settled.
-   */
+  /** Like {@link propose}, but returns a failure as a value: a caller may have to keep a lock until the outcome is known. */
   async tryPropose(
     commands: readonly RaftCommand[],
     settings: AckSettings,

@@ -1,5 +1,6 @@
 /**
- * Locks on documents: each id has one holder at a time, in the order of asking.
+ * First-come, first-served locks by id. The leader's write path locks documents with them; the cluster's catalog, sharing and
+ * per-user databases lock names.
  *
  * A leader checks an edit against applied state. An id stays locked from that check until the edit is applied, so no
  * other edit is checked against a state that is about to change. Edits of other documents go on beside it.

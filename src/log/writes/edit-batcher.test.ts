@@ -25,7 +25,7 @@ function kinds(outcomes: readonly EditOutcome[][]): string[] {
   return outcomes.flat().map(({ kind }) => kind);
 }
 
-describe('Edits of one moment', () => {
+describe('Edits that arrive together', () => {
   it('are one entry of the log, and each is told where it is', async () => {
     const { ledger, log } = await opened();
     const before = log.entries.length;
@@ -94,7 +94,7 @@ describe('Edits of one moment', () => {
     expect(await both()).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }]);
   });
 
-  it('did not happen where the database is dropped before their moment is over', async () => {
+  it('did not happen where the database is dropped before their batch is sent', async () => {
     const { ledger, log } = await opened();
     const before = log.entries.length;
     const late = ledger.edit([documentEdit('a', {})]);

@@ -1,6 +1,6 @@
 /**
- * Puts edits that arrive at one moment, from any number of requests, into one entry of the log. So the log, the other nodes and
- * their disks have to work only once.
+ * Batches single-document edits that reach the leader together into one Raft log entry, so that the log, the other nodes and
+ * their disks work only once. RaftLogWritePath sends every small edit through it.
  *
  *     PUT a ─┐
  *     PUT b ─┼─► check each ─► log [a b] as one entry ─► acknowledged: each is told its own
@@ -8,7 +8,7 @@
  *
  * 1. The edits of an entry are of different documents, and no other write of these is on its way. An edit that would have to wait
  *    for another write of its document goes alone, so that no other edit waits with it.
- * 2. The edits of an entry ask for the same acknowledgement, so they share the fate of the entry.
+ * 2. The edits of an entry ask for the same acknowledgement, so they share the outcome of the entry.
  * 3. Nothing else happens between the check and the lock, so no id has to be locked for the check.
  */
 
@@ -54,8 +54,8 @@ export interface LeaderEditBatcherContext {
   readonly locks: DocumentIdLocks;
   readonly tenant: () => Tenant;
   /**
-   * Checks each edit by itself against applied state, as many of the first ones as fit into a turn. The error of an edit takes
-   * the place of its result. @throws TercetError `not_leader`
+   * Checks each edit by itself against applied state, as many of the first ones as fit into a write batch. The error of an edit
+   * replaces its result. @throws TercetError `not_leader`
    */
   readonly check: (edits: readonly DocumentEdit[]) => readonly (CheckedDocumentWrite | Error)[];
   /** Logs one entry and waits for its acknowledgement. Calls `unlock` once the entry is applied, or never will be. */
@@ -137,9 +137,7 @@ export class LeaderEditBatcher {
     this.#take(batch);
   }
 
-  /**
-   * Refuses edits once this node has confirmed that it leads. A leader that was replaced without knowing would judge by old data.
-   */
+  /** Confirms first that this node leads: a leader that was replaced without knowing would refuse edits by old data. */
   async #refuse(refused: readonly CheckedEdit[]): Promise<void> {
     try {
       await this.#context.barrier();

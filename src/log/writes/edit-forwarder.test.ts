@@ -93,7 +93,7 @@ describe('A leader that does not answer', () => {
     await expect(waiting).rejects.toMatchObject({ code: 'write_outcome_unknown' });
   });
 
-  it('has been asked once for all edits of one moment and author', async () => {
+  it('has been asked once for all edits of one batch and author', async () => {
     const asked: string[][] = [];
     const { forwarded } = forwarding((_, bytes) => {
       asked.push(decodeForwardedEdits(bytes).edits.map(({ id }) => id));

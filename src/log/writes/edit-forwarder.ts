@@ -1,13 +1,14 @@
 /**
- * Takes the edits of a client from a follower to the leader. The follower reads the request, and the leader decides.
+ * Forwards a client's document edits from a Raft follower to the leader, and serves them there. RaftLogWritePath calls it,
+ * through ReplicatedLog, on a node that does not lead. The follower reads the request, and the leader decides.
  *
  *   client ──► follower: who asks, what does it say? ──► leader: may they, is it a leaf? ──► the log
  *                  └────────────── status, headers ◄── revision or conflict, receipt ◄──────────┘
  *
- * Edits go over the stream between the nodes. Edits of one moment and one author travel in one frame, and their bodies are parsed
- * once. The leader still judges each edit by itself. An edit that would have to wait for another write of its document is sent
- * again alone, so that the others do not wait with it. Only single edits without attachments go this way. HTTP takes every other
- * request to the leader as a whole (http/exchange/forwarder.ts).
+ * Edits go over the stream between the nodes. Edits of one author that arrive together travel in one frame, and their bodies are
+ * parsed once. The leader still checks each edit by itself. An edit that would have to wait for another write of its document is
+ * sent again alone, so that the others do not wait with it. Only single edits without attachments go this way. HTTP takes every
+ * other request to the leader as a whole (http/exchange/forwarder.ts).
  *
  * 1. `not_leader` says that the leader did not begin. HTTP may then take the whole request to it, or to the next leader.
  * 2. The outcome of an edit that was sent and not answered is unknown. That is so even if another node led for a moment only.
@@ -106,10 +107,7 @@ export class DocumentEditForwarder {
     this.#cancel();
   }
 
-  /**
-   * Lets the leader make one edit.
-   * @throws TercetError the error of the leader; `not_leader`, `write_outcome_unknown`
-   */
+  /** Lets the leader make one edit. @throws TercetError the error of the leader; `not_leader`, `write_outcome_unknown` */
   async forward(
     { edits, name, reference, settings }: EditsToForwardToLeader,
     { ack, onBehalfOf, onReceipt }: DatabaseWriteOptions,
@@ -133,7 +131,7 @@ export class DocumentEditForwarder {
     const { ack, leader, name, onBehalfOf, reference, timeoutMs } = frame;
     const edits = batch.map(({ edit }) => edit);
     try {
-      // The leader was replaced after the edits were gathered. If they were sent to it now, nothing would give them up.
+      // The leader was replaced after the edits were batched. If they were sent to it now, nothing would give them up.
       if (this.#context.leader() !== leader) throw notSentError(leader);
       const bytes = await this.#request(
         leader,
@@ -234,8 +232,8 @@ export class DocumentEditForwarder {
 }
 
 /**
- * Design documents need more rights than a writer has. Contents of attachments are logged before the write that names them. A frame
- * has no place for the sides of a conflict.
+ * Design documents need more rights than a writer has. Contents of attachments are logged before the write that names them. A
+ * frame has no field for the sides of a conflict.
  */
 function isPlainEdit({ attachments, id, sides }: DocumentEdit): boolean {
   return attachments.length === 0 && sides === undefined && !id.startsWith('_');

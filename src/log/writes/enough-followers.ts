@@ -1,10 +1,11 @@
 /**
- * Checks that the cluster has as many followers as a write wants to be confirmed by. With fewer the write could only wait.
+ * Checks that the cluster has as many followers as a semi-sync write wants confirmations from; with fewer it could only wait.
+ * RaftCommandProposer checks each such write, and Cluster checks the setting of a database.
  *
  * Followers that are away count, because they may come back in time. A request that asks for too many is refused at once, and so
  * is a setting when a database is created or configured. A cluster may shrink after that. The database then keeps its setting,
- * and `on_timeout` decides: the write waits for a new voter, settles for less, or fails. A write that would fail in the end fails
- * at once, while it is certain that nothing was written.
+ * and `on_timeout` decides: the write waits for a new voter, accepts fewer confirmations, or fails. A write that would fail in
+ * the end fails at once, while it is certain that nothing was written.
  */
 
 import type { AckSettings, ReplicationStrategyChoice } from '../../database/model.ts';
@@ -44,10 +45,7 @@ export function requireSatisfiableAckSettings(
   if (problem !== undefined) throw failure('bad_request', problem);
 }
 
-/**
- * Why there are too few followers; undefined: there are enough. Witnesses have no copy to confirm, and no write waits for
- * learners.
- */
+/** Undefined: there are enough. Witnesses have no copy to confirm, and no write waits for learners. */
 function explainTooFewFollowers(
   policy: AckSettings['policy'],
   followers: AckSettings['followers'],

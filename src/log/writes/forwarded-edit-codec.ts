@@ -1,11 +1,11 @@
 /**
- * The bytes of edits that a follower takes to the leader, and of the leader's answers.
+ * The wire format of document edits that a Raft follower forwards to the leader, and of the responses, for DocumentEditForwarder.
  *
  *   request   u48 database │ name │ on whose behalf │ u8 ack │ u8 followers (0: none, 255: majority) │
  *             u8 on timeout │ f64 milliseconds (-1: none) │ u16 count │
  *             edits: id │ base (empty: none) │ idempotency key (empty: none) │ u8 deleted │ u32 length │ body
  *   answer    u8 1 │ u16 receipts │ receipts: u8 met │ policy │ u48 term │ u48 index │ f64 elapsed ms │ u8 names │ names │
- *             u16 count │ answers: u8 0, code, reason (failed) or u8 1, revision (written), u16 place of its receipt │
+ *             u16 count │ answers: u8 0, code, reason (failed) or u8 1, revision (written), u16 index of its receipt │
  *                         u8 2, code, reason (refused: it has no outcome) or u8 3 (busy: not begun)
  *             u8 0 │ code │ reason                          the whole was refused
  *

@@ -1,3 +1,5 @@
+/** Extracts the revisions that a checked write makes, in the form of a Raft log entry. The leader's RaftLogWritePath calls it. */
+
 import type { DocumentEdit } from '../../database/model.ts';
 import { readRevisionBodyInBatch } from '../../database/writing/edited-revision.ts';
 import type { WriteBatch } from '../../database/writing/write-batch.ts';
@@ -10,7 +12,7 @@ import { assert } from '../../errors/errors.ts';
 import type { LoggedRevision } from '../catalog/raft-commands.ts';
 
 /**
- * A revision that the turn has just made, in the form that the log needs.
+ * A revision that the batch has just made, in the form that the log needs.
  * @param namesParents whether the entry names all parents of a merge, as that of a region always does
  */
 export function toLoggedRevisions(
@@ -23,7 +25,7 @@ export function toLoggedRevisions(
   const head = batch.head(id);
   assert(head !== undefined, 'a written document has a head');
   const node = findRevisionNode(head.graph, revision);
-  // A derived tombstone is not stored beside its merge. But it may bring the way back of the branch that it ends.
+  // A derived tombstone is not stored beside its merge. But it may bring the ancestry of the branch that it ends.
   if (node === undefined && path !== undefined && looksLikeDerivedTombstone(revision))
     return [{ id, revision, path, deleted: true, attachments: [], body: emptyBody }];
   const record = readRevisionBodyInBatch(batch, head, revision);
@@ -67,8 +69,8 @@ export function captureRevisionsToLog(batch: WriteBatch, id: string, work: () =>
 }
 
 /**
- * Tombstones for the other sides of a conflict that the edit settles. CouchDB's clients see the same ones. The log names only one
- * parent of a revision, so the other sides have to be ended explicitly. The log of a region does not need them.
+ * Tombstones for the other sides of a conflict that the edit resolves. CouchDB's clients see the same ones. The log names only
+ * one parent of a revision, so the other sides have to be ended explicitly. The log of a region does not need them.
  */
 export function conflictTombstonesToLog(
   { base, id, sides = [] }: DocumentEdit,

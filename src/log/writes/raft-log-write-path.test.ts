@@ -252,7 +252,7 @@ describe('Writes through a log', () => {
     expect(await ledger.edit([documentEdit('x', {})])).toMatchObject([{ kind: 'failed', error: { status: 409 } }]);
   });
 
-  it('tell how they were acknowledged, by the request’s own wish', async () => {
+  it('tell how they were acknowledged, by the request’s own options', async () => {
     const { ledger, log } = await opened();
     const rules: string[] = [];
     const answer = log.answer;

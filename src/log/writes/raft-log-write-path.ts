@@ -1,5 +1,6 @@
 /**
- * The leader's way of writes: check, log, answer.
+ * The write path of a database whose content goes through a Raft log: the leader checks a write, logs it, and answers. Database
+ * calls it for every write to a single-leader database, and to a multi-leader one within a region.
  *
  *   edit ──► lock its ids ──► check against applied state ──► log the revisions it makes ──► acknowledged ──► client
  *                                                                                   └─► applied ──► unlock
@@ -74,13 +75,12 @@ interface AnyWrite {
   readonly body: Uint8Array;
 }
 
-/** A write with its place in the request. */
 interface Indexed<Write> {
   readonly write: Write;
   readonly index: number;
 }
 
-/** Checks and logs as many of the first writes as a replica can apply in one turn. It tells their number before they are logged. */
+/** Checks and logs as many of the first writes as a replica can apply in one batch, and reports their number first. */
 type LogPart<Write> = (
   part: readonly Indexed<Write>[],
   onChecked: (count: number) => void,
@@ -152,9 +152,7 @@ export class RaftLogWritePath implements DatabaseWritePath {
     };
   };
 
-  /**
-   * Checks edits on one turn, which is then thrown away. They are of different documents, so they do not affect each other.
-   */
+  /** Checks edits in one batch, which is then thrown away. They are of different documents, so they do not affect each other. */
   #checkEach(edits: readonly DocumentEdit[]): (CheckedDocumentWrite | Error)[] {
     this.#context.log.requireLeading();
     return this.#preview((batch) =>
@@ -168,10 +166,7 @@ export class RaftLogWritePath implements DatabaseWritePath {
     );
   }
 
-  /**
-   * Checks writes without making them. A design document that is not applied yet may have a say in each write that is logged
-   * behind it.
-   */
+  /** Checks writes without making them. A design document that is not applied yet may have to validate all later writes. */
   #preview<Result>(check: (batch: WriteBatch) => Result): Result {
     return this.#context.database.preview((batch) => {
       if (this.#locks.hasLockedDesignDocs) batch.expectValidationChange();
@@ -231,7 +226,7 @@ export class RaftLogWritePath implements DatabaseWritePath {
         options.onOvertaken === undefined
           ? { outcome: applyReplicatedRevision(batch, incoming, this.#settings()), keptBy: undefined }
           : applyLateRevision(batch, incoming, this.#settings());
-      // A revision that is known already need not be logged again, unless it lacked its marks.
+      // A revision that is known already need not be logged again, unless it lacked its field versions.
       const mustBeLogged =
         outcome.kind === 'written' &&
         (batch.lastSequence > lastSequence || localFieldVersions() !== fieldVersionsBefore);
@@ -333,10 +328,7 @@ export class RaftLogWritePath implements DatabaseWritePath {
     return this.#locked([`_local/${write.id}`], log, this.#acknowledgedWhen);
   }
 
-  /**
-   * Settings use the ack settings of the catalog. Access rights must not be lost with a leader, even if documents of the database
-   * may be.
-   */
+  /** Uses the ack settings of the catalog: access rights must not be lost with a leader, even if documents may be. */
   async changeSettings(change: Partial<DatabaseSettings>): Promise<void> {
     if (this.#context.region !== undefined) return this.#context.region.changeSettings(change);
     await this.#locked(
@@ -442,7 +434,7 @@ export class RaftLogWritePath implements DatabaseWritePath {
     };
     try {
       await this.#writeInParts(indexed, options, logPart);
-      // A refusal needs proof that this node leads: a leader that was replaced without knowing would judge by old data.
+      // A refusal needs proof that this node leads: a leader that was replaced without knowing would decide by old data.
       if (outcomes.some((outcome) => outcome.kind === 'failed')) await this.#context.log.barrier();
     } catch (cause) {
       throw isBegun ? toUnknownOutcomeError(cause) : cause;
@@ -474,7 +466,7 @@ export class RaftLogWritePath implements DatabaseWritePath {
       }
       for (const id of ids) unacknowledged.add(id);
       const bytes = part.reduce((sum, { write }) => sum + write.body.length, 0);
-      // A write waits for room before it locks ids, so that no write waits for room while it holds an id.
+      // A write waits for capacity before it locks ids, so that no write waits for capacity while it holds an id.
       const release = await log.acquireCapacity(bytes, ack(), options);
       if (hasFailed) {
         release();

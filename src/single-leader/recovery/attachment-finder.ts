@@ -1,6 +1,6 @@
 /**
- * Finds the contents of attachments that late writes name. This node may have them in its replica of the database, in the
- * database that it set aside, or in the entries that left the log.
+ * Finds the attachment contents of writes that a deposed leader recovers, for recovered-write-sender.ts. They may be in this
+ * node's replica of the database, in the database that it set aside, or in the entries that left the log.
  */
 
 import type { Database } from '../../database/database.ts';

@@ -37,7 +37,7 @@ const epochsOf = (...began: readonly (readonly [term: number, firstIndex: number
     return { term: asRaftTerm(term), leader: `n${term}#00000000` as NodeId, firstIndex: asLogIndex(firstIndex) };
   });
 
-describe('A state of a group that went on by itself', () => {
+describe('A snapshot of a group that went on by itself', () => {
   /** Two sides with the same entries 1 to 3. After that, each side has databases of its own. */
   async function forked() {
     const log = new ScriptedRaftLog();

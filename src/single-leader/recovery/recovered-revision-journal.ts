@@ -1,11 +1,11 @@
 /**
- * Notes which revisions came back, in local documents of their database. If a revision was overtaken, `kept_by` names the
- * tombstone that keeps it.
+ * Lists the revisions that were recovered from a deposed leader in local documents, where users can look them up.
+ * RecoveredWriteReceiver writes them on the present leader. `kept_by` names the tombstone that keeps an overtaken revision.
  *
  *     _local/recovered-epoch-4      the first thousand      { epoch, revisions: [{ id, rev, kept_by }, …] }
  *     _local/recovered-epoch-4-2    the next thousand       and so on
  *
- * Each batch that arrives writes one note. The earlier notes stay in memory while batches of one epoch follow each other: reading
+ * Each batch that arrives writes one part. The earlier parts stay in memory while batches of one epoch follow each other: reading
  * all of them again for each batch would take longer and longer.
  */
 
@@ -25,7 +25,7 @@ const revisionsPerPart = 1_000;
 interface CachedJournal {
   readonly database: Database;
   readonly epoch: number;
-  /** The names of all revisions that were noted, by revision and id. */
+  /** The keys of all revisions in the journal. */
   readonly recorded: Set<string>;
   /** The number of the last part. */
   part: number;
@@ -36,7 +36,7 @@ interface CachedJournal {
 export class RecoveredRevisionJournal {
   #cached: CachedJournal | undefined;
 
-  /** Notes revisions, except those that were noted before. */
+  /** Skips revisions that are in the journal already. */
   async add(
     database: Database,
     epoch: number,
@@ -53,8 +53,7 @@ export class RecoveredRevisionJournal {
         await write(known, newRecords);
         return;
       } catch (cause) {
-        // The notes may have changed: another leader may have written some, or the batch of another node has arrived. They are
-        // read again.
+        // The journal is read again: another leader may have written to it, or the batch of another node has arrived.
         this.#cached = undefined;
         if (!(cause instanceof TercetError) || cause.code !== 'conflict') throw cause;
       }

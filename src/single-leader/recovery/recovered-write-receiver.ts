@@ -1,6 +1,6 @@
 /**
- * Takes the writes that a deposed leader brings back, and logs them again. This runs on the present leader. A write that arrives
- * twice changes nothing the second time.
+ * On the leader of single-leader databases, takes the writes that only a deposed leader had, and logs them again.
+ * SingleLeaderStrategy passes it these requests. A write that arrives twice changes nothing the second time.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -44,8 +44,7 @@ export class RecoveredWriteReceiver {
       if (command.kind === 'write')
         return { kind: 'taken', except: await this.#join(database, epoch, command.revisions) };
       const { applied } = await log.propose([{ ...command, database: reference }], catalogAckSettings, {});
-      // A write that names a content is checked against applied state. Once the record of the content is applied, its chunks are,
-      // too.
+      // A write that names a content is checked against applied state. The chunks are applied before this record.
       if (command.kind === 'blob') await applied;
       return { kind: 'taken', except: [] };
     } finally {
@@ -84,7 +83,7 @@ export class RecoveredWriteReceiver {
   }
 }
 
-/** The tombstone of a revision that came back in an earlier attempt, which ended before the revision was noted. */
+/** The tombstone of a revision that came back in an earlier attempt, which ended before the revision was in the journal. */
 function tombstoneOf(database: Database, id: string, revision: string): string | undefined {
   const leaves = database.readOpenRevisions(id, 'all', { path: true });
   const isChild = ({ deleted, path }: DocumentRevision) =>

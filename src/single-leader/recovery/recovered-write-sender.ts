@@ -1,5 +1,6 @@
 /**
- * Brings the writes that only a deposed leader had to the present leader. This runs on the deposed one.
+ * On a deposed leader, sends the writes that only it had to the present leader. SingleLeaderStrategy calls it with the entries
+ * that the Raft group truncated from this node's log.
  *
  *     a batch ─► taken
  *             ─► a content is missing there ─► the content ─► the batch's rest again
@@ -45,7 +46,7 @@ export async function recoverDeposedLeaderWrites(
   { epoch, lineage }: { readonly epoch: number; readonly lineage: number | undefined },
 ): Promise<void> {
   const { catalog, databases, log, store } = context;
-  // A fetched state may just be replacing the data here, and the entries left the log with it. This waits until that is done.
+  // The snapshot with which the entries left the log may still be replacing the data here. This waits until that is done.
   await catalog.log.runExclusive(async () => undefined);
   const former = findDivergedLogRecord(store, epoch);
   const common = former?.through.term === epoch ? former.through.index : 0;

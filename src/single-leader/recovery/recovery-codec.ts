@@ -1,5 +1,5 @@
 /**
- * The messages between a deposed leader and the present one: late writes, and the answers to them.
+ * The wire format in which a deposed leader sends its unreplicated writes to the present leader (SingleLeaderStrategy).
  *
  *   u48 epoch │ identity │ a command as in the log: a write, or a part of an attachment
  *

@@ -198,7 +198,7 @@ describe('A write that comes back', () => {
     ]);
   });
 
-  it('has the tombstone noted also when an earlier try ended before the note', async () => {
+  it('has the tombstone in the journal also when an earlier try ended before writing that', async () => {
     const { now, old, bases, tail } = await parted(['x']);
     await writeDocument(old.ledger, 'x', { by: 'old' }, bases.get('x'));
     await writeDocument(now.ledger, 'x', { by: 'new' }, bases.get('x'));
@@ -289,7 +289,7 @@ describe('Late writes on their way', () => {
     expect(winnerOf(now.ledger, 'x')).toMatchObject({ id: 'x' });
   });
 
-  it('go many at a time, and are noted in parts', async () => {
+  it('go many at a time, and are listed in parts', async () => {
     const { now } = await parted([]);
     const ids = Array.from({ length: 1_300 }, (_, n) => `doc-${n}`);
     const commands = ids.map((id): RaftCommand => {

@@ -1,5 +1,6 @@
 /**
- * Brings back the writes that only a deposed leader had. They come through the present leader, as branches of the documents.
+ * Selects the writes that a deposed leader has to recover from the entries that left its Raft log, for recovered-write-sender.ts.
+ * They come back through the present leader, as branches of the documents.
  *
  * With `async` a write is acknowledged once it is on the leader's disk. If that leader fails before another node has the write,
  * the others go on without it. When the old leader returns, the end of its log has to go. The old leader sends the revisions in
@@ -8,7 +9,7 @@
  *
  *     entries of an epoch ─► writes that clients may count on ─► batches, each of one database   this file
  *     a batch ─► the leader, with the contents it lacks; some writes stay on this node           recovered-write-sender.ts
- *     the leader ─► its log, and a note of the revisions                                         recovered-write-receiver.ts
+ *     the leader ─► its log, and a journal of the revisions                                       recovered-write-receiver.ts
  *
  * Many writes are answered only once they are committed. These do not come back: their clients know that the outcome is open. A
  * forced membership may give up committed writes, so after one everything older comes back. Transactions are the exception:
@@ -75,7 +76,7 @@ function batchesOf(databases: ReadonlyMap<DatabaseRef, LastRevisions>): readonly
 
 type LastRevisions = Map<string, LoggedRevision>;
 
-/** Adds a revision in the place of its parent. As in any replication, the parent comes along as an id on the path. */
+/** Replaces the parent by the revision. As in any replication, the parent comes along as an id on the path. */
 function add(last: LastRevisions, revision: LoggedRevision): void {
   const { id, path } = revision;
   const parent = parentKeyOf(revision);

@@ -1,5 +1,6 @@
 /**
- * Decides when a client is told that its write succeeded. These are pure functions of who holds which entries.
+ * The acknowledgement policies of the Raft core (async, semi-sync, sync): pure functions that decide from the members' durable
+ * indexes when a client is told that its write succeeded. The leader calls them through pending-acks.ts.
  *
  *     five replicas, a write at index 9        leader  f1  f2  f3  f4
  *     durable through                               9   9   9   7   4
@@ -46,7 +47,6 @@ export interface ProposalAckReceipt extends LogPosition {
   readonly committed: boolean;
 }
 
-/** How far a member's log is durable. */
 export interface MemberDurableIndex {
   readonly id: NodeId;
   readonly kind: RaftMemberKind;

@@ -1,4 +1,4 @@
-/** Tells the node around a core of each change of its state, once. */
+/** Emits a notice for each change of role, term, leader or members in the Raft core. `stepRaft` calls it after each event. */
 
 import { isReplicaFencedOut } from './log-changes.ts';
 import { emitRaftNotice } from './outbox.ts';
@@ -12,7 +12,7 @@ export const initialAnnouncedRaftState: AnnouncedRaftState = {
   isFencedOut: false,
 };
 
-/** Called as the last part of a step, before the step is sealed. */
+/** Called as the last part of a step, before its effects are taken. */
 export function announceRaftStateChanges(raft: RaftState): void {
   const before = raft.announced;
   const now = stateToAnnounce(raft);

@@ -1,5 +1,6 @@
 /**
- * Standing for election, and voting.
+ * Leader election in the Raft core: pre-vote, candidacy, voting, and forced leadership. raft.ts calls it on ticks and requests,
+ * and receive.ts for the messages of an election.
  *
  *     silence ─► pre-candidate ─ "would you?" ─► candidate (term + 1, votes for itself) ─► leader
  *                      └── no majority would: nothing happened, nobody's term rose (thesis §9.6)
@@ -80,7 +81,7 @@ function promotionBlockerOf(raft: RaftState): LeaderPromotionOutcome | undefined
   if (raft.role.kind === 'leader') return 'already_leader';
   if (isForcingLeadership(raft.role)) return 'not_elected';
   if (!isEligibleToLead(raft)) return 'no_voter';
-  // Leases rely on the silence of this replica, too. If it is the only elector, there is no other leader with a lease.
+  // Leases rely on the silence of this replica, too. If it is the only voting member, there is no other leader with a lease.
   if (raft.options.leaderChoice !== 'elected' || otherVotingMembers(raft).length === 0) return undefined;
   return isLeaderAlive(raft) ? 'leader_alive' : undefined;
 }
@@ -108,9 +109,9 @@ function becomeCandidate(raft: RaftState, reason: CandidateRole['reason'], promo
 }
 
 /**
- * Makes this replica the leader without an election: see `forceLeadership` in events.ts. Term, lineage and membership reach the disk
- * together, before it leads. Until then it sends and hears nothing. Every message carries the lineage: if a crash took back one
- * that was sent already, the others would be fenced out and have no leader.
+ * Makes this replica the leader without an election: see the request `force` in events.ts. Term, lineage and membership reach the
+ * disk together, before it leads. Until then it sends and hears nothing. Every message carries the lineage: if a crash took back
+ * one that was sent already, the others would be fenced out and have no leader.
  */
 export function forceLeadership(raft: RaftState, request: ForceRequest): void {
   const { id, term, members } = request;
@@ -129,7 +130,7 @@ export function forceLeadership(raft: RaftState, request: ForceRequest): void {
 
 /**
  * Whether a membership was forced and no leader has begun an epoch under it yet. Another forced membership right after it would
- * hide the place where the logs parted from members that come back (follower.ts). The members of the first one can still stand
+ * hide the index at which the logs parted from members that come back (follower.ts). The members of the first one can still stand
  * for election.
  */
 function awaitsEpoch(raft: RaftState): boolean {
@@ -156,7 +157,7 @@ export function receivePreVoteRequest(raft: RaftState, from: NodeId, request: Pr
   if (granted && raft.goneLeader !== undefined && from < raft.self) yieldElection(raft);
 }
 
-/** Leaves the election to a replica whose turn came first. On a slow line the turns overlap, and two would split the votes. */
+/** Leaves the election to a replica of lower rank. On a slow line both stand at once, and would split the votes. */
 function yieldElection(raft: RaftState): void {
   if ('promotion' in raft.role && raft.role.promotion !== undefined) return;
   raft.goneLeader = undefined;

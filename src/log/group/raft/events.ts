@@ -1,4 +1,4 @@
-/** The requests to a Raft core, the writes that it wants, and its notices; see raft.ts for the story. */
+/** The input and output types of the Raft core: the requests that its driver sends, and the writes and notices it gets. */
 
 import type { NodeId, ReplicationCoreEffect, ReplicationCoreEvent } from '../../../replication/replication-core.ts';
 import type { AckPolicyWithTimeout, ProposalAckOutcome, ProposalAckReceipt } from './ack-policy.ts';
@@ -45,9 +45,9 @@ export type RaftRequest =
   /** Forget the entries through this index. They are applied, and that is durable. */
   | { readonly kind: 'truncate_prefix'; readonly through: LogIndex }
   /**
-   * A state that `state_needed` asked for is applied. It includes everything through `point`. The driver makes it durable with,
-   * or before, the `persist` that follows. Until it is visible, the old applied state does not count for a `read_ready`: it may
-   * have a higher index, and not be what the group has.
+   * A snapshot that `state_needed` asked for is applied. It includes everything through `point`. The driver makes it durable
+   * with, or before, the `persist` that follows. Until it is visible, the old applied state does not count for a `read_ready`: it
+   * may have a higher index, and not be what the group has.
    */
   | { readonly kind: 'state_installed'; readonly point: RaftSnapshotMetadata };
 
@@ -99,17 +99,14 @@ export type MembershipChangeOutcome =
   | 'no_such_member'
   | 'lagging'
   | 'last_voter'
-  /** Two members get their votes together only in a group with one elector. */
+  /** Two members get their votes together only in a group with one voting member. */
   | 'not_alone'
   /** Too few members of the new membership are in touch: the group could not go on. */
   | 'no_majority'
   /** Leadership was lost. The change may or may not be committed. */
   | 'unknown';
 
-/**
- * The part of a state that is fetched: the changes since the applied index, or everything, if the state here is no basis for
- * changes.
- */
+/** What a snapshot contains: the changes since the applied index, or everything, if the data here is no basis for changes. */
 export type SnapshotScope = 'changes' | 'whole';
 
 export type RaftNotice =
@@ -120,7 +117,7 @@ export type RaftNotice =
       readonly reason: ProposalRejectionReason;
       readonly leader: NodeId | undefined;
     }
-  /** The place of a proposal in the log. Its outcome is still open. */
+  /** The position of a proposal in the log. Its outcome is still open. */
   | { readonly kind: 'proposal_logged'; readonly id: number; readonly position: LogPosition }
   | {
       readonly kind: 'acknowledged';
@@ -163,9 +160,9 @@ export type RaftNotice =
    */
   | { readonly kind: 'recovered'; readonly epoch: LeaderEpoch | undefined; readonly entries: readonly RaftLogEntry[] }
   /**
-   * The log no longer reaches back to this replica. The driver has to fetch a state from `from` that includes at least `atLeast`,
-   * and then to answer with `state_installed`. `changes`: the changes since the applied index are enough. `whole`: the state that
-   * is applied here is not a beginning of the group's, and has to be dropped.
+   * The log no longer reaches back to this replica. The driver has to fetch a snapshot from `from` that includes at least
+   * `atLeast`, and then to answer with `state_installed`. `changes`: the changes since the applied index are enough. `whole`: the
+   * state that is applied here is not a beginning of the group's, and has to be dropped.
    */
   | {
       readonly kind: 'state_needed';

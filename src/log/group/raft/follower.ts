@@ -1,5 +1,6 @@
 /**
- * A follower: takes entries and commit positions from the leader of its term.
+ * The follower role of the Raft core: it takes entries, commit indexes and snapshot offers from the leader of its term.
+ * receive.ts calls it for each of these messages.
  *
  * The heart is the consistency check (§5.3). An append names the position right before its first entry. The entries fit only if
  * the follower holds exactly that position. The follower then truncates its own entries that contradict the leader.
@@ -9,7 +10,7 @@
  *     too short      1:1                      → rejected, with a hint where to try
  *
  * Within one lineage no leader contradicts a committed entry. After a forced membership that can happen: this replica then has
- * entries, perhaps applied ones, that the group went on without. It hands them over and fetches the whole state. A witness that
+ * entries, perhaps applied ones, that the group went on without. It hands them over and fetches a full snapshot. A witness that
  * becomes another kind of member also fetches it, because it has no earlier documents.
  */
 
@@ -33,7 +34,7 @@ import { emitRaftNotice, sendRaftMessage, sendWhenDurable } from './outbox.ts';
 import { advanceCommitIndex, becomeFollower, resetElectionTimer } from './roles.ts';
 import type { RaftState } from './state.ts';
 
-/** Follows the sender, which leads this term, and notes that it lives. */
+/** Follows the sender, which leads this term, and records that it lives. */
 function followLeader(raft: RaftState, leader: NodeId): void {
   const { role } = raft;
   assert(role.kind !== 'leader', 'raft invariant 3: a term has at most one leader (§5.2)');
@@ -48,12 +49,12 @@ function followLeader(raft: RaftState, leader: NodeId): void {
 export function receiveLeaderHeartbeat(raft: RaftState, from: NodeId, { commit, round }: RaftHeartbeatRequest): void {
   const before = raft.role;
   followLeader(raft, from);
-  // The leader may wait until this replica has fetched a state. A restart made the replica forget that, and a rejection reminds
-  // the leader.
+  // The leader may wait until this replica has fetched a snapshot. A restart made the replica forget that, and a rejection
+  // reminds the leader.
   if (raft.role !== before)
     rejectAppend(raft, from, { index: offsetLogIndex(lastLogIndex(raft.log), 1), term: raft.term });
-  // The leader tells a member no higher commit index than that member has confirmed. Within one life, a log gets shorter only
-  // where the leader's state takes its place.
+  // The leader tells a member no higher commit index than that member has confirmed. Between two restarts, a log gets shorter
+  // only where the leader's entries or snapshot replace it.
   if (raft.isTailUncutSinceStart && commit > lastLogIndex(raft.log))
     emitRaftNotice(raft, { kind: 'forgetful', confirmed: commit, last: lastLogIndex(raft.log) });
   advanceCommitIndex(raft, commit);
@@ -65,7 +66,8 @@ export function receiveAppendEntries(raft: RaftState, from: NodeId, request: App
   const check = checkConsistency(raft, request);
   switch (check.kind) {
     case 'diverged':
-      // Any state of the leader will do. It may have none as new as this entry, because it may wait for this replica to commit.
+      // Any snapshot of the leader will do. It may have none as new as this entry, because it may wait for this replica to
+      // commit.
       requestSnapshot(raft, from, asLogIndex(0));
       return;
     case 'gap':
@@ -142,9 +144,7 @@ function rejectAppend(raft: RaftState, leader: NodeId, { index, term }: LogPosit
   sendRaftMessage(raft, leader, { kind: 'append_rejected', previousIndex: index, hint });
 }
 
-/**
- * The leader's log does not reach back to this replica. A witness has no documents, so a position is all the state that it needs.
- */
+/** The leader's log does not reach back to this replica. A witness has no documents, so it needs only the position. */
 export function receiveSnapshotOffer(raft: RaftState, from: NodeId, { point }: SnapshotOfferMessage): void {
   followLeader(raft, from);
   if (point.index <= raft.commit && isMembershipUnfenced(currentMembershipOf(raft), raft.lineage)) {
@@ -166,16 +166,18 @@ function requestSnapshot(raft: RaftState, from: NodeId, atLeast: LogIndex): void
 }
 
 /**
- * The kind of state that this replica could build upon now. It may change during a fetch: the replica may be fenced out, or catch
- * up by the log of another leader.
+ * The scope of snapshot that this replica could build upon now. It may change during a fetch: the replica may be fenced out, or
+ * catch up by the log of another leader.
  */
 function neededSnapshotScope(raft: RaftState): SnapshotScope {
   return isReplicaFencedOut(raft) || isWitness(currentMembershipOf(raft), raft.self) ? 'whole' : 'changes';
 }
 
 /**
- * Whether a state that was fetched as `scope` still fits here. Changes must have the lineage of the state that they are laid
- * over: the node that sent them may have gone over to a forced membership, whose log is shorter or different.
+ * Whether a snapshot that was fetched as `scope` may replace the applied state. The driver asks right before it sends
+ * `state_installed`, in the same tick of the event loop. If not, the snapshot is dropped, and the core asks again for the one
+ * that it needs by then. Changes must have the lineage of the state that they are laid over: the node that sent them may have
+ * gone over to a forced membership, whose log is shorter or different.
  */
 export function isSnapshotStillUsable(
   raft: RaftState,
@@ -201,21 +203,21 @@ function isWitness(membership: RaftMembership | undefined, id: NodeId): boolean 
   return membership !== undefined && findRaftMember(membership, id)?.kind === 'witness';
 }
 
-/** Notes that the applied state includes everything through `point`. */
+/** Records that the applied state includes everything through `point`. */
 export function restoreRaftFromSnapshot(raft: RaftState, point: RaftSnapshotMetadata): void {
   // A witness can stay a witness from any position on.
   const replacesState = isReplicaFencedOut(raft) || !isWitness(point.membership, raft.self);
   const isFullReset = neededSnapshotScope(raft) === 'whole' && replacesState;
   raft.requestedSnapshot = undefined;
-  // The group may have gone on to another term while the state was on its way.
+  // The group may have gone on to another term while the snapshot was on its way.
   if (point.term > raft.term) becomeFollower(raft, point.term, undefined);
   if (isFullReset) {
     resetLogToSnapshot(raft, point, offsetLogIndex(lastSharedIndex(raft, point), 1));
   } else if (point.index <= raft.commit) {
     return;
   } else if (logContainsPosition(raft.log, point)) {
-    // The entries were here already, but not known to be committed, so those after them may stay. A fetched state includes their
-    // effects. A witness was given no state, and still has to apply them.
+    // The entries were here already, but not known to be committed, so those after them may stay. A snapshot includes their
+    // effects. A witness was given no snapshot, and still has to apply them.
     if (isWitness(currentMembershipOf(raft), raft.self)) advanceCommitIndex(raft, point.index);
     else raft.commit = point.index;
   } else {
@@ -226,11 +228,11 @@ export function restoreRaftFromSnapshot(raft: RaftState, point: RaftSnapshotMeta
 }
 
 /**
- * The last entry that the log surely shares with a state of another lineage. The two may differ long before that shows. But an
+ * The last entry that the log surely shares with a snapshot of another lineage. The two may differ long before that shows. But an
  * epoch that both have had one leader, so they are equal for as long as it lasted in both.
  *
  *     own log     10:epoch 4   11:4   12:4   13:4             14:4
- *     the state   10:epoch 4   11:4   12:4   13:forced at 9   14:epoch 9     agreed through 12
+ *     snapshot    10:epoch 4   11:4   12:4   13:forced at 9   14:epoch 9     agreed through 12
  */
 function lastSharedIndex({ epochs, log }: RaftState, point: RaftSnapshotMetadata): LogIndex {
   const common = lastCommonLeaderEpoch(epochs, point.epochs);

@@ -1,11 +1,12 @@
 /**
- * The tail of the log that a replica still has, held in memory.
+ * The entries that a Raft replica still has, held in memory, with the lookups and truncations that the core needs. The core's
+ * roles read it, and log-changes.ts changes it.
  *
  *     start = (3, term 1)   entries = 4:1  5:2  6:2  7:2      persisted = 6
  *     everything through 3 lives on in the applied state       7 is on its way to the disk
  *
  * Left out: entries on the disk that memory no longer has. The driver keeps the tail short by truncating its prefix. A member
- * that needs more than the tail fetches a state.
+ * that needs more than the tail fetches a snapshot.
  *
  * Invariants:
  * 1. Indexes have no gaps, terms never fall.
@@ -83,7 +84,7 @@ export function truncateLogPrefix(log: InMemoryRaftLog, through: LogIndex): void
   log.start = { index: through, term };
 }
 
-/** Forgets everything: the log now begins after `start`, which a fetched state includes. */
+/** Forgets everything: the log now begins after `start`, which a snapshot includes. */
 export function resetInMemoryLog(log: InMemoryRaftLog, start: LogPosition): void {
   log.start = { index: start.index, term: start.term };
   log.entries = [];

@@ -1,5 +1,6 @@
 /**
- * The leaders of a log and their terms: its epochs, read from the entries that began them.
+ * Derives the epochs of a Raft log: which node led in each term, and from which index. The core uses them to find where two logs
+ * diverged, and to group the entries that it truncates.
  *
  *     1:epoch n1 (term 1)   2   3   4:epoch n3 (term 4)   5   →   [{1, n1, 1}, {4, n3, 4}]
  *

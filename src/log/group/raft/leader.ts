@@ -1,5 +1,6 @@
 /**
- * A leader: one order of entries for everyone, committed once a majority has them.
+ * The leader role of the Raft core: it appends proposals in one order, and commits them once a majority has them. raft.ts calls
+ * it on proposals and ticks, and after every event.
  *
  * Events only record facts (an entry appended, a position accepted, a round answered). advanceRaftLeader alone acts on these facts,
  * always in the same order: commit, acknowledge, read, hand over, send.
@@ -94,7 +95,7 @@ export function tickLeader(raft: RaftState, role: LeaderRole): void {
   if (isDiskUnresponsive(raft)) transferLeadershipOnDiskStall(raft, role);
 }
 
-/** One number for each elector; `own` is the number of the leader itself. */
+/** One number for each voting member; `own` is the number of the leader itself. */
 function votingMemberValues(
   raft: RaftState,
   role: LeaderRole,

@@ -1,5 +1,6 @@
 /**
- * Hands leadership over without waiting for an election timeout (thesis §3.10).
+ * Leadership transfer in the Raft core: the leader hands over without an election timeout (thesis §3.10). raft.ts begins it on
+ * request, and leader.ts advances it.
  *
  *     no new proposals ─► the target gets the whole log ─► timeout_now ─► it stands, and wins a term
  *
@@ -58,10 +59,7 @@ function isEligible(raft: RaftState, id: NodeId): boolean {
   return id !== raft.self && membership !== undefined && findRaftMember(membership, id)?.kind === 'voter';
 }
 
-/**
- * The member with the longest log among those heard lately. If two are equal, the one heard last is better, because the other may
- * be busy.
- */
+/** The recently heard member with the longest log. Of two equal ones it is the one heard last, as the other may be busy. */
 function bestSuccessor(raft: RaftState, role: LeaderRole): NodeId | undefined {
   const candidates = [...role.progress].filter(
     ([id, { heardAt }]) => isEligible(raft, id) && raft.now - heardAt < raft.options.electionTicksMin,

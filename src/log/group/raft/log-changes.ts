@@ -1,6 +1,6 @@
 /**
- * All changes of the log go through this file. So the facts that are derived from the log (epochs, memberships), and the writes
- * for the disk, always match it.
+ * Appends to, truncates and resets the log of the Raft core. Every role changes the log through these functions, so the facts
+ * that are derived from it (epochs, memberships) and the writes for the disk always match it.
  */
 
 import { assert } from '../../../errors/errors.ts';
@@ -52,8 +52,8 @@ export function membershipAtIndex({ memberships }: RaftState, index: LogIndex): 
 }
 
 /**
- * The place of the forced membership under which entries are committed now; undefined: no membership was ever forced. Only the
- * first entry of the next leader can follow it. So the epochs tell its place, even if the log no longer does.
+ * The position of the forced membership under which entries are committed now; undefined: no membership was ever forced. Only the
+ * first entry of the next leader can follow it. So the epochs tell its position, even if the log no longer does.
  */
 export function forcedMembershipPosition(raft: RaftState): LogPosition | undefined {
   const term = membershipAtIndex(raft, raft.commit)?.lineage;
@@ -98,7 +98,7 @@ export function truncateConflictingEntries(raft: RaftState, from: LogIndex): voi
   raft.memberships = raft.memberships.filter((logged) => logged.index < from);
 }
 
-/** Begins the log anew after a fetched state. Hands over the old entries from `recoverFrom` on. */
+/** Begins the log anew after a snapshot. Hands over the old entries from `recoverFrom` on. */
 export function resetLogToSnapshot(raft: RaftState, point: RaftSnapshotMetadata, recoverFrom: LogIndex): void {
   const { log, outbox } = raft;
   const forgotten = recoverFrom > log.start.index ? recoverFrom : offsetLogIndex(log.start.index, 1);
@@ -128,7 +128,7 @@ export function truncateAppliedLogPrefix(raft: RaftState, through: LogIndex): vo
   raft.memberships = [...membershipsOfSnapshot(point), ...raft.memberships.filter((logged) => logged.index > through)];
 }
 
-/** The facts that hold at `index`, which is committed and not before the start of the log. */
+/** The metadata for a snapshot of exactly the entries through `index`, which is committed and not before the log's start. */
 export function snapshotMetadataAtIndex(raft: RaftState, index: LogIndex): RaftSnapshotMetadata {
   const term = termAtLogIndex(raft.log, index);
   assert(term !== undefined && index <= raft.commit, 'the log knows what was committed there');

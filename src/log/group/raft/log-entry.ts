@@ -1,4 +1,4 @@
-/** The parts of the log: indexes, terms, entries, and the facts that hold at a point of it. */
+/** The basic types of a Raft log, used by the core and its callers: terms, indexes, entries, members, snapshot metadata. */
 
 import type { NodeId } from '../../../replication/replication-core.ts';
 
@@ -8,7 +8,7 @@ declare const logIndexBrand: unique symbol;
 /** Raft's election number; 0 before the first election. */
 export type RaftTerm = number & { readonly [termBrand]: true };
 
-/** A place in the log. The first entry has index 1; 0 is the place before it. */
+/** The first entry has index 1; 0 is the position before it. */
 export type LogIndex = number & { readonly [logIndexBrand]: true };
 
 export function asRaftTerm(value: number): RaftTerm {
@@ -87,7 +87,7 @@ export interface RaftLogEntry extends LogPosition {
   readonly body: RaftEntryBody;
 }
 
-/** The facts that go with a state made of all entries through `index`, because these entries are gone. */
+/** The facts that go with a snapshot of all entries through `index`, because these entries are gone. */
 export interface RaftSnapshotMetadata extends LogPosition {
   /** Undefined: this replica does not belong to a group yet and waits to be taken in. */
   readonly membership: RaftMembership | undefined;

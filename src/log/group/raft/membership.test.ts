@@ -223,7 +223,7 @@ describe('witnesses and state transfer', () => {
     return group;
   }
 
-  it('a follower too far behind fetches the state, then gets the entries after it', () => {
+  it('a follower too far behind fetches a snapshot, then gets the entries after it', () => {
     const group = groupWithTruncatedLog('n3');
     const n3 = raftCoreNamed(group, 'n3');
     expect(raftNoticesOf(n3, 'state_needed')).toEqual([
@@ -237,7 +237,7 @@ describe('witnesses and state transfer', () => {
     expect(n3.raft.epochs).toEqual(raftCoreNamed(group, 'n1').raft.epochs);
   });
 
-  it('a state is offered again when nothing came of it', () => {
+  it('a snapshot is offered again when nothing came of it', () => {
     const group = groupWithTruncatedLog('n3');
     tickGroup(group, 2 * group.options.stateTransferTicksMax);
     expect(raftNoticesOf(raftCoreNamed(group, 'n3'), 'state_needed').length).toBeGreaterThan(1);
@@ -249,7 +249,7 @@ describe('witnesses and state transfer', () => {
     expect(formatRaftLog(raftCoreNamed(group, 'w1'))).toBe('[4:1]');
   });
 
-  it('a state that replaces a log hands over the entries that were not committed', () => {
+  it('a snapshot that replaces a log hands over the entries that were not committed', () => {
     const group = groupLedBy(three);
     const n3 = raftCoreNamed(group, 'n3');
     deliverFromPeer(group, 'n1', 'n3', {
@@ -348,7 +348,7 @@ describe('a forced membership', () => {
     });
   });
 
-  it('what only the other side holds is handed over when it takes the state of the forced one', () => {
+  it('what only the other side holds is handed over when it takes the snapshot of the forced one', () => {
     const group = splitGroup();
     healPartitions(group);
     tickGroup(group, 60);

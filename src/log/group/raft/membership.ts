@@ -1,5 +1,6 @@
 /**
- * The members of a group, and how they may change.
+ * Computes the membership of a Raft group after a change: adding, promoting, demoting or removing a member. These are pure
+ * functions; the core's leader calls them through reconfigure.ts.
  *
  * One member changes at a time: then every majority of the old membership has a member in common with every majority
  * of the new one, and no two leaders can be elected by halves of a group that disagree about who is in it (thesis
@@ -9,8 +10,8 @@
  * changes made in different terms then meet without a common majority. Hence a leader proposes no change before it has
  * committed an entry of its own term (Ongaro, "bug in single-server membership changes", raft-dev, 2015).
  *
- * A leader that is the only elector may add two at once. It is the one majority of the old membership, so that membership is over
- * as soon as the leader's disk has the new one. Until then the leader sends and commits no entry (reconfigure.ts).
+ * A leader that is the only voting member may add two at once. It is the one majority of the old membership, so that membership
+ * is over as soon as the leader's disk has the new one. Until then the leader sends and commits no entry (reconfigure.ts).
  *
  * Left out: joint consensus (thesis §4.3). Replacing a member takes two changes.
  */
@@ -19,7 +20,7 @@ import type { NodeId } from '../../../replication/replication-core.ts';
 import type { LogIndex, RaftMember, RaftMemberKind, RaftMembership, RaftTerm } from './log-entry.ts';
 
 interface Paired {
-  /** A learner that becomes a voter in the same change, so that a group grows from one elector to three. */
+  /** A learner that becomes a voter in the same change, so that a group grows from one voting member to three. */
   readonly partner?: NodeId | undefined;
 }
 
@@ -182,7 +183,7 @@ export function isMembershipUnfenced(
   return membership !== undefined && membership.lineage === lineage;
 }
 
-/** A membership and its place in the log. */
+/** A membership and its index in the log. */
 export interface LoggedMembership {
   readonly index: LogIndex;
   readonly membership: RaftMembership;

@@ -1,6 +1,7 @@
 /**
- * The messages between replicas of a group. Every message carries the sender's term and lineage. If the sender is behind in
- * either, its questions are answered by `fenced`, and its other messages are ignored.
+ * The types of the messages that Raft cores exchange: votes, appends, heartbeats, snapshot offers and read indexes. receive.ts
+ * dispatches them. Every message carries the sender's term and lineage. If the sender is behind in either, its requests are
+ * answered by `fenced`, and its other messages are ignored.
  */
 
 import type { LogIndex, LogPosition, RaftLogEntry, RaftSnapshotMetadata, RaftTerm } from './log-entry.ts';
@@ -8,7 +9,7 @@ import type { LogIndex, LogPosition, RaftLogEntry, RaftSnapshotMetadata, RaftTer
 interface MessageHeader {
   /** The sender's current term. */
   readonly term: RaftTerm;
-  /** The sender's lineage; see Membership in log-entry.ts. */
+  /** The sender's lineage; see RaftMembership in log-entry.ts. */
   readonly lineage: RaftTerm;
 }
 
@@ -62,10 +63,7 @@ export interface AppendEntriesRejected extends MessageHeader {
   readonly kind: 'append_rejected';
   /** `previous.index` of the request. */
   readonly previousIndex: LogIndex;
-  /**
-   * The last place where the two logs may still agree, judged by terms. It saves the leader from trying one entry after the
-   * other.
-   */
+  /** The last position at which the logs may still agree, by their terms. It saves the leader from trying entry after entry. */
   readonly hint: LogPosition;
 }
 
@@ -83,7 +81,7 @@ export interface RaftHeartbeatResponse extends MessageHeader {
   readonly round: number;
 }
 
-/** The receiver is too far behind for the log: it should fetch a state that includes `point`. */
+/** The receiver is too far behind for the log: it should fetch a snapshot that includes `point`. */
 export interface SnapshotOfferMessage extends MessageHeader {
   readonly kind: 'state_offer';
   readonly point: RaftSnapshotMetadata;
@@ -108,7 +106,7 @@ export interface TimeoutNowMessage extends MessageHeader {
   readonly kind: 'timeout_now';
 }
 
-/** Answers a message from an old term or lineage. Its stamp has the present ones. */
+/** Answers a message from an old term or lineage. Its header has the present ones. */
 export interface StaleTermResponse extends MessageHeader {
   readonly kind: 'fenced';
 }

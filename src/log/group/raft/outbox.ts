@@ -1,5 +1,6 @@
 /**
- * Collects the results of a step: one write for the disk, and messages, some of which must wait for it.
+ * Collects the effects of one step of the Raft core: one write for the disk, and messages, some of which must wait until that
+ * write is durable. Every role sends through it, and `stepRaft` hands the effects to the driver.
  *
  *     step 1: vote for n2      →  persist (ticket 7); the vote itself is held until 7 is durable
  *     step 2: persisted 7      →  send the vote
@@ -68,10 +69,7 @@ function nothingUnsaved(): UnsavedChanges {
 
 type WithoutHeader<Message> = Message extends RaftMessage ? Omit<Message, 'term' | 'lineage'> : never;
 
-/**
- * Adds term and lineage to a message that the sender has just made. It changes the object, because a copy would cost many times
- * as much.
- */
+/** Adds term and lineage to a new message. It changes the object, because a copy would cost many times as much. */
 function addHeader({ lineage, term }: RaftState, message: WithoutHeader<RaftMessage>): RaftMessage {
   return Object.assign(message, { term, lineage }) as RaftMessage;
 }
@@ -103,14 +101,14 @@ export function dropHeldRaftMessages(outbox: RaftOutbox): void {
   outbox.held = [];
 }
 
-/** Notes that writes on their way no longer make the entries from `from` on durable. */
+/** Records that writes on their way no longer make the entries from `from` on durable. */
 export function truncateInflightLogWrites(outbox: RaftOutbox, from: LogIndex): void {
   for (const write of outbox.inflight) {
     if (write.through >= from) write.through = (from - 1) as LogIndex;
   }
 }
 
-/** Notes that the disk holds everything through `ticket`. */
+/** Records that the disk holds everything through `ticket`. */
 export function recordLogWritePersisted(raft: RaftState, ticket: number): void {
   const { outbox, log } = raft;
   assert(ticket <= outbox.issued, 'only what was written can become durable');

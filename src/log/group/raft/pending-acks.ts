@@ -1,4 +1,4 @@
-/** Answers the clients of a leader's proposals, as the rule of each proposal allows; the rules are in ack-policy.ts. */
+/** Acknowledges a Raft leader's open proposals as their policies (ack-policy.ts) allow. The core calls it after each event. */
 
 import type { AckPolicy, LogDurabilityState, MemberDurableIndex, ProposalAckOutcome } from './ack-policy.ts';
 import { buildProposalAckReceipt, highestAcknowledgeableIndex } from './ack-policy.ts';

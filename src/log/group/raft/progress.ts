@@ -1,9 +1,10 @@
 /**
- * What a leader knows of one member, and how much it may send to it.
+ * A Raft leader's record of each follower's progress, and the flow control of appends to it. replicate.ts consults and updates it
+ * when it sends appends and gets responses.
  *
  *     probe           one append at a time, to find where the logs agree
  *     replicate       many appends on their way at once, sent optimistically one after the other
- *     state_transfer  the member needs entries that are gone; it fetches a state, nothing is appended
+ *     state_transfer  the member needs entries that are gone; it fetches a snapshot, nothing is appended
  *
  *     probe ──accepted──► replicate ──rejected, or unanswered too long──► probe
  *       └──── needs entries before the log's start ────► state_transfer ──accepted──► replicate
@@ -34,7 +35,7 @@ export interface FollowerProgress {
   inflight: InflightAppend[];
   /** The number of answers in a row that did not come in time. */
   stalls: number;
-  /** When the state was offered. Only used in `state_transfer`. */
+  /** When the snapshot was offered. Only used in `state_transfer`. */
   offeredAt: number;
   /** The commit index that the member was told last. */
   sentCommit: LogIndex;
@@ -80,7 +81,7 @@ export function recordAppendEntriesSent(progress: FollowerProgress, append: Infl
   if (progress.mode === 'replicate') progress.next = offsetLogIndex(append.last, 1);
 }
 
-/** Notes that the member's log agrees with the leader's, durably, through `match`. */
+/** Records that the member's log agrees with the leader's, durably, through `match`. */
 export function recordAppendEntriesAccepted(progress: FollowerProgress, match: LogIndex, logStart: LogIndex): void {
   if (progress.mode === 'state_transfer' && match < logStart) return;
   progress.match = maxLogIndex(progress.match, match);
@@ -103,10 +104,7 @@ export function probeFollowerFromIndex(progress: FollowerProgress, next: LogInde
 }
 
 const stallsMax = 5;
-/**
- * A member's disk takes at least this much of a long append in a tick. An append that is repeated too early would only take
- * longer.
- */
+/** A member's disk takes at least this much of a long append in a tick. Repeating an append too early only delays it. */
 const paceBytesPerTick = 262_144;
 
 /**
@@ -116,14 +114,14 @@ const paceBytesPerTick = 262_144;
 export function isAppendEntriesStalled(progress: FollowerProgress, now: number, options: RaftOptions): boolean {
   const oldest = progress.inflight[0];
   if (oldest === undefined) return false;
-  // A member that lives and does not answer probes is busy, perhaps with a state that it fetches.
+  // A member that lives and does not answer probes is busy, perhaps with a snapshot that it fetches.
   const probeTicks = 2 * options.heartbeatTicks * 2 ** Math.min(progress.stalls, stallsMax);
   const timeoutTicks = progress.mode === 'probe' ? probeTicks : options.electionTicksMin;
   const bytes = progress.inflight.reduce((sum, append) => sum + append.bytes, 0);
   return now - oldest.sentAt >= timeoutTicks + Math.floor(bytes / paceBytesPerTick);
 }
 
-/** Stops waiting and probes. It goes on from the last probe, or else from the last place that is known to agree. */
+/** Stops waiting and probes. It goes on from the last probe, or else from the last index that is known to agree. */
 export function retryStalledFollower(progress: FollowerProgress): void {
   progress.stalls += 1;
   probeFollowerFromIndex(progress, progress.mode === 'probe' ? progress.next : offsetLogIndex(progress.match, 1));

@@ -231,7 +231,7 @@ describe('Figure 7: a leader brings every log to its own', () => {
     expect(raftCoreNamed(group, 'n3').applied).toHaveLength(11);
   });
 
-  it('finds where the logs part in one question for each term, not one for each entry', () => {
+  it('finds where the logs part in one request for each term, not one for each entry', () => {
     const long = (term: number) => Array.from({ length: 200 }, () => term);
     const logs = { n1: [1, ...long(5)], n2: [1, ...long(5)], n3: [1, ...long(2), ...long(3)] };
     let rejections = 0;

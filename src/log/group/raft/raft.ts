@@ -1,5 +1,6 @@
 /**
- * Raft: several replicas agree on one order of entries, and keep agreeing while some are down or cut off.
+ * The entry to the Raft core, a state machine without I/O: `stepRaft` takes one event and returns effects. RaftReplica and the
+ * simulator drive it. With Raft, replicas agree on one order of entries, and keep agreeing while some are down or cut off.
  *
  * One replica leads a term. It gives every entry an index and sends it to the others. Once a majority has the entry on disk, it
  * is committed. Every later leader has it, too, because a majority votes only for logs that are as long as its own.
@@ -14,7 +15,8 @@
  * pipelined appends, linearizable reads by ReadIndex or lease, leadership transfer, learners, membership changes by
  * one. Beyond them: witnesses, appointed leaders, ack policies, recovered writes, and lineages for forced memberships.
  *
- * Left out: the state itself. A member that is too far behind is told to fetch it (`state_needed`). The driver decides how.
+ * Left out: the applied state. A member that is too far behind is told to fetch a snapshot (`state_needed`). The driver decides
+ * how.
  *
  * Invariants:
  * 1. `log.start <= commit <= last index`. Committed entries are never truncated, unless a forced membership went on without this
@@ -76,10 +78,7 @@ export interface CreateRaftStateOptions {
   readonly random: number;
 }
 
-/**
- * The first state of a new replica. `membership` has the members of a new group, or is undefined for a replica that waits to be
- * taken in.
- */
+/** `membership` has the members of a new group, or is undefined for a replica that waits to be taken in. */
 export function initialRaftDurableState(membership: RaftMembership | undefined): RaftDurableState {
   const start = { index: asLogIndex(0), term: asRaftTerm(0), membership, epochs: [] };
   const lineage = membership?.lineage ?? asRaftTerm(0);
@@ -135,7 +134,7 @@ function checkOptions(options: RaftOptions): void {
   assert(leaseTicks === 0 || leaseTicks + 2 <= electionTicksMin, 'a lease ends before anybody else can be elected');
 }
 
-/** Changes the replica by one event, and returns the effects. The driver's duties are listed in strategy.ts. */
+/** Changes the replica by one event, and returns the effects. The driver's duties are listed in replication-core.ts. */
 export function stepRaft(raft: RaftState, event: RaftEvent): readonly RaftEffect[] {
   record(raft, event);
   evaluate(raft);
@@ -219,7 +218,7 @@ function read(raft: RaftState, id: number): void {
 
 /** One role may lead to the next at once: a replica alone goes all the way to leader. */
 function evaluate(raft: RaftState): void {
-  // Entries or a state that came after the replica began to stand may say that it is no voter.
+  // Entries or a snapshot that came after the replica began to stand may say that it is no voter.
   if ('answers' in raft.role && !isEligibleToLead(raft)) becomeFollower(raft, raft.term, undefined);
   if (raft.role.kind === 'pre_candidate') evaluatePreVotes(raft, raft.role);
   if (raft.role.kind === 'candidate') evaluateElectionVotes(raft, raft.role);

@@ -141,7 +141,7 @@ describe('ReadIndex', () => {
     expect(answerTo(group, 'n3', id)).toBeUndefined();
   });
 
-  it('a follower asks again when question or answer is lost', () => {
+  it('a follower asks again when request or response is lost', () => {
     const group = groupLedBy(three);
     const id = read(group, 'n2');
     group.network = [];
@@ -149,7 +149,7 @@ describe('ReadIndex', () => {
     expect(answerTo(group, 'n2', id)).toBe('1 by quorum');
   });
 
-  it('a follower takes an answer that comes after it has asked again, for the reads that began before that question', () => {
+  it('a follower takes an answer that comes after it has asked again, for the reads that began before that request', () => {
     const group = groupLedBy(three);
     const n2 = raftCoreNamed(group, 'n2');
     const early = read(group, 'n2');
@@ -170,7 +170,7 @@ describe('ReadIndex', () => {
     expect(answerTo(group, 'n2', late)).toBe('1 by quorum');
   });
 
-  it('an answer from before a restart does not pass for one to a new question', () => {
+  it('an answer from before a restart does not pass for one to a new request', () => {
     const group = groupLedBy(three);
     const indexRequest = () => {
       read(group, 'n2');

@@ -1,9 +1,10 @@
 /**
- * Linearizable reads without writing to the log (thesis §6.4).
+ * ReadIndex and leases in the Raft core: linearizable reads without writing to the log (thesis §6.4). raft.ts calls it for each
+ * read request, on the leader and on followers.
  *
- * A read must see every write that was acknowledged before the read began. The leader notes its commit index at that moment. Then
- * it makes sure that it still led: it asks all members, and waits until a majority has answered a round of heartbeats that began
- * after the read. The writes of any later leader are then later than the read.
+ * A read must see every write that was acknowledged before the read began. The leader records its commit index at that moment.
+ * Then it makes sure that it still led: it asks all members, and waits until a majority has answered a round of heartbeats that
+ * began after the read. The writes of any later leader are then later than the read.
  *
  *     read a ─► round 5 begins ─────────► majority answers 5 ─► a is ready
  *            read b, read c wait ───────► round 6 begins for both ─► …
@@ -16,7 +17,7 @@
  * for the rest of its term.
  *
  * A follower asks the leader for an index, once for all waiting reads. It answers them when it has applied entries through that
- * index. The question carries the follower's term, and was sent after the reads began. So it proves as much as an answer to a
+ * index. The request carries the follower's term, and was sent after the reads began. So it proves as much as an answer to a
  * round, and no round is needed where the follower and the leader are a majority.
  */
 
@@ -66,14 +67,14 @@ interface WaitingRead {
 }
 
 interface RequestedRead extends WaitingRead {
-  /** The first question that was sent after the read began. The answer to it, or to any later one, is new enough. */
+  /** The first request that was sent after the read began. The answer to it, or to any later one, is new enough. */
   readonly since: number;
 }
 
 export interface FollowerReadIndexState {
-  /** Reads for which no question was sent yet. */
+  /** Reads for which no request was sent yet. */
   queued: WaitingRead[];
-  /** Reads for which a question was sent, the latest one at `sentAt`. */
+  /** Reads for which a request was sent, the latest one at `sentAt`. */
   requested:
     | { readonly request: number; readonly reads: readonly RequestedRead[]; readonly sentAt: number }
     | undefined;
@@ -96,7 +97,7 @@ export function startReadIndexOnLeader(raft: RaftState, role: LeaderRole, origin
   else reads.waiting.push({ origin, index: raft.commit, round: reads.round + 1 });
 }
 
-/** A leader that is being removed is no elector, and neither is a learner. */
+/** A leader that is being removed is no voting member, and neither is a learner. */
 function isMajorityWith(raft: RaftState, follower: NodeId): boolean {
   const all = votingMembersOf(currentMembershipOf(raft)!);
   return all.filter(({ id }) => id === raft.self || id === follower).length >= majoritySizeOf(all.length);
@@ -108,8 +109,8 @@ function respond(raft: RaftState, origin: ReadOrigin, index: LogIndex, by: Linea
 }
 
 /**
- * Answers the reads that heartbeat rounds have confirmed. `rounds` has the last round that each elector answered, the leader's
- * own included.
+ * Answers the reads that heartbeat rounds have confirmed. `rounds` has the last round that each voting member answered, the
+ * leader's own included.
  */
 export function releaseConfirmedReads(
   raft: RaftState,
@@ -188,7 +189,7 @@ function sendReadIndexRequest(raft: RaftState, reads: FollowerReadIndexState, le
 }
 
 /**
- * If a leader answers slowly, there may be a later question already. Its answer to an earlier one still counts for the reads that
+ * If a leader answers slowly, there may be a later request already. Its answer to an earlier one still counts for the reads that
  * began before that one.
  */
 export function receiveReadIndexResponse(
@@ -206,7 +207,7 @@ export function receiveReadIndexResponse(
   requestIndexIfIdle(raft, role);
 }
 
-/** Asks again if a question or its answer was lost. Refuses reads that have waited too long. */
+/** Asks again if a request or its answer was lost. Refuses reads that have waited too long. */
 export function tickFollowerReads(raft: RaftState, role: FollowerRole): void {
   const { leader, reads } = role;
   const all = [...(reads.requested?.reads ?? []), ...reads.queued];

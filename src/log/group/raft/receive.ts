@@ -1,4 +1,4 @@
-/** Decides which messages a replica listens to, and which part of the core gets them. */
+/** Checks the term and lineage of each message that reaches the Raft core, and dispatches it to a role. `stepRaft` calls it. */
 
 import type { NodeId } from '../../../replication/replication-core.ts';
 import {

@@ -1,4 +1,7 @@
-/** Changes the members of a leader's group, one at a time; membership.ts says why. */
+/**
+ * Membership changes in the Raft core: the leader checks that a requested change is safe now, logs it, and reports its commit.
+ * raft.ts calls it for `change_membership`. Members change one at a time; membership.ts says why.
+ */
 
 import { majoritySizeOf } from '../../../replication/quorum.ts';
 import type { NodeId } from '../../../replication/replication-core.ts';
@@ -44,7 +47,7 @@ export function proposeMembershipChange(raft: RaftState, id: number, change: Mem
 
 /**
  * Whether the leader has given two members their votes, and a crash could make it forget that. These two are a majority. If they
- * knew of it, or counted for a commit, the leader could come back as the only elector and contradict them.
+ * knew of it, or counted for a commit, the leader could come back as the only voting member and contradict them.
  */
 export function isMembershipAwaitingFsync({ log }: RaftState, { change }: LeaderRole): boolean {
   return change?.isPaired === true && log.persisted < change.index;
@@ -57,7 +60,7 @@ function isNeededIn(membership: RaftMembership, node: NodeId): boolean {
 }
 
 /**
- * Whether this replica may go on without the second elector, although it has stepped down for lack of that one's answers.
+ * Whether this replica may go on without the second voting member, although it has stepped down for lack of that one's answers.
  *
  * The replica led alone in this term, and has given no vote since. So no other leader was elected, and its log has every
  * committed entry. It may still append in its term, as a leader may that has not noticed the silence yet. A restart ends this

@@ -1,9 +1,10 @@
 /**
- * Hands over the entries that a follower is about to truncate.
+ * Hands over the entries that a Raft follower is about to truncate, so that acknowledged writes among them can be recovered.
+ * log-changes.ts calls it whenever the core cuts off or resets the end of its log.
  *
  * A leader that was cut off may hold entries that the next leader never saw; some of them it acknowledged (async). When it
  * becomes a follower, Raft lets it truncate them. Here the driver gets them first, grouped by the epoch in which they were
- * written. They come back as branches, with a note of that epoch:
+ * written. They come back as branches, with a record of that epoch:
  *
  *     before   1:1  2:1  3:1 (x)  4:1 (y)          n1 led term 1 alone at last
  *     append       2:1, then 3:2                   n2 leads term 2

@@ -1,4 +1,7 @@
-/** The messages of a leader to the other members, and what it learns from their answers. Flow control is in progress.ts. */
+/**
+ * Log replication in the Raft core: the leader sends appends, heartbeats and snapshot offers, and handles the responses.
+ * leader.ts and receive.ts call it. Flow control is in progress.ts.
+ */
 
 import type { NodeId } from '../../../replication/replication-core.ts';
 import { lastLogIndex, lastPossibleLogMatch, logEntryAtIndex, termAtLogIndex } from './in-memory-log.ts';
@@ -133,7 +136,7 @@ export function sendTermProbesToFormerMembers(raft: RaftState, role: LeaderRole)
   for (const { id } of currentMembershipOf(raft)?.leftBehind ?? []) sendTermProbe(raft, id);
 }
 
-/** Notes that a member answered in this term. Undefined for a node that is no member any more. */
+/** Records that a member answered in this term. Undefined for a node that is no member any more. */
 export function recordFollowerContact(raft: RaftState, role: LeaderRole, from: NodeId): FollowerProgress | undefined {
   const progress = role.progress.get(from);
   if (progress !== undefined) progress.heardAt = raft.now;
@@ -148,17 +151,14 @@ export function receiveAppendEntriesAccepted(
   recordAppendEntriesAccepted(progress, match, raft.log.start.index);
 }
 
-/**
- * The member does not have the position before the append. The leader goes back to the last place where the logs may agree
- * (§5.3).
- */
+/** The member lacks the position before the append. The leader goes back to the last index where the logs may agree (§5.3). */
 export function receiveAppendEntriesRejected(
   raft: RaftState,
   { from, progress }: { readonly from: NodeId; readonly progress: FollowerProgress },
   { previousIndex, hint }: AppendEntriesRejected,
 ): void {
   if (progress.mode === 'state_transfer') {
-    // A member that fetches a state already ignores another offer of it.
+    // A member that fetches a snapshot already ignores another offer of it.
     retryStalledFollower(progress);
     return;
   }
@@ -171,7 +171,8 @@ export function receiveAppendEntriesRejected(
   if (isStale) return;
   progress.stalls = 0;
   const agreement = lastPossibleLogMatch(raft.log, hint.index, hint.term);
-  // The logs do not even agree at the start of this one. The entries before it are gone, so the member will be offered a state.
+  // The logs do not even agree at the start of this one. The entries before it are gone, so the member will be offered a
+  // snapshot.
   const isBeforeStart = agreement.term > hint.term;
   probeFollowerFromIndex(progress, isBeforeStart ? agreement.index : offsetLogIndex(agreement.index, 1));
 }

@@ -1,4 +1,4 @@
-/** The parts that all roles share: terms, timers, leaving a role, and committing. */
+/** The steps that leader, candidate and follower share in the Raft core: changing term or role, election timers, commits. */
 
 import { assert } from '../../../errors/errors.ts';
 import type { NodeId } from '../../../replication/replication-core.ts';

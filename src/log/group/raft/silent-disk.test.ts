@@ -24,7 +24,7 @@ function silence(group: TestRaftCoreGroup, ...names: readonly string[]): void {
   for (const name of names) raftCoreNamed(group, name).isSilent = true;
 }
 
-it('a leader hands over after its patience, not before, and what it had proposed is settled', () => {
+it('a leader hands over after the timeout, not before, and its proposals are answered', () => {
   const group = groupLedBy(three, { diskSilenceTicksMax });
   silence(group, 'n1');
   const id = proposeText(group, 'n1', 'a');

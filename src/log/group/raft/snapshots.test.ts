@@ -82,7 +82,7 @@ function change(
   tickGroup(group, 3);
 }
 
-describe('a state fetched across a forced membership', () => {
+describe('a snapshot fetched across a forced membership', () => {
   const forced: RaftMembership = { members: parseRaftMembers('n1'), lineage: forcedTerm };
   const before: RaftMembership = { members: parseRaftMembers('n1', 'n2', 'n3'), lineage: asRaftTerm(0) };
 
@@ -191,7 +191,7 @@ describe('a witness that is to be something else, on the disk that it has', () =
     expect(w1.applied).toEqual(raftCoreNamed(group, 'n1').applied);
   });
 
-  it('goes on with the log once it has the state, and may be a voter then', () => {
+  it('goes on with the log once it has the snapshot, and may be a voter then', () => {
     const group = formerWitness();
     const w1 = raftCoreNamed(group, 'w1');
     expect(install(group, w1, raftCoreNamed(group, 'n1'))).toBe(true);
@@ -203,7 +203,7 @@ describe('a witness that is to be something else, on the disk that it has', () =
     expect(raftNoticesOf(raftCoreNamed(group, 'n1'), 'membership_change_ended').at(-1)?.outcome).toBe('committed');
   });
 
-  it('needs the whole state also where the log does not reach back to it', () => {
+  it('needs a full snapshot also where the log does not reach back to it', () => {
     const group = groupLedBy(['n1', 'n2', 'w1:witness']);
     change(group, 'remove', 'w1');
     for (const text of ['a', 'b', 'c']) proposeText(group, 'n1', text);
@@ -217,7 +217,7 @@ describe('a witness that is to be something else, on the disk that it has', () =
   });
 });
 
-it('a state is offered again at once to one that has started again, and forgot what it was fetching', () => {
+it('a snapshot is offered again at once to one that has started again, and forgot what it was fetching', () => {
   const group = groupLedBy(['n1', 'n2']);
   for (const text of ['a', 'b']) proposeText(group, 'n1', text);
   tickGroup(group, 3);

@@ -1,4 +1,4 @@
-/** The state of a Raft core, and its options. Only the files of this folder change it, only within a step. */
+/** The options and mutable state of the Raft core. Only the core changes the state, within a step; its group reads it. */
 
 import type { NodeId } from '../../../replication/replication-core.ts';
 import type { AckPolicyWithTimeout, LogDurabilityState } from './ack-policy.ts';
@@ -36,7 +36,7 @@ export interface RaftOptions {
   readonly uncommittedBytesMax: number;
   /** A learner at most this many entries behind may become a voter. */
   readonly promotionLagEntriesMax: number;
-  /** If a follower has not finished fetching a state after so long, it is offered the state again. */
+  /** If a follower has not finished fetching a snapshot after so long, it is offered one again. */
   readonly stateTransferTicksMax: number;
   /**
    * A disk that is silent for so long counts as dead. Its replica hands leadership over, and neither stands nor votes. This is
@@ -64,7 +64,7 @@ export const raftDefaults: RaftOptions = {
   readTicksMax: 80,
 };
 
-/** The ticks between two heartbeats of a resting group: see `idleTicks` in driver.ts. */
+/** The ticks between two heartbeats of an idle group: see `idleTicks` in driver.ts. */
 export function idleHeartbeatTicksOf({ electionTicksMin }: RaftOptions): number {
   return Math.max(1, Math.floor(electionTicksMin / 4));
 }
@@ -159,9 +159,9 @@ export interface RaftState {
   vote: NodeId | undefined;
   lineage: RaftTerm;
   readonly log: InMemoryRaftLog;
-  /** Whether the log still has all entries that were at its end when this life began. */
+  /** Whether the log still has all entries that were at its end when this replica started. */
   isTailUncutSinceStart: boolean;
-  /** The term in which this replica led as the only elector, in this life, as long as every majority since has needed it. */
+  /** The term in which this replica led as the only voting member, while every majority since needed it. A restart clears it. */
   soleVoterTerm: RaftTerm | undefined;
   /** Read from the log, oldest first. */
   epochs: LeaderEpoch[];
@@ -182,9 +182,9 @@ export interface RaftState {
   goneLeader: NodeId | undefined;
   /** When a leader was last heard; votes are withheld for `electionTicksMin` after it. */
   leaderHeardAt: number;
-  /** The state that was asked for and has not come yet. It is asked for only once. */
+  /** The snapshot that was asked for and has not come yet. It is asked for only once. */
   requestedSnapshot: RequestedSnapshot | undefined;
-  /** Begins at a random number after a restart, so that an old answer does not pass for the answer to a new question. */
+  /** Begins at a random number after a restart, so that an old answer does not pass for the answer to a new request. */
   nextReadRequest: number;
   readonly outbox: RaftOutbox;
   /** The facts that the node around the core was told last, so that it is told only changes. */
