@@ -24,7 +24,7 @@ export interface DamagedReplicaRefetcherContext {
   readonly databases: Databases;
   readonly catalog: Pick<CatalogStateMachine, 'loggedNames'>;
   readonly group: () => Pick<RaftGroup, 'status' | 'transferLeadership'>;
-  readonly target: { readonly need: (need: SnapshotFetchRequest) => void; readonly idle: () => Promise<void> };
+  readonly fetcher: { readonly need: (need: SnapshotFetchRequest) => void; readonly idle: () => Promise<void> };
   /** Lets the leader begin replicas that no member has. Resolves with whether there were any. */
   readonly initMissingReplicas?: () => Promise<boolean>;
   readonly clock: Clock;
@@ -42,7 +42,7 @@ export function waitForReplicaRepairToStart(clock: Clock): Promise<void> {
 export class DamagedReplicaRefetcher extends BackgroundTask {
   readonly #context: DamagedReplicaRefetcherContext;
   /** The names of the damaged databases in the last warning. */
-  #loggedNames = '';
+  #warnedNames = '';
 
   constructor(context: DamagedReplicaRefetcherContext) {
     const { clock, onDefect } = context;
@@ -51,12 +51,12 @@ export class DamagedReplicaRefetcher extends BackgroundTask {
   }
 
   async #repair(): Promise<void> {
-    const { initMissingReplicas, group, log, target } = this.#context;
+    const { initMissingReplicas, group, log, fetcher } = this.#context;
     const found = this.#findDamaged();
     const names = found.map(([, name]) => name).join(', ');
-    if (names !== this.#loggedNames && names !== '')
+    if (names !== this.#warnedNames && names !== '')
       log.warn({ databases: names }, 'databases are damaged or lacking here');
-    this.#loggedNames = names;
+    this.#warnedNames = names;
     if (found.length === 0) return;
     if (group().status().role === 'leader' && (await initMissingReplicas?.()) === true) return;
     const damaged = found.map(([reference]) => reference);
@@ -72,8 +72,8 @@ export class DamagedReplicaRefetcher extends BackgroundTask {
       return;
     }
     log.warn({ from: leader, databases: names }, 'databases that the disk damaged are fetched anew');
-    target.need({ from: leader, atLeast: applied, scope: 'changes', damaged });
-    await target.idle();
+    fetcher.need({ from: leader, atLeast: applied, scope: 'changes', damaged });
+    await fetcher.idle();
   }
 
   #findDamaged(): readonly (readonly [reference: number, name: string])[] {

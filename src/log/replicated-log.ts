@@ -32,13 +32,13 @@ import { DocumentEditForwarder, type DocumentEditForwarderContext } from './writ
 const logs = {
   cluster: {
     number: clusterRaftGroupNumber,
-    state: clusterSnapshotMessage,
+    snapshots: clusterSnapshotMessage,
     edits: peerMessages.clusterEdits,
     whileClosed: 'The node is starting.',
   },
   region: {
     number: regionRaftGroupNumber,
-    state: regionSnapshotMessage,
+    snapshots: regionSnapshotMessage,
     edits: peerMessages.regionEdits,
     whileClosed: 'This node is entering its region; try again.',
   },
@@ -96,7 +96,7 @@ export class ReplicatedLog {
       tickMs: settings?.tickMs ?? raftGroupDefaults.tickMs,
       onWrite: () => transport.recordLeaderWrite(),
     });
-    inbox.handleRequest(logs[name].state, (from, request) => this.#opened?.snapshotServer.serve(from, request));
+    inbox.handleRequest(logs[name].snapshots, (from, request) => this.#opened?.snapshotServer.serve(from, request));
     inbox.handleRequest(logs[name].edits, (_, bytes) => this.#opened?.forwarder.serve(bytes));
     inbox.onGone((peer) => {
       this.#opened?.forwarder.peerGone(peer);
@@ -123,11 +123,11 @@ export class ReplicatedLog {
   async open(options: ReplicatedLogOpenOptions): Promise<RaftGroup> {
     const context = this.#context;
     const { databases, groups, log, transport } = context;
-    const { edits, number, state } = logs[this.#name];
+    const { edits, number, snapshots } = logs[this.#name];
     const onDefect = (error: unknown) => log.error({ err: error }, `a defect in the log of the ${this.#name}`);
     const shared = { ...context, ...options, onDefect, catalog: options.stateMachine, group: () => this.group };
     const snapshotServer = new SnapshotServer({ ...shared, settings: snapshotServerDefaults });
-    const snapshotFetcher = new SnapshotFetcher({ ...shared, message: state });
+    const snapshotFetcher = new SnapshotFetcher({ ...shared, message: snapshots });
     const group = await openRaftGroup({
       ...shared,
       number,
@@ -143,7 +143,7 @@ export class ReplicatedLog {
       onLeaderChange: (listener) => group.onChange(listener),
     });
     const unregister = groups.add(number, group);
-    const repair = new DamagedReplicaRefetcher({ ...shared, target: snapshotFetcher });
+    const repair = new DamagedReplicaRefetcher({ ...shared, fetcher: snapshotFetcher });
     repair.start();
     const close = async () => {
       // A repair may wait for another node.

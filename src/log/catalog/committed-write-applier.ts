@@ -195,11 +195,11 @@ function toReplicatedRevision(logged: LoggedRevision): ReplicatedRevision {
   return { id, revision, path, deleted, body, attachments, parents, stamp, marks: fieldVersions };
 }
 
-function applyCommand(batch: WriteBatch, command: BatchCommand, { batchContext: storageContext }: Database): void {
+function applyCommand(batch: WriteBatch, command: BatchCommand, { batchContext }: Database): void {
   if ('chapter' in command) batch.enterChapter(command.chapter);
   switch (command.kind) {
     case 'write': {
-      const usual = storageContext.settings();
+      const usual = batchContext.settings();
       const { forgetsBranches = false, revisionsLimit = usual.revisionsLimit } = command;
       const { digest, mergesText, resolver } = usual;
       const settings = { digest, mergesText, resolver, revisionsLimit, forgetsBranches, isEntry: true };
@@ -210,13 +210,13 @@ function applyCommand(batch: WriteBatch, command: BatchCommand, { batchContext: 
       return;
     }
     case 'local':
-      putLocalDocument(batch, storageContext, command);
+      putLocalDocument(batch, batchContext, command);
       return;
     case 'purge':
-      applyPurgeRequest(batch, new Map(command.request), storageContext);
+      applyPurgeRequest(batch, new Map(command.request), batchContext);
       return;
     case 'settings':
-      applySettingsChange(batch, command.change, storageContext);
+      applySettingsChange(batch, command.change, batchContext);
       return;
   }
 }

@@ -18,7 +18,7 @@
 
 import type { NodeId } from '../../replication/replication-core.ts';
 import { appliedLogPositionKey, raftGroupRecordKey } from '../../store/keys.ts';
-import type { KeyValueStore, StoreEntry as StoredPair, StoreOperation } from '../../store/store.ts';
+import type { KeyValueStore, StoreEntry, StoreOperation } from '../../store/store.ts';
 import { planDamagedLogRepair } from './log-damage.ts';
 import {
   decodeRaftLog,
@@ -80,7 +80,7 @@ export async function readStoredRaftGroup(keyspace: RaftGroupKeyspace): Promise<
 }
 
 async function scanLog({ group, store }: RaftGroupKeyspace) {
-  const [pairs, lost]: [StoredPair[], StoredPair[]] = [[], []];
+  const [pairs, lost]: [StoreEntry[], StoreEntry[]] = [[], []];
   const scan = store.scan(raftLogKeyRange(group), { onLost: (pair) => lost.push(pair) });
   for await (const chunk of scan) pairs.push(...chunk);
   return { pairs, lost };
@@ -89,8 +89,8 @@ async function scanLog({ group, store }: RaftGroupKeyspace) {
 /** @throws TercetError `damaged_data` if this disk must not take part any more */
 async function repairLog(
   keyspace: RaftGroupKeyspace,
-  pairs: readonly StoredPair[],
-  lost: readonly StoredPair[],
+  pairs: readonly StoreEntry[],
+  lost: readonly StoreEntry[],
 ): Promise<void> {
   const applied = keyspace.store.get(appliedLogPositionKey(keyspace.group));
   const position = applied && (JSON.parse(new TextDecoder().decode(applied)) as LogPosition);
@@ -112,8 +112,8 @@ export async function initializeStoredRaftGroup(
 ): Promise<void> {
   const fresh = initialRaftDurableState(record.isJoining ? undefined : initialMembership(record.founders, urlOf));
   const { hardState } = fresh;
-  const isLater = hasState && !record.isJoining;
-  const start = isLater ? { ...fresh.start, index: preLogSnapshotIndex } : fresh.start;
+  const beginsAfterSnapshot = hasState && !record.isJoining;
+  const start = beginsAfterSnapshot ? { ...fresh.start, index: preLogSnapshotIndex } : fresh.start;
   const found = { start: start.index, last: start.index };
   const recordWrite: SnapshotStoreWrite = {
     kind: 'state',

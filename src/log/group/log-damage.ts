@@ -11,7 +11,7 @@
  */
 
 import { failure, type TercetError } from '../../errors/errors.ts';
-import type { StoreEntry as StoredPair } from '../../store/store.ts';
+import type { StoreEntry } from '../../store/store.ts';
 import { type DecodedRaftLog, decodeRaftLog, decodeStoredLogEntry } from './log-storage.ts';
 import type { RaftLogWrite } from './raft/events.ts';
 import { leaderEpochsInEntries } from './raft/leader-epochs.ts';
@@ -31,8 +31,8 @@ export interface DamagedLogRepairPlan {
  * @throws TercetError `damaged_data` where this replica must not go on
  */
 export function planDamagedLogRepair(
-  intact: readonly StoredPair[],
-  lost: readonly StoredPair[],
+  intact: readonly StoreEntry[],
+  lost: readonly StoreEntry[],
   applied: LogPosition | undefined,
 ): DamagedLogRepairPlan {
   const entries = intact.flatMap((pair) => decodeStoredLogEntry(pair) ?? []);
@@ -60,7 +60,7 @@ export function planDamagedLogRepair(
 }
 
 /** Undefined if the bytes are no entry any more. */
-function tryDecodeEntry(pair: StoredPair): RaftLogEntry | undefined {
+function tryDecodeEntry(pair: StoreEntry): RaftLogEntry | undefined {
   try {
     return decodeStoredLogEntry(pair);
   } catch {

@@ -19,7 +19,7 @@ import { assert } from '../../errors/errors.ts';
 import type { NodeId } from '../../replication/replication-core.ts';
 import { readUint48BE, writeUint48BE } from '../../store/keys.ts';
 import { isLargeStoreValue } from '../../store/large-values.ts';
-import type { StoreEntry as StoredPair, StoreKeyRange, StoreOperation } from '../../store/store.ts';
+import type { StoreEntry, StoreKeyRange, StoreOperation } from '../../store/store.ts';
 import type { DiskWriteCallback } from './driver.ts';
 import type { RaftDurableState, RaftHardState, RaftLogWrite } from './raft/events.ts';
 import {
@@ -159,7 +159,7 @@ export interface DecodedRaftLog {
 }
 
 /** Reads the pairs of {@link raftLogKeyRange}, in the order of their keys. */
-export function decodeRaftLog(pairs: Iterable<StoredPair>): DecodedRaftLog {
+export function decodeRaftLog(pairs: Iterable<StoreEntry>): DecodedRaftLog {
   let hardState: RaftHardState = { term: asRaftTerm(0), vote: undefined, lineage: asRaftTerm(0) };
   let start: RaftSnapshotMetadata | undefined;
   let isEmpty = true;
@@ -185,7 +185,7 @@ export function decodeRaftLog(pairs: Iterable<StoredPair>): DecodedRaftLog {
 }
 
 /** The entry in a pair of a group's log; undefined for any other pair. */
-export function decodeStoredLogEntry({ key, value }: StoredPair): RaftLogEntry | undefined {
+export function decodeStoredLogEntry({ key, value }: StoreEntry): RaftLogEntry | undefined {
   return key[PREFIX_BYTES - 1] === ENTRY ? decodeEntry(readUint48BE(key, PREFIX_BYTES), value) : undefined;
 }
 

@@ -17,7 +17,7 @@ import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { DatabaseKeyBuilder, databaseKeyKinds, databaseKeyRange, stripDatabaseKeyPrefix } from '../../store/keys.ts';
-import type { KeyValueStore, StoreEntry as StoredPair, StoreKeyRange } from '../../store/store.ts';
+import type { KeyValueStore, StoreEntry, StoreKeyRange } from '../../store/store.ts';
 import type { RaftGroupDatabases } from '../catalog/group-databases.ts';
 import { clusterWideDatabaseIdentityOf, toReplicationStrategyChoice } from '../catalog/replication-choice.ts';
 import type { RaftGroup } from '../group/raft-group.ts';
@@ -77,7 +77,7 @@ export interface SnapshotServerContext {
   readonly settings: SnapshotServerSettings;
 }
 
-type Scan = AsyncIterator<readonly StoredPair[]>;
+type Scan = AsyncIterator<readonly StoreEntry[]>;
 
 interface DatabaseScan {
   readonly reference: number;

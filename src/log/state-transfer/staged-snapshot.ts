@@ -72,12 +72,10 @@ export class StagedSnapshot {
     const { databases } = this.#context;
     const locations = offers.map((offered) => {
       const kept = this.#keptFor(offered);
-      return { offered, kept, here: kept === undefined ? undefined : databases.numberOf(kept) };
+      return { offered, kept, localNumber: kept === undefined ? undefined : databases.numberOf(kept) };
     });
-    let reserved = await databases.reserve(
-      locations.filter(({ here: localNumber }) => localNumber === undefined).length,
-    );
-    for (const { here: localNumber, kept, offered } of locations) {
+    let reserved = await databases.reserve(locations.filter(({ localNumber }) => localNumber === undefined).length);
+    for (const { localNumber, kept, offered } of locations) {
       const number = localNumber ?? reserved++;
       const keys = new DatabaseKeyBuilder(number);
       this.#databases.set(offered.reference, { offered, number, kept, keys, records: [], missing: [] });

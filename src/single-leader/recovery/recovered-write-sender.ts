@@ -48,8 +48,8 @@ export async function recoverDeposedLeaderWrites(
   const { catalog, databases, log, store } = context;
   // The snapshot with which the entries left the log may still be replacing the data here. This waits until that is done.
   await catalog.log.runExclusive(async () => undefined);
-  const former = findDivergedLogRecord(store, epoch);
-  const common = former?.through.term === epoch ? former.through.index : 0;
+  const diverged = findDivergedLogRecord(store, epoch);
+  const common = diverged?.through.term === epoch ? diverged.through.index : 0;
   const own = entries.filter(({ index }) => index > common);
   const present = () =>
     [...catalog.names()].flatMap(([reference, name]) => {
@@ -59,7 +59,7 @@ export async function recoverDeposedLeaderWrites(
       ];
       return all.map((each) => [each.reference, { name, identity: each.identity }] as const);
     });
-  const known = new Map<number, DatabaseNameAndIdentity>(former?.databases ?? present());
+  const known = new Map<number, DatabaseNameAndIdentity>(diverged?.databases ?? present());
   const contents = new RecoveryAttachmentFinder(entries);
   const sum = { brought: 0, keptHere: 0 };
   for (const { database, revisions, staysHere } of selectRevisionsToRecover(own, epoch, lineage)) {
