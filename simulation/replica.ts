@@ -21,8 +21,9 @@ import {
 } from '../src/log/group/log-storage.ts';
 import type { AckPolicyWithTimeout } from '../src/log/group/raft/ack-policy.ts';
 import type { RaftDurableState, RaftEffect, RaftEvent, RaftNotice, RaftRequest } from '../src/log/group/raft/events.ts';
+import { mayInstallSnapshot } from '../src/log/group/raft/follower.ts';
 import { lastLogPosition } from '../src/log/group/raft/in-memory-log.ts';
-import { currentMembershipOf } from '../src/log/group/raft/log-changes.ts';
+import { currentMembershipOf, snapshotMetadataAtIndex } from '../src/log/group/raft/log-changes.ts';
 import {
   asLogIndex,
   asRaftTerm,
@@ -33,12 +34,7 @@ import {
 } from '../src/log/group/raft/log-entry.ts';
 import { votingMembersOf } from '../src/log/group/raft/membership.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
-import {
-  committedSnapshotMetadata,
-  createRaftState,
-  mayInstallSnapshot,
-  wrapRaftForDriver,
-} from '../src/log/group/raft/raft.ts';
+import { createRaftState, wrapRaftForDriver } from '../src/log/group/raft/raft.ts';
 import type { LeaderRole, RaftOptions, RaftState } from '../src/log/group/raft/state.ts';
 import { idleHeartbeatTicksOf } from '../src/log/group/raft/state.ts';
 import { highestValueAtQuorum, majoritySizeOf } from '../src/replication/quorum.ts';
@@ -404,7 +400,7 @@ export class SimulatedLogReplica {
       leader: () => this.knownLeader(),
       // While a fetched state is being written to the disk, the log begins after the visible state.
       pointAt: (index) =>
-        index < this.#raft.log.start.index ? undefined : committedSnapshotMetadata(this.#raft, asLogIndex(index)),
+        index < this.#raft.log.start.index ? undefined : snapshotMetadataAtIndex(this.#raft, asLogIndex(index)),
       mayInstall: (scope, point) => mayInstallSnapshot(this.#raft, scope, point),
       install: (point, write) => this.#driver.request({ kind: 'state_installed', point }, write),
       recover: (write, committed) => {

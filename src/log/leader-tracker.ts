@@ -6,6 +6,8 @@
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { GroupLogPosition, LeaderLocation, LeadershipServices } from '../services/node-services.ts';
+import { leaderEpochAtIndex } from './group/raft/leader-epochs.ts';
+import { asLogIndex } from './group/raft/log-entry.ts';
 import type { RaftGroup } from './group/raft-group.ts';
 
 export interface RaftLeaderTrackerContext {
@@ -77,9 +79,9 @@ export class RaftLeaderTracker implements LeadershipServices {
 
   async waitForPosition({ index, term }: GroupLogPosition, timeoutMs: number): Promise<void> {
     await this.#group.appliedThrough(index, timeoutMs);
-    if (this.#termAt(index) !== term) {
+    const epoch = leaderEpochAtIndex(this.#group.status().epochs, asLogIndex(index));
+    if ((epoch?.term ?? 0) !== term)
       throw failure('service_unavailable', 'The position was never committed, and its writes are gone.');
-    }
   }
 
   get #group(): RaftGroup {
@@ -95,10 +97,5 @@ export class RaftLeaderTracker implements LeadershipServices {
     if (leader === undefined) return { kind: 'none' };
     const url = this.#context.addresses.urlOfPeer(leader);
     return url === undefined ? { kind: 'none' } : { kind: 'there', name: leader, url };
-  }
-
-  #termAt(index: number): number {
-    const epoch = this.#group.status().epochs.findLast(({ firstIndex }) => firstIndex <= index);
-    return epoch?.term ?? 0;
   }
 }

@@ -6,26 +6,13 @@ import type { RaftMemberStatus, RaftNodeStatus } from './group/raft-group.ts';
 import { formatRemovedNodeMessage } from './group/removal.ts';
 
 export function toPublicClusterStatus(status: RaftNodeStatus): RaftGroupStatus {
-  const {
-    applied,
-    awaitsAdmission,
-    isForgetful = false,
-    commit,
-    epochs,
-    id,
-    leader,
-    members,
-    removal,
-    role,
-    split,
-    term,
-  } = status;
+  const { applied, awaitsAdmission, commit, epochs, id, leader, members, removal, role, split, term } = status;
   return {
     role,
     term,
     leader,
     awaitsAdmission,
-    isForgetful,
+    isForgetful: status.isForgetful ?? false,
     commit,
     applied,
     members,

@@ -99,11 +99,10 @@ export class SessionConsistencyManager implements SessionConsistencyService {
       const holders = [...responses].flatMap(([peer, response]) =>
         response?.kind === 'holds' ? [{ peer, ...response }] : [],
       );
-      if (database.leaderless !== undefined && holders.length > 0)
-        return {
-          where: 'here',
-          positions: [{ kind: 'holders', nodes: [self, ...holders.map(({ peer }) => peer)] }],
-        };
+      if (database.leaderless !== undefined && holders.length > 0) {
+        const nodes = [self, ...holders.map(({ peer }) => peer)];
+        return { where: 'here', positions: [{ kind: 'holders', nodes }] };
+      }
       const equivalent = [position, ...holders.map(({ within }) => within)];
       if ((await this.#requests.localAvailability(database, equivalent)).kind === 'holds')
         return { where: 'here', positions: [position] };
@@ -139,12 +138,8 @@ export class SessionConsistencyManager implements SessionConsistencyService {
     const ids = [...wanted.keys()];
     const requestLeaves = async (peer: string) => {
       for (let at = 0; at < ids.length; at += idsPerRequestMax) {
-        const response = await this.#requests.request(
-          peer,
-          sessionLeafRevisionsMessage,
-          database,
-          ids.slice(at, at + idsPerRequestMax),
-        );
+        const some = ids.slice(at, at + idsPerRequestMax);
+        const response = await this.#requests.request(peer, sessionLeafRevisionsMessage, database, some);
         if (response === undefined) return 'silent';
         for (const [id, leaves] of response) wanted.set(id, wanted.get(id)!.concat(leaves));
       }

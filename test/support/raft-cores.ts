@@ -12,6 +12,7 @@ import type {
   RaftLogWrite,
   RaftNotice,
 } from '../../src/log/group/raft/events.ts';
+import { snapshotMetadataAtIndex } from '../../src/log/group/raft/log-changes.ts';
 import type {
   LogIndex,
   LogPosition,
@@ -24,7 +25,6 @@ import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
 import type { RaftMessage } from '../../src/log/group/raft/messages.ts';
 import {
   checkRaftInvariants,
-  committedSnapshotMetadata,
   createRaftState,
   initialRaftDurableState,
   stepRaft,
@@ -291,7 +291,7 @@ export function installSnapshotFrom(
   source: TestRaftCore,
 ): RaftSnapshotMetadata {
   const index = asLogIndex(Math.max(source.raft.log.start.index, source.applied.at(-1)?.index ?? 0));
-  const point = committedSnapshotMetadata(source.raft, index);
+  const point = snapshotMetadataAtIndex(source.raft, index);
   replica.applied = source.applied.filter((position) => position.index <= index);
   giveRaftEvent(group, replica, { kind: 'state_installed', point });
   return point;

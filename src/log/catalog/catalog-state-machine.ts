@@ -23,12 +23,11 @@ import {
 import type { DatabaseReplicationConfig, ReplicationStrategyChoice } from '../../database/model.ts';
 import { adminsOnlySecurity } from '../../database/settings.ts';
 import { assert } from '../../errors/errors.ts';
-import type { KeyValueStore } from '../../store/store.ts';
 import { clusterRaftGroupNumber } from '../group/group-numbers.ts';
 import type { LogPosition } from '../group/raft/log-entry.ts';
 import type { CommittedLogEntry } from '../group/raft-group.ts';
 import type { RaftStateMachine } from '../group/state-machine.ts';
-import { AppliedLogIndexTracker } from './applied-index-tracker.ts';
+import { AppliedLogIndexTracker, type AppliedLogIndexTrackerContext } from './applied-index-tracker.ts';
 import { CommittedWriteApplier, isDatabaseContentCommand } from './committed-write-applier.ts';
 import { identityAfterForcedMembership, renewIncarnationsForLineage } from './feed-lineage.ts';
 import type { CatalogDatabaseDescriptor, RaftGroupDatabases } from './group-databases.ts';
@@ -44,8 +43,7 @@ import {
 import { applyStrategySwitchCutover } from './switch-cutover.ts';
 import { applyStrategySwitchEntry } from './switch-entry.ts';
 
-export interface CatalogStateMachineContext {
-  readonly store: KeyValueStore;
+export interface CatalogStateMachineContext extends Omit<AppliedLogIndexTrackerContext, 'group'> {
   readonly databases: Databases;
   readonly self: string;
   readonly diskUuid: string;
@@ -60,11 +58,6 @@ export interface CatalogStateMachineContext {
   readonly keepsDropped?: ((name: string) => Promise<boolean>) | undefined;
   /** Called when such a database stays under another name. */
   readonly onKept?: (name: string, newName: string) => void;
-  /**
-   * Resolves when data that the disk damaged was fetched from another node, or could have been. No entry can be applied to
-   * damaged data.
-   */
-  readonly repair?: () => Promise<void>;
 }
 
 export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases {
@@ -176,10 +169,8 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
 
   /** The incarnation of a database that leaves the group. No other replica has it, on this node or in its region. */
   nodeLocalIncarnation(identity: string): string {
-    return deriveReplicaIncarnation(
-      { strategy: 'multi-leader' },
-      { identity, diskOrRegion: `${this.#context.diskUuid} aside` },
-    );
+    const diskOrRegion = `${this.#context.diskUuid} aside`;
+    return deriveReplicaIncarnation({ strategy: 'multi-leader' }, { identity, diskOrRegion });
   }
 
   #readNames(): void {
@@ -322,7 +313,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
 
   #isLogged(reference: DatabaseRef): boolean {
     const name = this.#names.get(reference);
-    return name !== undefined && isLogReplicated(this.#context.databases.replication(name));
+    return name !== undefined && this.logsContentOf(name);
   }
 }
 

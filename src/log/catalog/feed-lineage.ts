@@ -41,12 +41,8 @@ export function findDatabaseRefByIdentity(
   for (const [reference, name] of names) {
     if (!databases.has(name)) continue;
     const past = (databases.replication(name).past ?? []).map((earlier) => earlier.identity);
-    if (
-      [clusterWideDatabaseIdentityOf(databases, name), ...past]
-        .map(originalDatabaseIdentityOf)
-        .includes(originalDatabaseIdentityOf(identity))
-    )
-      return reference;
+    const originals = [clusterWideDatabaseIdentityOf(databases, name), ...past].map(originalDatabaseIdentityOf);
+    if (originals.includes(originalDatabaseIdentityOf(identity))) return reference;
   }
   return undefined;
 }

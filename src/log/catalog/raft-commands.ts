@@ -207,7 +207,7 @@ type Header =
   | (Omit<Extract<RaftCommand, { kind: 'write' }>, 'revisions'> & {
       readonly revisions: readonly Bodiless<LoggedRevision>[];
     })
-  | (Omit<Extract<RaftCommand, { kind: 'local' }>, 'body'> & { readonly length: number })
+  | Bodiless<Extract<RaftCommand, { kind: 'local' }>>
   | (Omit<Extract<RaftCommand, { kind: 'chunk' }>, 'bytes'> & { readonly length: number });
 
 /** The length of a body that is absent. An empty body has the length 0. */

@@ -51,12 +51,9 @@ function strategySettingsOf(replication: DatabaseReplicationConfig): Replication
 
 export function buildDatabaseReplicationConfig(
   choice: ReplicationStrategyChoice,
-  {
-    reference,
-    identity,
-    region,
-  }: { readonly reference: DatabaseRef; readonly identity: string; readonly region?: string | undefined },
+  ids: { readonly reference: DatabaseRef; readonly identity: string; readonly region?: string | undefined },
 ): DatabaseReplicationConfig {
+  const { reference, identity, region } = ids;
   if (isLogReplicated(choice)) return { ...choice, reference };
   const own = { reference, identity };
   return isPullReplicated(choice) && region !== undefined ? { ...choice, ...own, region } : { ...choice, ...own };

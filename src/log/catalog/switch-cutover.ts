@@ -72,11 +72,8 @@ export async function applyStrategySwitchCutover(
   const { databases, store } = context;
   const { ended, feeds, identity, name, reference, step, switching } = cutover;
   const choice = { ...switching.to, lastSwitch: ended, past: pastOf(databases, name, step) };
-  const { number, operations, placed } = await preparePostSwitchReplica(
-    context,
-    { name, reference, identity, choice },
-    { feeds },
-  );
+  const successor = { name, reference, identity, choice };
+  const { number, operations, placed } = await preparePostSwitchReplica(context, successor, { feeds });
   const from = databases.numberOf(name);
   await databases.exchange({ placed, dropped: [], refusal: databaseSwitchedError() }, async (exchanging) => {
     await store.commit([
@@ -104,11 +101,8 @@ export function findLocalPreSwitchDatabase(
   { choice, name }: CatalogDatabaseDescriptor,
 ): PreSwitchDatabase | undefined {
   if (!databases.has(name) || databases.replication(name).reference === undefined) return undefined;
-  return choice.past?.find(
-    ({ identity }) =>
-      originalDatabaseIdentityOf(identity) ===
-      originalDatabaseIdentityOf(clusterWideDatabaseIdentityOf(databases, name)),
-  );
+  const local = originalDatabaseIdentityOf(clusterWideDatabaseIdentityOf(databases, name));
+  return choice.past?.find(({ identity }) => originalDatabaseIdentityOf(identity) === local);
 }
 
 /**
@@ -164,16 +158,16 @@ export async function preparePostSwitchReplica(
   };
 }
 
+function singleKeyOf(number: number, kind: 'needsBootstrap' | 'settings' | 'counters'): Uint8Array {
+  return new DatabaseKeyBuilder(number).single(databaseKeyKinds[kind]);
+}
+
 export function putNeedsBootstrapMarker(number: number): StoreOperation {
-  return {
-    kind: 'put',
-    key: new DatabaseKeyBuilder(number).single(databaseKeyKinds.needsBootstrap),
-    value: new Uint8Array(0),
-  };
+  return { kind: 'put', key: singleKeyOf(number, 'needsBootstrap'), value: new Uint8Array(0) };
 }
 
 export function deleteNeedsBootstrapMarker(number: number): StoreOperation {
-  return { kind: 'delete', key: new DatabaseKeyBuilder(number).single(databaseKeyKinds.needsBootstrap) };
+  return { kind: 'delete', key: singleKeyOf(number, 'needsBootstrap') };
 }
 
 function keepReplacedReplica(
@@ -195,7 +189,7 @@ function keepReplacedReplica(
 /** The rights of the old replica may have been taken away since, and its rule for conflicts must not make new revisions. */
 function putAdminsOnlySettings(number: number): StoreOperation {
   const value = encodeDatabaseSettings({ ...decodeDatabaseSettings(undefined), security: adminsOnlySecurity });
-  return { kind: 'put', key: new DatabaseKeyBuilder(number).single(databaseKeyKinds.settings), value };
+  return { kind: 'put', key: singleKeyOf(number, 'settings'), value };
 }
 
 function pastOf(
@@ -238,17 +232,14 @@ function copySettingsOperation(
   numbers: { readonly from: number; readonly to: number },
   { resolver }: ActiveStrategySwitch,
 ): StoreOperation {
-  const keyOf = (number: number) => new DatabaseKeyBuilder(number).single(databaseKeyKinds.settings);
-  const settings = {
-    ...decodeDatabaseSettings(store.get(keyOf(numbers.from))),
-    ...settingsForConflictResolver(resolver),
-  };
-  return { kind: 'put', key: keyOf(numbers.to), value: encodeDatabaseSettings(settings) };
+  const present = decodeDatabaseSettings(store.get(singleKeyOf(numbers.from, 'settings')));
+  const value = encodeDatabaseSettings({ ...present, ...settingsForConflictResolver(resolver) });
+  return { kind: 'put', key: singleKeyOf(numbers.to, 'settings'), value };
 }
 
 /** Forgets which entry of another log changed the database last. Otherwise it would skip entries of the present one. */
 export function clearLastAppliedEntryOperations(store: KeyValueStore, number: number): readonly StoreOperation[] {
-  const key = new DatabaseKeyBuilder(number).single(databaseKeyKinds.counters);
+  const key = singleKeyOf(number, 'counters');
   const bytes = store.get(key);
   if (bytes === undefined) return [];
   const { lastEntry, ...counters } = JSON.parse(Buffer.from(bytes).toString()) as DatabaseCounters;

@@ -2,8 +2,7 @@
 
 import type { NodeId } from '../../replication/replication-core.ts';
 import type { RaftMembership } from './raft/log-entry.ts';
-import type { MembershipChange } from './raft/membership.ts';
-import { findRaftMember } from './raft/membership.ts';
+import { findRaftMember, type MembershipChange } from './raft/membership.ts';
 
 /** Undefined: the group knows the address, or there is no other member to tell. */
 export function addressChangeToAnnounce(

@@ -181,8 +181,8 @@ export class RaftGroupAdministration {
 
   /** Finds a member by its name, or by its id where one name may mean two disks. */
   #memberNamed(name: string): NodeId | undefined {
-    const member = this.#supervisor.status().members.find((each) => each.id === name || each.name === name);
-    return member === undefined ? undefined : (member.id as NodeId);
+    const { members } = this.#supervisor.status();
+    return members.find((each) => each.id === name || each.name === name)?.id as NodeId | undefined;
   }
 }
 

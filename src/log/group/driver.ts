@@ -70,8 +70,6 @@ interface Applying<Entry> {
   readonly entries: readonly Entry[];
 }
 
-type OwnEffect<Message, Write, Entry> = ReplicationCoreEffect<Message, Write, Entry, never>;
-
 export class ReplicationCoreDriver<
   Message,
   Request extends { readonly kind: string },
@@ -99,12 +97,8 @@ export class ReplicationCoreDriver<
   #applying: Applying<Entry>[] = [];
   #isApplyBusy = false;
 
-  constructor({
-    core,
-    ports,
-    tickMs,
-    idleTicks = 1,
-  }: ReplicationDriverOptions<Message, Request, Write, Entry, Notice>) {
+  constructor(options: ReplicationDriverOptions<Message, Request, Write, Entry, Notice>) {
+    const { core, ports, tickMs, idleTicks = 1 } = options;
     this.#core = core;
     this.#ports = ports;
     this.#tickMs = tickMs;
@@ -280,6 +274,6 @@ export class ReplicationCoreDriver<
 
 function isOwn<Message, Write, Entry, Notice extends { readonly kind: string }>(
   effect: ReplicationCoreEffect<Message, Write, Entry, Notice>,
-): effect is OwnEffect<Message, Write, Entry> {
+): effect is ReplicationCoreEffect<Message, Write, Entry, never> {
   return effect.kind === 'send' || effect.kind === 'persist' || effect.kind === 'apply';
 }

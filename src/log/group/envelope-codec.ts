@@ -17,9 +17,8 @@ import type { NodeId } from '../../replication/replication-core.ts';
 import { raftMembershipShape, snapshotMetadataShape } from './group-shapes.ts';
 import { encodeLogEntryPayload, raftEntryKinds } from './log-storage.ts';
 import { diskIdHexDigits, diskIdOf, isNodeId } from './node-id.ts';
-import type { LogPosition, RaftEntryBody, RaftLogEntry } from './raft/log-entry.ts';
-import { asLogIndex, asRaftTerm } from './raft/log-entry.ts';
-import type { CandidacyReason, RaftMessage } from './raft/messages.ts';
+import { asLogIndex, asRaftTerm, type LogPosition, type RaftEntryBody, type RaftLogEntry } from './raft/log-entry.ts';
+import type { AppendEntriesRequest, CandidacyReason, RaftMessage } from './raft/messages.ts';
 
 export interface RaftMessageEnvelope {
   readonly from: NodeId;
@@ -124,8 +123,6 @@ function writeFields(writer: ByteWriter, message: RaftMessage, payloads: readonl
       return writer;
   }
 }
-
-type AppendEntriesRequest = Extract<RaftMessage, { kind: 'append_request' }>;
 
 function writeAppend(
   writer: ByteWriter,

@@ -33,6 +33,7 @@ import type { RaftLogWrite } from './raft/events.ts';
 import type { LogPosition, RaftMember, RaftMemberKind, RaftMembership } from './raft/log-entry.ts';
 import { asLogIndex, asRaftTerm } from './raft/log-entry.ts';
 import { initialRaftDurableState } from './raft/raft.ts';
+import type { RaftGroupOptions } from './raft-group.ts';
 import type { InitializedRaftLog } from './replica.ts';
 import type { RaftHelloResponse } from './rpc-messages.ts';
 
@@ -98,17 +99,11 @@ async function repairLog(
   await persistWrites(keyspace, bounds, [write]);
 }
 
-export interface RaftGroupFoundingOptions {
-  readonly urlOf?: ((name: string) => string | undefined) | undefined;
-  /** See {@link RaftGroupOptions.hasState}. */
-  readonly hasState?: boolean | undefined;
-}
-
 /** Makes this disk one of the group, durably: as a founder, or as one that waits. */
 export async function initializeStoredRaftGroup(
   keyspace: RaftGroupKeyspace,
   record: RaftGroupRecord,
-  { hasState = false, urlOf = () => undefined }: RaftGroupFoundingOptions = {},
+  { hasState = false, urlOf = () => undefined }: Pick<RaftGroupOptions, 'hasState' | 'urlOf'> = {},
 ): Promise<void> {
   const fresh = initialRaftDurableState(record.isJoining ? undefined : initialMembership(record.founders, urlOf));
   const { hardState } = fresh;
@@ -133,12 +128,7 @@ function persistWrites(
     const log = new RaftLogWriter({
       group,
       bounds,
-      commit: (operations, onDone) => {
-        store.commit(operations).then(
-          () => onDone(undefined),
-          (error: unknown) => onDone(error as Error),
-        );
-      },
+      commit: (operations, onDone) => void store.commit(operations).then(() => onDone(undefined), onDone),
     });
     log.persist(writes, (error) => (error === undefined ? resolve() : reject(error)));
   });
@@ -176,12 +166,8 @@ export type RaftGroupFoundingDecision =
   | { readonly kind: 'belong'; readonly record: RaftGroupRecord }
   | { readonly kind: 'wait'; readonly reason: string };
 
-export function decideRaftGroupFounding({
-  self,
-  names,
-  hellos,
-  mayFound,
-}: RaftGroupFoundingInput): RaftGroupFoundingDecision {
+export function decideRaftGroupFounding(input: RaftGroupFoundingInput): RaftGroupFoundingDecision {
+  const { self, names, hellos, mayFound } = input;
   const groups = new Map(
     hellos.flatMap(({ founders }) => (founders === undefined ? [] : [[founders.join(), founders]])),
   );

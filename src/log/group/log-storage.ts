@@ -29,6 +29,7 @@ import {
   type LogPosition,
   type RaftEntryBody,
   type RaftLogEntry,
+  type RaftMembership,
   type RaftSnapshotMetadata,
 } from './raft/log-entry.ts';
 
@@ -256,10 +257,7 @@ function bodyOf(kind: RaftEntryBody['kind'] | undefined, payload: Uint8Array): R
     case 'epoch':
       return { kind, leader: decoder.decode(payload) as NodeId };
     case 'membership':
-      return {
-        kind,
-        membership: decodeJson(payload) as Extract<RaftEntryBody, { kind: 'membership' }>['membership'],
-      };
+      return { kind, membership: decodeJson(payload) as RaftMembership };
     case 'withheld':
       return { kind };
     case undefined:

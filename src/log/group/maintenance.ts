@@ -141,10 +141,8 @@ export class RaftGroupMaintenance extends BackgroundTask {
     const { members } = this.#supervisor.status();
     const isMember = (name: string) => members.some((member) => member.name === name);
     if (members.length === 0 || this.isClosed) return;
-    await this.#splits.pollIfDue(
-      record,
-      this.#supervisor.options.peers.filter((name) => !isMember(name)),
-    );
+    const nonMembers = this.#supervisor.options.peers.filter((name) => !isMember(name));
+    await this.#splits.pollIfDue(record, nonMembers);
   }
 
   /** Tells the others where to reach this member. A member alone has no other to tell. */

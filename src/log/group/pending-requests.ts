@@ -17,6 +17,7 @@ import type {
   RaftProposal,
   RaftRequest,
 } from './raft/events.ts';
+import type { MembershipChange } from './raft/membership.ts';
 import type { RaftProposalResult, ReadBarrier } from './raft-group.ts';
 
 export type ReadIndexResult = ({ readonly kind: 'ready' } & ReadBarrier) | { readonly kind: 'refused' };
@@ -79,7 +80,7 @@ export class PendingRaftRequests {
     return this.#submit(this.#promotions, (id) => ({ kind: 'force', id, ...forced }), 'no_voter');
   }
 
-  change(change: Extract<RaftRequest, { kind: 'change_membership' }>['change']): Promise<MembershipChangeOutcome> {
+  change(change: MembershipChange): Promise<MembershipChangeOutcome> {
     return this.#submit(this.#changes, (id) => ({ kind: 'change_membership', id, change }), 'not_leader');
   }
 

@@ -25,8 +25,9 @@ import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import { RaftGroupAdministration } from './administration.ts';
 import { decodeRaftEnvelope } from './envelope-codec.ts';
 import { RaftGroupMaintenance } from './maintenance.ts';
-import type { AckPolicyWithTimeout, ProposalAckReceipt } from './raft/ack-policy.ts';
-import type { ProposalRejectionReason, RaftRoleName } from './raft/events.ts';
+import type { AckPolicyWithTimeout, ProposalAckOutcome, ProposalAckReceipt } from './raft/ack-policy.ts';
+import type { ProposalRejectionReason, RaftRoleName, SnapshotScope } from './raft/events.ts';
+import { snapshotMetadataAtIndex } from './raft/log-changes.ts';
 import {
   asLogIndex,
   type LeaderEpoch,
@@ -36,7 +37,6 @@ import {
   type RaftSnapshotMetadata,
   type RaftTerm,
 } from './raft/log-entry.ts';
-import { committedSnapshotMetadata } from './raft/raft.ts';
 import type { CommittedMembership, MemberRemovalNotice } from './removal.ts';
 import type { FetchedSnapshot, LogPersistObserver } from './replica.ts';
 import { RaftReplicaSupervisor } from './replica-supervisor.ts';
@@ -54,7 +54,7 @@ export interface CommittedLogEntry extends LogPosition {
 export type RaftProposalResult =
   | {
       readonly kind: 'acknowledged';
-      readonly outcome: 'met' | 'degraded' | 'timed_out';
+      readonly outcome: Exclude<ProposalAckOutcome, 'unknown'>;
       readonly receipt: ProposalAckReceipt;
       readonly index: LogIndex;
       readonly term: RaftTerm;
@@ -182,7 +182,7 @@ export interface SnapshotFetchRequest {
   /** The snapshot must include at least this index. */
   readonly atLeast: number;
   /** `whole`: the state that is applied here is not the group's. */
-  readonly scope: 'changes' | 'whole';
+  readonly scope: SnapshotScope;
   /** References of databases that the disk damaged. They come in full, although the log reaches back to this node. */
   readonly damaged?: readonly number[];
 }
@@ -284,7 +284,7 @@ class LocalRaftGroup extends RaftGroupAdministration implements RaftGroup {
   }
 
   renewedDisk(): string | undefined {
-    return this.#supervisor.renewedDisk;
+    return this.#supervisor.record?.disk;
   }
 
   propose(data: Uint8Array, ack: AckPolicyWithTimeout): Promise<RaftProposalResult> {
@@ -323,7 +323,7 @@ class LocalRaftGroup extends RaftGroupAdministration implements RaftGroup {
   snapshotMetadataAt(index: number): RaftSnapshotMetadata | undefined {
     const raft = this.#supervisor.replica?.raft;
     const isKnown = raft !== undefined && index >= raft.log.start.index && index <= raft.commit;
-    return isKnown ? committedSnapshotMetadata(raft, asLogIndex(index)) : undefined;
+    return isKnown ? snapshotMetadataAtIndex(raft, asLogIndex(index)) : undefined;
   }
 
   async installSnapshot(

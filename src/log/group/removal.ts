@@ -26,8 +26,7 @@ import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import type { NodeId } from '../../replication/replication-core.ts';
 import { nodeIdShape } from './group-shapes.ts';
 import { nodeNameOf } from './node-id.ts';
-import type { LoggedMembership } from './raft/membership.ts';
-import { findRaftMember } from './raft/membership.ts';
+import { findRaftMember, type LoggedMembership } from './raft/membership.ts';
 import type { RaftState } from './raft/state.ts';
 
 /** The members of a group, as one of them tells it. */
@@ -73,15 +72,14 @@ export function detectRemovalFromGroup(
 ): MemberRemovalNotice | undefined {
   const own = memberships.findLast(({ membership }) => findRaftMember(membership, self) !== undefined);
   if (own === undefined) return undefined;
-  const newest = reports.reduce<PeerReportedMembership | undefined>(newer, undefined);
+  const newest = newestOf(reports);
   if (newest === undefined || newest.members.includes(self) || !isNewer(newest, own)) return undefined;
   const successor = newest.members.find((member) => nodeNameOf(member) === nodeNameOf(self));
   return { by: newest.by, index: newest.index, ...(successor !== undefined && { successor }) };
 }
 
-function newer(best: PeerReportedMembership | undefined, next: PeerReportedMembership): PeerReportedMembership {
-  if (best === undefined || next.lineage > best.lineage) return next;
-  return next.lineage === best.lineage && next.index > best.index ? next : best;
+function newestOf(reports: readonly PeerReportedMembership[]): PeerReportedMembership | undefined {
+  return reports.toSorted((left, right) => right.lineage - left.lineage || right.index - left.index)[0];
 }
 
 function isNewer({ index, lineage }: PeerReportedMembership, own: LoggedMembership): boolean {
@@ -116,7 +114,7 @@ export class MemberRemovalMonitor {
   /** Undefined: no answer is newer than the last membership in the log of this node. */
   newerMembers({ memberships }: Pick<RaftState, 'memberships'>): readonly NodeId[] | undefined {
     const own = memberships.at(-1);
-    const newest = this.#reports.reduce<PeerReportedMembership | undefined>(newer, undefined);
+    const newest = newestOf(this.#reports);
     return newest !== undefined && (own === undefined || isNewer(newest, own)) ? newest.members : undefined;
   }
 

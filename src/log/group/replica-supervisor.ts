@@ -25,6 +25,7 @@ import { LinearizableReads } from './linearizable-reads.ts';
 import { buildNodeId, diskIdHexDigits, nodeNameOf } from './node-id.ts';
 import { PendingRaftRequests } from './pending-requests.ts';
 import type { RaftNotice } from './raft/events.ts';
+import { lastLogIndex } from './raft/in-memory-log.ts';
 import { isReplicaFencedOut } from './raft/log-changes.ts';
 import { asLogIndex, asRaftTerm, type LogPosition } from './raft/log-entry.ts';
 import type { RaftMessage } from './raft/messages.ts';
@@ -118,11 +119,6 @@ export class RaftReplicaSupervisor {
     return buildNodeId(self, this.#record?.disk ?? diskUuid);
   }
 
-  /** See {@link RaftGroup.renewedDisk}. */
-  get renewedDisk(): string | undefined {
-    return this.#record?.disk;
-  }
-
   get record(): RaftGroupRecord | undefined {
     return this.#record;
   }
@@ -202,7 +198,7 @@ export class RaftReplicaSupervisor {
   }
 
   status(): RaftNodeStatus {
-    const through = this.#replica?.lastIndex ?? 0;
+    const through = this.#replica === undefined ? 0 : lastLogIndex(this.#replica.raft.log);
     return buildRaftNodeStatus(this.#replica, {
       id: this.id,
       founded: this.#record !== undefined,

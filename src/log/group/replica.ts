@@ -13,22 +13,21 @@
 
 import { assert } from '../../errors/errors.ts';
 import type { NodeId } from '../../replication/replication-core.ts';
-import type { Clock, RandomSource } from '../../runtime/ports.ts';
-import type { KeyValueStore, StoreHealth, StoreOperation } from '../../store/store.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import type { StoreHealth, StoreOperation } from '../../store/store.ts';
 import { LogApplyPacer } from './apply-pacer.ts';
 import { CommitIndexCoalescer } from './commit-index-coalescer.ts';
 import { type DiskWriteCallback, ReplicationCoreDriver } from './driver.ts';
 import { type DecodedRaftLog, RaftLogWriter, type RaftStorageWrite } from './log-storage.ts';
 import type { RaftNotice, RaftRequest, SnapshotScope } from './raft/events.ts';
-import { lastLogIndex } from './raft/in-memory-log.ts';
+import { mayInstallSnapshot } from './raft/follower.ts';
 import { forcedMembershipPosition } from './raft/log-changes.ts';
 import type { LogPosition, RaftLogEntry, RaftSnapshotMetadata } from './raft/log-entry.ts';
-import { asLogIndex, asRaftTerm } from './raft/log-entry.ts';
+import { asLogIndex } from './raft/log-entry.ts';
 import type { RaftMessage } from './raft/messages.ts';
-import { createRaftState, mayInstallSnapshot, wrapRaftForDriver } from './raft/raft.ts';
+import { createRaftState, wrapRaftForDriver } from './raft/raft.ts';
 import { idleHeartbeatTicksOf, type RaftOptions, type RaftState } from './raft/state.ts';
-import type { CommittedLogEntry } from './raft-group.ts';
-import type { RaftStateMachine } from './state-machine.ts';
+import type { CommittedLogEntry, RaftGroupOptions } from './raft-group.ts';
 
 /** The log of a group that this node belongs to, as it was read from the disk. */
 export type InitializedRaftLog = DecodedRaftLog & { readonly durable: NonNullable<DecodedRaftLog['durable']> };
@@ -40,16 +39,12 @@ export type LogPersistObserver = (
   onDone: DiskWriteCallback,
 ) => DiskWriteCallback;
 
-export interface RaftReplicaOptions {
+export interface RaftReplicaOptions extends Pick<RaftGroupOptions, 'store' | 'stateMachine' | 'clock' | 'random'> {
   /** See {@link RaftGroupOptions.number}. */
   readonly group: number;
   readonly self: NodeId;
   readonly raft: RaftOptions;
   readonly tickMs: number;
-  readonly store: KeyValueStore;
-  readonly stateMachine: RaftStateMachine;
-  readonly clock: Clock;
-  readonly random: RandomSource;
   readonly read: InitializedRaftLog;
   readonly watchPersist?: LogPersistObserver | undefined;
   readonly send: (to: NodeId, message: RaftMessage) => void;
@@ -71,8 +66,9 @@ export interface FetchedSnapshot {
 }
 
 export class RaftReplica {
+  /** For reading only. */
+  readonly raft: RaftState;
   readonly #options: RaftReplicaOptions;
-  readonly #raft: RaftState;
   readonly #driver: ReplicationCoreDriver<RaftMessage, RaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>;
   readonly #log: RaftLogWriter;
   readonly #coalescer: CommitIndexCoalescer;
@@ -88,7 +84,7 @@ export class RaftReplica {
     const { self, raft, tickMs, stateMachine, random, read } = options;
     this.#options = options;
     this.#applied = Math.max(stateMachine.appliedIndex(), read.bounds.start);
-    this.#raft = createRaftState({
+    this.raft = createRaftState({
       self,
       options: raft,
       random: random.next(),
@@ -103,7 +99,7 @@ export class RaftReplica {
       bounds: read.bounds,
     });
     this.#driver = new ReplicationCoreDriver<RaftMessage, RaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>({
-      core: wrapRaftForDriver(this.#raft),
+      core: wrapRaftForDriver(this.raft),
       tickMs,
       idleTicks: idleHeartbeatTicksOf(raft),
       ports: {
@@ -123,21 +119,12 @@ export class RaftReplica {
     });
   }
 
-  /** For reading only. */
-  get raft(): RaftState {
-    return this.#raft;
-  }
-
   /**
    * The index through which the group's log is applied and visible here, or need not be applied. 0 while a snapshot is on its
    * way: the present state may reach further, but may be one that the group went on without.
    */
   get appliedIndex(): number {
-    return this.#isInstalling ? 0 : Math.max(this.#applied, this.#raft.log.start.index);
-  }
-
-  get lastIndex(): number {
-    return lastLogIndex(this.#raft.log);
+    return this.#isInstalling ? 0 : Math.max(this.#applied, this.raft.log.start.index);
   }
 
   get isIdle(): boolean {
@@ -181,7 +168,7 @@ export class RaftReplica {
     operations: readonly StoreOperation[],
   ): Promise<(() => void) | undefined> {
     const isDurable = await new Promise<boolean>((resolve) => {
-      if (this.#isOver || !mayInstallSnapshot(this.#raft, scope, point)) return resolve(false);
+      if (this.#isOver || !mayInstallSnapshot(this.raft, scope, point)) return resolve(false);
       this.#installs.add(resolve);
       this.#isInstalling = true;
       const write: RaftStorageWrite = { kind: 'state', operations, durable: () => resolve(true) };
@@ -221,7 +208,7 @@ export class RaftReplica {
     for (const entry of entries) data.push(...toStateMachineEntries(entry));
     const { isApplyAwaited, stateMachine } = this.#options;
     const apply = () => stateMachine.apply(data, through, isApplyAwaited);
-    const forced = forcedMembershipPosition(this.#raft);
+    const forced = forcedMembershipPosition(this.raft);
     this.#options.becomesVisible(through);
     this.#pacer.recordBatchStart();
     this.#runTracked(
@@ -273,5 +260,5 @@ function silentMsOf(health: StoreHealth): number {
 }
 
 export function toStateMachineEntries({ index, term, body }: RaftLogEntry): readonly CommittedLogEntry[] {
-  return body.kind === 'data' ? [{ index, term: asRaftTerm(term), data: body.data }] : [];
+  return body.kind === 'data' ? [{ index, term, data: body.data }] : [];
 }

@@ -32,8 +32,9 @@ const transientOutcomes: readonly MembershipChangeOutcome[] = [
 ];
 
 export class RaftGroupRpcEndpoint {
+  /** All nodes, this one included, in order. */
+  readonly names: readonly string[];
   readonly #supervisor: RaftReplicaSupervisor;
-  readonly #names: readonly string[];
   readonly #joinRequests = new Map<string, RaftJoinRequest>();
   /** Since when a node that has caught up waits for its vote, by the monotonic clock. */
   #waitingSince: number | undefined;
@@ -42,12 +43,7 @@ export class RaftGroupRpcEndpoint {
   constructor(supervisor: RaftReplicaSupervisor) {
     const { self, peers } = supervisor.options;
     this.#supervisor = supervisor;
-    this.#names = [self, ...peers].sort();
-  }
-
-  /** All nodes, this one included, in order. */
-  get names(): readonly string[] {
-    return this.#names;
+    this.names = [self, ...peers].sort();
   }
 
   /** Undefined: the node does not answer, or has no answer yet. */
@@ -119,7 +115,7 @@ export class RaftGroupRpcEndpoint {
     const { id, record, replica } = this.#supervisor;
     if (record === undefined && !this.#mayAnswerHello) throw new PeerRefusal('it is about to belong to a group');
     const last = replica === undefined ? undefined : lastLogPosition(replica.raft.log);
-    return { id, names: this.#names, founders: record?.founders, last };
+    return { id, names: this.names, founders: record?.founders, last };
   }
 
   async #join(joinRequest: RaftJoinRequest): Promise<RaftGroupRpcResponse> {

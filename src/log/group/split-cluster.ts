@@ -72,10 +72,8 @@ export class SplitClusterMonitor {
     const [first] = grouped;
     const others = grouped.filter(({ founders }) => founders?.join() !== first?.founders?.join());
     if (first === undefined || others.length === 0) return this.#report(undefined);
-    const advice = adviceOn(
-      nodeNameOf(first.id),
-      others.map(({ id }) => nodeNameOf(id)),
-    );
+    const otherNames = others.map(({ id }) => nodeNameOf(id));
+    const advice = adviceOn(nodeNameOf(first.id), otherNames);
     this.#report({ nodes: grouped.map(({ id }) => nodeNameOf(id)), advice });
   }
 

@@ -4,6 +4,7 @@ import type { NodeId } from '../../replication/replication-core.ts';
 import { nodeNameOf } from './node-id.ts';
 import { knownLeaderOf } from './raft/announcements.ts';
 import { lastLogIndex, lastLogPosition } from './raft/in-memory-log.ts';
+import { leaderEpochAtIndex } from './raft/leader-epochs.ts';
 import { currentMembershipOf, isReplicaFencedOut } from './raft/log-changes.ts';
 import { asLogIndex, asRaftTerm, type LogPosition, type RaftMember } from './raft/log-entry.ts';
 import type { RaftState } from './raft/state.ts';
@@ -94,9 +95,7 @@ export function buildRaftStatusSummary(
   source: RaftStatusSource | undefined,
   { visible, removal }: { readonly visible: LogPosition; readonly removal: RemovalLookup },
 ): RaftStatusSummary {
-  if (source === undefined) {
-    return { leader: undefined, term: 0, leaderReady: false, visible, removal: undefined };
-  }
+  if (source === undefined) return { leader: undefined, term: 0, leaderReady: false, visible, removal: undefined };
   const { raft } = source;
   const leader = knownLeaderOf(raft);
   return {
@@ -113,9 +112,9 @@ export function isLeaderReady({ raft: { role }, appliedIndex }: RaftStatusSource
 }
 
 /** The epochs tell the term of an entry, even if the log no longer reaches back to it. */
-export function appliedLogPositionOf({ raft: { epochs }, appliedIndex: index }: RaftStatusSource): LogPosition {
-  const epoch = epochs.findLast(({ firstIndex }) => firstIndex <= index);
-  return { index: asLogIndex(index), term: epoch?.term ?? asRaftTerm(0) };
+export function appliedLogPositionOf({ raft: { epochs }, appliedIndex }: RaftStatusSource): LogPosition {
+  const index = asLogIndex(appliedIndex);
+  return { index, term: leaderEpochAtIndex(epochs, index)?.term ?? asRaftTerm(0) };
 }
 
 function memberStatus(

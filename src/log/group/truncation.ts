@@ -14,15 +14,11 @@ import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import type { InMemoryRaftLog } from './raft/in-memory-log.ts';
 import type { RaftLogEntry } from './raft/log-entry.ts';
 import type { RaftState } from './raft/state.ts';
+import type { RaftGroupSettings } from './settings.ts';
 
 const indexBytes = 6;
 
-export interface LogRetentionLimits {
-  readonly logEntriesKept: number;
-  readonly logEntriesMax: number;
-  readonly logBytesKept: number;
-  readonly logBytesMax: number;
-}
+type LogRetentionLimits = Pick<RaftGroupSettings, 'logEntriesKept' | 'logEntriesMax' | 'logBytesKept' | 'logBytesMax'>;
 
 /** Undefined: it is not worth a write yet, or this node does not lead. */
 export function findLogTruncationIndex(

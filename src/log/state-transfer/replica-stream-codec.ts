@@ -50,12 +50,8 @@ const noBytes = new Uint8Array(0);
 
 export const replicaStreamEndedResponse = noBytes;
 
-export function encodeReplicaStreamPiece({
-  endsBatch,
-  hasMore,
-  hasAllRecords,
-  records,
-}: ReplicaStreamPiece): Uint8Array {
+export function encodeReplicaStreamPiece(piece: ReplicaStreamPiece): Uint8Array {
+  const { endsBatch, hasMore, hasAllRecords, records } = piece;
   const deleted = records.filter(({ value }) => value === undefined);
   const ordered = [...deleted, ...records.filter(({ value }) => value !== undefined)];
   const flags = (endsBatch ? endsBatchFlag : 0) | (hasAllRecords ? allRecordsFlag : 0);

@@ -47,15 +47,11 @@ export class SnapshotDeltaCollector {
   #sequence: number;
   #bytes = 0;
 
-  constructor(
-    store: KeyValueStore,
-    database: SnapshotSourceDatabase,
-    { sequence, purgeSequence }: SnapshotDeltaStartPosition,
-  ) {
+  constructor(store: KeyValueStore, database: SnapshotSourceDatabase, since: SnapshotDeltaStartPosition) {
     this.#store = store;
     this.#database = database;
-    this.#sequence = sequence;
-    this.#purgeSequence = purgeSequence;
+    this.#sequence = since.sequence;
+    this.#purgeSequence = since.purgeSequence;
   }
 
   /** The size of everything that was collected. */

@@ -38,12 +38,14 @@ import { readDatabaseCounters } from './snapshot-delta.ts';
 import type { ReceivedSnapshot, SnapshotInstallPlan } from './snapshot-install-plan.ts';
 import { StagedSnapshot } from './staged-snapshot.ts';
 
+type RunExclusive = AppliedLogIndexTracker['runExclusive'];
+
 export interface SnapshotFetcherContext {
   readonly store: KeyValueStore;
   readonly databases: Databases;
   readonly catalog: RaftGroupDatabases;
   /** Runs work while nothing changes the databases of this node. Default: while no entries of the group are applied. */
-  readonly runExclusive?: AppliedLogIndexTracker['runExclusive'];
+  readonly runExclusive?: RunExclusive;
   /** Decides which databases take the place of those that are here. */
   readonly planInstall: (snapshot: ReceivedSnapshot) => Promise<SnapshotInstallPlan>;
   readonly group: () => Pick<RaftGroup, 'installSnapshot' | 'snapshotMetadataAt' | 'status'>;
@@ -55,7 +57,7 @@ export interface SnapshotFetcherContext {
 
 interface PendingInstall {
   /** Runs work while no entries are applied. */
-  readonly runExclusive: AppliedLogIndexTracker['runExclusive'];
+  readonly runExclusive: RunExclusive;
   /** The last entry that was applied when the transfer began. The staged snapshot fits only that state. */
   readonly basis: number;
   readonly manifest: SnapshotManifest;
@@ -110,10 +112,7 @@ export class SnapshotFetcher extends BackgroundTask {
     return runExclusive(() => this.#fetchSnapshot(need, (work) => work()));
   }
 
-  async #fetchSnapshot(
-    need: SnapshotFetchRequest,
-    runExclusive: AppliedLogIndexTracker['runExclusive'],
-  ): Promise<void> {
+  async #fetchSnapshot(need: SnapshotFetchRequest, runExclusive: RunExclusive): Promise<void> {
     const { catalog, databases, log, store } = this.#context;
     // This node was fenced or taken in again meanwhile: the core asks for the snapshot that it needs now.
     if (need.scope !== this.#scopeNeeded()) return;
@@ -197,12 +196,8 @@ export class SnapshotFetcher extends BackgroundTask {
       const plan = await this.#context.planInstall({ scope, point, databases: staged.placed });
       let visible: (() => void) | undefined;
       const isDurable = await databases.exchange(plan, async (operations) => {
-        const batch = [
-          ...operations,
-          ...(await staged.operations()),
-          ...plan.operations(),
-          catalog.log.operation(point),
-        ];
+        const records = await staged.operations();
+        const batch = [...operations, ...records, ...plan.operations(), catalog.log.operation(point)];
         visible = await group().installSnapshot({ point, scope }, batch);
         return visible !== undefined;
       });

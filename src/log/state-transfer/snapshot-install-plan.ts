@@ -165,11 +165,8 @@ async function keepDatabasesWithLostWrites(
   { databases, through }: DivergedLogRecord,
 ): Promise<ReplacementDatabase[]> {
   const identities = new Set(received.map(({ offered }) => originalDatabaseIdentityOf(offered.identity)));
-  const ended = new Set(
-    received
-      .flatMap(({ offered }) => offered.choice.past ?? [])
-      .map(({ identity }) => originalDatabaseIdentityOf(identity)),
-  );
+  const past = received.flatMap(({ offered }) => offered.choice.past ?? []);
+  const ended = new Set(past.map(({ identity }) => originalDatabaseIdentityOf(identity)));
   const nodeLocal: ReplacementDatabase[] = [];
   for (const [reference, { identity, name }] of databases) {
     if (ended.has(originalDatabaseIdentityOf(identity))) continue;

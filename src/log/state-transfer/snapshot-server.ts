@@ -77,11 +77,9 @@ export interface SnapshotServerContext {
   readonly settings: SnapshotServerSettings;
 }
 
-type Scan = AsyncIterator<readonly StoreEntry[]>;
-
 interface DatabaseScan {
   readonly reference: number;
-  readonly scan: Scan;
+  readonly scan: AsyncIterator<readonly StoreEntry[]>;
 }
 
 interface Session {
@@ -129,9 +127,8 @@ export class SnapshotServer {
       const index = catalog.log.index;
       const point = index < atLeast ? undefined : this.#context.group().snapshotMetadataAt(index);
       if (point === undefined) throw new PeerRefusal(`it has applied through ${index} only`);
-      const needingBootstrap = [...this.#context.databases.namesNeedingBootstrap].find((name) =>
-        catalog.logsContentOf(name),
-      );
+      const { namesNeedingBootstrap } = this.#context.databases;
+      const needingBootstrap = [...namesNeedingBootstrap].find((name) => catalog.logsContentOf(name));
       if (needingBootstrap !== undefined) throw new PeerRefusal(`it has yet to fetch ${needingBootstrap} itself`);
       await this.#updateDeltas(changes);
       const databases = [...catalog.names()].map(([reference, name]) => this.#offer(reference, name, changes));

@@ -133,11 +133,8 @@ export class DocumentEditForwarder {
     try {
       // The leader was replaced after the edits were batched. If they were sent to it now, nothing would give them up.
       if (this.#context.leader() !== leader) throw notSentError(leader);
-      const bytes = await this.#request(
-        leader,
-        encodeForwardedEdits({ reference, name, onBehalfOf, ack, edits }),
-        timeoutMs,
-      );
+      const request = encodeForwardedEdits({ reference, name, onBehalfOf, ack, edits });
+      const bytes = await this.#request(leader, request, timeoutMs);
       const responses = parseResponses(bytes, edits, leader);
       for (const [index, one] of batch.entries()) {
         const response = responses[index]!;

@@ -14,9 +14,8 @@
 
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
 import type { RequestedAck, WriteAckReceipt } from '../../database/writing/write-path.ts';
-import type { Revision } from '../../document/graph/revision.ts';
-import { parseRevision } from '../../document/graph/revision.ts';
-import { type ErrorCode, failure, isErrorCode, type TercetError } from '../../errors/errors.ts';
+import { parseRevision, type Revision } from '../../document/graph/revision.ts';
+import { failure, isErrorCode, type TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import type { DatabaseRef } from '../catalog/raft-commands.ts';
@@ -46,12 +45,6 @@ export type ForwardedEditResponse =
 
 const policies: readonly RequestedAck['policy'][] = [undefined, 'async', 'semi-sync', 'sync'];
 const timeouts: readonly RequestedAck['onTimeout'][] = [undefined, 'block', 'degrade', 'fail'];
-const noAckRequested: RequestedAck = {
-  policy: undefined,
-  followers: undefined,
-  onTimeout: undefined,
-  timeoutMs: undefined,
-};
 /** Values in the place of a number of followers, which is 1 to 100. */
 const noFollowers = 0;
 const majorityOfFollowers = 255;
@@ -62,7 +55,7 @@ const responseKinds = { failed: 0, written: 1, refused: 2, busy: 3 } as const;
 const noReceipt = 0xffff;
 
 export function encodeForwardedEdits({ reference, name, onBehalfOf, ack, edits }: ForwardedEditsRequest): Uint8Array {
-  const { followers = noFollowers, onTimeout, policy, timeoutMs = -1 } = ack ?? noAckRequested;
+  const { followers = noFollowers, onTimeout, policy, timeoutMs = -1 }: Partial<RequestedAck> = ack ?? {};
   let bytesMax = fixedBytes + bytesPerUnit * (name.length + onBehalfOf.length);
   for (const { id, body } of edits) bytesMax += fixedBytes + bytesPerUnit * id.length + body.length;
   const writer = new ByteWriter(bytesMax).u48(reference).utf8(name).utf8(onBehalfOf);
@@ -95,17 +88,10 @@ export function decodeForwardedEdits(bytes: Uint8Array): ForwardedEditsRequest {
 }
 
 function readEdit(reader: ByteReader): DocumentEdit {
-  const [id, base, key, deleted] = [reader.utf8(), reader.utf8(), reader.utf8(), reader.u8() === 1];
+  const [id, baseText, key, deleted] = [reader.utf8(), reader.utf8(), reader.utf8(), reader.u8() === 1];
   const body = reader.bytes(reader.u32());
-  const idempotencyKey = key === '' ? undefined : key;
-  return {
-    id,
-    base: base === '' ? undefined : revisionIn(base),
-    deleted,
-    body,
-    attachments: [],
-    idempotencyKey,
-  };
+  const base = baseText === '' ? undefined : revisionIn(baseText);
+  return { id, base, deleted, body, attachments: [], idempotencyKey: key === '' ? undefined : key };
 }
 
 export function encodeForwardedEditResponses(responses: readonly ForwardedEditResponse[]): Uint8Array {
@@ -210,10 +196,8 @@ function writeError(writer: ByteWriter, { code, reason }: TercetError): ByteWrit
 /** A later release may have error codes that this one does not know. The outcome of the write is then unknown. */
 function readError(reader: ByteReader): TercetError {
   const [code, reason] = [reader.utf8(), reader.utf8()];
-  return failure(isErrorCode(code) ? code : unknownCode, reason);
+  return failure(isErrorCode(code) ? code : 'write_outcome_unknown', reason);
 }
-
-const unknownCode: ErrorCode = 'write_outcome_unknown';
 
 function followersIn(byte: number): RequestedAck['followers'] {
   if (byte === noFollowers) return undefined;

@@ -35,26 +35,14 @@ export function toLoggedRevisions(
   if (node === undefined || record === undefined) return [];
   const { start, ids } = path ?? revisionPathOf(head.graph, revision);
   // Every replica has the parent of an edit already. A replicated revision may bring its ancestors along.
-  const known = path === undefined ? ids.slice(0, 2) : ids;
+  const known = { start, ids: path === undefined ? ids.slice(0, 2) : ids };
   const { attachments, body, stamp } = record;
   const { deleted, parents } = node;
   const merged = namesParents && parents.length > 1 ? { parents } : undefined;
   const stamped = stamp === undefined ? undefined : { stamp };
   const fieldVersions = batch.keepsFieldVersions ? batch.fieldVersionsOf(id, revision) : undefined;
   const versioned = fieldVersions === undefined ? undefined : { marks: fieldVersions };
-  return [
-    {
-      id,
-      revision,
-      path: { start, ids: known },
-      deleted,
-      attachments,
-      body,
-      ...merged,
-      ...stamped,
-      ...versioned,
-    },
-  ];
+  return [{ id, revision, path: known, deleted, attachments, body, ...merged, ...stamped, ...versioned }];
 }
 
 /** The revisions that some work adds to a document, with all their parents. */

@@ -174,24 +174,13 @@ export class RaftLogWritePath implements DatabaseWritePath {
     });
   }
 
-  async #logEntry(
-    revisions: readonly LoggedRevision[],
-    options: DatabaseWriteOptions,
-    unlock: () => void,
-  ): Promise<void> {
-    const logging = async (): Promise<CommandProposalResult> => {
+  #logEntry(revisions: readonly LoggedRevision[], options: DatabaseWriteOptions, unlock: () => void): Promise<void> {
+    const logging = async (): Promise<ResultWithProposal<undefined>> => {
       const ack = this.#context.ack();
-      return this.#context.log.tryPropose([this.#writeCommand(revisions, ack, options)], ack, options);
+      const command = this.#writeCommand(revisions, ack, options);
+      return { result: undefined, logged: await this.#context.log.tryPropose([command], ack, options) };
     };
-    const { applied, failed } = await logging().catch((cause: unknown) => {
-      unlock();
-      throw cause;
-    });
-    // A write that was not acknowledged in time is in the log, too. No other write of its document may be checked until it is
-    // applied.
-    const unlocked = applied.then(unlock);
-    if (failed !== undefined) throw failed;
-    if (this.#context.acksAfterApply === true) await this.#expedited(unlocked);
+    return this.#unlockWhenApplied(logging(), unlock, this.#acknowledgedWhen);
   }
 
   #writeCommand(revisions: readonly LoggedRevision[], ack: AckSettings, options: DatabaseWriteOptions): RaftCommand {
@@ -265,10 +254,8 @@ export class RaftLogWritePath implements DatabaseWritePath {
     const { ack, log } = this.#context;
     const { edits, reads } = transaction;
     const options = withAckOnlyAfterCommit(ack(), requested);
-    const ids = idsLockedByTransaction(
-      reads,
-      edits.map(({ id }) => id),
-    );
+    const editedIds = edits.map(({ id }) => id);
+    const ids = idsLockedByTransaction(reads, editedIds);
     const bytes = edits.reduce((sum, { body }) => sum + body.length, 0);
     const attempt = async () => {
       const release = await log.acquireCapacity(bytes, ack(), options);
@@ -304,26 +291,19 @@ export class RaftLogWritePath implements DatabaseWritePath {
   }
 
   async purge(request: ReadonlyMap<string, readonly string[]>, options: DatabaseWriteOptions): Promise<PurgeOutcome> {
-    return this.#locked([...request.keys()], async () => {
-      const { database } = this.#context;
+    const { database } = this.#context;
+    return this.#locked([...request.keys()], () => {
       const purged = database.preview((batch) => applyPurgeRequest(batch, request, database.batchContext));
-      const logged = this.#command({ kind: 'purge', request: [...request] });
-      return {
-        result: purged,
-        logged: await this.#context.log.tryPropose([logged], this.#context.ack(), options),
-      };
+      return this.#propose(purged, this.#command({ kind: 'purge', request: [...request] }), options);
     });
   }
 
   async writeLocal(write: LocalDocumentUpdate, options: DatabaseWriteOptions): Promise<string> {
-    const log = async (): Promise<ResultWithProposal<string>> => {
-      const { database } = this.#context;
+    const { database } = this.#context;
+    const log = () => {
       const revision = database.preview((batch) => applyLocalDocumentUpdate(batch, database.batchContext, write));
-      const logged = this.#command({ kind: 'local', id: write.id, revision, body: write.body });
-      return {
-        result: revision,
-        logged: await this.#context.log.tryPropose([logged], this.#context.ack(), options),
-      };
+      const command = this.#command({ kind: 'local', id: write.id, revision, body: write.body });
+      return this.#propose(revision, command, options);
     };
     return this.#locked([`_local/${write.id}`], log, this.#acknowledgedWhen);
   }
@@ -331,14 +311,8 @@ export class RaftLogWritePath implements DatabaseWritePath {
   /** Uses the ack settings of the catalog: access rights must not be lost with a leader, even if documents may be. */
   async changeSettings(change: Partial<DatabaseSettings>): Promise<void> {
     if (this.#context.region !== undefined) return this.#context.region.changeSettings(change);
-    await this.#locked(
-      ['_settings'],
-      async () => {
-        const logged = this.#command({ kind: 'settings', change });
-        return { result: undefined, logged: await this.#context.log.tryPropose([logged], catalogAckSettings, {}) };
-      },
-      'applied',
-    );
+    const log = () => this.#propose(undefined, this.#command({ kind: 'settings', change }), {}, catalogAckSettings);
+    await this.#locked(['_settings'], log, 'applied');
   }
 
   /** Stores the content here, then logs it in chunks. So it is on its way to the other nodes before a write names it. */
@@ -350,12 +324,7 @@ export class RaftLogWritePath implements DatabaseWritePath {
     for (let from = 0; from < count; from += CHUNKS_AT_ONCE) {
       const commands = Array.from({ length: Math.min(CHUNKS_AT_ONCE, count - from) }, (_, at) => {
         const index = from + at;
-        return this.#command({
-          kind: 'chunk',
-          chunkSet,
-          index,
-          bytes: database.blobs.chunk(chunkSet, index),
-        });
+        return this.#command({ kind: 'chunk', chunkSet, index, bytes: database.blobs.chunk(chunkSet, index) });
       });
       await this.#logContent(commands, options);
     }
@@ -512,6 +481,15 @@ export class RaftLogWritePath implements DatabaseWritePath {
     return this.#context.log.tryPropose(commands, ack, options);
   }
 
+  async #propose<Result>(
+    result: Result,
+    command: RaftCommand,
+    options: DatabaseWriteOptions,
+    ack = this.#context.ack(),
+  ): Promise<ResultWithProposal<Result>> {
+    return { result, logged: await this.#context.log.tryPropose([command], ack, options) };
+  }
+
   /** Holds ids while `work` checks and logs, and until the logged commands are applied, or never will be. */
   async #locked<Result>(
     ids: readonly string[],
@@ -519,7 +497,15 @@ export class RaftLogWritePath implements DatabaseWritePath {
     until: 'acknowledged' | 'applied' = 'acknowledged',
   ): Promise<Result> {
     const unlock = await this.#acquire(ids);
-    const outcome = await this.#ifLeading(work).catch((cause: unknown) => {
+    return this.#unlockWhenApplied(this.#ifLeading(work), unlock, until);
+  }
+
+  async #unlockWhenApplied<Result>(
+    logging: Promise<ResultWithProposal<Result>>,
+    unlock: () => void,
+    until: 'acknowledged' | 'applied',
+  ): Promise<Result> {
+    const outcome = await logging.catch((cause: unknown) => {
       unlock();
       throw cause;
     });

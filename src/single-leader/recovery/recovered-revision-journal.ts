@@ -13,6 +13,7 @@ import type { Database } from '../../database/database.ts';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { TercetError } from '../../errors/errors.ts';
 import type { LoggedRevision } from '../../log/catalog/raft-commands.ts';
+import { revisionKeyOf } from './recovery.ts';
 
 export interface RecoveredRevisionRecord {
   readonly id: string;
@@ -63,14 +64,7 @@ export class RecoveredRevisionJournal {
   #load(database: Database, epoch: number): CachedJournal {
     const cached = this.#cached;
     if (cached?.database === database && cached.epoch === epoch) return cached;
-    const read: CachedJournal = {
-      database,
-      epoch,
-      recorded: new Set(),
-      part: 1,
-      revision: undefined,
-      revisions: [],
-    };
+    const read: CachedJournal = { database, epoch, recorded: new Set(), part: 1, revision: undefined, revisions: [] };
     for (let part = 1; ; part += 1) {
       const present = database.readLocal(nameOfPart(epoch, part));
       if (present === undefined) break;
@@ -97,8 +91,4 @@ async function write(known: CachedJournal, newRecords: readonly RecoveredRevisio
 
 function nameOfPart(epoch: number, part: number): string {
   return part === 1 ? `_local/recovered-epoch-${epoch}` : `_local/recovered-epoch-${epoch}-${part}`;
-}
-
-function revisionKeyOf(id: string, revision: string): string {
-  return `${revision} ${id}`;
 }

@@ -105,10 +105,8 @@ class RecoveryBatch {
     }
     for (const { id, reason } of except) {
       const nodeLocal = this.#nodeLocal() ?? (await this.#context.databases.create(this.#nodeLocalName));
-      await this.#keep(
-        nodeLocal,
-        revisions.filter((revision) => revision.id === id),
-      );
+      const rejected = revisions.filter((revision) => revision.id === id);
+      await this.#keep(nodeLocal, rejected);
       this.#context.log.error(
         { database: this.#options.target.name, document: id, reason, keptIn: nodeLocal.name },
         'a late write that the group cannot take is kept on this node',
@@ -131,12 +129,13 @@ class RecoveryBatch {
   async #offer(
     revisions: readonly LoggedRevision[],
   ): Promise<readonly RecoveredRevisionRejection[] | 'unknown_database'> {
-    const response = await this.#write(revisions);
+    const write = (some: readonly LoggedRevision[]) => this.#send({ kind: 'write', database: 0, revisions: some });
+    const response = await write(revisions);
     if (response.kind === 'unknown_database') return response.kind;
     const incomplete = new Set(response.except.flatMap(({ id, missing }) => (missing.length > 0 ? [id] : [])));
     if (incomplete.size === 0) return response.except;
     for (const blob of new Set(response.except.flatMap(({ missing }) => missing))) await this.#sendAttachment(blob);
-    const again = await this.#write(revisions.filter(({ id }) => incomplete.has(id)));
+    const again = await write(revisions.filter(({ id }) => incomplete.has(id)));
     if (again.kind === 'unknown_database') return again.kind;
     return [...response.except.filter(({ id }) => !incomplete.has(id)), ...again.except];
   }
@@ -159,16 +158,13 @@ class RecoveryBatch {
     return revisions.flatMap((each) => (complete.includes(each) ? [] : { id: each.id, reason, missing: [] }));
   }
 
-  #write(revisions: readonly LoggedRevision[]): Promise<DeposedLeaderWriteResponse> {
+  #send(command: DeposedLeaderWrite['command']): Promise<DeposedLeaderWriteResponse> {
     const { epoch, target } = this.#options;
-    const command = { kind: 'write', database: 0, revisions } as const;
     return this.#context.sendToLeader({ epoch, identity: target.identity, command });
   }
 
   async #sendAttachment(blob: string): Promise<void> {
-    const { epoch, target } = this.#options;
-    const send = (parts: readonly AttachmentLogCommand[]) =>
-      Promise.all(parts.map((command) => this.#context.sendToLeader({ epoch, identity: target.identity, command })));
+    const send = (parts: readonly AttachmentLogCommand[]) => Promise.all(parts.map((part) => this.#send(part)));
     let chunks: AttachmentLogCommand[] = [];
     for (const part of this.#contentOf(blob)) {
       if (part.kind === 'blob' || chunks.length >= chunksAtOnce) {

@@ -98,7 +98,7 @@ function forget(last: LastRevisions, request: Extract<RaftCommand, { kind: 'purg
   for (const [id, revisions] of request) for (const revision of revisions) last.delete(revisionKeyOf(id, revision));
 }
 
-function revisionKeyOf(id: string, revision: string): string {
+export function revisionKeyOf(id: string, revision: string): string {
   return `${revision} ${id}`;
 }
 

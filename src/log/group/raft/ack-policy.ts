@@ -16,8 +16,7 @@
 
 import { highestValueAtQuorum } from '../../../replication/quorum.ts';
 import type { NodeId } from '../../../replication/replication-core.ts';
-import type { LogIndex, LogPosition, RaftMemberKind } from './log-entry.ts';
-import { asLogIndex, minLogIndex } from './log-entry.ts';
+import { asLogIndex, type LogIndex, type LogPosition, minLogIndex, type RaftMemberKind } from './log-entry.ts';
 
 export type AckPolicy =
   | { readonly kind: 'async' }

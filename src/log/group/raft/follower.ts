@@ -179,7 +179,7 @@ function neededSnapshotScope(raft: RaftState): SnapshotScope {
  * that it needs by then. Changes must have the lineage of the state that they are laid over: the node that sent them may have
  * gone over to a forced membership, whose log is shorter or different.
  */
-export function isSnapshotStillUsable(
+export function mayInstallSnapshot(
   raft: RaftState,
   scope: SnapshotScope,
   { membership }: RaftSnapshotMetadata,

@@ -4,8 +4,7 @@ import type { AckPolicy, LogDurabilityState, MemberDurableIndex, ProposalAckOutc
 import { buildProposalAckReceipt, highestAcknowledgeableIndex } from './ack-policy.ts';
 import { logContainsPosition } from './in-memory-log.ts';
 import { currentMembershipOf } from './log-changes.ts';
-import type { LogIndex } from './log-entry.ts';
-import { asLogIndex } from './log-entry.ts';
+import { asLogIndex, type LogIndex } from './log-entry.ts';
 import { emitRaftNotice } from './outbox.ts';
 import type { LeaderRole, PendingProposalAck, RaftState } from './state.ts';
 

@@ -15,8 +15,7 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import type { LogIndex } from './log-entry.ts';
-import { asLogIndex, maxLogIndex, offsetLogIndex } from './log-entry.ts';
+import { asLogIndex, type LogIndex, maxLogIndex, offsetLogIndex } from './log-entry.ts';
 import type { RaftOptions } from './state.ts';
 
 /** An append that was not answered yet. */

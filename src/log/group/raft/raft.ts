@@ -40,20 +40,14 @@ import {
   startRequestedElection,
   tickElectionTimer,
 } from './candidate.ts';
-import type { RaftDurableState, RaftEffect, RaftEvent, SnapshotScope } from './events.ts';
-import { isSnapshotStillUsable, restoreRaftFromSnapshot } from './follower.ts';
+import type { RaftDurableState, RaftEffect, RaftEvent } from './events.ts';
+import { restoreRaftFromSnapshot } from './follower.ts';
 import { checkRaftLogInvariants, createInMemoryRaftLog, lastLogIndex, logEntryAtIndex } from './in-memory-log.ts';
 import { advanceRaftLeader, appendProposals, rejectProposal, tickLeader } from './leader.ts';
 import { checkEpochInvariants, leaderEpochsInEntries } from './leader-epochs.ts';
 import { requestLeadershipTransfer } from './leadership-transfer.ts';
-import {
-  membershipsInEntries,
-  membershipsOfSnapshot,
-  snapshotMetadataAtIndex,
-  truncateAppliedLogPrefix,
-} from './log-changes.ts';
-import type { LogIndex, RaftMembership, RaftSnapshotMetadata } from './log-entry.ts';
-import { asLogIndex, asRaftTerm, maxLogIndex, minLogIndex } from './log-entry.ts';
+import { membershipsInEntries, membershipsOfSnapshot, truncateAppliedLogPrefix } from './log-changes.ts';
+import { asLogIndex, asRaftTerm, maxLogIndex, minLogIndex, type RaftMembership } from './log-entry.ts';
 import { checkOutboxInvariants, createRaftOutbox, recordLogWritePersisted, takeRaftStepEffects } from './outbox.ts';
 import { completeFormerLeaderAcks } from './pending-acks.ts';
 import { checkFollowerProgressInvariants } from './progress.ts';
@@ -273,23 +267,6 @@ function checkLeader(raft: RaftState, role: LeaderRole): void {
     const isInOrder = before === undefined || before.position.index < pending.position.index;
     assert(isInOrder && pending.position.term === raft.term, 'open proposals are of this term and in order');
   });
-}
-
-/**
- * The facts that go with a state of exactly the entries through `index`, for the replica that installs it. The index is
- * committed, and not before the start of the log.
- */
-export function committedSnapshotMetadata(raft: RaftState, index: LogIndex): RaftSnapshotMetadata {
-  return snapshotMetadataAtIndex(raft, index);
-}
-
-/**
- * Whether a state that was fetched as `scope` may take the place of the applied one. The driver asks this right before it tells
- * `state_installed`, in the same turn. If the answer is no, the state is dropped, and the core asks again for what it needs by
- * then.
- */
-export function mayInstallSnapshot(raft: RaftState, scope: SnapshotScope, point: RaftSnapshotMetadata): boolean {
-  return isSnapshotStillUsable(raft, scope, point);
 }
 
 /** The replica as a driver holds it. */

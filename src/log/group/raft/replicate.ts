@@ -6,8 +6,7 @@
 import type { NodeId } from '../../../replication/replication-core.ts';
 import { lastLogIndex, lastPossibleLogMatch, logEntryAtIndex, termAtLogIndex } from './in-memory-log.ts';
 import { currentMembershipOf, snapshotMetadataAtIndex } from './log-changes.ts';
-import type { LogIndex, RaftLogEntry, RaftMemberKind } from './log-entry.ts';
-import { minLogIndex, offsetLogIndex } from './log-entry.ts';
+import { type LogIndex, minLogIndex, offsetLogIndex, type RaftLogEntry, type RaftMemberKind } from './log-entry.ts';
 import { findRaftMember } from './membership.ts';
 import type { AppendEntriesAccepted, AppendEntriesRejected, RaftHeartbeatResponse } from './messages.ts';
 import { emitRaftNotice, sendRaftMessage, sendTermProbe } from './outbox.ts';

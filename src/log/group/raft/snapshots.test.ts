@@ -26,10 +26,10 @@ import {
   type TestRaftCoreGroup,
   tickGroup,
 } from '../../../../test/support/raft-cores.ts';
+import { mayInstallSnapshot } from './follower.ts';
 import { forcedMembershipPosition } from './log-changes.ts';
 import { asLogIndex, asRaftTerm, type RaftMembership, type RaftSnapshotMetadata } from './log-entry.ts';
 import type { MembershipChange } from './membership.ts';
-import { mayInstallSnapshot } from './raft.ts';
 
 const forcedTerm = asRaftTerm(1_000_000);
 const timeoutTicks = 60;
