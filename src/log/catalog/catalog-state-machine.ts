@@ -14,14 +14,8 @@
 
 import { isLogReplicated, isPullReplicated } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
-import {
-  type CreateDatabaseOptions,
-  type Databases,
-  isSystemDatabase,
-  type ReplacementDatabase,
-} from '../../database/databases.ts';
+import type { CreateDatabaseOptions, Databases, ReplacementDatabase } from '../../database/databases.ts';
 import type { DatabaseReplicationConfig, ReplicationStrategyChoice } from '../../database/model.ts';
-import { adminsOnlySecurity } from '../../database/settings.ts';
 import { assert } from '../../errors/errors.ts';
 import { clusterRaftGroupNumber } from '../group/group-numbers.ts';
 import type { LogPosition } from '../group/raft/log-entry.ts';
@@ -32,7 +26,7 @@ import { CommittedWriteApplier, isDatabaseContentCommand } from './committed-wri
 import { identityAfterForcedMembership, renewIncarnationsForLineage } from './feed-lineage.ts';
 import type { CatalogDatabaseDescriptor, RaftGroupDatabases } from './group-databases.ts';
 import { deriveReplicaIncarnation } from './incarnation.ts';
-import { nodeLocalDatabaseNameOf, prepareNodeLocalDatabase } from './node-local-databases.ts';
+import { nodeLocalDatabaseNameOf, prepareNodeLocalDatabase, restrictBeforeRenaming } from './node-local-databases.ts';
 import type { DatabaseRef, RaftCommand, StrategySwitchRaftCommand } from './raft-commands.ts';
 import { decodeRaftCommand } from './raft-commands.ts';
 import {
@@ -148,8 +142,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
   async renameToNodeLocal(name: string, into?: string): Promise<void> {
     const { databases, onMovedAside } = this.#context;
     const database = databases.get(name);
-    // Under another name, `_users` loses the access rules of a system database. Only admins may read its password hashes.
-    if (isSystemDatabase(name)) await database.setSecurity(adminsOnlySecurity);
+    await restrictBeforeRenaming(database);
     const newName = nodeLocalDatabaseNameOf(name, database.incarnation);
     const replication =
       into === undefined

@@ -5,6 +5,7 @@ import { expect, it } from 'vitest';
 import { readBodyValue, writeDocument } from '../../../test/support/memory-database.ts';
 import { applyEntriesInBatches, openScriptedFollower, ScriptedRaftLog } from '../../../test/support/scripted-log.ts';
 import { transferSnapshot } from '../../../test/support/state-transfer.ts';
+import { adminsOnlySecurity } from '../../database/settings.ts';
 import { failure } from '../../errors/errors.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { CommittedLogEntry } from '../group/raft-group.ts';
@@ -95,4 +96,23 @@ it.each(['log', 'snapshot'])('a drop that comes by the %s keeps only replicas wi
     ['plans-local-bb', { name: 'plans' }],
   ]);
   expect([...to.catalog.names()]).toEqual([[7, 'notes']]);
+});
+
+it('a shared database that a forced membership never knew stays for admins only, and an ordinary one keeps its rights', async () => {
+  const replication = { strategy: 'multi-leader' } as const;
+  const members = { names: ['anna'], roles: [] };
+  const ordinary = { ...adminsOnlySecurity, members };
+  const entries = logOf(
+    { kind: 'create', name: 'notes', incarnation: 'aa', replication },
+    { kind: 'create', name: 'shared', incarnation: 'bb', replication },
+    { kind: 'settings', database: 1, change: { security: ordinary } },
+    { kind: 'settings', database: 2, change: { security: { ...ordinary, tercet_managers: members } } },
+  );
+  const [from, to] = [await openScriptedFollower(), await openScriptedFollower()];
+  await applyEntriesInBatches(to, entries, [4]);
+  await transferSnapshot({ from, to, scope: 'whole' });
+  expect(to.databases.names().map((name) => [name, to.databases.get(name).security()])).toEqual([
+    [expect.stringMatching(/^notes-local-/), ordinary],
+    [expect.stringMatching(/^shared-local-/), adminsOnlySecurity],
+  ]);
 });

@@ -5,6 +5,7 @@
  *     ledger, identity 7f3a…   ─►   ledger-local-7f3a…
  */
 
+import type { Database } from '../../database/database.ts';
 import { type Databases, isSystemDatabase, type ReplacementDatabase } from '../../database/databases.ts';
 import { adminsOnlySecurity } from '../../database/settings.ts';
 import { applySettingsChange } from '../../database/writing/local-store-write-path.ts';
@@ -17,18 +18,22 @@ export function nodeLocalDatabaseNameOf(name: string, incarnation: string): stri
   return `${stem}-local-${incarnation.replace('.', '-')}`;
 }
 
+/**
+ * Leaves a database to admins if its protection depends on its name. `_users` would lose the access rules of a system database,
+ * and show its password hashes. A shared database would lose the quota and the validation function of its template.
+ */
+export async function restrictBeforeRenaming(database: Database): Promise<void> {
+  if (!isSystemDatabase(database.name) && database.applySettings().security.tercet_managers === undefined) return;
+  const change = { security: adminsOnlySecurity };
+  await database.submitPastGate((batch) => applySettingsChange(batch, change, database.batchContext));
+}
+
 /** Sets a database of the group aside, in the same batch that drops it or replaces it. */
 export async function prepareNodeLocalDatabase(
   { catalog, databases }: { readonly catalog: CatalogStateMachine; readonly databases: Databases },
   name: string,
 ): Promise<ReplacementDatabase> {
-  const database = databases.get(name);
-  // Under another name, `_users` loses the access rules of a system database. Only admins may read its password hashes.
-  // A shared database would lose the size and the function of its template.
-  if (isSystemDatabase(name) || database.applySettings().security.tercet_managers !== undefined)
-    await database.submitPastGate((batch) =>
-      applySettingsChange(batch, { security: adminsOnlySecurity }, database.batchContext),
-    );
+  await restrictBeforeRenaming(databases.get(name));
   const identity = clusterWideDatabaseIdentityOf(databases, name);
   const wanted = nodeLocalDatabaseNameOf(name, identity);
   let free = wanted;
