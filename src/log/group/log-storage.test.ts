@@ -52,7 +52,7 @@ function logOn(group = 1, store = new SortedKeyValueMap()) {
 
 it('finds nothing on an empty disk', () => {
   const { read } = logOn();
-  expect(read()).toEqual({ durable: undefined, found: { start: 0, last: 0 }, recovered: [] });
+  expect(read()).toEqual({ durable: undefined, bounds: { start: 0, last: 0 }, recovered: [] });
 });
 
 it('reads back what was written, of every kind', () => {
