@@ -1,6 +1,7 @@
 /**
- * Reads and changes the members of a running cluster, for `tercet node`. A change may take its time: its request is repeated
- * until it is done, and the progress shows what it waits for.
+ * Lists, adds, promotes and removes the members of a running cluster over its HTTP API, for the command `tercet node`
+ * and for backups. A change may take long: its request is repeated until it is done, and the progress shows what it
+ * waits for.
  */
 
 import type { RemovalPlanResponse } from '../overview/core/status-responses.ts';
@@ -43,7 +44,6 @@ export interface RemovedMemberResponse {
   readonly warning?: string;
 }
 
-/** Other members that change when a node gets its vote, as parameters of the request. */
 export type JointMembershipChange = Readonly<Partial<Record<'replaces' | 'with', string>>>;
 
 export function fetchClusterMembers(

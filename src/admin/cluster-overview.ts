@@ -1,4 +1,4 @@
-/** Reads the state of all nodes of a cluster, for `tercet status`. */
+/** Fetches the status of every node of a cluster over HTTP, for the table that the command `tercet status` prints. */
 
 import type { ClusterOverview, ClusterOverviewNode } from '../overview/core/overview.ts';
 import type { ClusterStatusResponse } from '../overview/core/status-responses.ts';

@@ -1,4 +1,4 @@
-/** The short requests with which restores, imports and `tercet dev` read and set up a database. Each is repeated after a 503. */
+/** HTTP requests with which restores, imports and `tercet dev` read or create a database; each retries a 503. */
 
 import type { SecurityObject } from '../database/model.ts';
 import type { PostJsonToDatabase } from '../files/stored-documents.ts';
@@ -29,7 +29,7 @@ export function fetchDatabaseSecurity(node: RunningNodeClient, database: string)
   return ignoreNotFound(requestJsonWithRetry(node, 'GET', `${encodeDatabaseUrlPath(database)}/_security`));
 }
 
-/** It asks first, because a member may write into a database and may not make one. @returns whether it has made the database */
+/** Checks first, because a member may write into a database and may not make one. @returns whether it has made the database */
 export async function createDatabaseIfMissing(node: RunningNodeClient, path: string, query = ''): Promise<boolean> {
   if ((await ignoreNotFound(requestJsonWithRetry(node, 'GET', path))) !== undefined) return false;
   return (await ignoreErrorStatuses([412], requestJsonWithRetry(node, 'PUT', path + query))) !== undefined;

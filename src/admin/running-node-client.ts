@@ -1,6 +1,6 @@
 /**
- * The HTTP connection of a command to a running node. A failure becomes a sentence for the operator. The commands, backups,
- * restores and the sample data of `tercet dev` send their requests through it.
+ * The HTTP client with which CLI commands, backups, restores and `tercet dev` call a running node. It turns a failure
+ * into a sentence for the operator.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -44,7 +44,6 @@ export class RunningNodeError extends Error {
   }
 }
 
-/** Repeats a request after a pause, for as long as `shouldRetry` accepts its failure. */
 export async function retryNodeRequestWhile<Result>(
   attempt: () => Promise<Result>,
   shouldRetry: (error: RunningNodeError) => boolean,
@@ -72,7 +71,6 @@ export function ignoreErrorStatuses<Result>(statuses: readonly number[], respons
   });
 }
 
-/** The credentials and the `fetch` for requests to any node. */
 interface ConnectionOptions {
   readonly credentials?: { readonly name: string; readonly password: string };
   readonly fetch?: typeof fetch;

@@ -1,4 +1,4 @@
-/** The requests with which `tercet switch` gives a database another strategy, and waits for the end of that. */
+/** The HTTP calls with which `tercet switch` plans, starts, follows or cancels a change of replication strategy. */
 
 import type { SwitchPlan, SwitchProgress } from '../client/switch-types.ts';
 import { type SwitchStatusResponse, waitForStrategySwitch } from '../client/wait-for-switch.ts';

@@ -1,5 +1,6 @@
 /**
- * Where the other nodes are. Several sources name their addresses; for each node the first of these that knows it counts:
+ * Maps the names of the cluster's nodes to their URLs. Several sources name addresses; for each node the first of these
+ * that knows it counts:
  *
  *   1. `--peers`, as an operator gave it to this node
  *   2. the members of the group
@@ -13,7 +14,7 @@
  *   n1   --peers n1=…, n2=…      n2: from there, wherever the group believes it to be
  *        members n1, n2, n4=…    n4: from the log, so also after a restart
  *
- * The stream between nodes, the replicator's links and forwarded requests all follow this one list.
+ * The stream between nodes, the replicator's links and forwarded requests all use this one address book.
  */
 
 import type { PeerNode } from '../config/config.ts';
@@ -83,7 +84,6 @@ export class NodeAddressBook {
     return this.#fixed.get(name) ?? this.#invited.get(name);
   }
 
-  /** All nodes but this one. */
   peers(): readonly PeerNode[] {
     return [...this.#known].map(([name, url]) => ({ name, url }));
   }
@@ -127,20 +127,19 @@ export class NodeAddressBook {
     this.#refresh();
   }
 
-  /** Notes an unknown node that has dialled this one and has proved the secret. It becomes a peer if it may be the leader. */
+  /** Records an unknown node that has dialled this one and has proved the secret. It becomes a peer if it may be the leader. */
   recordInboundPeer({ name, url }: PeerNode): void {
     if (!this.#mayBeMember(name)) return;
     this.#learned.set(name, url);
     this.#refresh();
   }
 
-  /** Notes that a node answers at this address, and not where it was believed to be. */
+  /** The node answers at this address, and not where it was believed to be. */
   recordMovedPeer({ name, url }: PeerNode): void {
     this.#moved.set(name, url);
     this.#refresh();
   }
 
-  /** Forgets the address of an invited node that did not become a member. */
   withdrawInvitation(name: string): void {
     this.#invited.delete(name);
     this.#refresh();

@@ -1,8 +1,8 @@
 /**
- * The cluster as a node sees it: who leads, who is a member, which databases there are, and how these are replicated.
+ * A node's interface to its cluster: who leads, who is a member, which databases exist, and how these are replicated.
  *
- * The cluster's log (log/replicated-log.ts) has the entries, and the catalog applies them. This file offers both to HTTP and to the
- * strategies.
+ * HTTP endpoints and the replication strategies create, configure and delete databases through it. Each change is an
+ * entry of the cluster's Raft log (log/replicated-log.ts), which the catalog applies.
  */
 
 import { type LeaderChoiceMode, limits } from '../config/config.ts';
@@ -114,7 +114,6 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
     return (this.#group.status().leftBehind ?? []).map(({ id }) => id);
   }
 
-  /** See {@link RaftGroup.renewedDisk}. */
   renewedDisk(): string | undefined {
     return this.#group.renewedDisk();
   }
@@ -230,7 +229,7 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
     await this.#commitCommand(entry).finally(unlock);
   }
 
-  /** Chooses the owners of a database's successor. Present owners stay, as far as there is room. @throws TercetError `bad_request` */
+  /** Chooses the owners of a database's successor. Present owners stay, as far as `n` allows. @throws TercetError `bad_request` */
   placeSuccessor(name: string, requested: ReplicationStrategyChoice): ReplicationStrategyChoice {
     const { members } = this.#group.status();
     const present = this.#databases.replication(name);

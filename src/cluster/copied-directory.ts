@@ -1,10 +1,11 @@
 /**
- * Tells a copy of a data directory from the directory itself. The directory holds the node's votes and its part of the group's
- * log. Two nodes with the same votes, or one node with yesterday's, could give a cluster two leaders.
+ * Detects at a node's start that its data directory is a copy, which node-identity.ts then refuses. The directory holds
+ * the node's votes and its part of the group's log. Two nodes with the same votes, or one node with yesterday's, could
+ * give a cluster two leaders.
  *
  *     the same path and store                           the directory itself
  *     the same path, another store in it                put back from a copy: it forgot votes and entries
- *     the same store, a note that is not its own        an older copy was laid over it: it forgot them, too
+ *     the same store, a copied identity file            an older copy was laid over it: it forgot them, too
  *     another path, nothing or another node at the old  moved, as to a larger disk
  *     another path, and the old one is still there      a copy
  *     another machine                                   a copy, as far as anybody can tell here
@@ -12,8 +13,8 @@
  * A store counts as another one only if both its inode and its time of birth differ. Some file systems give new inodes at every
  * start, and some know no times of birth.
  *
- * The note is a file that each start makes anew, and that says when it was made. A copy keeps this text, but not the time of
- * birth.
+ * Each start writes the identity file (node.json) anew, and its text says when it was made. A copy keeps this text, but
+ * not the time of birth.
  */
 
 import { readFile, stat } from 'node:fs/promises';
@@ -84,7 +85,7 @@ export function wasDirectoryReplacedByCopy(before: DataDirectoryLocation, now: D
 
 /**
  * Whether an older copy was written over the files of the directory, as `rsync` does it.
- * @param identityFile when the note was made, according to its text and to the file system
+ * @param identityFile when node.json was made, according to its text and to the file system
  */
 export function wasDirectoryOverwrittenByCopy(
   { before, now }: Pick<CopiedDirectoryEvidence, 'before' | 'now'>,

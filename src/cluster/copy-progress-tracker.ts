@@ -1,6 +1,6 @@
 /**
- * Tells how far this node has copied the multi-leader databases of others, and how far its own ones go. Backups, nodes that are
- * being filled, readiness and the removal of a node rely on it.
+ * Tells how far this node has replicated the multi-leader databases of its peers, and where its own changes feeds end.
+ * Backups, the bootstrap of an empty node and the removal of a node wait for this progress.
  *
  * The nodes of a region have equal replicas, and their leader answers for all of them how far the region has copied others.
  */
@@ -76,7 +76,7 @@ export interface CopyProgressTrackerContext {
     readonly pending: number | undefined;
     readonly error: string | undefined;
   }[];
-  /** Makes this node copy from a peer for some time, if it has that peer's changes on another way. */
+  /** Makes this node copy from a peer for some time, if it has that peer's changes by another path. */
   readonly wantLink: (peer: string) => void;
   /** Undefined: the copy of a peer's database lacks no document that it passed over. The caller asks again until that is known. */
   readonly recheckSkipped: (peer: string, database: string) => SkippedDocumentsNotice | undefined;

@@ -1,6 +1,6 @@
 /**
- * Keeps the number of a cluster's databases within its limit, because every node has each of them in memory. Only the leader
- * checks it: a node opens whatever its disk or the log has.
+ * Enforces the limit on the number of databases when `Cluster` creates one, because every node has each of them in
+ * memory. Only the leader checks it: a node opens whatever its disk or the log has.
  */
 
 import { type Databases, isSystemDatabase } from '../database/databases.ts';
@@ -20,7 +20,7 @@ export class DatabaseCountLimiter {
     });
   }
 
-  /** Runs a creation if there is room for it beside those that are under way. @throws TercetError `forbidden` */
+  /** Runs a creation if the limit allows it beside those that are under way. @throws TercetError `forbidden` */
   async admit(name: string, create: () => Promise<void>): Promise<void> {
     if (!isSystemDatabase(name) && !this.#hasCapacityFor(name)) {
       throw failure(

@@ -26,7 +26,7 @@ async function opened(ack: AckSettings) {
 }
 
 describe('More followers than the cluster has voters beside the leader', () => {
-  it('are refused to a write at once, also where it would wait or settle for less', async () => {
+  it('are refused to a write at once, also where it would wait or accept fewer', async () => {
     const { log, writeBy } = await opened({ ...byTwo, policy: 'async' });
     const logged = log.entries.length;
     for (const onTimeout of [undefined, 'block', 'degrade'] as const) {

@@ -1,4 +1,4 @@
-/** The fields of a position in a feed (replication/feed-position.ts), for the messages of switches and of streams that carry one. */
+/** The JSON shape of a changes-feed position in the peer messages of strategy switches and multi-leader streams. */
 
 import { json } from '../peers/json-shapes.ts';
 

@@ -1,5 +1,6 @@
 /**
- * Promotes this node to leader when an operator asks for it. A plan says what that does and what it may lose.
+ * Makes this node the cluster's Raft leader when an operator runs `tercet promote`; `Cluster.promote` calls it. A plan
+ * says what that does and what it may lose.
  *
  *     promote            an election, or the present leader hands over: nothing committed is lost
  *     promote, forced    this node goes on with the voters that answer; only for a majority that is gone, because writes that
@@ -25,8 +26,8 @@ export interface LeaderPromotionOptions {
 }
 
 /**
- * Asks each of these voters for its leader; null: it knows none. Voters that do not answer are left out. The question does not
- * use the stream between nodes: if another node runs under the name of this one, the others refuse its stream.
+ * Asks each of these voters for its leader; null: it knows none. Voters that do not answer are left out. The request
+ * does not use the stream between nodes: if another node runs under the name of this one, the others refuse its stream.
  */
 export type PollVotersForLeader = (voters: readonly string[]) => Promise<ReadonlyMap<string, string | null>>;
 

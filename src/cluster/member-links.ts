@@ -1,3 +1,5 @@
+/** Keeps the address book and the peer connections in step with the Raft group's members, for open-cluster-log.ts. */
+
 import type { RaftGroup, RaftNodeStatus } from '../log/group/raft-group.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { NodeAddressBook } from './address-book.ts';
@@ -8,7 +10,7 @@ export interface PeerLinkSyncContext {
 }
 
 /**
- * Keeps links to the members of the group, and to nodes that the group expects back, until the returned function is called. A
+ * Nodes that the group expects back get links too. The returned function stops the updates. A
  * group whose disk has failed names no members: the links then stay as they are.
  */
 export function syncPeerLinksWithMembers(

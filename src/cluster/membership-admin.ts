@@ -1,6 +1,6 @@
 /**
- * Adds, promotes and removes nodes while writes go on. Each request of an operator is checked first, and a refusal says what to
- * do.
+ * Changes the members of the cluster's Raft group for the `/_cluster/nodes` endpoints: adds, promotes and removes nodes
+ * while writes go on. Each request of an operator is checked first, and a refusal says what to do.
  *
  *   add      meet the node at its URL (streams both ways) ─► hello ─► a change of members in the log
  *   promote  a learner that has caught up becomes a voter; a silent member loses its vote first, or the cluster would need the new one

@@ -117,7 +117,7 @@ describe('node.json', () => {
 
   test('has a name that survives a loss of power once it is needed', async ({ skip }) => {
     skip(process.platform === 'win32', 'Windows cannot sync a directory');
-    // No test can take a disk's power away, so this one notes what is synced.
+    // No test can take a disk's power away, so this one records what is synced.
     const handle = await openFile(import.meta.filename);
     await handle.close();
     const { sync } = handle;

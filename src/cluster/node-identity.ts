@@ -1,5 +1,6 @@
 /**
- * The facts, besides its data, that a node must know after a restart: its name, its cluster's uuid and its cookie secret.
+ * Loads and stores a node's identity: its name, its cluster's uuid and its cookie secret. The wiring reads it at each
+ * start.
  *
  *   DIR/node.json   { "node": "n1", "clusterUuid": "…32 hex…", "cookieSecret": "…" }, for its owner's eyes only;
  *                   of a node that joins (`--join`), "learned" too: the nodes of that cluster, until it is a member
@@ -46,7 +47,7 @@ export interface NodeIdentityContext {
 
 interface StoredIdentity extends NodeIdentity {
   readonly node: string;
-  /** Where the directory was when the node last had peers; undefined: it has had none. */
+  /** Where the directory was when the node last had peers; undefined: it has had none. The key is part of the file's format. */
   readonly place?: DataDirectoryLocation;
   /** Where the directory was when it became a cluster of its own. */
   readonly separatedAt?: DataDirectoryLocation;
@@ -131,8 +132,8 @@ function copiedDirectoryMessage(
 }
 
 /**
- * Notes where the directory is, at each start with peers. A copy is dangerous to them; a note that is older than the last start
- * gives it away.
+ * Called at each start with peers, to whom a copy is dangerous. A record that is older than the last start shows a
+ * copy.
  */
 export async function saveDataDirectoryLocation(dataDirectory: string): Promise<void> {
   const path = join(dataDirectory, 'node.json');
@@ -163,7 +164,7 @@ function uuidToJoin(join: string, response: string | undefined): string {
   throw new OptionsError(`No node of Tercet answers at ${join} (--join): start it first, or name another one.`);
 }
 
-/** Remembers the nodes that this one may ask for its cluster. */
+/** Stores the nodes that a joining node asks for its cluster after a restart. */
 export async function saveLearnedPeerAddresses(
   { dataDirectory, name }: Pick<NodeSettings, 'dataDirectory' | 'name'>,
   { clusterUuid, cookieSecret }: NodeIdentity,

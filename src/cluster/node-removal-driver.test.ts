@@ -15,10 +15,10 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
     string,
     { departures: NodeRemovalDriver; progress: PeerCopyProgressTracker; gate: LeavingNodeWriteGate }
   >();
-  /** Called before a node answers a question of another one. */
+  /** Called before a node answers a request of another one. */
   const onRequest = vi.fn<(request: Readonly<Record<string, unknown>>) => void>();
   const written = { changes };
-  /** The fate of documents that each node had passed over. */
+  /** The outcome for documents that each node had passed over. */
   const passedOver: Record<string, ReturnType<CopyProgressTrackerContext['recheckSkipped']>> = {};
   const clock = { ...systemClock, after: vi.fn(systemClock.after) };
   const copies = { ...copied };
@@ -143,7 +143,7 @@ test('an attempt that fails does not open the node for another one', async () =>
 
 test('it stores its live texts before it closes its gate, and stays if it cannot', async () => {
   const { clock, gate, leaving, onRequest, remove, storeLiveTexts } = cluster({ n2: 9_000, n3: 9_000 });
-  // Each question takes a second, so that the wait for the last changes ends soon.
+  // Each request takes a second, so that the wait for the last changes ends soon.
   clock.monotonic = () => onRequest.mock.calls.length * 1_000;
   const seen: boolean[] = [];
   storeLiveTexts.mockImplementation(async () => {

@@ -1,4 +1,8 @@
-/** Drives the removal of a node at both ends. The pure core (replication/node-removal.ts) decides, and this file asks, waits and explains. */
+/**
+ * Removes a node from the cluster only when other nodes have its data; the endpoint that removes members calls it. It
+ * runs on the leader and on the leaving node. replication/node-removal.ts decides, and this driver sends requests,
+ * waits and explains refusals.
+ */
 
 import { formatTruncatedNameList } from '../database/name-list.ts';
 import { failure, TercetError } from '../errors/errors.ts';
@@ -208,7 +212,7 @@ function outcomeOfError(error: unknown): NodeRemovalEffectResults['remove'] {
   return error instanceof TercetError && error.code !== 'write_outcome_unknown' ? 'refused' : 'unknown';
 }
 
-/** Turns an obstacle into the refusal that says what an operator can do. */
+/** Turns a blocker into the refusal that says what an operator can do. */
 function toRemovalResult(node: string, decision: NodeRemovalDecision): 'copied' | 'silent' | TercetError {
   const notYet = (reason: string) =>
     failure('still_filling', `${reason}. Nothing was changed; ask again.`, { retryAfterSeconds: 1 });

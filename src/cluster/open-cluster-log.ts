@@ -1,4 +1,4 @@
-/** Opens the cluster's log with its content: the catalog of all databases, and the documents of single-leader ones. */
+/** Opens the cluster's Raft log at a node's start, with the catalog of databases as its state machine. */
 
 import type { LeaderChoiceMode } from '../config/config.ts';
 import { CatalogStateMachine, type CatalogStateMachineContext } from '../log/catalog/catalog-state-machine.ts';
@@ -25,7 +25,6 @@ export interface OpenClusterLogOptions extends ReplicatedLogContext {
   readonly readLease: boolean;
   /** See {@link RaftGroupOptions.fetchMembership}. Asks the node at that URL. */
   readonly askMembership: (url: string) => Promise<CommittedMembership | undefined>;
-  /** See {@link CatalogStateMachineContext.region}. */
   readonly region?: () => string | undefined;
   readonly keepsDropped?: CatalogStateMachineContext['keepsDropped'];
   readonly isUpgraded?: SystemDatabaseCreatorContext['isUpgraded'];
@@ -39,7 +38,7 @@ export interface OpenedClusterLog {
   close(): Promise<void>;
 }
 
-/** The databases have to be open already. The caller closes the log, after the result. */
+/** The databases have to be open already. The caller closes the result first, and then the log. */
 export async function openClusterLog(
   cluster: Cluster,
   replicated: ReplicatedLog,

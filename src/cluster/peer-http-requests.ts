@@ -1,4 +1,7 @@
-/** Questions to other nodes over plain HTTP, for times when there is no stream between the nodes. */
+/**
+ * Asks another node over plain HTTP for its cluster's uuid, members or leader. The wiring of a node uses it where no
+ * peer stream exists: at the start, for `--join`, and before a forced promotion.
+ */
 
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
@@ -71,9 +74,7 @@ export async function fetchCommittedMembership(
   return (await fetchJson(`${url}/_cluster`, proof, context, membershipShape))?.membership;
 }
 
-/**
- * The leader that a node knows, as it shows it at `GET /_cluster`; null: it knows none; undefined: it does not answer in time.
- */
+/** Null: the node knows no leader. Undefined: it does not answer in time. */
 export async function fetchLeaderKnownToPeer(
   url: string,
   proof: Readonly<Record<string, string>>,
@@ -85,7 +86,7 @@ export async function fetchLeaderKnownToPeer(
 
 /**
  * Returns undefined if no JSON of that shape came in time. A peer that is not there yet is the ordinary case: nodes of a new cluster
- * start one after the other. `fetch` is not used, because nodes would start a tenth later for it.
+ * start one after the other. `fetch` is not used, because nodes would start a tenth of a second later for it.
  */
 function fetchJson<Result>(
   url: string,

@@ -1,10 +1,10 @@
 /**
- * One revision on its way between two replicas, as bytes.
+ * Encodes and decodes one document revision as bytes, for the messages of multi-leader and leaderless replication.
  *
  *   revision  utf8 id │ u8 flags │ f64 generation │ u32 ids: u8 length, text each (0: 16 bytes of hex) │
- *             [u32 attachments (JSON)] │ [u16 parents: utf8 each] │ [u48 ms │ u16 counter │ utf8 node] │ [u32 marks] │ u32 body
+ *             [u32 attachments (JSON)] │ [u16 parents: utf8 each] │ [u48 ms │ u16 counter │ utf8 node] │ [u32 versions] │ u32 body
  *
- * A peer of the oldest version cannot read marks, so it gets none.
+ * A peer of the oldest version cannot read `versions`, the version vectors of fields, so it gets none.
  */
 
 import type { FullRevision } from '../database/reading/full-revisions.ts';

@@ -1,6 +1,7 @@
 /**
- * Creates the databases that every cluster needs. `_users` belongs to the group, so that a user who signs up at one node is known
- * at all of them, whichever node fails. Each leader looks for these databases once it is ready, and tries again until they exist.
+ * Creates the system databases `_users` and `_replicator` in the background; open-cluster-log.ts starts it on every
+ * node. `_users` belongs to the group, so that a user who signs up at one node is known at all of them, whichever node
+ * fails. Each leader looks for these databases once it is ready, and tries again until they exist.
  *
  * `_replicator` belongs to the group once every member is known to run a release after 0.3.0. A node of 0.3.0 would stop its own
  * replications, and run all those of the group.

@@ -1,5 +1,5 @@
 /**
- * The cluster of `tercet dev`: real nodes on this machine, with sample data that is equal on all of them.
+ * Starts and stops the local demo cluster of the command `tercet dev`: real nodes with the same sample data on each.
  *
  * A user could type everything that it does: the nodes are `tercet serve` processes with their own data directories,
  * and the data goes in through the HTTP API of one of them.

@@ -38,7 +38,7 @@ interface Marker extends Omit<DevClusterDirectory, 'path' | 'run'> {
   readonly run?: DevClusterRunRecord;
 }
 
-/** The directory of PouchDB's copy, which one of the things to try makes. */
+/** The directory of PouchDB's copy, which a step of the tutorial makes. */
 export const pouchdbSampleDirectoryName = 'pouchdb-calendar';
 
 const markerName = 'dev.json';

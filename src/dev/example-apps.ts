@@ -1,6 +1,7 @@
 /**
- * Serves the example apps of a checkout, their start page, and the list of the nodes that they use. The apps run on this port in
- * every start, because a browser keeps their offline data by address. The published package has no apps.
+ * The static web server of `tercet dev` for the example apps of a checkout, their start page, and the list of their
+ * nodes. The apps run on the same port in every start, because a browser keeps their offline data by address. The
+ * published package has no apps.
  */
 
 import { once } from 'node:events';

@@ -1,6 +1,4 @@
-/**
- * The text that `tercet dev` prints once its nodes are equal: a table, and commands to paste that really work. Pure.
- */
+/** Builds the text that `tercet dev` prints after its start: a table of nodes, and a tutorial of shell commands. */
 
 import { formatTextTable } from '../reporting/text-table.ts';
 
@@ -22,7 +20,6 @@ export interface DevClusterGuide {
   readonly leader: string | undefined;
   /** For example `calendar (10,209 public holidays of 207 countries)`. */
   readonly databases: readonly string[];
-  /** The example apps that this machine serves. */
   readonly apps: readonly { readonly name: string; readonly url: string }[];
   /** The link for phones, if the apps are shared. */
   readonly invitation?: string | undefined;
@@ -99,7 +96,8 @@ function conflictStep({ nodes }: DevClusterGuide): TutorialStep {
       `id=plan-$(date +%s); rev=$(curl -s -X PUT ${one.url}/notes/$id ${jsonHeader} -d '{}' | sed 's/.*"rev":"\\([^"]*\\).*/\\1/')`,
       `${curlUntilFound} ${last.url}/notes/$id`,
       ...nodes.map(({ name, url }) => `${name}=$(${pidAt(url)})`),
-      // A paused node has one question open, whose answer waits in its socket. This write is that answer, so the edit stays behind.
+      // A paused node has one request open, whose answer waits in its socket. This write is that answer, so the edit
+      // stays behind.
       `kill -STOP ${pids(nodes.slice(0, -1))}; curl -s -X PUT ${last.url}/notes/$id-alone ${jsonHeader} -d '{}'`,
       `${edit(last, 'at one')}; kill -STOP $${last.name}`,
       `kill -CONT $${one.name}; ${edit(one, 'at noon')}; kill -CONT ${pids(nodes.slice(1))}`,
@@ -113,7 +111,7 @@ function pidAt(url: string): string {
   return `curl -s ${url}/_node/_local/_system | sed 's/.*"pid":\\([0-9]*\\).*/\\1/'`;
 }
 
-/** The ledger ends with one leader again, whom a later thing to try kills. */
+/** The ledger ends with one leader again, which a later step kills. */
 function switchStep({ nodes, executable, program }: DevClusterGuide): TutorialStep {
   const { url } = nodes[0]!;
   const command = (argumentsText: string) =>
@@ -182,7 +180,6 @@ function pouchdbLine({ pouchdb, pouchdbData, executable }: DevClusterGuide, url:
   return `${install}${quoteShellArgument(executable)} -e ${quoteShellArgument(script)}`;
 }
 
-/** The word, quoted if a POSIX shell needs that. */
 export function quoteShellArgument(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }

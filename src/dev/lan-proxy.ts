@@ -1,5 +1,5 @@
 /**
- * `tercet dev --share ADDRESS`: the apps for phones in the same network.
+ * The reverse proxy behind `tercet dev --share ADDRESS`, which offers the example apps to phones in the same network.
  *
  * Everybody is admin on these nodes, so they stay on loopback. This server passes `/nodes/KEY/NAME/…` on to them. The key is
  * in the path, because a device sends no cookies while nobody is signed in. A browser gets the pages and these paths after it

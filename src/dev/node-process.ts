@@ -1,7 +1,7 @@
 /**
- * The node processes of `tercet dev`. Each is an ordinary `tercet serve` with a channel to this process: when this
- * process ends for any reason, the channel closes and the nodes stop. A killed node is not started again, because the
- * guide invites users to kill one; its command line is printed instead.
+ * Spawns and stops the node processes of the local cluster of `tercet dev`. Each is an ordinary `tercet serve` with a
+ * channel to this process: when this process ends for any reason, the channel closes and the nodes stop. A killed node
+ * is not started again, because the guide invites users to kill one; its command line is printed instead.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -16,7 +16,6 @@ export interface DevNodeProcess extends DevNodeInfo {
 }
 
 export interface DevNodeProcessOptions extends Omit<DevNodeInfo, 'pid'> {
-  /** Gets each line that the node logs. */
   readonly onLog: (line: string) => void;
   /** Called when the node ends without having been asked to. */
   readonly onEnd: (how: string) => void;
@@ -58,10 +57,7 @@ function describeExit(child: ChildProcess): string {
   return child.signalCode === null ? `ended with code ${child.exitCode}` : `was ended by ${child.signalCode}`;
 }
 
-/**
- * Removes settings that the user made for another node. They would make these nodes differ from what is printed about
- * them.
- */
+/** Without the user's settings for another node, which would make these nodes differ from the printed commands. */
 function plainEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('TERCET_')));
 }

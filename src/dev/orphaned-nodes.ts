@@ -1,7 +1,7 @@
 /**
- * Nodes that outlive their `tercet dev`. One of the things to try starts a node by hand, and such a node in another
- * terminal does not get the Ctrl-C of this one. It would keep the next start from using its data directory. If that
- * directory were deleted, the node would lose the writes that it acknowledges.
+ * Finds and stops node processes that have outlived their `tercet dev`; dev-cluster.ts calls it at its start and end. A
+ * step of the tutorial starts a node by hand, in a terminal that does not get the Ctrl-C. That node would keep the next
+ * start from using its data directory, or lose acknowledged writes if the directory were deleted.
  *
  * The store's lock shows that a directory is in use. Then the node's known URL is asked who it is. Only a process
  * that answers as this node of this very cluster, whose uuid is random, is told to stop, at the process id that it
@@ -71,7 +71,7 @@ async function holdsData(data: string): Promise<boolean> {
   return existsSync(store) && (await isLevelDbLocked(store));
 }
 
-/** A node whose `tercet dev` still runs is no stray, even if a user killed it and started it again by hand. */
+/** A node whose `tercet dev` still runs is no orphan, even if a user killed it and started it again by hand. */
 function refuseIfDevRunning({ path, run }: DevClusterDirectory): void {
   if (run === undefined || run.pid === process.pid || !isAlive(run.pid)) return;
   throw new OptionsError(

@@ -1,5 +1,6 @@
 /**
- * The sample data of `tercet dev`, one database for each strategy:
+ * The sample documents that `tercet dev` loads into its local cluster (sample-databases.ts), for every replication
+ * strategy:
  *
  *   calendar   multi-leader     about 10,000 public holidays of the world in the years around now
  *   ledger     single-leader    some dozens of payments
@@ -36,7 +37,6 @@ export function pickNearestYears(available: readonly number[], year: number): nu
   return byDistance.slice(0, 3).sort((left, right) => left - right);
 }
 
-/** The years of the events, ascending. */
 export function yearsOfCalendarEvents(events: readonly SampleCalendarEvent[]): number[] {
   return [...new Set(events.map(yearOfCalendarEvent))].sort((left, right) => left - right);
 }

@@ -1,6 +1,7 @@
 /**
- * Gathers the parts of a backup. One node gives all that it can read. Each other database comes from a node that holds it, as a part of
- * its own. A last part names the databases that no node has given.
+ * Downloads a cluster's backup from its nodes and joins the parts in one stream, for write-backup.ts (`tercet backup`).
+ * One node gives all that it can read. Each other database comes from a node that holds it, as a part of its own. A
+ * last part names the databases that no node has given.
  */
 
 import { createHash } from 'node:crypto';

@@ -1,4 +1,4 @@
-/** Writes the backup of a running cluster into a stream, packed with gzip. `tercet backup` calls it. */
+/** Writes the backup of a running cluster into a stream, packed with gzip. The command `tercet backup` calls it. */
 
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';

@@ -1,4 +1,4 @@
-/** Opens a backup in the forms in which it reaches `tercet restore`: packed or not, through a pipe, or saved again on Windows. */
+/** Reads a backup file for `tercet restore` in any form: gzipped or plain, from a pipe, or saved again as UTF-16. */
 
 import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdtemp, rm, stat } from 'node:fs/promises';
@@ -41,7 +41,7 @@ export async function withRereadableBackupFile<Result>(
   }
 }
 
-/** @throws OptionsError when the file cannot be read, or is no whole backup */
+/** @throws OptionsError when the file cannot be read, or is no complete backup */
 export async function* readBackupFileLines(path: string): AsyncGenerator<BackupLine> {
   const unreadable = failWith(`Cannot read ${path}`);
   const start = await buffer(createReadStream(path, { end: 1 })).catch(unreadable);

@@ -1,4 +1,4 @@
-/** Finds out from the lines of a backup which data it lacks. Writing and restoring a file thus say the same about it. */
+/** Works out from a backup's lines which data it lacks, so that `tercet backup` and `tercet restore` warn alike. */
 
 import { formatCount } from '../../reporting/counts.ts';
 import { type BackupHeader, type BackupLine, type BackupMissingData, parseBackupLine } from './lines.ts';
@@ -26,7 +26,7 @@ export class BackupGapTracker {
 
   /**
    * The databases that a header has named and that have not come, with the nodes that hold them. A node of 0.4.0 names a database and
-   * then leaves it out, when it is deleted or switched before its turn.
+   * then leaves it out, when it is deleted or switched before the node gets to it.
    */
   get awaited(): ReadonlyMap<string, readonly string[]> {
     return this.#awaited;
@@ -43,7 +43,7 @@ export class BackupGapTracker {
       .map(({ lacks }) => lacks);
   }
 
-  /** One line for each gap; none for a whole backup. */
+  /** One line for each gap; none for a complete backup. */
   formatWarnings(only?: string): readonly string[] {
     return [
       ...truncateList(this.lacks(only).map((what) => `The backup lacks ${what}`)),

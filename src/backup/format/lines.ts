@@ -1,7 +1,7 @@
 /**
- * Reads a backup line by line, and checks that it is complete. Each part ends with the number of its lines and their
- * digest, and the parts together must have every database that the first one names, or say that they lack it (docs/operating/backup.md). No more than one
- * line is in memory.
+ * The line format of backup files, and the reader with which `tercet backup` and `tercet restore` verify them. Each
+ * part ends with the number of its lines and their digest. The parts together must have every database that the first
+ * one names, or say that they lack it (docs/operating/backup.md). No more than one line is in memory.
  *
  * Editors and transfers add carriage returns, empty lines and a byte-order mark. These stand outside of the JSON, and are ignored.
  */
@@ -12,7 +12,7 @@ import type { SecurityObject } from '../../database/model.ts';
 
 const lineFeed = 0x0a;
 const formatMax = 1;
-/** A file without line ends must not fill the memory. JavaScript has no longer strings. */
+/** A file without line ends must not fill the memory. JavaScript allows no string that is much longer. */
 const lineBytesMax = 500_000_000;
 
 export interface BackupHeader {
@@ -49,7 +49,7 @@ export interface BackupMissingData {
   readonly database: string;
 }
 
-/** The kind of a line is the name of its first member. */
+/** The kind of a line is the name of its first field. */
 export type BackupLineKind = 'header' | 'database' | 'attachments' | 'doc' | 'data' | 'local' | 'lacks' | 'end';
 
 export interface BackupLine {

@@ -1,4 +1,4 @@
-/** Gives up restores that were interrupted, and leaves their databases as far as they got. `tercet restore` calls it. */
+/** Gives up interrupted restores for `tercet restore`: their databases open to users again, with what they have. */
 
 import { fetchDatabaseSecurity } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';

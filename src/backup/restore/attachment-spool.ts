@@ -1,4 +1,4 @@
-/** Keeps the attachments of one document while they are read from a backup, because a refused request has to be sent again. */
+/** Holds one document's attachments in memory or a temporary file, so that a restore can send its request again. */
 
 import { openAsBlob } from 'node:fs';
 import { appendFile, mkdtemp, rm } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-/** Restores one database of a backup: makes it if it is missing, then fills it in batches of bounded size. */
+/** Restores one database of a backup for restore-backup.ts: creates it if needed, then writes bounded batches. */
 
 import { encodeDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
@@ -138,7 +138,7 @@ export class DatabaseRestorer {
   async #restore(batch: readonly PendingDocument[]): Promise<void> {
     const before = this.#isNew ? undefined : await this.#predictOutcomes(batch);
     const refusals = await this.#requests.write(batch, 'revisions');
-    // A rule for conflicts may have settled a conflict as soon as the revision was joined.
+    // A rule for conflicts may have resolved a conflict as soon as the revision was joined.
     const isContested = this.#options.revives && before?.some(({ outcome }) => outcome === 'conflict') === true;
     const after = isContested ? await this.#predictOutcomes(batch) : before;
     const edits: (PendingDocument & PredictedRestoreOutcome)[] = [];
@@ -199,12 +199,11 @@ export class DatabaseRestorer {
 
 interface PreparedDatabase {
   readonly isNew: boolean;
-  /** For the operator. */
   readonly notes: string[];
   readonly rights: DatabaseRightsRestorer;
 }
 
-/** Makes the database with its settings, unless it exists. */
+/** Creates the database with its settings, unless it exists. */
 async function prepareDatabase(node: RunningNodeClient, options: DatabaseRestoreOptions): Promise<PreparedDatabase> {
   const { ids, name, progress, replaces, rightsReport, settings } = options;
   const path = encodeDatabaseUrlPath(name);

@@ -1,6 +1,7 @@
 /**
- * Puts documents of a backup into a database that may have changed since. Revisions are joined, as replication does
- * it, so restoring twice changes nothing, and newer revisions stay. Each document gets a fate, which is reported:
+ * Parses the documents of a backup, and predicts what restoring each one does to a database that may have changed
+ * since. database-restorer.ts reports these outcomes. Revisions are joined as in replication, so restoring twice
+ * changes nothing, and newer revisions stay:
  *
  *     the database has            the backup has
  *     nothing, or 1-a             2-b after 1-a       restored
@@ -39,7 +40,6 @@ export interface BackupLeafMetadata {
   readonly origin?: object | undefined;
 }
 
-/** One leaf of a document. */
 export interface BackupLeafRevision extends BackupLeafMetadata {
   readonly id: string;
   readonly revision: string;
@@ -96,7 +96,7 @@ export interface PredictedRestoreOutcome {
   readonly present: string | undefined;
 }
 
-/** The fates that these documents will have, in the same order. */
+/** The result has the order of `documents`. */
 export async function predictRestoreOutcomes(
   node: RunningNodeClient,
   path: string,
@@ -111,7 +111,7 @@ export async function predictRestoreOutcomes(
     `${path}/_revs_diff`,
     Object.fromEntries(revisionsById),
   );
-  // An id such as `constructor` would find a member of every object.
+  // An id such as `constructor` would find a property of every object.
   const missingById = new Map(Object.entries(difference));
   const winners = await winnersOf(node, path, [...revisionsById.keys()]);
   return documents.map((document) => {

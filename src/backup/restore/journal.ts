@@ -1,4 +1,7 @@
-/** Keeps the notes by which a cluster knows that a restore has not ended; see database/unfinished-restores.ts. */
+/**
+ * Records in the cluster which databases `tercet restore` has not finished, so that a later run can resume or abandon
+ * them. database/unfinished-restores.ts describes the records.
+ */
 
 import { isDeepStrictEqual } from 'node:util';
 import { fetchDatabaseSecurity, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
@@ -19,7 +22,7 @@ interface JournalRecord {
   readonly security?: SecurityObject | undefined;
 }
 
-/** A cluster whose `_users` was deleted keeps no notes. */
+/** A cluster whose `_users` was deleted keeps no journal. */
 export class RestoreJournal {
   readonly #node: RunningNodeClient;
   readonly #earlier: ReadonlyMap<string, JournalRecord>;
@@ -31,7 +34,7 @@ export class RestoreJournal {
   }
 
   static async read(node: RunningNodeClient): Promise<RestoreJournal> {
-    // A node catches up with the leader before it gives an admin a `_security`, so the list has all notes.
+    // A node catches up with the leader before it gives an admin a `_security`, so the list has all records.
     if ((await fetchDatabaseSecurity(node, '_users')) === undefined) return new RestoreJournal(node, new Map());
     const query = new URLSearchParams({
       startkey: JSON.stringify(restoreJournalIdRange.startKey),

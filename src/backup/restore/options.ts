@@ -1,4 +1,4 @@
-/** The options of one restore, which its check and each of its databases read. */
+/** The options of one run of `tercet restore`, which its precondition check and each database's restorer read. */
 
 import type { CliProgressReporter } from '../../reporting/progress.ts';
 import type { RestoreRightsReport } from './rights-report.ts';

@@ -1,4 +1,4 @@
-/** Refuses a restore before it writes anything: for a damaged file, or for a wish that the backup or the cluster cannot fulfil. */
+/** Checks before `tercet restore` writes anything that the file is intact, and that its options can be fulfilled. */
 
 import { requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';

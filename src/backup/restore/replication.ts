@@ -1,4 +1,4 @@
-/** Creates a database of a restore with the replication settings of the backup, as far as this cluster takes them. */
+/** Creates a database for `tercet restore` with the backup's replication settings, as far as the cluster allows. */
 
 import { isDeepStrictEqual } from 'node:util';
 import { encodeDatabaseUrlPath, requestJsonWithRetry } from '../../admin/database-requests.ts';
@@ -28,7 +28,7 @@ export async function growReplicaCountsForRestore(
 
 /**
  * Creates the database with as many of these settings as the cluster takes. One with fewer nodes than the original may refuse the
- * counts. The resolver always stays, because its marks would be lost without it.
+ * counts. The resolver always stays, because the version vectors of fields would be lost without it.
  * @returns in `lacks`, a sentence about the settings that were refused
  */
 export async function createDatabaseForRestore(

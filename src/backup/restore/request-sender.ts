@@ -1,6 +1,7 @@
 /**
- * Sends the documents of a backup to `/{db}/_restore`, in requests that are short enough to arrive. A proxy refuses a longer
- * request with 413, or cuts its connection. The documents then go in halves, and a single long one goes in pieces.
+ * Uploads the documents of a backup to `/{db}/_restore` for `tercet restore`, in requests that are short enough to
+ * arrive. A proxy refuses a longer request with 413, or cuts its connection. The documents then go in halves, and a
+ * single long one goes in pieces.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -133,7 +134,7 @@ function olderReleaseError({ answer }: RunningNodeError): RunningNodeError {
   );
 }
 
-/** How an attachment names its content. @param start the place of the content among those of its document */
+/** How an attachment names its content. @param start the offset of the content among those of its document */
 type AttachmentContentFields = (
   document: RestorePayloadDocument,
   attachment: BackupAttachmentMetadata,

@@ -1,6 +1,7 @@
 /**
- * Puts a backup into a running cluster; `tercet restore` calls it. It checks the whole file first, records in the cluster which
- * databases are unfinished, and then restores them in an order in which none depends on a later one.
+ * Restores a backup file into a running cluster; the command `tercet restore` calls it. It checks the whole file first,
+ * records in the cluster which databases are unfinished, and then restores them in an order in which none depends on a
+ * later one.
  */
 
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
@@ -82,7 +83,6 @@ interface RestoreContext {
   readonly options: RestoreOptions;
 }
 
-/** A database of which not all lines have been read. */
 interface PartlyReadDatabase {
   readonly settings: BackupDatabaseHeader;
   /** The lines so far, as long as the database is small. */

@@ -1,4 +1,4 @@
-/** Collects the rights and accounts that a restore has touched, so that the caller can tell the operator who has access. */
+/** Collects the access rights and accounts that a restore has touched; `tercet restore` prints who has access. */
 
 import { listGrantedRights } from '../../access/database-security.ts';
 import { userDocumentIdPrefix } from '../../access/user-documents.ts';
@@ -21,12 +21,12 @@ export class RestoreRightsReport {
   readonly revivedAccounts: string[] = [];
   readonly #backedUp = new Map<string, SecurityObject>();
 
-  /** Hears of each database of the backup, also of those that are not restored. */
+  /** Called for each database of the backup, also of those that are not restored. */
   recordBackupSecurity(database: string, security: SecurityObject): void {
     this.#backedUp.set(database, security);
   }
 
-  /** Hears of each document of `_users`. */
+  /** Called for each document of `_users`. */
   recordAccount(id: string, outcome: DocumentRestoreOutcome): void {
     if (!id.startsWith(userDocumentIdPrefix)) return;
     const name = id.slice(userDocumentIdPrefix.length);

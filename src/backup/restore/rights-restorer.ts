@@ -1,5 +1,5 @@
 /**
- * Gives one database of a restore its `_security`.
+ * Decides and writes the access rights (`_security`) of one database during `tercet restore`, for database-restorer.ts.
  *
  *     the database                                 has afterwards
  *     is in use, or is replaced                    the rights that it has now
@@ -104,7 +104,7 @@ export class DatabaseRightsRestorer {
     else if (!isUsual) await this.#put(this.#security);
   }
 
-  /** Leaves a database in use as it is. One with the mark got its rights from a restore that was interrupted. */
+  /** Leaves a database in use as it is. One with the flag `tercet_restoring` got its rights from a restore that was interrupted. */
   #keep(present: SecurityObject): void {
     this.#hasRestoringFlag = this.#isFullRestore && isLockedByRestore(present);
     const isAsGiven = isDeepStrictEqual(withoutRestoringFlag(present), this.#security);

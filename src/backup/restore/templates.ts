@@ -1,6 +1,7 @@
 /**
- * The validation function of a template keeps some conflicts open. A restored database that lacks this function would merge them.
- * The check of a restore refuses such a case, and a copy that leaves its template gets a resolver that merges nothing.
+ * Keeps `tercet restore` from merging conflicts that the validation function of a database's template has kept open. A
+ * restored database that lacks this function would merge them. So preconditions.ts refuses such a restore, and a copy
+ * that leaves its template gets a resolver that merges nothing.
  */
 
 import { encodeDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';

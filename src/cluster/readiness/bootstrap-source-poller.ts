@@ -1,4 +1,7 @@
-/** Asks the other members how far a node that had an empty disk has copied their multi-leader databases, and whether they are whole. */
+/**
+ * Polls the other members while a node with an empty disk bootstraps: are they ready themselves, and how much of their
+ * multi-leader databases has this node yet to copy? node-bootstrapper.ts calls it.
+ */
 
 import { isPullReplicated } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
@@ -17,7 +20,7 @@ import type { ReadinessStageTracker } from './stage-tracker.ts';
 
 const readinessMessage = declarePeerRequest('readiness', {
   request: json.object({}),
-  /** `regions`: the region that each node has named last, also one that is silent now; null: it has named none. */
+  /** `isWhole`: the node is ready. `regions`: the last region that each node named, silent or not; null: none. */
   response: json.object({ isWhole: json.boolean, regions: json.record(json.string.nullable()) }),
   timeoutMs: 2_000,
 });
@@ -62,7 +65,7 @@ export function multiLeaderDatabaseNames(databases: BootstrapSourcePollerContext
 
 export class BootstrapSourcePoller {
   readonly #context: BootstrapSourcePollerContext;
-  /** The places that each member named first. A copy might never reach the latest ones while clients write. */
+  /** The feed positions that each member named first. A copy might never reach the latest ones while clients write. */
   readonly #goals = new Map<string, { readonly isWhole: boolean; readonly places: ReadonlyMap<string, number> }>();
 
   constructor(context: BootstrapSourcePollerContext) {
@@ -78,7 +81,7 @@ export class BootstrapSourcePoller {
     if (members().length === 0) return undefined;
     const others = members().filter(({ kind, name }) => name !== self && kind !== 'witness');
     const names = [...new Set(others.map(({ name }) => name))];
-    // The places are read after these answers, so that the places of a whole member stand for everything.
+    // The positions are read after these responses, so that those of a ready member cover all its data.
     const responses = await Promise.all(names.map((name) => tryRequestPeer(transport, name, readinessMessage, {})));
     const sources = await Promise.all(
       names.map(async (name, at) => {
@@ -110,7 +113,7 @@ export class BootstrapSourcePoller {
     }
     for (const database of wanted) {
       const { copied = 0, error, place = 0 } = peerProgress.get(database) ?? {};
-      // The place falls when the member has got another replica.
+      // The position falls when the member has got another replica.
       const missing = Math.min(place, this.#goals.get(name)?.places.get(database) ?? 0) - copied;
       if (missing <= 0) continue;
       const awaited = `${missing} changes of ${database} from ${name}`;

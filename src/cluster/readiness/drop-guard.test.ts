@@ -45,7 +45,7 @@ test('a write that no leader has confirmed is kept, also after an announcement a
   expect(restarted.drops.mustKeep('aa')).toBe(true);
 });
 
-test('a write is not acknowledged while the disk refuses its note, unless a peer confirms the database', async () => {
+test('a write is not acknowledged while the disk refuses its marker, unless a peer confirms the database', async () => {
   const disk = { isFull: false };
   const sync = () => (disk.isFull ? Promise.reject(failure('insufficient_storage')) : Promise.resolve());
   const { drops } = await open({ hasLeader: false }, createMemoryStore({ sync }));

@@ -1,4 +1,8 @@
-/** Keeps acknowledged writes from drops that were committed before them. replication/unconfirmed-writes.ts decides. */
+/**
+ * Keeps the deletion of a multi-leader or leaderless database from destroying writes that a node acknowledged after it,
+ * unaware. The node stores a marker for a database with such unconfirmed writes, and keeps its replica if the drop
+ * arrives. guarded-writes.ts calls it for each write, and replication/unconfirmed-writes.ts decides.
+ */
 
 import type { Databases } from '../../database/databases.ts';
 import { databaseNotFoundError, failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
@@ -19,13 +23,13 @@ import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 const responseTimeoutMs = 2_000;
 /** How long an announcement holds writes back. A request may wait longer, so it is not refused if the drop fails. */
 const announcedMs = 4_000;
-/** A database keeps its note while writes follow each other more closely than this. */
+/** A database keeps its marker while writes follow each other more closely than this. */
 const quietMs = 250;
 const closingMsMax = 500;
 const pollMs = 10;
-/** A write that is stored waits so long for its note, before the node asks its peers. */
+/** A write that is stored waits so long for its marker, before the node asks its peers. */
 const markerWaitMsMax = 100;
-/** A note shares the fsync of the write that needs it. */
+/** A marker shares the fsync of the write that needs it. */
 const withNextWrite = { delayMsMax: 5 };
 
 export interface DatabaseDropGuardContext {
@@ -52,7 +56,7 @@ export async function openDatabaseDropGuard(context: DatabaseDropGuardContext): 
 export class DatabaseDropGuard {
   readonly #context: DatabaseDropGuardContext;
   readonly #writes: UnconfirmedWriteTracker;
-  /** Notes on their way to the disk. */
+  /** The commits of markers that are under way, by the identity of the database. */
   readonly #storing = new Map<string, Promise<void>>();
   readonly #timers = new TimerGroup();
   #isConfirming = false;
@@ -96,12 +100,11 @@ export class DatabaseDropGuard {
     this.#timers.cancelAll();
   }
 
-  /** Whether the database is about to be dropped. */
   isDropPending(identity: string): boolean {
     return this.#writes.isClosed(identity);
   }
 
-  /** Begins to store the note that a write will need. */
+  /** Begins to store the marker that a write will need. */
   expectWrite(identity: string): void {
     if (this.#writes.write(identity) === 'note') this.#storeMarker(identity);
   }
@@ -121,8 +124,8 @@ export class DatabaseDropGuard {
   }
 
   /**
-   * A quorum may have stored a write although the disk of this node is silent or full. The write then needs no note if a peer finds
-   * the database after a read barrier, because every drop comes after the write.
+   * A quorum may have stored a write although the disk of this node is silent or full. The write then needs no marker
+   * if a peer finds the database after a read barrier, because every drop comes after the write.
    */
   async #awaitMarkerOrPeer(identity: string, storing: Promise<void>): Promise<void> {
     const { clock, peers, transport } = this.#context;
@@ -150,7 +153,7 @@ export class DatabaseDropGuard {
       transport
         .request(peer, peerMessages.dropAnnouncement.kind, Buffer.from(identity), { timeoutMs: responseTimeoutMs })
         .catch((error: unknown) => {
-          // A node that has not heard the announcement decides by its notes.
+          // A node that has not heard the announcement decides by its markers.
           if (!(error instanceof PeerRequestError)) throw error;
         });
     await awaitWithTimeout(
@@ -187,7 +190,7 @@ export class DatabaseDropGuard {
       this.#storing.delete(identity);
       if (!isDurable) this.#writes.withdraw(identity);
     };
-    // A write that needs the note gets its error in `acknowledge`.
+    // A write that needs the marker gets its error in `acknowledge`.
     storing.then(
       () => end(true),
       () => end(false),
@@ -215,7 +218,7 @@ export class DatabaseDropGuard {
         .map((identity): StoreOperation => ({ kind: 'delete', key: unconfirmedWritesKey(identity) }));
       if (gone.length > 0) await store.commit(gone, withNextWrite);
     } catch (cause) {
-      // Without a leader, or with a disk that refuses, the notes stay. A note too many deletes nothing.
+      // Without a leader, or with a disk that refuses, the markers stay. A marker too many deletes nothing.
       if (!(cause instanceof TercetError)) throw cause;
     }
   }

@@ -1,7 +1,8 @@
 /**
- * The way of writes into a multi-leader or leaderless database of the cluster, whoever makes them: a request, an editor, a
- * replication, or a program that embeds the node. A write waits until the node is whole, and its acknowledgement waits until no drop
- * can take it away. A node that is being removed refuses writes that only it would have.
+ * Wraps the write path of every multi-leader or leaderless database of the cluster; node.ts installs it for requests,
+ * editors, replications and embedding programs alike. A write waits until the node is ready, and its acknowledgement
+ * waits until no drop of the database can take it away. A node that is being removed refuses writes that only it would
+ * have.
  */
 
 import type { WritePathFactory } from '../../database/databases.ts';

@@ -1,4 +1,7 @@
-/** Leads a node through its stages until it is whole. It gathers the facts, and replication/readiness.ts decides. */
+/**
+ * The background task that takes a new or restarted node through its readiness stages until it has the cluster's data.
+ * node.ts starts it. It gathers the facts, and replication/readiness.ts decides.
+ */
 
 import { TercetError } from '../../errors/errors.ts';
 import { isBootstrapStage, nextReadinessStage } from '../../replication/readiness.ts';
@@ -42,7 +45,7 @@ export class NodeBootstrapper {
   async start(): Promise<void> {
     const { clock, stage } = this.#context;
     this.#startedAt = clock.monotonic();
-    // A node without peers is whole before its first request.
+    // A node without peers is ready before its first request.
     if (stage.current === 'returning') await this.#step();
     this.#catalogTask.wake();
     this.#stageTask.wake();
@@ -60,7 +63,7 @@ export class NodeBootstrapper {
 
   async #reachCatalog(): Promise<NextTaskRun | undefined> {
     const { cluster } = this.#context;
-    // A witness passes the barrier without any database. It is filled if it ever becomes another kind of member.
+    // A witness passes the barrier without any database. It bootstraps if it ever becomes another kind of member.
     const hasPassed = !this.#isOver && cluster.hasDocuments() && (await tryAwaitOperation(cluster.readBarrier()));
     if (this.#isOver) return undefined;
     this.#isCatalogCurrent = hasPassed && cluster.hasDocuments();

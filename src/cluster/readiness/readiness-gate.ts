@@ -1,4 +1,7 @@
-/** Holds up the use of databases of which this node has only a part, and says why. replication/readiness.ts decides. */
+/**
+ * Delays or refuses reads and writes of a database while this node is still bootstrapping it, and says why. HTTP
+ * routing, the write path and `/readyz` ask it; replication/readiness.ts decides.
+ */
 
 import { leaderWaitTimeoutMs } from '../../config/config.ts';
 import { isLogReplicated, isPullReplicated } from '../../config/strategies.ts';
@@ -88,7 +91,7 @@ export class NodeReadinessGate implements ReadinessService {
   }
 
   /**
-   * For callers that can neither wait nor ask another node. They may read data that is whole and old.
+   * For callers that can neither wait nor ask another node. They may read data that is complete but stale.
    * @throws TercetError `service_unavailable`
    */
   requireReadable(database: string): void {

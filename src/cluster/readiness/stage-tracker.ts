@@ -1,11 +1,11 @@
-/** How far this node is on its way to having all data. The disk remembers the stage while the node is being filled. */
+/** Stores a node's readiness stage across restarts. The bootstrapper advances it; the readiness gate reads it. */
 
 import { clusterRaftGroupNumber } from '../../log/group/group-numbers.ts';
 import { initialReadinessStage, isBootstrapStage, type NodeReadinessStage } from '../../replication/readiness.ts';
 import { appliedLogPositionKey, bootstrapStageKey } from '../../store/keys.ts';
 import type { KeyValueStore } from '../../store/store.ts';
 
-/** Call this before the cluster's log applies entries. Otherwise a crash would leave a disk that looks whole. */
+/** Call this before the cluster's log applies entries. Otherwise a crash would leave a disk that looks ready. */
 export async function openReadinessStageTracker(
   store: KeyValueStore,
   { hasPeers }: { readonly hasPeers: boolean },

@@ -1,6 +1,7 @@
 /**
- * Sets the landmarks of this node's feed in the base's (replication/pre-switch-feeds.ts). It reads the base's feed in order, and looks
- * up where each change is in its own. It stops at a change that is not here, and goes on from there the next time.
+ * Maps the sequences of this node's changes feed to those of the base replica during a switch of replication strategy,
+ * so that clients' checkpoints stay valid (replication/pre-switch-feeds.ts). switch-participant.ts runs it. It reads
+ * the base's feed in order, stops at a change that is not here, and goes on from there the next time.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -34,7 +35,7 @@ export async function readSwitchBaseFeedPage(base: Database, since: string): Pro
 }
 
 export class SwitchSequenceMapper {
-  /** Why the switch has to wait. It stays undefined once the landmarks have come as far as they can. */
+  /** Why the switch has to wait. It stays undefined once the mappings have come as far as they can. */
   blocker: string | undefined = comparing;
   #mappings: readonly SwitchSequenceMapping[] = [];
   #since = '0';
@@ -74,7 +75,7 @@ export class SwitchSequenceMapper {
       if (baseSequence <= (mappings.at(-1)?.[1] ?? 0)) continue;
       isHere = own.revisionsDifference(new Map([[id, leaves]])).size === 0;
       if (!isHere) break;
-      // A document with a grave has no place. Every reader that may go on has seen its deletion.
+      // A document with a grave has no sequence. Every reader that may go on has seen its deletion.
       const ownSequence = own.preview((batch) => batch.head(id)?.sequence ?? 0);
       addSequenceMapping(mappings, [ownSequence, baseSequence]);
       yield;

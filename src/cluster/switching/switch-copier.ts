@@ -1,5 +1,6 @@
 /**
- * The part of a switch that moves data on this node. The base gathers, and each other node that will have a replica copies the base.
+ * Moves a database's data on this node during a switch of replication strategy. One replica, the base, gathers all
+ * writes, and each other node that will have a replica copies the base.
  *
  *     n2, n3 ── revisions, local documents ──► n1, the base ── records ──► the copies on n2 and n3
  *
@@ -49,7 +50,7 @@ export interface StrategySwitchNodeRoles {
 
 interface CopierProgress
   extends Pick<StrategySwitchNodeStatus, 'bytesCopied' | 'changesToGather' | 'hindrance' | 'isStuck'> {
-  /** Present once a copy has begun. Its place is 0 until it is whole. `counters` is that of `databaseCountersFingerprint`. */
+  /** Present once a copy has begun. Its position is 0 until it is complete. `counters` is that of `databaseCountersFingerprint`. */
   readonly copy?: { readonly place: number; readonly counters: string } | undefined;
 }
 
@@ -64,7 +65,7 @@ interface BaseWork {
 interface CopyWork {
   readonly prepared: number;
   readonly copy: LiveReplicaCopy;
-  /** Holding, resuming and abandoning, one after the other. */
+  /** Serializes the calls of `hold`, `resumeUnless` and `abandon`. */
   changes: Promise<unknown>;
   readonly indexing: BackgroundTask;
   indexed?: { readonly number: number; rounds: number };
@@ -129,7 +130,7 @@ export class StrategySwitchCopier {
     };
   }
 
-  /** At the base: resolves when it has everything that these feeds have up to these places. */
+  /** At the base: resolves when it has everything that these feeds have up to these positions. */
   async gather(name: string, ends: readonly FeedEndPosition[]): Promise<void> {
     const replication = this.#context.databases.replication(name);
     if (isLogReplicated(replication)) return;
@@ -189,7 +190,7 @@ export class StrategySwitchCopier {
       prepared,
       replica,
       gathering: beginGathering(replica, clusterWideDatabaseIdentityOf(databases, replica.name)),
-      // A compaction shortens histories without a change in the feed, so equal places would not mean equal replicas.
+      // A compaction shortens histories without a change in the feed, so equal positions would not mean equal replicas.
       compactionHeld: replica.holdCompaction().finally(() => {
         work.isCompacting = false;
       }),
@@ -253,7 +254,7 @@ export class StrategySwitchCopier {
     return changed;
   }
 
-  /** Closing waits for this work, and so does the next copy, whose note has the same key. */
+  /** Closing waits for this work, and so does the next copy, whose stored record has the same key. */
   #cleanUp(work: Promise<void>): void {
     this.#cleaning = Promise.all([this.#cleaning, work.catch(this.#report)]);
   }

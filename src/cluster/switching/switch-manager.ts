@@ -1,4 +1,7 @@
-/** Begins, shows and cancels switches. On the cluster's leader it also does what core/switch-leader.ts says, for each switch. */
+/**
+ * Begins, shows and cancels the switch of a database to another replication strategy, for `/{db}/_replication`. On the
+ * cluster's leader it also drives the protocol of core/switch-leader.ts for each switch.
+ */
 
 import { isSystemDatabase } from '../../database/databases.ts';
 import type { ActiveStrategySwitch } from '../../database/model.ts';
@@ -42,9 +45,9 @@ export interface StrategySwitchManagerContext extends SwitchParticipantContext {
   readonly log: Logger;
 }
 
-/** What the leader has heard in one switch. */
+/** The responses that the leader has got in one switch. */
 interface CollectedResponses {
-  /** Of the last look. */
+  /** From the last poll. */
   statuses: StrategySwitchStatusByNode;
   /** The feeds that have ended in the present try, by incarnation. */
   readonly feeds: Map<string, Omit<PreSwitchFeed, 'end'>>;
@@ -118,7 +121,7 @@ export class StrategySwitchManager implements StrategySwitchServices {
     }
     if (base === undefined) throw failure('service_unavailable', 'No region has a leader; try again.');
     const identity = random.hex(8);
-    // An owner that lacks the base's records at `succeed` must be filled before it answers.
+    // An owner that lacks the base's records at `succeed` must bootstrap before it answers.
     const owners = placed.owners?.map((owner) => ({ ...owner, joined: identity }));
     const to = (owners === undefined ? placed : { ...placed, owners }) as Target;
     const plan = { identity, resolver: request.resolver };
@@ -198,7 +201,7 @@ export class StrategySwitchManager implements StrategySwitchServices {
     if (isStatusPoll) collected.statuses = statuses;
     if (request.op === 'shut') collected.feeds.clear();
     for (const { feed, own } of statuses.values()) {
-      // The nodes of a region share their feed, and the landmarks of any of them will do.
+      // The nodes of a region share their feed, and the sequence mappings of any of them will do.
       if (feed !== undefined) collected.feeds.set(own.incarnation, { ...feed, incarnation: own.incarnation });
     }
     return statuses;

@@ -1,4 +1,4 @@
-/** The messages between nodes during a switch of strategy. switch-participant.ts sends and answers them. */
+/** The peer messages for switching a database's replication strategy; switch-participant.ts sends and answers them. */
 
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { declarePeerRequest } from '../../peers/typed-requests.ts';
@@ -9,7 +9,7 @@ import type { StrategySwitchNodeStatus } from './core/switch-status.ts';
 
 export interface StrategySwitchStepResponse extends StrategySwitchNodeStatus {
   readonly documents: number;
-  /** Once the feed has ended: what its readers need to go on in the next one. */
+  /** Once the feed has ended: the data that its readers need to go on in the next one. */
   readonly feed?: Pick<PreSwitchFeed, 'chapters' | 'landmarks'> | undefined;
 }
 

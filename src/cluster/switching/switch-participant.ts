@@ -1,4 +1,7 @@
-/** The part of every node in a switch: it does what the leader's questions say (core/switch-status.ts), and tells how it stands. */
+/**
+ * Runs on every node while a database switches its replication strategy: performs the steps that the leader requests
+ * (core/switch-status.ts), and reports the node's status. switch-manager.ts sends the leader's requests through it.
+ */
 
 import { isLogReplicated } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
@@ -68,7 +71,7 @@ export class StrategySwitchParticipant {
     });
   }
 
-  /** The standings of those nodes that answer in time. This node may be among them. */
+  /** The statuses of those nodes that answer in time. This node may be among them. */
   async requestStep(
     nodes: readonly string[],
     envelope: SwitchStepRequestEnvelope,

@@ -1,6 +1,7 @@
 /**
- * Chooses the media type of an answer by the rules of CouchDB's server, on which its replicator and clients rely: without
- * `Accept` any type is accepted, a quality of 0 refuses a type, and among several accepted types the endpoint chooses.
+ * Evaluates the HTTP `Accept` header for the endpoints that read documents. It follows CouchDB, on which replicators
+ * rely: without `Accept` any type is accepted, a quality of 0 refuses a type, and among several accepted types the
+ * endpoint chooses.
  */
 
 import type { HttpExchange } from './exchange.ts';

@@ -1,9 +1,10 @@
 /**
- * Ends whatever stays open when its right ends: feeds, long answers, slow uploads, editors, and requests that another node answers.
+ * Ends open HTTP requests whose user loses the right to them: feeds, long responses, slow uploads, editors, and
+ * forwarded requests. The router registers each of them through request/revoke-open-requests.ts.
  *
- * The gate checks a request once. If the request is not answered at once, a grant remembers the user and the `_security` under which
- * it passed. A commit that changes that `_security`, and every commit of `_users`, makes the node compare the grant with the present.
- * Nothing runs while no rights change.
+ * Access control checks a request once. If the request is not answered at once, a grant remembers the user and the
+ * `_security` under which it passed. A commit that changes that `_security`, and every commit of `_users`, makes the
+ * node compare the grant with the present. Nothing runs while no rights change.
  *
  * 1. A grant ends with its account or its password, and when its user may not use its database any more. The age of a cookie or a
  *    token does not count here: access/token-expiry.ts ends the feeds and editors of a provider's token.
@@ -11,7 +12,7 @@
  *    It is compared once more at its last byte, so that nobody keeps a write ready with which to undo his removal.
  * 3. A write that has arrived whole gets its answer. It may be the very write that ended the right.
  * 4. Every other answer is cut, so that it does not look complete. The client learns the reason when it asks again.
- * 5. A request that changes the people of a database ends only with its account. The leader judges it by the latest `_security`.
+ * 5. A request that changes the people of a database ends only with its account. The leader checks it by the latest `_security`.
  *
  * The node that a client is connected to watches the account. A node to which it forwards the request watches `_security` only.
  */
@@ -28,7 +29,6 @@ const debounceMs = 250;
 
 export interface InFlightAccessGrant {
   principal: Principal;
-  /** The database that the request addresses. */
   readonly database: string | undefined;
   /** Undefined while this node has no such database. */
   security: SecurityObject | undefined;
@@ -131,10 +131,10 @@ export class AccessRevocationMonitor {
   ): TercetError | undefined {
     let hasLost = before.principal.roles.some((role) => !principal.roles.includes(role));
     if (security !== undefined && before.security !== undefined) {
-      // A request that had no right so far waits for the gate, or is one that hooks judge.
+      // A request that had no right so far waits for the gate, or is one that hooks check.
       const had = effectiveDatabaseRight(before.principal, before.security);
       if (had !== 'none') requireDatabaseReader(principal, security);
-      // The leader checks a manager's change when it has its turn.
+      // The leader checks a manager's change when it applies the change.
       hasLost ||= !includesAccessRight(effectiveDatabaseRight(principal, security), had === 'manage' ? 'write' : had);
     }
     return hasLost ? failure('forbidden', 'You lost a right while this request was open.') : undefined;

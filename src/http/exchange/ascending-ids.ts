@@ -1,5 +1,5 @@
 /**
- * Ids for documents that come without one: 32 lowercase hex digits that grow.
+ * Generates the ids of documents that HTTP clients post without one: 32 lowercase hex digits that ascend.
  *
  *     5f1c…a9e2 00007c      26 random digits, kept for some thousand ids, and 6 that count in random steps
  *     5f1c…a9e2 000a31
@@ -15,7 +15,6 @@ const stepDigits = 3;
 /** Drawing random bytes costs much more than making an id, so one draw serves many ids. */
 const stepsPerDraw = 256;
 
-/** Returns a function that makes the next id. */
 export function createAscendingIdGenerator(random: RandomSource): () => string {
   let beginning = '';
   let count = countEnd;

@@ -1,8 +1,8 @@
 /**
- * Documents in a JSON body that carry attachments as base64, as PouchDB sends documents that were written offline. Large
- * contents go to the disk while the body arrives. A mark takes their place in the text, so only the text stays in memory:
+ * Streams large base64 attachments out of a JSON request body to the disk while it arrives, for the HTTP endpoints that
+ * write documents. PouchDB sends such bodies. A placeholder stands for each content, so only the text stays in memory:
  *
- *   … "data":"/9j/4AAQ… 4 MB …"}  ──►  … "data":"<mark>"}  ──► the ordinary reader ──► the attachment's input
+ *   … "data":"/9j/4AAQ… 4 MB …"}  ──►  … "data":"<id>"  }  ──► the ordinary reader ──► the attachment's input
  *                      └──► chunks on the disk, without a name ◄── kept when the document is written ──┘
  *
  * Contents that no document keeps are deleted before the request is answered, whether it succeeds or fails.
@@ -78,7 +78,6 @@ interface SpooledAttachment {
   refusal?: TercetError;
 }
 
-/** The content that is arriving. */
 interface ArrivingAttachment extends SpooledAttachment {
   readonly reader: StreamingBase64Decoder;
   isBroken: boolean;
@@ -144,7 +143,7 @@ export class AttachmentSpooler {
     return bytes.includes(attachmentsName) || seam.includes(attachmentsName);
   }
 
-  /** The content that a mark stands for. @throws TercetError if it could not be stored */
+  /** The content that a placeholder stands for. @throws TercetError if it could not be stored */
   contentOf(data: string): IncomingBlob | undefined {
     const spooled = this.#byPlaceholder.get(data);
     if (spooled?.refusal !== undefined) throw spooled.refusal;

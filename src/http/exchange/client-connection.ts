@@ -1,12 +1,13 @@
 /**
- * Stands between a client's socket and `node:http`, which accepts any duplex stream as a connection.
+ * A duplex stream between a client's socket and the parser of `node:http`, which serves pipelined requests one at a
+ * time. The HTTP server (server/http-server.ts) wraps every connection in it.
  *
  * Given the socket itself, Node's parser passes by the socket's stream. It turns one read into up to three thousand requests, and
  * it drops the answers of a client that has closed its half. This stream decides what the parser gets, and when:
  *
  * 1. The parser gets nothing that follows a request until that request is answered, not even the end of the client's bytes. So a
  *    client that asks much and reads little has one answer in memory, and the socket's backpressure holds the rest.
- * 2. Each request that was sent ahead gets a turn of the event loop of its own.
+ * 2. Each request that was sent ahead gets a tick of the event loop of its own.
  * 3. A socket's failure is no error of this stream, only its end.
  */
 
@@ -35,9 +36,8 @@ export interface ClientConnectionHooks {
   readonly tenantOf: (socket: ClientSocket) => Tenant;
   /** Called with the bytes that wait behind an open request, when they are many; with 0 when that ends. */
   readonly onHeld: (socket: ClientSocket, bytes: number) => void;
-  /** Called for a whole head that led to neither a request nor an error. Node hides the error if the last request asked to upgrade. */
+  /** Called for a complete head that gave no request and no error: Node hides the error after a request to upgrade. */
   readonly onUnparsed: (socket: ClientSocket) => void;
-  /** Called when the client has closed its half. */
   readonly onHalfClosed: (socket: ClientSocket) => void;
 }
 
@@ -269,7 +269,6 @@ export class ClientConnection extends Duplex implements ClientSocket {
   }
 }
 
-/** The connection that brought a request to a node's server. */
 export function clientConnectionOf({ socket }: IncomingMessage): ClientConnection {
   const connection: Duplex = socket;
   assert(connection instanceof ClientConnection, 'the server gets only connections of this class');

@@ -1,5 +1,5 @@
 /**
- * The connections of clients, and how a node that stops closes them without losing a request:
+ * Tracks the HTTP server's client connections, and drains them without losing a request when the node shuts down:
  *
  *     long writes end ──► leadership is handed over ──► the port closes ──► answers say "Connection: close"
  *                                                     none is left ◄── the silent ones are closed ◄──┘
@@ -26,7 +26,7 @@ import { clientConnectionOf } from './client-connection.ts';
 import { hasLargeRequestBody } from './request-body.ts';
 
 const pollIntervalMs = 50;
-/** A connection counts as silent after this many looks in a row found no request. */
+/** A connection counts as silent after this many polls in a row found no request. */
 const idlePollsMin = 4;
 /** The longest pause between two requests of a busy client that the node waits for. */
 const pauseMsMax = 2_000;
@@ -76,7 +76,6 @@ export class ConnectionDrainer {
     this.#sockets.delete(socket);
   }
 
-  /** Closes connections at once. */
   destroy(which: 'idle' | 'all'): void {
     for (const socket of this.#sockets.keys()) if (which === 'all' || socket.open === undefined) socket.destroy();
   }
@@ -120,7 +119,7 @@ export class ConnectionDrainer {
 
   /**
    * Waits until the node has seen all connections that the operating system has accepted for it: closing the port would cut the
-   * others. The event loop takes one connection in each turn.
+   * others. The event loop takes one connection in each tick.
    */
   async #allSeen(deadline: number): Promise<void> {
     let before: number;

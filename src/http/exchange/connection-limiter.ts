@@ -1,7 +1,8 @@
 /**
- * Keeps one person from taking all connections. Nobody has a fixed share: while there is room, one account may hold nearly all of
- * them, as thousands of devices do. A full node still takes each new connection, because it may be that of a probe, a peer or
- * another user. It makes room by closing others, in this order:
+ * Shares the HTTP server's limit of connections fairly among tenants (users, or addresses); the server and the router
+ * report to it. Nobody has a fixed share: below the limit, one account may hold nearly all connections, as thousands of
+ * devices do. A full node still takes each new connection, because it may be that of a probe, a peer or another user.
+ * It closes others for it, in this order:
  *
  *   1. connections that have not sent a request, oldest first, as far as they are more than a twentieth of the limit
  *   2. those of the tenant that holds most: idle ones, then feeds and editors, then other reads and bodies that still arrive
@@ -36,11 +37,11 @@ export class FairConnectionLimiter {
   /** Oldest first. */
   readonly #sockets = new Set<ClientSocket>();
   readonly #usages = new WeakMap<ClientSocket, ConnectionUsage>();
-  /** Choosing looks at all connections, so the node makes room for several at once. */
+  /** Choosing looks at all connections, so the node closes several at once. */
   readonly #shedAtOnce: number;
   readonly #silentKept: number;
   #arrivalsUntilCheck = 0;
-  /** The tenant with more than half of the connections when the node last made room, while the node stays full. */
+  /** The tenant with more than half of the connections when the node last closed some, while the node stays full. */
   #greedy: Tenant | undefined;
 
   constructor(context: ConnectionLimiterOptions) {
@@ -112,7 +113,7 @@ export class FairConnectionLimiter {
       held
         .map((socket, age) => ({ socket, age, rank: this.#rankOf(socket) }))
         .filter(({ rank }) => rank !== ranks.kept)
-        // The newest feeds go first, so that devices that come back do not push out one settled device after another.
+        // The newest feeds go first, so that devices that come back do not push out one connected device after another.
         .sort((a, b) => a.rank - b.rank || (a.rank === ranks.lasting ? b.age - a.age : a.age - b.age))
         .map(({ socket, rank }, gone) => ({ socket, rank, held: held.length - gone })),
     );

@@ -1,4 +1,4 @@
-/** Cross-origin requests, as configured: preflights and the headers of ordinary answers. */
+/** Computes the CORS headers of HTTP responses and preflights from the settings, for the router and respond.ts. */
 
 import { isLoopbackHost } from '../../config/config.ts';
 import type { CorsSettings } from '../../services/node-services.ts';

@@ -1,6 +1,7 @@
 /**
- * `_db_updates`: which databases were created, updated or deleted. Like CouchDB, the log keeps only the latest update of each
- * database. It lasts as long as the process, so a sequence of an earlier process starts from the beginning.
+ * The in-memory log behind the HTTP endpoint `_db_updates`: which databases were created, updated or deleted. Like
+ * CouchDB, the log keeps only the latest update of each database. It lasts as long as the process, so a sequence of an
+ * earlier process starts from the beginning.
  */
 
 import type { Databases } from '../../database/databases.ts';
@@ -44,10 +45,7 @@ export class DatabaseUpdatesFeed {
     return this.#sequence(update.number);
   }
 
-  /**
-   * Updates after a sequence, oldest first. There are none after `now`, and a sequence of another process counts as the
-   * beginning.
-   */
+  /** Oldest first. There are none after `now`, and a sequence of another process counts as the beginning. */
   after(since: string): DatabaseUpdatesFeedEntry[] {
     const from = this.numberOf(since);
     const start = this.#ordered.findLastIndex((update) => update.number <= from) + 1;

@@ -1,4 +1,4 @@
-/** Describes the trouble with a node's disk, for `/readyz`, `/_cluster` and `tercet status`. */
+/** Turns the health of a node's disk into a message and an error code, for the endpoints `/readyz` and `/_cluster`. */
 
 import type { DiskErrorCode } from '../../errors/errors.ts';
 import { diskStallMsMax, formatStallDuration } from '../../store/disk-stall-monitor.ts';
@@ -8,14 +8,13 @@ import type { StoreHealth } from '../../store/store.ts';
 export const diskLostWritesMessage =
   'the disk lost writes that it had confirmed: this node is being taken in anew, as with a new disk';
 
-/** Undefined: no trouble. A write to a silent disk waits, and is refused only after a while. */
+/** Undefined: no fault. A write to a silent disk waits, and is refused only after a while. */
 export function describeDiskFault(health: StoreHealth): string | undefined {
   if (health.kind === 'read_only') return `read-only: ${health.cause}`;
   const { silentMs = 0 } = health;
   return silentMs < diskStallMsMax ? undefined : `the disk has not answered ${formatStallDuration(silentMs)}`;
 }
 
-/** The code of the same trouble. */
 export function diskFaultCodeOf(health: StoreHealth): DiskErrorCode | undefined {
   if (health.kind === 'read_only') return health.cause;
   return describeDiskFault(health) === undefined ? undefined : 'disk_silent';

@@ -1,6 +1,7 @@
 /**
- * Reads entity tags in the forms in which clients send them back: `"1-a"`, without quotes when typed by hand, `W/"1-a"` after
- * nginx has compressed the answer, and `"1-a-gzip"` after Apache or Caddy have.
+ * Parses HTTP entity tags (ETag) for conditional reads and writes of documents. Clients send them back as `"1-a"`,
+ * without quotes when typed by hand, as `W/"1-a"` after nginx has compressed the response, and as `"1-a-gzip"` after
+ * Apache or Caddy have.
  */
 
 /** The text inside a tag, for `If-Match`. A header that is no tag is returned without surrounding spaces. */

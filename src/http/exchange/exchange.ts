@@ -1,4 +1,4 @@
-/** One request and its answer, with all data that handlers need. */
+/** `HttpExchange`, the context that the router and every endpoint get: one HTTP request, its response and its user. */
 
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -29,7 +29,6 @@ export interface HttpServerState {
   readonly services: NodeServices;
   readonly counters: HttpCounters;
   readonly updates: DatabaseUpdatesFeed;
-  /** Makes the id of a document that comes without one. */
   readonly newId: () => string;
   readonly grants: AccessRevocationMonitor;
   readonly bodyWatchdog: SlowBodyWatchdog;
@@ -54,11 +53,11 @@ export interface HttpServerState {
 export interface ConsistencyHeaders {
   /** Changes the status that a handler has chosen. Undefined: it stays. */
   readonly status?: (status: number) => number;
-  /** Names and values in turn, computed when the head is sent. */
+  /** Alternating names and values, computed when the head is sent. */
   headers(): readonly string[];
 }
 
-/** Marks a write: a success becomes 202 if too few replicas confirmed it in time. */
+/** For a write: a success becomes 202 if too few replicas confirmed it in time. */
 export function writeAckHeaders(
   receipts: readonly { readonly met: boolean }[],
   headers: ConsistencyHeaders['headers'],
@@ -67,16 +66,15 @@ export function writeAckHeaders(
   return { headers, status: (status) => ((status === 200 || status === 201) && !isMet() ? 202 : status) };
 }
 
-/** The terms on which a handler answers, set by the database's strategy. */
+/** Set for a handler by the database's strategy. */
 export interface RequestHandlingOptions {
-  /** Options that the request sets for its writes. */
   readonly writeOptions?: DatabaseWriteOptions | undefined;
   /** Reads documents in the joined state of several replicas, if that is newer than this node's. */
   readonly documents?: DocumentReader | undefined;
   readonly consistencyHeaders?: ConsistencyHeaders | undefined;
   /** `Tercet-Position`. It is computed when the head is sent, so that it is not older than the data. */
   readonly position?: () => string;
-  /** The marks of the data that the request has read or written. Undefined: the feed of this replica has all of it. */
+  /** The positions of the data that the request has read or written. Undefined: the feed of this replica has all of it. */
   readonly sessionPositions?: ((database: Database) => readonly SessionPosition[] | undefined) | undefined;
   /** The request can be sent again: if its handler cannot do it here, the leader does. See leader-forwarding.ts. */
   readonly isRepeatable?: boolean | undefined;
@@ -86,10 +84,9 @@ export interface RequestHandlingOptions {
 
 export const defaultRequestHandling: RequestHandlingOptions = {};
 
-/** The result of settling a request: the terms for its handler, or `answered` when another node has answered the client. */
+/** `answered`: another node has answered the client. */
 export type RequestRoutingResult = RequestHandlingOptions | 'answered';
 
-/** The kind of access that a request needs to a database. */
 export type ReadWriteIntent = 'read' | 'write' | 'neither';
 
 /** Watches bodies while they arrive; see request-body.ts. */
@@ -124,7 +121,7 @@ const anonymousPrincipal: Principal = { name: undefined, roles: [], isAdmin: fal
 
 /** Names the node that forwarded a request. A forwarded request is not forwarded again. */
 export const forwardedByNodeHeader = 'tercet-forwarded';
-/** Has {@link HttpExchange.routedReference} of the node that forwarded a request. */
+/** Has {@link HttpExchange.routedReference} of the forwarding node. The header's name is part of the protocol. */
 export const routedDatabaseReferenceHeader = 'tercet-settled-for';
 
 /** Clients that can send only GET and POST name the intended method in a header of a POST. */
@@ -141,7 +138,7 @@ export interface HttpExchangeOptions {
   readonly takeOver?: (() => ReleasedSocket) | undefined;
 }
 
-/** Notes the steps of a traced write that go over HTTP; see request/tracing.ts. */
+/** Records the steps of a traced write that go over HTTP; see request/tracing.ts. */
 interface RequestTrace {
   recordHop(direction: 'sent' | 'arrived', kind: 'forward' | 'reply', peer: string): void;
   /** Returns the headers to send. */
@@ -160,7 +157,7 @@ export class HttpExchange {
   readonly query: QueryParameters;
   readonly expectsContinue: boolean;
   readonly takeOver: HttpExchangeOptions['takeOver'];
-  /** Set by the gate before any handler runs, and again when the user's roles change. */
+  /** Set by the router before any handler runs, and again when the user's roles change. */
   principal: Principal = anonymousPrincipal;
   /** Present for a request that was not answered at once, if its rights can end. */
   grant: InFlightAccessGrant | undefined;
@@ -168,13 +165,12 @@ export class HttpExchange {
   hasRight = false;
   /** A `Set-Cookie` value for the answer. */
   renewedCookie: string | undefined;
-  /** Whether the answer is the last one on its connection. */
   closesConnection: boolean;
-  /** Set before a handler runs, from the result of settling the request. */
+  /** Set before a handler runs, from the result of routing the request. */
   handling: RequestHandlingOptions = defaultRequestHandling;
-  /** The replica that the database had when the request was settled. */
+  /** The replica that the database had when the request was routed. */
   replica: Database | undefined;
-  /** The reference that the database had when the request was settled. A switch of strategy raises it. */
+  /** The reference that the database had when the request was routed. A switch of strategy raises it. */
   routedReference: number | undefined;
   /** The body as received, if it is small and has been read. It can be forwarded, perhaps twice. */
   bufferedBody: Buffer | undefined;
@@ -222,7 +218,7 @@ export class HttpExchange {
     if (this.response.destroyed) throw clientDisconnectedError;
   }
 
-  /** Terms hold only for the replica that they were made for. @throws TercetError `service_unavailable` */
+  /** The handling options hold only for the replica that they were made for. @throws TercetError `service_unavailable` */
   mustBeRoutedTo(database: Database): void {
     if (this.replica !== undefined && this.replica !== database)
       throw failure('service_unavailable', 'The database was replaced while the request waited; try again.');

@@ -1,5 +1,6 @@
 /**
- * Forwards whole requests to another node, as a follower does with a write. The client gets the other node's answer.
+ * Proxies a client's HTTP request to another node, and relays the response. Routing uses it to take a request to the
+ * leader, or to an owner of a leaderless database.
  *
  *     client ──► follower: who asks? ──► leader: the same request, with the follower's proof and the client's name
  *
@@ -228,7 +229,7 @@ function lengthHeader({ bufferedBody, request }: HttpExchange): Record<string, s
 
 interface Outgoing {
   readonly outgoing: ClientRequest;
-  /** Whether the other node has asked for the body. */
+  /** Whether the body is held back until the other node asks for it. */
   readonly awaitsContinue: boolean;
 }
 
@@ -280,7 +281,7 @@ function relay(
   return answered.finally(stopWatching);
 }
 
-/** Notes when the connection is made, and gives up if that takes too long. */
+/** Records when the connection is made, and gives up if that takes too long. */
 function watchConnecting(clock: Clock, outgoing: ClientRequest, link: { isConnected: boolean }): void {
   outgoing.once('socket', (socket) => {
     if (!socket.connecting) {
@@ -320,7 +321,7 @@ function isNotTaken(reply: IncomingMessage): boolean {
   return reply.statusCode === 503 && reply.headers[leaderAddressHeader.toLowerCase()] !== undefined;
 }
 
-/** The database has another strategy there, so this node has to settle the request anew (request/replaced-replica.ts). */
+/** The database has another strategy there, so this node has to route the request anew (request/replaced-replica.ts). */
 function isSentBack(reply: IncomingMessage): boolean {
   return reply.statusCode === 503 && reply.headers['tercet-subcode'] === 'switched';
 }

@@ -1,4 +1,4 @@
-/** Counts this process's answers, for `_stats` and `_prometheus`. */
+/** Counts a node's HTTP requests, statuses, refusals and latencies, for the endpoints `_stats` and `_prometheus`. */
 
 export interface HttpCounters {
   requests: number;
@@ -13,7 +13,7 @@ export interface HttpCounters {
   readonly durationCounts: number[];
   /** In seconds. */
   durationSum: number;
-  /** The moment of the last backup of all databases that was sent to its end, in milliseconds since 1970. */
+  /** The time of the last backup of all databases that was sent to its end, in milliseconds since 1970. */
   backupAtMs?: number;
 }
 

@@ -1,4 +1,4 @@
-/** The parameters of a list, from the URL and, for a POST, from its body. */
+/** Joins the parameters in a request's URL with those in its POST body, for the endpoints of views and `_all_docs`. */
 
 import { limits } from '../../config/config.ts';
 import { exactNumbersToDoubles } from '../../document/json/exact-number.ts';

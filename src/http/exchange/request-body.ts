@@ -1,5 +1,6 @@
 /**
- * Reads request bodies, with limits on their bytes, their time, and their decompressed size.
+ * Reads the bodies of HTTP requests for all endpoints, buffered or streamed, with limits on their bytes, time and
+ * memory.
  *
  * Rights come before work: every reader here takes only a small body until the router has set `exchange.hasRight`.
  *
@@ -40,16 +41,15 @@ const queueBytesMax = 262_144;
 /** The memory of a piece beside its bytes. A sender may cut his body into single bytes. */
 const chunkOverheadBytes = 128;
 
-/** What a compressed content holds while it is stored, however short it is: the decoder, and a few chunks for the disk. */
+/** The memory that a compressed content needs while it is stored, however short it is: the decoder, and a few chunks for the disk. */
 export const gunzipMemoryBytes = 1_000_000;
 /** The memory of a larger body stays counted until the request is answered, because its documents need as much again. */
 const releasedEarlyBytesMax = 1_048_576;
 /** A shorter text is parsed at once. It cannot become much more than the buffers of its connection. */
 const unestimatedBytesMax = 2_048;
-/** The shortest member of an object with very many: `"abc":0,`. */
+/** The shortest field of an object with very many: `"abc":0,`. */
 const fieldBytesMin = 8;
 
-/** How long a body may be, and the refusal of a longer one. */
 interface BodyLimit {
   readonly bytesMax: number;
   tooLong(): TercetError;
@@ -129,7 +129,7 @@ export async function collectBodyChunks(
   return buffer.toBuffer();
 }
 
-/** Counts the memory of a streamed body until its answer. Its functions throw once the body has lost its room. */
+/** Counts the memory of a streamed body until its answer. Its functions throw once the body has lost its reservation. */
 export function reserveBodyMemory(exchange: HttpExchange): Pick<BodyMemoryReservation, 'complete' | 'resize'> {
   const { request, shared } = exchange;
   const reservation = shared.bodyMemory.reserve(
@@ -170,7 +170,7 @@ export async function readJsonBody(exchange: HttpExchange, depthMin = 0): Promis
 }
 
 /**
- * Parses JSON of a request, if the node has room for its values. For all but short texts it returns a promise.
+ * Parses JSON of a request, if the node has memory for its values. For all but short texts it returns a promise.
  * @throws TercetError `bad_request`, `too_large`, `service_unavailable`
  */
 export function parseJsonBody(
@@ -187,7 +187,7 @@ export function parseJsonBody(
   return parseLargeRequestJson(bytes, { admit, contentType, depthMax, tenant: exchange.tenant });
 }
 
-/** Keeps room for the values of a body until the request is answered. */
+/** Reserves memory for the values of a body until the request is answered. */
 function parsedMemoryAdmitter(exchange: HttpExchange, hasDocuments: boolean): (estimate: JsonMemoryEstimate) => void {
   const { parsedMemory } = exchange.shared;
   const { documentBytesMax } = exchange.contentLimits;
@@ -303,10 +303,7 @@ export function lingerThenCloseSocket({ request, services }: HttpExchange): void
   });
 }
 
-/**
- * Gives up on senders that are slower than allowed. One timer serves all bodies, because a timer for each request would cost
- * more.
- */
+/** Gives up on senders that are too slow. One timer serves all bodies, because one for each would cost more. */
 export function createSlowBodyWatchdog(
   clock: Clock,
   { requestTimeMsMax }: HttpLimits,
@@ -430,10 +427,7 @@ function collect(exchange: HttpExchange, { bytesMax, tooLong }: BodyLimit): Prom
   });
 }
 
-/**
- * The buffer grows towards the announced length by this factor. Unwritten memory costs nothing, while outgrown buffers are
- * freed late.
- */
+/** Large, because unwritten memory costs nothing, while outgrown buffers are freed late. */
 const growthFactor = 8;
 
 /** Gathers the pieces of a body in one growing buffer: many small pieces of a large body would need far more memory. */

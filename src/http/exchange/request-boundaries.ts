@@ -1,6 +1,6 @@
 /**
- * Finds where a request may end in a client's bytes, so that the parser gets no byte of the next one. Node's parser alone says
- * what the bytes mean: a cut too many costs only time.
+ * Finds where an HTTP request may end in a client's bytes, so that client-connection.ts gives the parser no byte of the
+ * next one. Node's parser alone says what the bytes mean: a cut too many costs only time.
  */
 
 const carriageReturn = 13;

@@ -1,4 +1,4 @@
-/** Sends answers: whole ones in a single write, errors in CouchDB's shape. streamed-response.ts sends longer ones. */
+/** Sends the HTTP responses of all endpoints: JSON, bytes and CouchDB-style errors, with common headers and gzip. */
 
 import { gzip } from 'node:zlib';
 import { type FailedWriteOutcome, failure, TercetError } from '../../errors/errors.ts';
@@ -25,7 +25,7 @@ const reasonLengthMax = 65_536;
 
 const jsonType = 'application/json';
 
-/** Names and values in turn, a form that `writeResponseHead` accepts without building an object. */
+/** Alternating names and values, a form that `writeResponseHead` accepts without building an object. */
 export type FlatHeaderList = readonly string[];
 
 const noHeaders: FlatHeaderList = [];
@@ -106,7 +106,6 @@ export function sendResponseFromBuffers(
   void shared.responseMemory.end({ response, target: response }, pieces);
 }
 
-/** An answer without a body: 304, preflights. */
 export function sendEmptyResponse(exchange: HttpExchange, status: number, headers: FlatHeaderList = noHeaders): void {
   writeResponseHead(exchange, status, headers);
   exchange.response.end();

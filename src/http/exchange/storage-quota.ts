@@ -1,4 +1,4 @@
-/** What a request of a user may store while users' databases have a size. The database counts; see admission/storage-quota.ts. */
+/** Applies storage quotas to a user's HTTP writes of attachments, accounts and `_security`, for their endpoints. */
 
 import { limits } from '../../config/config.ts';
 import type { StorageQuotaReservation } from '../../database/admission/storage-quota.ts';
@@ -6,7 +6,7 @@ import type { Database } from '../../database/database.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { HttpExchange } from './exchange.ts';
 
-/** The room for the contents of a request. Undefined: they may have any size. @throws TercetError `forbidden` */
+/** Undefined: the contents of the request may have any size. @throws TercetError `forbidden` */
 export function reserveStorageQuota(exchange: HttpExchange, database: Database): StorageQuotaReservation | undefined {
   const { principal, handling, writeOptions } = exchange;
   if (principal.isAdmin || writeOptions.quota !== undefined) return writeOptions.quota;

@@ -1,4 +1,4 @@
-/** Allowed origins and other CORS settings that admins write over HTTP, under CouchDB's names. */
+/** Validates and reads the CORS settings that admins store through CouchDB's `_config` API, for the HTTP server. */
 
 import { OptionsError, parseCorsOrigin } from '../../config/config.ts';
 import { TercetError } from '../../errors/errors.ts';

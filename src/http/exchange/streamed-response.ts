@@ -1,6 +1,7 @@
 /**
- * An answer of any size in constant memory. Rows are gathered into writes of about 64 KB, and a handler that is faster than its
- * client waits. A small answer leaves in one write with its length.
+ * Streams an HTTP response of any size in constant memory, for endpoints that send lists, feeds, attachments or
+ * backups. Rows are gathered into writes of about 64 KB, and a handler that is faster than its client waits. A small
+ * answer leaves in one write with its length.
  *
  * A handler adds whole rows with `text` and `bytes`, and awaits `flush()` whenever `isFull`. When the client goes away
  * `flush` throws clientDisconnectedError, which ends the handler and so frees the data that it was reading.

@@ -1,4 +1,4 @@
-/** Which nodes and regions do not answer this node, for errors, `/readyz`, `/metrics` and `/_cluster`. */
+/** Tells which nodes and regions do not answer this node, for quorum errors, `/readyz`, `/metrics` and `/_cluster`. */
 
 import type { LeadershipServices, NodeServices, RaftGroupStatus } from '../../services/node-services.ts';
 
@@ -6,7 +6,6 @@ import type { LeadershipServices, NodeServices, RaftGroupStatus } from '../../se
 const silentMsMin = 3_000;
 
 export interface UnreachableDuration {
-  /** The name of a node or a region. */
   readonly name: string;
   /** The time since its last answer; 0 while it answers. */
   readonly silentMs: number;

@@ -1,6 +1,6 @@
 /**
- * Reads when a write is acknowledged: `ack`, `followers`, `on_timeout` and `ack_timeout_ms`, from a query or from members of a
- * JSON object.
+ * Parses from an HTTP query or JSON body when a single-leader write is acknowledged: `ack`, `followers`, `on_timeout`
+ * and `ack_timeout_ms`. They are settings of a database, or options of one write.
  */
 
 import type { AckSettings } from '../../database/model.ts';
@@ -19,17 +19,17 @@ const timeoutActions: readonly AckSettings['onTimeout'][] = ['block', 'degrade',
 const followersMax = 100;
 const timeoutMsMax = 600_000;
 
-/** Members of the JSON form, and parameters of the query. */
+/** The same in a JSON body and in a query. */
 export const ackParameterNames: readonly string[] = ['ack', 'followers', 'on_timeout', 'ack_timeout_ms'];
 
-/** The request's wishes for its own write. Undefined: it has none. @throws TercetError `query_parse_error` */
+/** Undefined: the request names no options for its own write. @throws TercetError `query_parse_error` */
 export function parseRequestedAck(query: QueryParameters): RequestedAck | undefined {
   return ackParameterNames.some((name) => query.has(name))
     ? readAckParameters(parameterSourceOfQuery(query))
     : undefined;
 }
 
-/** @throws TercetError as `parameters.complaint` makes it */
+/** @throws TercetError as `parameters.invalid` makes it */
 export function parseAckSettings(parameters: ParameterSource, base: AckSettings = defaultAckSettings): AckSettings {
   const { followers, onTimeout, policy, timeoutMs } = readAckParameters(parameters);
   return {

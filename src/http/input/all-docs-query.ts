@@ -1,6 +1,7 @@
 /**
- * Reads the parameters of a list of documents (`_all_docs`, `_design_docs`, `_local_docs`). They are those of CouchDB's views.
- * Parameters that only make sense with an index are checked and then have no effect, or are refused with the cause.
+ * Parses the query parameters for the HTTP endpoints that list documents (`_all_docs`, `_design_docs`, `_local_docs`).
+ * They are those of CouchDB's views. Parameters that only make sense with an index are checked and then have no effect,
+ * or are refused with the cause.
  */
 
 import { limits } from '../../config/config.ts';

@@ -1,5 +1,6 @@
 /**
- * Finds the contents of attachments in the bytes of a JSON text while it arrives, without parsing the rest:
+ * Finds the base64 contents of attachments in a JSON request body while it arrives, without parsing the rest, so that
+ * exchange/attachment-spooler.ts can stream them to the disk:
  *
  *   {"_id":"x","_attachments":{"photo.jpg":{"content_type":"image/jpeg","data":"/9j/4AAQ…"}}}
  *                                                                               └ content ┘
@@ -76,7 +77,7 @@ export class InlineAttachmentScanner {
     if (textFrom < bytes.length) yield { kind: 'text', bytes: bytes.subarray(textFrom) };
   }
 
-  /** Moves through objects and arrays to the next string. Returns the place after its quotation mark. */
+  /** Moves through objects and arrays to the next string. Returns the offset after its quotation mark. */
   #skipToString(bytes: Buffer, from: number): number {
     for (let at = from; at < bytes.length; at += 1) {
       switch (bytes[at]) {
@@ -126,7 +127,7 @@ export class InlineAttachmentScanner {
     this.#setName(known + bytes.toString('latin1', 0, nameBytesMax - known.length));
   }
 
-  /** The place of the quotation mark that ends the string, or the end of the bytes. */
+  /** The offset of the quotation mark that ends the string, or the end of the bytes. */
   #endOfString(bytes: Buffer, start: number): number {
     let from = start;
     for (;;) {

@@ -1,4 +1,4 @@
-/** Decodes base64 that arrives in pieces inside of a JSON string, with escapes and with the line breaks of some encoders. */
+/** Decodes an attachment's base64 piece by piece from a JSON request body, for exchange/attachment-spooler.ts. */
 
 const groups = /^[A-Za-z0-9+/]*={0,2}$/;
 /** An incomplete escape at the end of a piece: `\`, or `\u00`. */
@@ -8,7 +8,7 @@ export class StreamingBase64Decoder {
   #rest = '';
   #isOver = false;
 
-  /** The bytes of all complete groups. Undefined: the text is no base64. */
+  /** The bytes of all complete groups. JSON escapes and line breaks may occur. Undefined: the text is no base64. */
   read(piece: Uint8Array, isLast: boolean): Buffer | undefined {
     const text = this.#rest + Buffer.from(piece.buffer, piece.byteOffset, piece.length).toString('latin1');
     const begun = text.includes('\\') ? (begunEscape.exec(text)?.[0].length ?? 0) : 0;

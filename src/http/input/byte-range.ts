@@ -1,4 +1,4 @@
-/** `Range` requests for one contiguous piece of an attachment (RFC 9110, section 14). */
+/** Parses the HTTP `Range` header (RFC 9110, section 14) for the endpoint that serves a part of an attachment. */
 
 export type RequestedByteRange =
   /** No range, or one that a server may ignore (several pieces, another unit): send everything. */

@@ -1,6 +1,7 @@
 /**
- * `startkey`, `endkey` and `key` of lists whose keys are ids. Any JSON may stand there; in CouchDB's collation numbers
- * and booleans sort before every id, arrays and objects after every id. Null leaves an end open.
+ * Turns the query parameters `startkey`, `endkey` and `key` into a range of ids, for `_all_docs` and `_all_dbs`. Any
+ * JSON may stand there; in CouchDB's collation numbers and booleans sort before every id, arrays and objects after
+ * every id. Null leaves an end open.
  */
 
 import {
@@ -21,7 +22,7 @@ export type DocumentIdRange =
       readonly inclusiveEnd: boolean;
     };
 
-/** The place of a JSON value in the order of ids. */
+/** The position of a JSON value in the order of ids. */
 type Bound =
   | { readonly kind: 'none' }
   | { readonly kind: 'id'; readonly id: string }
@@ -89,10 +90,7 @@ function bounds(query: QueryParameters): { readonly start: Bound; readonly end: 
   return { start, end };
 }
 
-/**
- * In views these parameters tell apart rows with the same key. Here the keys are ids, so these parameters replace a missing
- * key.
- */
+/** In views these parameters tell apart rows with one key. Here the keys are ids, so they replace a missing key. */
 function idOf(query: QueryParameters, ...names: readonly string[]): Bound {
   const name = names.find((one) => query.has(one));
   return name === undefined ? { kind: 'none' } : { kind: 'id', id: query.get(name) as string };

@@ -1,12 +1,12 @@
 /**
- * Reads a long JSON text in short steps, so that other requests are served in between: JSON.parse cannot be interrupted, and takes
- * a second for 50 MB. Every long array, object or string is cut into parts, however deep it lies, and a mark takes its place in
- * the text around it:
+ * Parses a long JSON request body in short steps for request-json.ts, so that other requests are served in between:
+ * JSON.parse cannot be interrupted, and takes a second for 50 MB. Every long array, object or string is cut into parts,
+ * however deep it lies, and a placeholder stands for it in the text around it:
  *
  *     {"new_edits":false,"docs":[{…},{…},{…},{…}]}      the text
  *                               [{…},{…},0]             the first part of the array
  *                                     [0,{…},{…}]       its last part
- *     {"new_edits":false,"docs":"<mark>"}               the rest
+ *     {"new_edits":false,"docs":"<placeholder>"}        the rest
  *
  * A filler stands on the other side of each comma at which a part is cut. So the whole text is valid exactly when all parts are,
  * and a fault in a part is described as it would be in the whole.
@@ -27,7 +27,7 @@ const partBytesMax = limits.documentBytesMax;
 
 const [lineFeed, carriageReturn, quote, comma, backslash, letterU] = [0x0a, 0x0d, 0x22, 0x2c, 0x5c, 0x75];
 const [arrayBegins, arrayEnds, objectBegins, objectEnds] = [0x5b, 0x5d, 0x7b, 0x7d];
-/** Stands for a place in the message of a fault, until the lines before it are counted. */
+/** Stands for an offset in the message of a fault, until the lines before it are counted. */
 const offsetPlaceholder = /\0(\d+)\0/g;
 
 interface Piece {
@@ -43,23 +43,20 @@ interface OpenContainer {
   readonly start: number;
   /** Start of the text that is neither parsed nor in `pieces`. */
   from: number;
-  /** Text that waits to be parsed, with marks for its long values. */
+  /** Text that waits to be parsed, with placeholders for its long values. */
   pieces: Piece[] | undefined;
-  /** What its earlier parts had. */
+  /** The values of its earlier parts. */
   parsedParts: ParsedParts | undefined;
 }
 
 interface ParsedParts {
   readonly items: unknown[];
   readonly fields: object;
-  /** Kept, because Object.keys takes half a second for a million members. */
+  /** Kept, because Object.keys takes half a second for a million fields. */
   readonly names: string[];
 }
 
-/**
- * @param bytes UTF-8 without a byte-order mark
- * @throws JsonParseError, CharsetDecodingError
- */
+/** The bytes are UTF-8 without a byte-order mark. @throws JsonParseError, CharsetDecodingError */
 export function* parseJsonIncrementally(bytes: Buffer, depthMax: number): Generator<void, unknown, void> {
   try {
     return yield* new IncrementalJsonParser(bytes, depthMax).read();
@@ -75,7 +72,7 @@ class IncrementalJsonParser {
   readonly #bytes: Buffer;
   readonly #depthMax: number;
   readonly #open: OpenContainer[] = [openContainer(0)];
-  /** The sender cannot know it, so none of his strings is taken for a mark or a filler. */
+  /** The sender cannot know it, so none of his strings is taken for a placeholder or a filler. */
   readonly #filler = randomBytes(16).toString('hex');
   readonly #byPlaceholder = new Map<unknown, unknown>();
 
@@ -173,7 +170,6 @@ class IncrementalJsonParser {
     }
   }
 
-  /** Puts a mark in the place of a value that was read. */
   #replaceWithPlaceholder(value: unknown, { from, until }: { readonly from: number; readonly until: number }): void {
     const outer = this.#open.at(-1)!;
     const placeholder = `${this.#filler}${this.#byPlaceholder.size}`;
@@ -244,7 +240,7 @@ function byteOf(pieces: readonly Piece[], index: number): number | undefined {
   return undefined;
 }
 
-/** As `placeIn`, for a position in bytes. */
+/** As `formatLineAndColumn`, for a position in bytes. */
 function* lineAndColumn(bytes: Buffer, until: number): Generator<void, string, void> {
   let line = 1;
   let column = 1;

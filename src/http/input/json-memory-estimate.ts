@@ -1,29 +1,29 @@
 /**
- * Estimates the memory that a JSON text needs once it is parsed, without parsing it. The length of the text says little about
- * that: the three bytes `{},` become 64.
+ * Estimates the memory that a JSON request body needs once it is parsed, so that the HTTP server can refuse it before
+ * parsing. The length of the text says little about that: the three bytes `{},` become 64.
  *
- * The figures are those of V8 on 64 bits. Objects with the same names in the same order share one description, so a member is
- * cheap if its place in that order was seen a moment ago, as in a batch of similar documents.
+ * The figures are those of V8 on 64 bits. Objects with the same names in the same order share one description, so a
+ * field is cheap if its position in that order was seen a moment ago, as in a batch of similar documents.
  */
 
 import { randomInt } from 'node:crypto';
 import { findJsonStringEndBefore } from './incremental-json.ts';
 
 const containerBytes = 64;
-/** The place of a value in its array or object, and a number that does not fit there. */
+/** The slot of a value in its array or object, and a number that does not fit there. */
 const valueBytes = 16;
 const stringBytes = 16;
 const newShapeBytes = 200;
-/** A name such as `"30"` is an index, and V8 makes room for the indexes below it. */
+/** A name such as `"30"` is an index, and V8 allocates slots for the indexes below it. */
 const indexBytes = 320;
-/** An object with more members is a hash table, which has no shape. */
+/** An object with more fields is a hash table, which has no shape. */
 const shapedFieldsMax = 127;
 const tableEntryBytes = 96;
 /** A number with an exponent or with many digits may be kept as its text. */
 const exactNumberBytes = 56;
 const digitsHeld = 15;
 const hashedBytesMax = 64;
-/** Bytes that are weighed in one step. */
+/** Bytes that are examined in one step. */
 const stepBytes = 131_072;
 
 const [quote, comma, colon, zero, nine, backslash] = [0x22, 0x2c, 0x3a, 0x30, 0x39, 0x5c];
@@ -36,13 +36,13 @@ const seed = randomInt(1, 2 ** 31);
 
 export interface JsonMemoryEstimate {
   bytes: number;
-  /** The members of the object that has most. */
+  /** The number of fields of the object that has most. */
   widestObjectFields: number;
 }
 
 /**
- * Yields the weight so far after each step, and the whole weight last. It stops where the text is nested too deeply, because the
- * parser stops there too.
+ * Yields the estimate so far after each step, and the total last. It stops where the text is nested too deeply, because
+ * the parser stops there too.
  */
 export function* estimateJsonMemory(text: Uint8Array, depthMax: number): Generator<JsonMemoryEstimate, void, void> {
   const estimator = new MemoryEstimator(text, depthMax);
@@ -59,7 +59,7 @@ class MemoryEstimator implements JsonMemoryEstimate {
   widestObjectFields = 0;
   readonly #text: Uint8Array;
   readonly #depthMax: number;
-  /** For each open array or object its shape so far, and then the number of its members. */
+  /** For each open array or object its shape so far, and then the number of its fields. */
   readonly #open: number[] = [seed, 0];
   #at = 0;
   #isInString = false;
@@ -123,7 +123,8 @@ class MemoryEstimator implements JsonMemoryEstimate {
       }
     }
     open[open.length - 2] = shape;
-    // With one place for each hash, two shapes of an ordinary document would push each other out on one node in a hundred.
+    // With one slot for each hash, two shapes of an ordinary document would push each other out on one node in a
+    // hundred.
     const slot = shape & (shapes.length - 2);
     const isIndex = first >= zero && first <= nine;
     if ((shapes[slot] === shape || shapes[slot + 1] === shape) && !isIndex) return 0;

@@ -1,6 +1,7 @@
 /**
- * Reads the settings of a leaderless database from requests. A preset sets all values as the system of that name has them, and
- * single values can be set beside it.
+ * Parses and formats the settings of a leaderless database (`n`, `r`, `w` and others) for the HTTP endpoints that
+ * create or configure one. A preset sets all values as the system of that name has them, and single values can be set
+ * beside it.
  */
 
 import { inferDesiredReplicaCount } from '../../leaderless/core/desired-replica-count.ts';
@@ -24,7 +25,7 @@ const hour = 3_600_000;
 const timeoutMsMax = 600_000;
 const yearMs = 365 * 24 * hour;
 
-/** Members of the JSON form, and parameters of the query. */
+/** The same in a JSON body and in a query. */
 export const leaderlessParameterNames: readonly string[] = [
   'preset',
   'n',
@@ -50,7 +51,7 @@ export interface LeaderlessSettingsDefaults {
   readonly present?: LeaderlessSettings;
 }
 
-/** Choosing another preset resets its values. @throws TercetError as `parameters.complaint` makes it */
+/** Choosing another preset resets its values. @throws TercetError as `parameters.invalid` makes it */
 export function parseLeaderlessSettings(
   parameters: ParameterSource,
   { nodes, present }: LeaderlessSettingsDefaults,

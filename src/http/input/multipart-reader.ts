@@ -1,5 +1,6 @@
 /**
- * Reads `multipart/*` bodies part by part without holding a part in memory (RFC 2046, section 5.1).
+ * Parses a `multipart/*` request body as a stream (RFC 2046, section 5.1), for the PUT of a document with its
+ * attachments.
  *
  *     --b\r\n                          ← delimiter
  *     Content-Type: application/json\r\n
@@ -78,9 +79,7 @@ class DelimitedReader {
     if (this.#buffer[0] === 0x2d && this.#buffer[1] === 0x2d) return false;
     const end = await this.#find(lineBreak);
     if (this.#buffer.subarray(0, end).toString('latin1').trim() !== '') throw malformed();
-    // The line break stays in the buffer, so that a part without headers also begins with `\r
-    // \r
-    // `.
+    // The line break stays in the buffer, so that a part without headers also begins with a blank line.
     this.#buffer = this.#buffer.subarray(end);
     this.#isInsidePart = true;
     return true;

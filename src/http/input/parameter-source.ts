@@ -1,4 +1,4 @@
-/** Settings that come as text in a URL's query, or as JSON values in a body. */
+/** Reads typed parameters from a URL's query or a JSON body alike, for HTTP code that parses replication settings. */
 
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { ClientJsonDocument } from '../../services/node-services.ts';

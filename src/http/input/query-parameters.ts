@@ -1,4 +1,4 @@
-/** Query parameters, from the URL or from a JSON body, with CouchDB's error messages. */
+/** Parses a URL's query string and reads its boolean, integer and JSON parameters, for all HTTP endpoints. */
 
 import { limits } from '../../config/config.ts';
 import { exactNumbersToDoubles } from '../../document/json/exact-number.ts';
@@ -41,7 +41,7 @@ export function parseQueryString(text: string): QueryParameters {
 export function queryParametersOfBody(body: object): QueryParameters {
   const query = new Map<string, string>();
   for (const [name, value] of Object.entries(body)) {
-    // Null is a key like any other. Elsewhere it stands for a member that is left out.
+    // Null is a key like any other. Elsewhere it stands for a field that is left out.
     if (value === undefined || (value === null && !rangeBoundParameterNames.includes(name))) continue;
     query.set(name, typeof value === 'string' && !jsonParameterNames.has(name) ? value : stringifyLosslessJson(value));
   }
@@ -53,9 +53,7 @@ export function mergeQueryParameters(query: QueryParameters, other: QueryParamet
   return new Map([...[...query].filter(([name]) => !other.has(name)), ...other]);
 }
 
-/**
- * Decodes a part of a path. A `%` that begins no escape stays, as in browsers and CouchDB. @throws TercetError `bad_request`
- */
+/** A `%` that begins no escape stays, as in browsers and CouchDB. @throws TercetError `bad_request` */
 export function decodePercentEncoding(text: string): string {
   if (!text.includes('%')) return text;
   try {
@@ -80,7 +78,6 @@ export function booleanQueryParameter(query: QueryParameters, name: string): boo
   throw failure('query_parse_error', `Invalid boolean parameter: ${JSON.stringify(value)}`);
 }
 
-/** A flag that is on unless it is switched off. */
 export function queryFlagDefaultTrue(query: QueryParameters, name: string): boolean {
   return !query.has(name) || booleanQueryParameter(query, name);
 }

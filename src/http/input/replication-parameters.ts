@@ -1,4 +1,4 @@
-/** Reads the replication settings of a database from requests: `strategy`, and the settings of that strategy. */
+/** Parses and formats a database's replication strategy and settings, for the endpoints that create or switch it. */
 
 import { isPullReplicated, type ReplicationStrategyName, replicationStrategyNames } from '../../config/strategies.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
@@ -29,7 +29,7 @@ export interface ReplicationSettingsDefaults {
   readonly present?: ReplicationStrategyChoice;
 }
 
-/** @throws TercetError as `parameters.complaint` makes it */
+/** @throws TercetError as `parameters.invalid` makes it */
 export function parseReplicationSettings(
   parameters: ParameterSource,
   { nodes, defaultStrategy, present }: ReplicationSettingsDefaults,
@@ -57,7 +57,7 @@ export function hasStrategySettings({ ack, settings }: ReplicationStrategyChoice
 
 /**
  * How the leaders of a database treat conflicts. Undefined: the request does not say, or there are no leaders.
- * @throws as `parameters.complaint` makes it
+ * @throws as `parameters.invalid` makes it
  */
 export function parseConflictResolver(
   parameters: ParameterSource,

@@ -32,7 +32,7 @@ test('brackets inside of strings are no nesting', () => {
   expect(parse(JSON.stringify({ a: '[[[[[[[[\\"{{{{' }))).toEqual({ a: '[[[[[[[[\\"{{{{' });
 });
 
-test('only objects pass for objects, and inherited names are no members', () => {
+test('only objects pass for objects, and inherited names are no fields', () => {
   for (const value of [null, [], 'a', 1]) expect(() => requireJsonObject(value)).toThrow('must be a JSON object');
   const object = requireJsonObject(parse('{"__proto__":{"polluted":true}}'));
   expect(ownJsonField(object, '__proto__')).toEqual({ polluted: true });

@@ -1,4 +1,4 @@
-/** Parses JSON from requests. An error names the cause and the place, in CouchDB's shape. */
+/** Parses the JSON bodies of HTTP requests for all endpoints, large ones in time slices, with CouchDB's errors. */
 
 import { isUtf8 } from 'node:buffer';
 import { limits } from '../../config/config.ts';
@@ -41,7 +41,7 @@ export interface LargeJsonParseOptions {
   readonly depthMax: number;
   readonly contentType?: string | undefined;
   readonly tenant: Tenant;
-  /** Hears the growing weight of the text before any of it is parsed, and throws to refuse it. */
+  /** Gets the growing memory estimate of the text before any of it is parsed, and throws to refuse it. */
   admit(estimate: JsonMemoryEstimate): void;
 }
 
@@ -104,7 +104,7 @@ export function requireJsonObject(value: unknown, reason = 'Request body must be
   return value;
 }
 
-/** An own member of the object: `__proto__` and inherited names get no special treatment. */
+/** `__proto__` and inherited names get no special treatment. */
 export function ownJsonField(object: ClientJsonDocument, name: string): unknown {
   return Object.hasOwn(object, name) ? object[name] : undefined;
 }
@@ -116,7 +116,7 @@ export function checkParameterSize<Value>(value: Value): Value {
   throw failure('too_large', reason, { limit: 'parameterBytesMax' });
 }
 
-/** The parameters in a body, without its `long` members, which have limits of their own. @throws as {@link checkParameterSize} */
+/** The parameters in a body, without its `long` fields, which have limits of their own. @throws as {@link checkParameterSize} */
 export function sizeCheckedBodyParameters(body: ClientJsonDocument, long: readonly string[]): ClientJsonDocument {
   const names = keysInSourceOrder(body);
   if (names.length > parametersMax)

@@ -1,5 +1,5 @@
 /**
- * Parses the target of a request: `/db%2Fx/_design/a/_view/b?q` → decoded segments and the raw query.
+ * Splits the URL of each HTTP request into decoded path segments and the raw query, for `HttpExchange` and the router.
  *
  * In the name of a document or attachment `+` is a space, as in CouchDB, because Java's and PHP's encoders write it so; a plus
  * is `%2B`. The name of a database may have a plus but no space, so there `+` stays a plus.

@@ -1,4 +1,4 @@
-/** Reads the parameters of a view, with CouchDB's messages for those that contradict each other. */
+/** Parses and checks the query parameters of a map/reduce view, with CouchDB's errors, for the HTTP view endpoint. */
 
 import { limits } from '../../config/config.ts';
 import { failure } from '../../errors/errors.ts';

@@ -39,7 +39,7 @@ describe('the memory for bodies', () => {
     expect([...small, large].flatMap(({ refusals }) => refusals)).toEqual([]);
   });
 
-  it('leaves room for others, however many bodies one tenant sends', () => {
+  it('leaves memory for others, however many bodies one tenant sends', () => {
     const memory = new RequestBodyMemoryLimiter(400_000);
     for (let body = 0; body < 3; body += 1) memory.reserveAtOnce(100_000, 'user:mallory');
     expect(() => memory.reserveAtOnce(20_000, 'user:mallory')).toThrow('bodyMemoryBytesMax');
@@ -56,7 +56,7 @@ describe('the memory for bodies', () => {
     new RequestBodyMemoryLimiter(400_000).reserveAtOnce(400_000, 'user:alone');
   });
 
-  it('has all its room again after what was refused or released', () => {
+  it('has all its memory again after what was refused or released', () => {
     const memory = new RequestBodyMemoryLimiter(50_000);
     for (let round = 0; round < 3; round += 1) {
       const one = sender(memory);

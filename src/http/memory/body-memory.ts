@@ -1,12 +1,13 @@
 /**
- * Limits how many bytes of request bodies a node holds in memory, for all requests together.
+ * Limits the memory that the bodies of all HTTP requests hold together; the readers in exchange/request-body.ts reserve
+ * it.
  *
- * Each body has its own limit, but a few dozen unfinished bodies could still fill the memory. When there is no room left, the
- * body whose sender has been silent for longest is refused. So clients that open many requests and send nothing lose before
- * those that send. Small bodies are left out; connectionsMax bounds them.
+ * Each body has its own limit, but a few dozen unfinished bodies could still fill the memory. When the limit is
+ * reached, the body whose sender has been silent for longest is refused. So clients that open many requests and send
+ * nothing lose before those that send. Small bodies are left out; connectionsMax bounds them.
  *
- * One tenant gets only a part of the room that the others leave, so some room stays free for the next one. A node has two such
- * memories: one for the bytes as they arrive, and one for the values that the parser makes of them.
+ * One tenant gets only a part of the memory that the others leave, so some stays free for the next one. A node has two
+ * such limiters: one for the bytes as they arrive, and one for the values that the parser makes of them.
  */
 
 import { failure, type TercetError } from '../../errors/errors.ts';
@@ -18,11 +19,10 @@ const smallBytesMax = 16_384;
 const retryAfterSeconds = 1;
 const tenantPart = 0.75;
 
-/** The memory of one request's body. */
 export interface BodyMemoryReservation {
-  /** Reports the present number of bytes. Calls `giveUp` of the bodies that have to make room, which may be this one. */
+  /** Reports the present number of bytes. Calls `giveUp` of the bodies that are evicted, which may be this one. */
   resize(bytes: number): void;
-  /** Marks the body as complete: it cannot be refused for lack of room any more. */
+  /** A complete body cannot be evicted any more. */
   complete(): void;
   release(): void;
 }
@@ -51,7 +51,7 @@ export class RequestBodyMemoryLimiter {
 
   /**
    * @param giveUp ends the reading of this body, whose share is then released
-   * @param tenant undefined for an admin or a peer, who may use all the room
+   * @param tenant undefined for an admin or a peer, who may use all the memory
    */
   reserve(giveUp: (error: TercetError) => void, tenant?: Tenant): BodyMemoryReservation {
     const body: ArrivingBody = { bytes: 0, tenant, giveUp };

@@ -1,4 +1,4 @@
-/** The members of a client's connection that limits rely on. A `net.Socket` has them, and so has exchange/client-connection.ts. */
+/** The interface of an HTTP client's connection, as the server's limits on connections, time and memory see it. */
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -11,7 +11,7 @@ export interface RequestResponsePair {
 export interface ClientSocket extends Duplex {
   readonly remoteAddress?: string | undefined;
   readonly bytesRead: number;
-  /** The newest request, answered or not. */
+  /** The newest request, answered or not. A plain `net.Socket` has none. */
   readonly latest?: RequestResponsePair | undefined;
   /** The request that does not have its whole answer yet. A connection has one at most. */
   readonly open?: RequestResponsePair | undefined;

@@ -1,6 +1,7 @@
 /**
- * Limits how many answers are compressed at once. Compressing needs memory, and threads that the disk needs too. When all
- * places are taken, further answers are sent uncompressed, which every client understands.
+ * Limits how many HTTP responses a node compresses with gzip at once; the code that sends responses asks it first.
+ * Compressing needs memory, and threads that the disk needs too. When all slots are taken, further answers are sent
+ * uncompressed, which every client understands.
  */
 
 const compressingMax = 16;
@@ -8,7 +9,7 @@ const compressingMax = 16;
 export class CompressionLimiter {
   #running = 0;
 
-  /** Takes a place, and returns a function that gives it back once. Undefined: all places are taken. */
+  /** Returns the function that frees the slot, to be called once. Undefined: all slots are taken. */
   tryAcquire(): (() => void) | undefined {
     if (this.#running >= compressingMax) return undefined;
     this.#running += 1;

@@ -1,5 +1,6 @@
 /**
- * Limits how many bytes of unread answers a node keeps in memory, for all clients together, and for how long.
+ * Limits the memory and the time that slow HTTP clients may take with unread responses. Every large or streamed
+ * response of the node is written through it.
  *
  * A connection gets an answer in pieces, and the next piece follows when the client has taken the last. Bytes that a slow
  * client has not taken wait in memory. When they exceed the limit, the tenant that holds most pays: the node cuts off its client
@@ -101,8 +102,9 @@ export class ResponseMemoryLimiter {
   }
 
   /**
-   * Hands on a few bytes after which the answer may be silent for long, as a feed is. The bytes need no turn, and count only
-   * while the client is behind. So the node never cuts off a client that has read everything and waits for news.
+   * Hands on a few bytes after which the answer may be silent for long, as a feed is. The bytes are not throttled, and
+   * count only while the client is behind. So the node never cuts off a client that has read everything and waits for
+   * changes.
    * @param beside bytes that the answer holds in addition while the client is behind
    */
   async writeAndRest({ response, target }: ResponseSink, pieces: readonly Uint8Array[], beside = 0): Promise<void> {

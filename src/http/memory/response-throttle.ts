@@ -1,12 +1,13 @@
 /**
- * Large answers take turns. Reading a document of some megabytes and handing it to its connection blocks the event loop for
- * some milliseconds, so a thousand such requests at once would delay all other clients for seconds.
+ * Spreads large HTTP responses over ticks of the event loop, for response-memory.ts. Reading a document of some
+ * megabytes and handing it to its connection blocks the event loop for some milliseconds, so a thousand such requests
+ * at once would delay all other clients for seconds.
  *
- *   event loop looks what has arrived → answers read and give out `bytesPerTickMax` → further ones wait, one goes on at each look
+ *   event loop polls for new requests → answers read and give out `bytesPerTickMax` → further ones wait, one goes on in each tick
  *                                     → writes and new small requests are served at once
  *
  * Time slices cannot do this job: an attachment is read in another thread, and takes memory long before it takes time. Tenants
- * have their turns in rotation, so a thousand answers of one user do not stand before one answer of another.
+ * are served in rotation, so a thousand answers of one user do not stand before one answer of another.
  */
 
 import type { ServerResponse } from 'node:http';
@@ -18,7 +19,7 @@ import type { ClientSocket } from './client-socket.ts';
 const bytesPerTickMax = 2_097_152;
 
 export class LargeResponseThrottle {
-  /** Bytes that were read and sent since the last look. */
+  /** Bytes that were read and sent since the last tick. */
   #bytes = 0;
   #isTickScheduled = false;
   readonly #waiting = new FairQueue<() => void>();
@@ -35,8 +36,8 @@ export class LargeResponseThrottle {
   }
 
   /**
-   * Undefined: the answer may go on at once, and has to do so in the same turn, since other answers get the same reply until
-   * bytes are counted. Otherwise resolves when the answer may go on, or when its client has gone.
+   * Undefined: the answer may go on at once, and has to do so in the same tick, since other answers get the same reply
+   * until bytes are counted. Otherwise resolves when the answer may go on, or when its client has gone.
    * @param bytes that the answer is going to read, if known
    */
   next(response: ServerResponse, bytes = 0): Promise<void> | undefined {

@@ -1,6 +1,7 @@
 /**
- * Access control, in one place. The routing table names a level for every endpoint, and the level is checked before its handler
- * runs. Handlers of documents add checks that depend on the document.
+ * Authenticates HTTP requests and checks their rights, for the router and the endpoints. The routing table names a
+ * level for every endpoint, and the level is checked before its handler runs. Handlers of documents add checks that
+ * depend on the document.
  *
  * In a database whose documents have rules of their own (`documentAccessHooksOf`, as in `_users`), everybody may address a single
  * document, and the hooks decide. Its lists are for admins.
@@ -35,7 +36,7 @@ export type ServerAccessLevel =
   | 'admin';
 
 export type DatabaseAccessLevel =
-  /** Changes of the people of a shared database. The leader checks the sender's right when it is the change's turn. */
+  /** Changes of the people of a shared database. The leader checks the sender's right when it applies the change. */
   | 'signed_in'
   /** Reads and writes of documents: members, or users that the hooks accept. */
   | 'document'
@@ -71,10 +72,7 @@ function credentialsOf(exchange: HttpExchange): RequestCredentials {
   };
 }
 
-/**
- * Sets the user of the request. A session in use is renewed, so that a live sync does not end with its cookie. @throws
- * TercetError `forbidden`
- */
+/** Renews a login in use, so that a live sync does not end with its cookie. @throws TercetError `forbidden` */
 export function setRequestPrincipal(exchange: HttpExchange, principal: Principal): void {
   const isOpenPeer = principal.by === 'peer' && exchange.services.node.isOpen === true;
   if (principal.by === 'admin-party' || isOpenPeer) requireLoopbackHost(exchange);
@@ -85,7 +83,7 @@ export function setRequestPrincipal(exchange: HttpExchange, principal: Principal
 }
 
 /**
- * A `Set-Cookie` value for this client. A cookie set over TLS is marked `Secure`. Its path is the proxy's prefix, so that two
+ * A `Set-Cookie` value for this client. A cookie set over TLS is `Secure`. Its path is the proxy's prefix, so that two
  * clusters behind one host name do not replace each other's sessions.
  */
 export function setCookieHeaderFor(exchange: HttpExchange, setCookie: string): string {

@@ -1,5 +1,6 @@
 /**
- * Keeps pages in a browser from using its owner's rights on a node.
+ * Protects a node from cross-site requests and DNS rebinding, by which a web page would use the rights of the browser's
+ * owner. The HTTP server and access control apply these checks before any handler:
  *
  * - A page of another origin may send simple requests without asking (CORS asks only before others). Such a request carries the
  *   browser's cookies, and some nodes need no credentials at all. Browsers name the page in `Origin`: a page that

@@ -1,6 +1,6 @@
 /**
- * A node may not have heard yet that a person has joined a shared database, or may write now. PouchDB ends its sync at a 403, and a
- * device sets its edits aside. So the node catches up with the leader before it refuses such a person.
+ * Makes a lagging node catch up with the leader before it denies a user access to a shared database; the HTTP router
+ * calls it. The user may just have got the right. PouchDB ends its sync at a 403, and a device sets its edits aside.
  */
 
 import { effectiveDatabaseRight, includesAccessRight } from '../../access/database-security.ts';
@@ -15,7 +15,7 @@ export function catchUpBeforeDenyingAccess(exchange: HttpExchange, name: string)
   const { principal, segments, services } = exchange;
   const { cluster, databases, sharing } = services;
   if (principal.isAdmin || principal.name === undefined || cluster === undefined) return undefined;
-  // Settling catches up for an unknown database, and takes a change of rights to the leader.
+  // Routing catches up for an unknown database, and takes a change of rights to the leader.
   if (!databases.has(name) || sharing?.mayBeShared(name) !== true || isCatalogChangeRequest(exchange)) return undefined;
   const isCreation = segments.length === 1 && exchange.method === 'PUT';
   const writes =

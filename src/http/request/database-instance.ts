@@ -1,7 +1,7 @@
 /**
- * `instance_start_time`: shows a long-running replicator that a database was deleted and created again, so that its checkpoints
- * do not count for the new one. In CouchDB it is the time of creation. Here it is a number of the same form, drawn when the
- * database is created and equal on all nodes, whose clocks may differ.
+ * Computes CouchDB's `instance_start_time` for database info and sync responses. It shows a replicator that a database
+ * was deleted and created again, so that old checkpoints do not count. In CouchDB it is the time of creation. Here it
+ * is a number of the same form that is equal on all nodes, whose clocks may differ.
  */
 
 import type { Database } from '../../database/database.ts';

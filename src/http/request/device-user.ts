@@ -1,3 +1,5 @@
+/** Refuses an offline device's HTTP request unless its user is the one signed in; the router and `_sync` check it. */
+
 import { failure } from '../../errors/errors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 

@@ -1,6 +1,6 @@
 /**
- * `Idempotency-Key` on writes of documents: a client whose answer was lost may send the request again, to any node, and it
- * takes effect once.
+ * Reads the HTTP header `Idempotency-Key` for the endpoints that write documents. A client whose response was lost may
+ * send the request again, to any node, and it takes effect once.
  *
  * The key enters the ids of the revisions that the request makes (database/writing/edited-revision.ts), and generated ids of documents,
  * so a repetition finds its earlier result. Each user has separate keys: an equal key of another user has no effect. Requests

@@ -1,5 +1,6 @@
 /**
- * Requests that the leader has to answer or to confirm: takes them there, waits for a leader, and explains why there is none.
+ * Forwards an HTTP request to the Raft leader, or waits for a read barrier, with retries through an election. The
+ * routing by strategy and the endpoints that change the cluster call it. It also explains why there is no leader.
  */
 
 import { leaderWaitTimeoutMs } from '../../config/config.ts';
@@ -146,7 +147,7 @@ export async function handleOrForwardToLeader(
 /**
  * A live feed waits for a leader as it waits for changes, since clients hold it open through elections: RxDB stops following a
  * database after one refusal. A lasting cause, such as a disk that takes no writes, is reported at once.
- * @throws TercetError at once for invalid parameters of a feed. The promise rejects only for trouble of the cluster.
+ * @throws TercetError at once for invalid parameters of a feed. The promise rejects only for a failure of the cluster.
  */
 export function awaitReadBarrier(
   exchange: HttpExchange,

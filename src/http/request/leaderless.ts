@@ -1,15 +1,14 @@
 /**
- * Prepares a request to a leaderless database: it needs a replica, and as many more as it asks for.
+ * Routes an HTTP request to a leaderless database, and applies its read or write quorum. strategy-routing.ts calls it.
  *
  *   PUT /carts/c1?w=3            Tercet-Quorum: w=3/3; n1,n2,n3       202 where fewer have it in time
  *   GET /carts/c1?r=2            Tercet-Consistency: quorum; r=2/3; n1,n3
  *   GET /carts/_all_docs         Tercet-Consistency: eventual; r=1/3; n1
  *   GET /carts/c1?coordinator=client  Tercet-Consistency: eventual; r=1/3; n1       the client asks the others itself
  *
- * A node without a replica forwards the request to one that has it, and so does a node whose replica is being filled with
- * lists and feeds. Only documents are read by quorum. Lists and feeds show a
- * single replica, and a list that asks for a quorum is refused. A node that cannot keep the requested promise refuses the
- * request.
+ * A node without a replica forwards the request to one that has it, and a bootstrapping replica forwards lists, feeds
+ * and writes. Only documents are read by quorum. Lists and feeds show a single replica, and a list that asks for a
+ * quorum is refused. A node that cannot keep the requested promise refuses the request.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -115,10 +114,7 @@ function isClientCoordinated({ query }: HttpExchange): boolean {
   throw parameters.invalid(`\`${name}\` is the client's own business where it coordinates.`);
 }
 
-/**
- * Terms for a client that coordinates: the request concerns this replica alone. No other replica is written to or asked, and no
- * hint is kept.
- */
+/** For a client that coordinates: no other replica is written to or asked, and no hint is kept. */
 function singleReplicaHandling(
   exchange: HttpExchange,
   placement: LeaderlessPlacement,
@@ -245,7 +241,7 @@ function heldBy(nodes: readonly string[]): SessionPosition {
   return { kind: 'holders', nodes };
 }
 
-/** Whether every quorum that can answer this read has a node that holds the data of the mark. */
+/** Whether every quorum that can answer this read has a node that holds the data up to this session position. */
 function isMetByQuorum(
   exchange: HttpExchange,
   { placement: { owners, settings }, requestedQuorum }: LeaderlessRead,

@@ -1,4 +1,4 @@
-/** Prepares a request to a multi-leader database: a write needs another node that will copy it. */
+/** The routing step for HTTP requests to a multi-leader database: a node that leaves the cluster refuses writes. */
 
 import { failure } from '../../errors/errors.ts';
 import type { ClusterServices } from '../../services/node-services.ts';

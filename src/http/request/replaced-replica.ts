@@ -1,7 +1,7 @@
 /**
- * A request is settled for one replica, and may wait long: for its session, an index, or another node. Meanwhile a switch of
- * strategy, the entry into a region or a fetched state can replace that replica. The request then begins anew, if nothing of it
- * has happened and its body is still there.
+ * Lets the router retry an HTTP request whose replica was replaced while the request waited for its session, an index
+ * or another node. A switch of strategy, the entry into a region or a snapshot can replace a replica. The request then
+ * begins anew, if nothing of it has happened and its body is still there.
  *
  * It begins anew on the node that its client asked. So a node that gets a request which was forwarded under a former strategy
  * sends it back (strategy-routing.ts): its own answer could show revisions and a feed that the client's node does not have.

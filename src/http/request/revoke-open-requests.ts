@@ -1,4 +1,7 @@
-/** Gives a request that stays open its grant, and ends the request with it. The rules and their numbers are in exchange/access-revocation.ts. */
+/**
+ * Registers an HTTP request that stays open, so that it is aborted when its user loses access. The router calls it. The
+ * numbered rules are in exchange/access-revocation.ts.
+ */
 
 import type { TercetError } from '../../errors/errors.ts';
 import type { AccessChangeListener } from '../../services/live-editing.ts';

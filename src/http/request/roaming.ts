@@ -1,6 +1,6 @@
 /**
- * For clients whose requests reach different nodes: before an answer says that a named revision is missing, this node fetches
- * it from the node whose feed has it.
+ * Fetches a named revision from a peer before an endpoint that reads documents reports it as missing. It serves clients
+ * whose requests reach different nodes, as behind a load balancer.
  */
 
 import type { Database } from '../../database/database.ts';

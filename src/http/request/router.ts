@@ -1,6 +1,7 @@
 /**
- * Finds the handler for a request. Three tables: endpoints of the node (`/_up`), of a database (`/db/_changes`), and of
- * a document; routes.ts fills them.
+ * The HTTP router: authenticates each request that http/app.ts passes in, checks its rights, and calls its handler.
+ * Three tables: endpoints of the node (`/_up`), of a database (`/db/_changes`), and of a document; routes.ts fills
+ * them.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -43,7 +44,6 @@ export interface DatabaseEndpoint {
   handle(exchange: HttpExchange, database: Database): Outcome;
 }
 
-/** Names a document and perhaps one of its attachments. */
 export interface DocumentOrAttachmentPath {
   readonly id: string;
   readonly attachment: string | undefined;
@@ -213,7 +213,7 @@ function isReading({ method }: HttpExchange): boolean {
   return method === 'GET' || method === 'HEAD';
 }
 
-/** A request that may read much waits for its turn before it reads anything. */
+/** A request that may read much waits for the response throttle before it reads anything. */
 function throttleAndDispatch(routes: HttpRouteTable, exchange: HttpExchange, name: string): Outcome {
   const { response, shared } = exchange;
   const pause = readWriteIntentOf(exchange) === 'read' ? shared.responseMemory.throttle(response) : undefined;
@@ -264,7 +264,7 @@ function onDatabase(
   const endpoint = selectEndpoint(exchange, methods, alsoAllowed);
   if (endpoint === undefined) return;
   authorizeDatabaseRequest(exchange, database, endpoint.level, readWriteIntentOf(exchange));
-  // Where hooks decide, the gate lets everybody pass. Only a user who posts one document may be writing his own.
+  // Where hooks decide, access control lets everybody pass. Only a user who posts one document may be writing his own.
   const { principal, segments } = exchange;
   const mayBeOwn = segments.length === 1 && principal.name !== undefined;
   exchange.hasRight = principal.isAdmin || mayBeOwn || documentAccessHooksOf(exchange, database) === undefined;

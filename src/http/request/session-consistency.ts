@@ -1,6 +1,7 @@
 /**
- * Sessions in multi-leader and leaderless databases: waits for the marks of `Tercet-After`, and gives the answer its
- * `Tercet-Position`. A read that would go back in time is refused. A write is taken anyway, and its answer repeats the marks.
+ * Gives HTTP clients of multi-leader and leaderless databases read-your-writes and monotonic reads, as a step of
+ * routing. It waits for the session positions in `Tercet-After`, and gives the response its `Tercet-Position`. A read
+ * that would go back in time is refused. A write is taken anyway, and its response repeats the positions.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -23,7 +24,7 @@ import { hasDatabaseAccessLevel, requireDatabaseAccessLevel } from './access-con
 export const sessionNotReachedMessage = 'This node has not got as far as Tercet-After says.';
 const nothingSent: ClientSessionPositions = { inLog: [], positions: [] };
 
-/** The marks of a request whose data this replica has, and the others. */
+/** The positions of a request whose data this replica has, and the others. */
 interface Progress {
   readonly reached: readonly SessionPosition[];
   readonly open: readonly SessionPosition[];
@@ -35,7 +36,7 @@ interface SessionStep {
   readonly access: ReadWriteIntent;
   /** The step of the database's strategy. */
   readonly route: () => RequestRoutingResult | Promise<RequestRoutingResult>;
-  /** Whether the request needs the data of this mark on this replica. Default: it does. */
+  /** Whether the request needs the data of this position on this replica. Default: it does. */
   readonly needsHere?: (sent: SessionPosition) => boolean;
 }
 
@@ -52,7 +53,7 @@ export function parseSessionHeader(
   throw failure('bad_request', reason, { subcode: 'session_unreadable' });
 }
 
-/** Makes no promise of its own for a request without marks. */
+/** Makes no promise of its own for a request without positions. */
 export function withSessionConsistency(
   exchange: HttpExchange,
   step: SessionStep,
@@ -129,7 +130,7 @@ async function reachAll(
   return { reached, open };
 }
 
-/** A mark in this replica's own feed includes all marks that the replica had reached before. */
+/** A position in this replica's own feed includes all positions that the replica had reached before. */
 function positionsOfResponse(
   visible: readonly SessionPosition[],
   { open, reached }: Progress,

@@ -1,11 +1,11 @@
 /**
- * Prepares a request to a single-leader database: a write needs the leader, a read needs the consistency that it asks for. A
- * node that cannot keep that promise refuses the request.
+ * Routes an HTTP request to a single-leader database, for strategy-routing.ts: a write needs the leader, and a read
+ * waits for the consistency that it asks for. A node that cannot keep that promise refuses the request.
  *
  *   PUT /ledger/e1?ack=sync&receipt=true        here where this node leads, else taken to the leader or refused
  *   GET /ledger/e1?consistency=session          with Tercet-After: a position that an earlier answer has told
  *
- * Upkeep of one replica (compaction) needs neither.
+ * Maintenance of one replica (compaction) needs neither.
  */
 
 import { formatOnBehalfOfHeader } from '../../access/on-behalf-of.ts';

@@ -1,7 +1,7 @@
 /**
- * Prepares a request to a database, by the strategy of that database, before its handler runs.
+ * Routes an HTTP request by the replication strategy of its database. The router calls it before the handler.
  *
- *     is it here? ─► does it change what the group knows of it? then the leader answers ─► is it whole here? ─► the step of its strategy
+ *     is the database here? ─► a change of the catalog goes to the leader ─► is the replica ready? ─► the strategy's step
  *
  * Each step returns the {@link RequestHandlingOptions} for the handler, or reports that another node has answered.
  */
@@ -114,7 +114,7 @@ function routeToKnownDatabase(
       route: () => defaultRequestHandling,
     });
   exchange.routedReference = replication.reference;
-  // The other node chose this one under a former strategy, and settles the request anew when it gets this refusal.
+  // The other node chose this one under a former strategy, and routes the request anew when it gets this refusal.
   if (replication.past !== undefined && Number(exchange.header(routedDatabaseReferenceHeader)) < replication.reference)
     throw databaseSwitchedError();
   // If the log carries all writes of the database, this is a write like any other.
@@ -146,7 +146,7 @@ function mustHaveStrategy(exchange: HttpExchange, database: Database, present: R
   throw failure('bad_request', `This request needs a ${needed} database, not a ${present} one.`);
 }
 
-/** Another database may have the name after the wait, so the request is settled from the start. */
+/** Another database may have the name after the wait, so the request is routed from the start. */
 async function routeOnceReady(
   exchange: HttpExchange,
   cluster: ClusterServices,
@@ -154,7 +154,7 @@ async function routeOnceReady(
 ): Promise<RequestRoutingResult> {
   const { services, shared } = exchange;
   await retryIfLiveFeed(exchange, cluster, async () => {
-    // A node that is being stopped will not become whole. This error also ends the patience of a feed.
+    // A node that is being stopped will not become ready. This error also ends the retries of a feed.
     if (shared.connections.isLeaving) throw failure('still_filling', 'This node is being stopped: ask another one.');
     await services.readiness?.admit(name, accessKindOf(exchange));
   });
@@ -175,13 +175,12 @@ export function isCatalogChangeRequest({ method, segments }: HttpExchange): bool
   return (loggedSettings.has(second) || sharingEndpoints.has(second)) && (method === 'PUT' || method === 'POST');
 }
 
-/** Whether a request changes the people or the invitations of a database. */
 export function isSharingChangeRequest(exchange: HttpExchange): boolean {
   return sharingEndpoints.has(exchange.segments[1] ?? '') && isCatalogChangeRequest(exchange);
 }
 
 export function readWriteIntentOf({ method, segments, takeOver }: HttpExchange): ReadWriteIntent {
-  // An editor reads and writes for hours. Its page does that by itself.
+  // An editor reads and writes for hours. Its live document does that by itself.
   if (takeOver !== undefined) return 'neither';
   const second = segments[1] ?? '';
   switch (method) {

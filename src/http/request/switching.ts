@@ -1,7 +1,7 @@
 /**
- * Lets a request wait while its database is closed for a switch to another strategy.
+ * Holds an HTTP request back for the router while its database is closed for a switch of replication strategy.
  *
- *     a write   waits for the outcome, and is then settled under the strategy that is in force
+ *     a write   waits for the outcome, and is then routed under the strategy that is in force
  *     a read    goes on, after a barrier: another node may have acknowledged a write to the successor already
  *
  * A request that had begun before, and meets the gate or a retired replica, begins anew (replaced-replica.ts).
@@ -16,7 +16,7 @@ import { hasLargeRequestBody } from '../exchange/request-body.ts';
 import { awaitReadBarrier } from './leader-forwarding.ts';
 import { readWriteIntentOf } from './strategy-routing.ts';
 
-/** @param attempt settles the request and answers it */
+/** @param attempt routes the request and answers it */
 export async function handleDuringStrategySwitch(
   exchange: HttpExchange,
   cluster: ClusterServices,

@@ -1,4 +1,4 @@
-/** `Tercet-Trace: on`: begins the trace of a write, and notes the steps that go over HTTP. */
+/** Starts the trace of a write that has the header `Tercet-Trace: on`, and records its HTTP hops, for the router. */
 
 import { requireServerAdmin } from '../../access/database-security.ts';
 import { failure } from '../../errors/errors.ts';
@@ -7,10 +7,7 @@ import { readWriteIntentOf } from './strategy-routing.ts';
 
 export const traceRequestHeader = 'tercet-trace';
 
-/**
- * @param document the id in the path; empty when it has none
- * @throws TercetError `bad_request`, `unauthorized`
- */
+/** @param document the id in the path; empty when it has none @throws TercetError `bad_request`, `unauthorized` */
 export async function beginWriteTrace(exchange: HttpExchange, document: string): Promise<void> {
   const { principal, request, segments, services } = exchange;
   const { traces } = services;

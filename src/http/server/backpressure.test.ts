@@ -73,12 +73,12 @@ describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
     const { client, server } = await connected();
     client.write(flood);
     const [request] = await once(server, 'request');
-    // A server that goes on reading takes at least 16 KB in each turn.
+    // A server that goes on reading takes at least 16 KB in each tick.
     for (let tick = 0; tick < 200; tick += 1) await nextTick();
     return request;
   }
 
-  it('each of a thousand requests in one read has a turn of its own', async () => {
+  it('each of a thousand requests in one read has a tick of its own', async () => {
     const ticks: number[] = [];
     let tick = 0;
     const { client } = await connected((_request, response) => {
@@ -90,7 +90,7 @@ describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
     expect(new Set(ticks).size).toBeGreaterThan(900);
   });
 
-  it('bodies that arrive together and keep the main thread busy leave turns to others', async () => {
+  it('bodies that arrive together and keep the main thread busy leave ticks to others', async () => {
     const body = 'x'.repeat(10_000);
     const ticks: number[] = [];
     let tick = 0;

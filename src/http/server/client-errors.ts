@@ -1,6 +1,6 @@
 /**
- * Answers bytes that Node's parser refuses before any handler runs. The answer is written by hand, in the same shape as every
- * other error.
+ * Answers malformed HTTP that Node's parser refuses before any handler runs; the HTTP server and its time-outs call it.
+ * The answer is written by hand, in the same shape as every other error.
  */
 
 import type { Duplex } from 'node:stream';
@@ -42,7 +42,7 @@ export function respondToHttpParseError(
   } else endSocketWithError(clock, socket, error);
 }
 
-/** A body that never ends leaves no room for another request, and its handler writes nothing until the end. */
+/** A body that never ends is followed by no other request, and its handler writes nothing until the end. */
 function isOnlyBeingRead({ request, response }: RequestResponsePair): boolean {
   return !request.complete && !response.headersSent && request.listenerCount('data') > 0;
 }

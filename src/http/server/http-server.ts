@@ -1,5 +1,6 @@
 /**
- * Turns connections into requests. It uses only documented interfaces of Node, and test/tidy/node-rules.ts holds that:
+ * A node's HTTP server, which http/app.ts creates: it turns connections into requests. It uses only documented
+ * interfaces of Node, which test/tidy/node-rules.ts checks:
  *
  *     port (listener.ts) ──► socket ──► ClientConnection ──► `node:http` ──► the handler, or a peer's stream
  *     in-process.ts      ──► stream ──┘                          └── client-errors.ts

@@ -1,6 +1,6 @@
 /**
- * Ends connections that have no open request: after `headerTimeMsMax` if the head of a request is due, and otherwise after
- * {@link httpKeepAliveMs}. Node does this only for a server that has a port of its own. One timer serves all connections.
+ * Closes the HTTP server's connections that have no open request: after `headerTimeMsMax` if a request's head is due,
+ * and otherwise after {@link httpKeepAliveMs}. Node does this only for a server with a port of its own.
  */
 
 import { failure } from '../../errors/errors.ts';
@@ -10,7 +10,6 @@ import type { ClientConnection } from '../exchange/client-connection.ts';
 import type { RequestResponsePair } from '../memory/client-socket.ts';
 import { endSocketWithError } from './client-errors.ts';
 
-/** How long a connection stays open without a request. */
 export const httpKeepAliveMs = 75_000;
 /** A request that was sent at the last moment which the answer named is still on its way then. */
 const lateRequestMs = 1_000;
@@ -47,7 +46,8 @@ export class IdleConnectionTimeouts {
   #checkTimeouts(): 'again' | 'done' {
     const nowMs = this.#clock.monotonic();
     const late = [...this.#waits].filter(([connection, wait]) => this.#isLate(connection, wait, nowMs));
-    // A node that was paused or overloaded has to read what arrived in time. Two turns include one look at all connections.
+    // A node that was paused or overloaded has to read what arrived in time. Two ticks include one poll of all
+    // connections.
     if (late.length > 0) setImmediate(() => setImmediate(() => this.#end(late, nowMs)));
     return this.#waits.size > 0 ? 'again' : 'done';
   }

@@ -1,6 +1,6 @@
 /**
- * Requests that reach a node's server without a socket. Each travels as HTTP over a pair of streams in memory, so limits, rights
- * and errors are those of the port.
+ * A `fetch` that reaches a node's HTTP server without a socket, for programs that embed the node. Each travels as HTTP
+ * over a pair of streams in memory, so limits, rights and errors are those of the port.
  */
 
 import { type IncomingMessage, request as send } from 'node:http';
@@ -121,7 +121,7 @@ function responseOf(answer: IncomingMessage, method: string, signal: AbortSignal
   return new Response(body, { status, statusText, headers });
 }
 
-/** One end of a connection in memory, with the members of a socket that the server uses. A slow reader holds the writer up. */
+/** One end of a connection in memory, with the properties of a socket that the server uses. A slow reader holds the writer up. */
 class MemorySocket extends Duplex {
   readonly remoteAddress: string;
   other: MemorySocket = this;
@@ -135,7 +135,8 @@ class MemorySocket extends Duplex {
 
   override _write(chunk: Buffer, _encoding: string, done: (error?: Error) => void): void {
     const { other } = this;
-    // Bytes arrive in a later turn, as from a socket. A loop of requests would otherwise keep the node's timers from running.
+    // Bytes arrive in a later tick, as from a socket. A loop of requests would otherwise keep the node's timers from
+    // running.
     setImmediate(() => {
       if (other.destroyed || this.destroyed) return done();
       other.bytesRead += chunk.length;

@@ -1,6 +1,6 @@
 /**
- * The port of a node. With a certificate it takes both protocols, so it looks at the first byte of each connection: a TLS
- * handshake begins with 22, and an HTTP request with a letter.
+ * The TCP listener of a node's HTTP server (http-server.ts). With a certificate it takes both TLS and plain HTTP, so it
+ * looks at the first byte of each connection: a TLS handshake begins with 22, and an HTTP request with a letter.
  *
  *   TLS           ──► handshake ──► `onReady`
  *   HTTP          ──► without a certificate, or where TLS is optional: `onReady` at once

@@ -1,6 +1,7 @@
 /**
- * Tells which protocol a request wants its connection for. The server has no listener for `upgrade`, so Node parses every such
- * request as an ordinary one, and an editor passes the same checks as everybody.
+ * Tells the HTTP server whether a request asks to upgrade to a peer's stream or to an editor's WebSocket. The server
+ * has no listener for `upgrade`, so Node parses every such request as an ordinary one, and an editor passes the same
+ * checks as everybody.
  */
 
 import type { IncomingMessage } from 'node:http';

@@ -1,5 +1,6 @@
 /**
- * How the cluster's leader brings a switch to its end. It waits until the copies are near, and then tries:
+ * The pure protocol by which the cluster's leader switches a live database to another replication strategy.
+ * switch-manager.ts drives it. The leader waits until the copies have nearly caught up, and then tries the cutover:
  *
  *     leader                          n1, the base           n2
  *     close ═══ committed ═══════►    holds writes back      holds writes back
@@ -12,7 +13,7 @@
  * The law: the new database has every write that the old one acknowledged, and its replicas begin equal.
  *
  * 1. No node is asked for its end before all gates are shut. A write that passed one node's gate may still reach other replicas.
- * 2. Every node with documents answers every question of the try. Silence ends the try.
+ * 2. Every node with documents answers every request of the try. Silence ends the try.
  * 3. Only the log opens a gate. A node that opened by its clock could acknowledge a write after `succeed`.
  * 4. A leader reopens a database that it finds closed, because it does not know for how long writes have waited.
  *
@@ -76,7 +77,7 @@ export type StrategySwitchEffect<To extends StrategyPlacement> =
       readonly request: StrategySwitchStepRequest;
       readonly timeoutMs: number;
     }
-  /** Resume when the entry is applied here, or when it has failed. The next look shows what came of it. */
+  /** Resume when the entry is applied here, or when it has failed. The next `look` shows what came of it. */
   | { readonly kind: 'log'; readonly command: StrategySwitchCommand<To> };
 
 export interface StrategySwitchEffectResults<To extends StrategyPlacement> {

@@ -1,15 +1,18 @@
-/** The questions that the cluster's leader asks during a switch, how a node stands, and what holds a switch up. */
+/**
+ * The requests and node statuses of a switch of replication strategy, and pure functions that derive from them the base
+ * replica, the backlog and the blockers. The leader's protocol (switch-leader.ts) and its driver use them.
+ */
 
 import { formatDiskSize } from '../../../errors/format-size.ts';
 import type { FeedPosition } from '../../../replication/feed-position.ts';
 import { isReplicaHolder, type StrategyPlacement } from '../../../replication/switch-state.ts';
 
 /**
- * A node answers each question with its standing, once it has done what the question says. It gives no answer to a question
- * whose `close` is over.
+ * A node answers each request with its status, once it has done what the request says. It refuses a request whose
+ * `close` is over. The values of `op` are sent between nodes.
  */
 export type StrategySwitchStepRequest =
-  /** Answer at once. */
+  /** Report the status at once. */
   | { readonly op: 'standing' }
   /**
    * Apply the log through this `close`, and wait until the writes that passed the gate have ended. A write that was proposed to a
@@ -21,17 +24,16 @@ export type StrategySwitchStepRequest =
    * read barrier. A node that starts with a `close` in force behaves as if it had been asked this.
    */
   | { readonly op: 'end'; readonly closed: number }
-  /** To the base: take what these feeds have up to these places, and nothing after you have answered. */
+  /** To the base: take what these feeds have up to these positions, and nothing after you have answered. */
   | { readonly op: 'gather'; readonly closed: number; readonly ends: readonly FeedEndPosition[] }
-  /** Bring your copy to this place, on disk. A node that has the base's feed itself brings its replica there. */
+  /** Bring your copy to this position, on disk. A node that has the base's feed itself brings its replica there. */
   | { readonly op: 'reach'; readonly closed: number; readonly at: FeedPosition };
 
 export interface FeedEndPosition extends FeedPosition {
-  /** A node that has the feed up to this place. */
+  /** A node that has the feed up to this position. */
   readonly node: string;
 }
 
-/** How far a replica or a copy is. */
 export interface ReplicaPositionAndCounts extends FeedPosition {
   /** Any text that is equal for equal replicas, such as their numbers of documents and deletions. */
   readonly counters: string;
@@ -47,13 +49,13 @@ export interface StrategySwitchNodeStatus {
   readonly bytes: number;
   /** Undefined: the node cannot tell. */
   readonly freeBytes?: number | undefined;
-  /** The disk refuses writes for lack of room. */
+  /** The disk refuses writes for lack of space. */
   readonly isFull?: boolean | undefined;
   /** The size of the records that the copy has got so far. */
   readonly bytesCopied?: number | undefined;
   /** At the base: the changes of other feeds that it has yet to gather. */
   readonly changesToGather?: number | undefined;
-  /** Why the switch has to wait for this node. Continues a sentence that begins with its name. */
+  /** Why the switch has to wait for this node. Continues a sentence that begins with its name. The key is sent between nodes. */
   readonly hindrance?: string | undefined;
   /** The node fails to get data from another one. The leader does not wait long for that. */
   readonly isStuck?: boolean | undefined;
@@ -125,7 +127,7 @@ export function nodesNeedingSwitchCopy(
   );
 }
 
-/** What a node has of the base's feed: its replica, its copy, or nothing. */
+/** The position of the node's replica or of its copy, whichever has the base's feed. Undefined: neither has. */
 export function positionInBaseFeed(
   { copy, own }: Pick<StrategySwitchNodeStatus, 'own' | 'copy'>,
   base: string,
