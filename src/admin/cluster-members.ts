@@ -181,9 +181,9 @@ function retryChange<Result>(
   progress: CliProgressReporter,
   shouldRetry: (response: ErrorResponse) => boolean,
 ): Promise<Result> {
-  return retryNodeRequestWhile(change, ({ answer: response }) => {
-    if (response === undefined || !shouldRetry(response)) return false;
-    progress.show(response.reason.replace(' Nothing was changed; ask again.', ''));
+  return retryNodeRequestWhile(change, ({ answer }) => {
+    if (answer === undefined || !shouldRetry(answer)) return false;
+    progress.show(answer.reason.replace(' Nothing was changed; ask again.', ''));
     return true;
   }).finally(() => progress.clear());
 }

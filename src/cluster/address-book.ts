@@ -65,7 +65,7 @@ export class NodeAddressBook {
     this.#self = self;
     this.#ownUrl = url;
     this.#fixed = urlsByName(fixed);
-    this.#learned = new Map(urlsByName(learned));
+    this.#learned = urlsByName(learned);
     this.#isJoining = learned.length > 0;
     this.#known = this.#computeKnown();
   }
@@ -107,10 +107,10 @@ export class NodeAddressBook {
   setMembers(members: readonly KnownMember[], leftBehind: readonly KnownMember[] = []): void {
     const names = members.filter(({ kind }) => kind !== 'witness').map(({ name }) => name);
     if (names.join() !== this.#replicaNodes.join()) this.#replicaNodes = names;
-    this.#members = urlsOfMembers(members);
+    this.#members = urlsByName(members);
     this.#memberNames = members.map(({ name }) => name);
     if (this.#memberNames.includes(this.#self)) this.#isJoining = false;
-    this.#leftBehind = urlsOfMembers(leftBehind);
+    this.#leftBehind = urlsByName(leftBehind);
     for (const { name } of members) this.#invited.delete(name);
     this.#refresh();
   }
@@ -170,12 +170,8 @@ export class NodeAddressBook {
   }
 }
 
-function urlsOfMembers(members: readonly KnownMember[]): ReadonlyMap<string, string> {
-  return urlsByName(members.flatMap(({ name, url }) => (url === undefined ? [] : [{ name, url }])));
-}
-
-function urlsByName(peers: readonly PeerNode[]): ReadonlyMap<string, string> {
-  return new Map(peers.map(({ name, url }) => [name, url]));
+function urlsByName(nodes: readonly KnownMember[]): Map<string, string> {
+  return new Map(nodes.flatMap(({ name, url }) => (url === undefined ? [] : [[name, url]])));
 }
 
 function peerOf([name, url]: readonly [string, string]): PeerNode {

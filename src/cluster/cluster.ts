@@ -149,7 +149,8 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
 
   /** False for a witness, which keeps none of the group's databases. */
   hasDocuments(): boolean {
-    return !this.#isWitness();
+    const { id, members } = this.#group.status();
+    return !members.some((member) => member.id === id && member.kind === 'witness');
   }
 
   knowsLeader(): boolean {
@@ -239,11 +240,8 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
       const ranked = this.#context.placeOwners({ identity, nodes, n: nodes.length });
       return [...new Set([...staying, ...ranked])].slice(0, n);
     };
-    return assignInitialReplicaOwners(requested, {
-      identity: clusterWideDatabaseIdentityOf(this.#databases, name),
-      members,
-      place,
-    });
+    const identity = clusterWideDatabaseIdentityOf(this.#databases, name);
+    return assignInitialReplicaOwners(requested, { identity, members, place });
   }
 
   appliedThrough(index: number, timeoutMs: number): Promise<void> {
@@ -357,11 +355,6 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
     const { reference } = this.#databases.replication(name);
     if (reference === undefined) throw databaseNotFoundError();
     return reference;
-  }
-
-  #isWitness(): boolean {
-    const { id, members } = this.#group.status();
-    return members.some((member) => member.id === id && member.kind === 'witness');
   }
 
   async #pollVotersForLeader(voters: readonly string[]): Promise<ReadonlyMap<string, string | null>> {

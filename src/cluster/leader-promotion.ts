@@ -82,7 +82,10 @@ export async function promoteSelfToLeader(
   const outcome = await (force
     ? electOrForce(group, { mayBeElected: needlessForceError !== undefined, staying }, pollLeaders)
     : group.promote());
-  if (outcome === 'no_voter') throw failure('precondition_failed', noLongerVoterMessage(self));
+  if (outcome === 'no_voter') {
+    const reason = `${self} is no voter as the cluster has it now: see who the members are, and name one.`;
+    throw failure('precondition_failed', reason);
+  }
   const ok = outcome === 'elected' || outcome === 'already_leader';
   return { ok, outcome, ...plan, leader: group.status().leader };
 }
@@ -239,11 +242,6 @@ function errorIfNoCandidate(status: RaftNodeStatus, surveyed: SurveyResult): Ter
 
 function isRespondingVoter({ answers, kind }: RaftMemberProbeResult): boolean {
   return answers && kind === 'voter';
-}
-
-/** For a node that has not heard yet that it is no voter any more. */
-function noLongerVoterMessage(self: string): string {
-  return `${self} is no voter as the cluster has it now: see who the members are, and name one.`;
 }
 
 /** Refuses to force where an ordinary promotion is enough. Undefined: only forcing helps. */

@@ -227,10 +227,8 @@ export class ClusterMembershipAdmin implements ClusterMembershipService {
       return { ...this.#describeMember(name), warning };
     }
     if (members.filter(({ kind }) => kind !== 'learner').length !== 2) return this.#describeMember(name);
-    return {
-      ...this.#describeMember(name),
-      warning: 'The cluster has two voters and needs both. Add a third one, or a witness.',
-    };
+    const warning = 'The cluster has two voters and needs both. Add a third one, or a witness.';
+    return { ...this.#describeMember(name), warning };
   }
 
   #describeMember(name: string): AddedClusterMember {

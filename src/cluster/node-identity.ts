@@ -75,11 +75,8 @@ export async function openNodeIdentity(context: NodeIdentityContext): Promise<No
     // The option may stay in a script or a container's definition. A second separation would drop nodes that have joined since.
     const isSeparated = separatedAt !== undefined && !(await detectCopiedDataDirectory(separatedAt, place));
     if (copy === 'new-cluster' && !isSeparated) {
-      const ownCluster = {
-        clusterUuid: randomBytes(16).toString('hex'),
-        cookieSecret: randomBytes(32).toString('hex'),
-      };
-      return { ...ownCluster, mustSeparate: true };
+      const clusterUuid = randomBytes(16).toString('hex');
+      return { clusterUuid, cookieSecret: randomBytes(32).toString('hex'), mustSeparate: true };
     }
     if (stored.place !== undefined && copy === undefined) {
       const facts = { before: stored.place, now: place };
@@ -204,15 +201,8 @@ async function readIdentityFile(path: string): Promise<StoredIdentity | undefine
 
 function parseIdentityFile(text: string): StoredIdentity | undefined {
   try {
-    const {
-      node,
-      clusterUuid,
-      cookieSecret,
-      learned = [],
-      place,
-      separatedAt,
-      bornAt,
-    } = JSON.parse(text) as Partial<Record<string, unknown>>;
+    const fields = JSON.parse(text) as Partial<Record<string, unknown>>;
+    const { node, clusterUuid, cookieSecret, learned = [], place, separatedAt, bornAt } = fields;
     const hasRequiredFields =
       typeof node === 'string' && typeof clusterUuid === 'string' && typeof cookieSecret === 'string';
     if (!hasRequiredFields || !uuidPattern.test(clusterUuid) || !arePeers(learned)) return undefined;

@@ -111,14 +111,11 @@ export class NodeRemovalDriver implements NodeRemovalService {
         );
       }
       case 'survey':
-        return this.#ownedBy(node, effect);
+        return this.#ownedBy(node, effect.asksOwners);
     }
   }
 
-  async #ownedBy(
-    node: string,
-    { asksOwners }: { readonly asksOwners: boolean },
-  ): Promise<readonly OwnedLeaderlessDatabase[]> {
+  async #ownedBy(node: string, asksOwners: boolean): Promise<readonly OwnedLeaderlessDatabase[]> {
     const { databases, leaderless, members, ownersWanted } = this.#context;
     const wanted = ownersWanted();
     const kinds = new Map(members().map(({ kind, name }) => [name, kind]));
@@ -258,7 +255,6 @@ function formatBacklogs(backlogs: readonly ReplicaBacklog[]): string {
     const why = error === undefined ? '' : ` (${error})`;
     return of === 0 ? `${database}${why}` : `${node} lacks ${changes} of ${of} changes of ${database}${why}`;
   });
-  return (
-    texts.join('; ') + (backlogs.length > listedBacklogsMax ? `, and ${backlogs.length - listedBacklogsMax} more` : '')
-  );
+  const more = backlogs.length - texts.length;
+  return texts.join('; ') + (more > 0 ? `, and ${more} more` : '');
 }

@@ -14,6 +14,9 @@ import type { Cluster } from './cluster.ts';
 import { syncPeerLinksWithMembers } from './member-links.ts';
 import { type SystemDatabaseCreatorContext, startSystemDatabaseCreator } from './system-databases.ts';
 
+/** Far less than the ticks after which a node elects, because clocks drift and each side may begin to count within a tick. */
+const leaseTicksMax = 8;
+
 export interface OpenClusterLogOptions extends ReplicatedLogContext {
   readonly diskUuid: string;
   readonly peers: readonly string[];
@@ -62,6 +65,8 @@ export async function openClusterLog(
       log.warn({ name, newName }, 'a database of this node alone gave its name to one of the cluster'),
   });
   const held = { self: options.self, store, databases, catalog, log, group: () => replicated.group };
+  const leaseTicks = options.readLease ? leaseTicksMax : 0;
+  const raft: RaftOptions = { ...raftGroupDefaults.raft, leaderChoice: options.leaderChoice, leaseTicks };
   const group = await replicated.open({
     diskUuid,
     peers,
@@ -76,7 +81,7 @@ export async function openClusterLog(
     stateMachine: catalog,
     planInstall: (arrival) => planClusterSnapshotInstall(held, arrival),
     onRecovered: options.openRecovery(catalog),
-    settings: { raft: raftOptions(options), ...options.settings },
+    settings: { raft, ...options.settings },
   });
   const stopFollowing = syncPeerLinksWithMembers(group, options);
   const systemDatabases = await startSystemDatabaseCreator({ ...options, cluster, group });
@@ -85,12 +90,4 @@ export async function openClusterLog(
     return systemDatabases.close();
   };
   return { catalog, group, close };
-}
-
-/** Far less than the ticks after which a node elects, because clocks drift and each side may begin to count within a tick. */
-const leaseTicksMax = 8;
-
-function raftOptions({ leaderChoice, readLease }: OpenClusterLogOptions): RaftOptions {
-  const { raft } = raftGroupDefaults;
-  return { ...raft, leaderChoice, leaseTicks: readLease ? leaseTicksMax : 0 };
 }

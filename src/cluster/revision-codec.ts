@@ -98,22 +98,15 @@ export function decodeWireRevision(reader: ByteReader): { revision: FullRevision
   if (first === undefined || start < ids.length) throw new MalformedMessageError('a revision without its path');
   const attachments = (flags & flag.attachments) === 0 ? [] : attachmentsShape.decode(reader.bytes(reader.u32()));
   const revision: Revision = formatRevisionId(start, first);
-  const parents = (flags & flag.parents) === 0 ? undefined : readParents(reader);
+  const parents = (flags & flag.parents) === 0 ? undefined : (reader.utf8s(reader.u16()) as Revision[]);
   const stamp =
     (flags & flag.stamp) === 0 ? undefined : { ms: reader.u48(), counter: reader.u16(), node: reader.utf8() };
-  const fieldVersions = (flags & flag.fieldVersions) === 0 ? undefined : readText(reader);
+  const fieldVersions =
+    (flags & flag.fieldVersions) === 0 ? undefined : Buffer.from(reader.bytes(reader.u32())).toString();
   const deleted = (flags & flag.deleted) !== 0;
   const body = reader.bytes(reader.u32());
   return {
     revision: { id, revision, deleted, body, attachments, path: { start, ids }, parents, stamp, marks: fieldVersions },
     hasFullPath: (flags & flag.fullPath) !== 0,
   };
-}
-
-function readText(reader: ByteReader): string {
-  return Buffer.from(reader.bytes(reader.u32())).toString();
-}
-
-function readParents(reader: ByteReader): readonly Revision[] {
-  return reader.utf8s(reader.u16()) as Revision[];
 }

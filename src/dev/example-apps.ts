@@ -39,12 +39,8 @@ const contentTypes: Readonly<Record<string, string>> = {
 };
 
 /** @returns the apps with their addresses; none when they are not built. They are served until the process ends. */
-export async function serveExampleApps({
-  directory,
-  port,
-  nodes,
-  invitation,
-}: ExampleAppServerOptions): Promise<readonly ExampleAppLink[]> {
+export async function serveExampleApps(options: ExampleAppServerOptions): Promise<readonly ExampleAppLink[]> {
+  const { directory, port, nodes, invitation } = options;
   const names = listBuiltExampleApps(directory);
   if (names.length === 0) return [];
   const server = createServer((request, response) => {

@@ -194,14 +194,7 @@ const numberWords: ReadonlyMap<number, string> = new Map([
 export function formatDevClusterGuide(guide: DevClusterGuide): string {
   const roleOf = (name: string) =>
     guide.leader === undefined ? 'nobody leads' : name === guide.leader ? 'leads' : 'follows';
-  const rows = guide.nodes.map(({ name, url, region, pid, data }) => [
-    name,
-    url,
-    region,
-    String(pid),
-    roleOf(name),
-    data,
-  ]);
+  const rows = guide.nodes.map(({ name, url, region, pid, data }) => [name, url, region, `${pid}`, roleOf(name), data]);
   const steps = buildTutorialSteps(guide).map(
     ({ title, lines }, index) => `${index + 1}. ${title}\n\n${lines.map((line) => `   ${line}`).join('\n')}\n`,
   );

@@ -22,22 +22,17 @@ const unknownMsMax = 5_000;
 const stopMsMax = 30_000;
 const pollMs = 100;
 
+type OnOrphan = (name: string, pid: number) => void;
+
 /**
  * Resolves once no process uses the data of any node. `onOrphan` is called for each node that is told to stop.
  * @throws OptionsError when another `tercet dev` runs here, or an unknown process holds a directory
  */
-export async function stopOrphanedDevNodes(
-  directory: DevClusterDirectory,
-  onOrphan: (name: string, pid: number) => void,
-): Promise<void> {
+export async function stopOrphanedDevNodes(directory: DevClusterDirectory, onOrphan: OnOrphan): Promise<void> {
   for (const name of directory.nodes) await release(directory, name, onOrphan);
 }
 
-async function release(
-  directory: DevClusterDirectory,
-  name: string,
-  onOrphan: (name: string, pid: number) => void,
-): Promise<void> {
+async function release(directory: DevClusterDirectory, name: string, onOrphan: OnOrphan): Promise<void> {
   const data = join(directory.path, name);
   const foundAt = performance.now();
   let signalledPid: number | undefined;

@@ -16,7 +16,7 @@ export interface SampleCalendarEvent {
   /** `YYYY-MM-DD`. */
   readonly date: string;
   readonly country: string;
-  readonly [member: string]: unknown;
+  readonly [field: string]: unknown;
 }
 
 /** The events of three years around `year`, or of the three nearest that the file has. */
@@ -45,19 +45,11 @@ export function yearOfCalendarEvent(event: SampleCalendarEvent): number {
   return Number(event.date.slice(0, 4));
 }
 
-interface LedgerEntry {
-  readonly _id: string;
-  readonly from: string;
-  readonly to: string;
-  readonly amount_cents: number;
-  readonly note: string;
-}
-
 const accounts = ['anna', 'bakery', 'bruno', 'chen', 'rent', 'salary'] as const;
 const notes = ['bread', 'the flat', 'a loan', 'work in March', 'the concert'] as const;
 const entryCount = 36;
 
-export function sampleLedgerEntries(): readonly LedgerEntry[] {
+export function sampleLedgerEntries() {
   return Array.from({ length: entryCount }, (_, index) => ({
     _id: `entry-${String(index + 1).padStart(4, '0')}`,
     from: accounts[index % accounts.length]!,
@@ -68,15 +60,10 @@ export function sampleLedgerEntries(): readonly LedgerEntry[] {
   }));
 }
 
-interface Cart {
-  readonly _id: string;
-  readonly items: readonly string[];
-}
-
 const goods = ['bread', 'milk', 'apples', 'coffee', 'soap', 'rice'] as const;
 const owners = ['anna', 'bruno', 'chen', 'dana', 'emil'] as const;
 
-export function sampleCarts(): readonly Cart[] {
+export function sampleCarts() {
   return owners.map((owner, index) => ({
     _id: `cart-${owner}`,
     items: goods.slice(index, index + 1 + (index % 3)),

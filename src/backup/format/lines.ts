@@ -49,18 +49,16 @@ export interface BackupMissingData {
   readonly database: string;
 }
 
-/** The kind of a line is the name of its first field. */
-export type BackupLineKind = 'header' | 'database' | 'attachments' | 'doc' | 'data' | 'local' | 'lacks' | 'end';
-
 export interface BackupLine {
-  readonly kind: BackupLineKind;
+  /** The name of the line's first field. */
+  readonly kind: 'header' | 'database' | 'attachments' | 'doc' | 'data' | 'local' | 'lacks' | 'end';
   /** Counted from 1. */
   readonly number: number;
   /** The line without its line feed. */
   readonly text: string;
 }
 
-const kinds: readonly (readonly [start: string, kind: BackupLineKind])[] = [
+const kinds: readonly (readonly [start: string, kind: BackupLine['kind']])[] = [
   ['{"doc":', 'doc'],
   ['{"data":', 'data'],
   ['{"attachments":', 'attachments'],

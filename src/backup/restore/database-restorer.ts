@@ -43,7 +43,7 @@ interface DatabaseRestoreOptions extends RestoreOptions {
 
 type PendingDocument = BackupLeafRevision & RestorePayloadDocument;
 
-const noDetails: BackupLeafMetadata = { attachments: [] };
+const noMetadata: BackupLeafMetadata = { attachments: [] };
 
 export class DatabaseRestorer {
   readonly #node: RunningNodeClient;
@@ -55,25 +55,21 @@ export class DatabaseRestorer {
   readonly #isNew: boolean;
   readonly #rights: DatabaseRightsRestorer;
   #previousId: string | undefined;
-  #details = noDetails;
+  #metadata = noMetadata;
   /** The last leaf, whose attachment contents may still be coming. */
   #last: { readonly document: BackupLeafRevision; readonly contents: RestoreAttachmentSpool } | undefined;
   #batch: PendingDocument[] = [];
   #batchBytes = 0;
   #documents = 0;
 
-  private constructor(
-    node: RunningNodeClient,
-    options: DatabaseRestoreOptions,
-    { isNew, notes, rights }: PreparedDatabase,
-  ) {
+  private constructor(node: RunningNodeClient, options: DatabaseRestoreOptions, prepared: PreparedDatabase) {
     this.#node = node;
     this.#options = options;
     this.#path = encodeDatabaseUrlPath(options.name);
     this.#requests = new RestoreRequestSender(node, this.#path);
-    this.#notes = notes;
-    this.#isNew = isNew;
-    this.#rights = rights;
+    this.#notes = prepared.notes;
+    this.#isNew = prepared.isNew;
+    this.#rights = prepared.rights;
   }
 
   static async begin(node: RunningNodeClient, options: DatabaseRestoreOptions): Promise<DatabaseRestorer> {
@@ -84,10 +80,10 @@ export class DatabaseRestorer {
     if (kind === 'data')
       return this.#last?.contents.add(Buffer.from((JSON.parse(text) as { readonly data: string }).data, 'base64'));
     await this.#finishLast();
-    if (kind === 'attachments') this.#details = JSON.parse(text) as BackupLeafMetadata;
+    if (kind === 'attachments') this.#metadata = JSON.parse(text) as BackupLeafMetadata;
     else if (kind === 'doc') {
-      const document = parseBackupLeafRevision(text.slice('{"doc":'.length, -1), this.#details, this.#previousId);
-      this.#details = noDetails;
+      const document = parseBackupLeafRevision(text.slice('{"doc":'.length, -1), this.#metadata, this.#previousId);
+      this.#metadata = noMetadata;
       this.#previousId = document.id;
       if (this.#options.ids?.has(document.id) === false) return;
       // The leaves of a document stay together, because a rule for conflicts would merge a part of them.

@@ -73,16 +73,8 @@ export function parseBackupLeafRevision(
     readonly _revisions: { readonly start: number; readonly ids: readonly string[] };
   };
   const path = _revisions.ids.map((digest, back) => `${_revisions.start - back}-${digest}`);
-  return {
-    id: _id,
-    revision: _rev,
-    deleted: _deleted === true,
-    isWinner: _id !== previousId,
-    path,
-    text,
-    attachments,
-    origin,
-  };
+  const isWinner = _id !== previousId;
+  return { id: _id, revision: _rev, deleted: _deleted === true, isWinner, path, text, attachments, origin };
 }
 
 /** The same content as an edit of the revision `base`. @param base undefined: the database has forgotten the document */
@@ -105,12 +97,8 @@ export async function predictRestoreOutcomes(
   const revisionsById = new Map<string, string[]>();
   for (const { id, revision } of documents) revisionsById.set(id, [...(revisionsById.get(id) ?? []), revision]);
   type Difference = Readonly<Record<string, { readonly missing: readonly string[] }>>;
-  const difference = await requestJsonWithRetry<Difference>(
-    node,
-    'POST',
-    `${path}/_revs_diff`,
-    Object.fromEntries(revisionsById),
-  );
+  const revisions = Object.fromEntries(revisionsById);
+  const difference = await requestJsonWithRetry<Difference>(node, 'POST', `${path}/_revs_diff`, revisions);
   // An id such as `constructor` would find a property of every object.
   const missingById = new Map(Object.entries(difference));
   const winners = await winnersOf(node, path, [...revisionsById.keys()]);
@@ -139,12 +127,8 @@ async function winnersOf(
   path: string,
   keys: readonly string[],
 ): Promise<ReadonlyMap<string, Winner>> {
-  const { rows } = await requestJsonWithRetry<{
-    readonly rows: readonly {
-      readonly id?: string;
-      readonly value?: { readonly rev: string; readonly deleted?: boolean } | null;
-    }[];
-  }>(node, 'POST', `${path}/_all_docs`, { keys });
+  type Row = { readonly id?: string; readonly value?: { readonly rev: string; readonly deleted?: boolean } | null };
+  const { rows } = await requestJsonWithRetry<{ rows: readonly Row[] }>(node, 'POST', `${path}/_all_docs`, { keys });
   return new Map(
     rows.flatMap(({ id, value }) =>
       id === undefined || !value ? [] : [[id, { revision: value.rev, deleted: value.deleted === true }] as const],

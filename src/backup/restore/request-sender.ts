@@ -26,6 +26,8 @@ export interface RestorePayloadDocument {
 /** Why a document was refused; undefined when it is stored. */
 export type RestoreRefusalReason = string | undefined;
 
+type WriteKind = 'revisions' | 'edits';
+
 interface RefusedRow {
   readonly place: number;
   readonly error: string;
@@ -44,10 +46,7 @@ export class RestoreRequestSender {
   }
 
   /** Gives one outcome for each document. A document with a Blob has to come alone. */
-  write(
-    documents: readonly RestorePayloadDocument[],
-    kind: 'revisions' | 'edits',
-  ): Promise<readonly RestoreRefusalReason[]> {
+  write(documents: readonly RestorePayloadDocument[], kind: WriteKind): Promise<readonly RestoreRefusalReason[]> {
     return this.sendInHalves(documents, {
       send: (some) =>
         this.#post(some, some[0]!.contents instanceof Blob ? multipart(some[0]!, kind) : inline(some, kind)),
@@ -79,10 +78,7 @@ export class RestoreRequestSender {
     return true;
   }
 
-  async #sendInPieces(
-    document: RestorePayloadDocument,
-    kind: 'revisions' | 'edits',
-  ): Promise<readonly RestoreRefusalReason[]> {
+  async #sendInPieces(document: RestorePayloadDocument, kind: WriteKind): Promise<readonly RestoreRefusalReason[]> {
     const contents: [string, readonly string[]][] = [];
     for (const [at, content] of contentsOf(document).entries())
       contents.push([document.attachments[at]!.name, await this.#putPieces(content)]);
@@ -143,14 +139,14 @@ type AttachmentContentFields = (
 
 const follows: AttachmentContentFields = (_, { length }) => ({ length, follows: true });
 
-function inline(documents: readonly RestorePayloadDocument[], kind: 'revisions' | 'edits'): Blob {
+function inline(documents: readonly RestorePayloadDocument[], kind: WriteKind): Blob {
   const data: AttachmentContentFields = ({ contents }, { length }, start) => ({
     data: (contents as Buffer).toString('base64', start, start + length),
   });
   return asJson(requestText(documents, kind, data));
 }
 
-function multipart(document: RestorePayloadDocument, kind: 'revisions' | 'edits'): Blob {
+function multipart(document: RestorePayloadDocument, kind: WriteKind): Blob {
   const boundary = randomUUID();
   return new Blob(
     [
@@ -177,7 +173,7 @@ function contentsOf({ attachments, contents }: RestorePayloadDocument): readonly
 
 function requestText(
   documents: readonly RestorePayloadDocument[],
-  kind: 'revisions' | 'edits',
+  kind: WriteKind,
   contentFields: AttachmentContentFields,
   contents?: object,
 ): string {

@@ -97,12 +97,8 @@ async function restoreDatabases(
   { node, report, journal, options }: RestoreContext,
 ): Promise<void> {
   const begin = async ({ held, settings }: PartlyReadDatabase) => {
-    const database = await DatabaseRestorer.begin(node, {
-      ...options,
-      name: options.as ?? settings.database,
-      journal,
-      settings,
-    });
+    const name = options.as ?? settings.database;
+    const database = await DatabaseRestorer.begin(node, { ...options, name, journal, settings });
     for (const line of held.splice(0)) await database.addLine(line);
     return database;
   };

@@ -162,11 +162,8 @@ export async function fetchSecurityIfDatabaseUsed(
 /** Whether the database has no document, and only admins may use it. */
 async function isAsCreated(node: RunningNodeClient, name: string, security: SecurityObject): Promise<boolean> {
   if (!isDeepStrictEqual(security, adminsOnlySecurity)) return false;
-  const { doc_count, doc_del_count } = await requestJsonWithRetry<Readonly<Record<string, unknown>>>(
-    node,
-    'GET',
-    encodeDatabaseUrlPath(name),
-  );
+  type Counts = Readonly<Record<string, unknown>>;
+  const { doc_count, doc_del_count } = await requestJsonWithRetry<Counts>(node, 'GET', encodeDatabaseUrlPath(name));
   return doc_count === 0 && doc_del_count === 0;
 }
 

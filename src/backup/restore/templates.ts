@@ -54,11 +54,8 @@ export async function requireUserTemplateRestored(
   original: BackupDatabaseHeader,
   name: string,
 ): Promise<void> {
-  if (
-    templateOfBackupDatabase(original, name) !== perUserTemplateName ||
-    !hasMergingResolver(original.replication ?? {})
-  )
-    return;
+  if (templateOfBackupDatabase(original, name) !== perUserTemplateName) return;
+  if (!hasMergingResolver(original.replication ?? {})) return;
   // A template that an admin has deleted has a value too.
   const keys = encodeURIComponent(JSON.stringify([`_design/${perUserTemplateName}`]));
   type Listed = { readonly rows: readonly { readonly value?: object }[] };

@@ -129,21 +129,18 @@ export class DatabaseDropGuard {
    */
   async #awaitMarkerOrPeer(identity: string, storing: Promise<void>): Promise<void> {
     const { clock, peers, transport } = this.#context;
-    const markerStored = storing.then(() => 'noted' as const);
+    const markerStored = storing.then(() => 'stored' as const);
     const requestFrom = (peer: string) =>
       transport.request(peer, peerMessages.dropCheck.kind, Buffer.from(identity), { timeoutMs: responseTimeoutMs });
     // The error of the disk is reported below, if no peer helps.
-    const early = await awaitWithTimeout(
-      clock,
-      markerWaitMsMax,
-      markerStored.catch(() => undefined),
-    );
+    const storedOrFailed = markerStored.catch(() => undefined);
+    const early = await awaitWithTimeout(clock, markerWaitMsMax, storedOrFailed);
     const outcome =
       early ??
       (await Promise.any([markerStored, ...peers().map(requestFrom)]).catch(({ errors }: AggregateError) =>
         Promise.reject(toUnknownOutcomeError(errors[0])),
       ));
-    if (outcome === 'noted') await this.acknowledge(identity);
+    if (outcome === 'stored') await this.acknowledge(identity);
   }
 
   /** Runs on the leader, before it logs the drop. */
@@ -156,11 +153,8 @@ export class DatabaseDropGuard {
           // A node that has not heard the announcement decides by its markers.
           if (!(error instanceof PeerRequestError)) throw error;
         });
-    await awaitWithTimeout(
-      clock,
-      responseTimeoutMs,
-      Promise.all([this.#onAnnouncement(identity), ...peers().map(notify)]),
-    );
+    const announced = Promise.all([this.#onAnnouncement(identity), ...peers().map(notify)]);
+    await awaitWithTimeout(clock, responseTimeoutMs, announced);
   }
 
   /** Ends the acknowledgements of a database that the log has dropped, and tells whether its replica has to stay. */

@@ -62,8 +62,8 @@ export class NodeReadinessGate implements ReadinessService {
   problem(): NodeReadinessProblem | undefined {
     const reason = this.#notReadyReasonOfNode('write');
     if (reason !== undefined) return { reason: `this node ${this.#explain(reason)}`, isReady: false };
-    const [lacking] = this.#context.databases.namesNeedingBootstrap;
-    if (lacking !== undefined) return { reason: `this node is fetching ${lacking}`, isReady: false };
+    const [missing] = this.#context.databases.namesNeedingBootstrap;
+    if (missing !== undefined) return { reason: `this node is fetching ${missing}`, isReady: false };
     const bootstrapping = this.#context.leaderless.bootstrappingReplicas();
     const [first] = bootstrapping;
     if (first === undefined) return undefined;

@@ -96,14 +96,12 @@ export class StrategySwitchManager implements StrategySwitchServices {
     const topology = this.#topology(name, to);
     const [nodes, sentAt] = [nodesRequiredForSwitch(topology), clock.monotonic()];
     const statuses = await this.#request(name, nodes, { op: 'standing' }, switchStatusTimeoutMs);
-    const pauseMs = writePauseMsForRoundTrip(
-      statuses.size === nodes.length ? Math.round(clock.monotonic() - sentAt) : 0,
-    );
+    const roundTripMs = statuses.size === nodes.length ? Math.round(clock.monotonic() - sentAt) : 0;
     const base = target === undefined ? switching?.base : chooseSwitchBaseReplica(topology, statuses);
     return {
       to,
       base,
-      pauseMsMax: pauseMs,
+      pauseMsMax: writePauseMsForRoundTrip(roundTripMs),
       blockers: findStrategySwitchBlockers(topology, statuses, base),
       nodes: nodesOf(topology, statuses, base ?? ''),
     };
@@ -215,11 +213,8 @@ export class StrategySwitchManager implements StrategySwitchServices {
     roles?: StrategySwitchNodeRoles,
   ) {
     const { reference = 0, switching } = this.#context.databases.replication(name);
-    return this.#participant.requestStep(
-      nodes,
-      { name, reference, prepared: switching?.prepared, roles, question: request },
-      timeoutMs,
-    );
+    const envelope = { name, reference, prepared: switching?.prepared, roles, question: request };
+    return this.#participant.requestStep(nodes, envelope, timeoutMs);
   }
 
   #log(name: string, entry: Omit<StrategySwitchRaftCommand, 'atMs' | 'kind'>): Promise<void> {

@@ -55,7 +55,7 @@ export interface SwitchParticipantContext {
 export class StrategySwitchParticipant {
   readonly #context: SwitchParticipantContext;
   /** By name, for the switches whose roles this node has heard. */
-  readonly #begun = new Map<string, { readonly prepared: number; readonly landmarks?: SwitchSequenceMapper }>();
+  readonly #begun = new Map<string, { readonly prepared: number; readonly mapper?: SwitchSequenceMapper }>();
 
   constructor(context: SwitchParticipantContext) {
     this.#context = context;
@@ -139,14 +139,14 @@ export class StrategySwitchParticipant {
     const { copying, leaderless, onDefect, transport } = this.#context;
     const { name } = database;
     const hasReaders = database.incarnation !== base && leaderless.placementOf(name)?.isOwner !== false;
-    const begun = this.#begun.get(name) ?? { prepared, ...(hasReaders && { landmarks: new SwitchSequenceMapper() }) };
+    const begun = this.#begun.get(name) ?? { prepared, ...(hasReaders && { mapper: new SwitchSequenceMapper() }) };
     this.#begun.set(name, begun);
     copying.applyRoles(name, roles);
     const read = async (since: string) =>
       this.#begun.get(name) === begun
         ? tryRequestPeer(transport, roles.baseNode, switchBaseFeedPageMessage, { name, base, since })
         : undefined;
-    begun.landmarks?.advance(database, read).catch(ignoreRefusal).catch(onDefect);
+    begun.mapper?.advance(database, read).catch(ignoreRefusal).catch(onDefect);
   }
 
   async #sizes(database: Database): Promise<Pick<StrategySwitchNodeStatus, 'bytes' | 'freeBytes' | 'isFull'>> {
@@ -178,7 +178,7 @@ export class StrategySwitchParticipant {
       ...this.#blocker(name, switching),
       feed:
         op === 'end' || op === 'gather'
-          ? { chapters: feed.chapters, landmarks: this.#begun.get(name)?.landmarks?.mappings ?? [] }
+          ? { chapters: feed.chapters, landmarks: this.#begun.get(name)?.mapper?.mappings ?? [] }
           : undefined,
     };
   }
@@ -189,13 +189,13 @@ export class StrategySwitchParticipant {
   ): Pick<StrategySwitchStepResponse, 'hindrance' | 'isStuck'> {
     const { leaderless, store, readiness } = this.#context;
     const blockedBy = (blocker: string, isStuck = false) => ({ hindrance: blocker, isStuck });
-    const place = leaderless.placementOf(name);
+    const placement = leaderless.placementOf(name);
     if (store.health().kind !== 'writable') return blockedBy('has a disk that takes no writes');
-    if (readiness.wouldWait(name, 'read') || (place?.isOwner === true && !place.isCaughtUp))
+    if (readiness.wouldWait(name, 'read') || (placement?.isOwner === true && !placement.isCaughtUp))
       return blockedBy('is bootstrapping');
     if (switching === undefined) return {};
     if (!this.#begun.has(name)) return blockedBy('has not begun yet');
-    const { blocker, isStuck } = this.#begun.get(name)!.landmarks ?? {};
+    const { blocker, isStuck } = this.#begun.get(name)!.mapper ?? {};
     return blocker === undefined ? {} : blockedBy(blocker, isStuck);
   }
 }

@@ -79,7 +79,7 @@ interface SpooledAttachment {
 }
 
 interface ArrivingAttachment extends SpooledAttachment {
-  readonly reader: StreamingBase64Decoder;
+  readonly decoder: StreamingBase64Decoder;
   isBroken: boolean;
 }
 
@@ -103,16 +103,16 @@ export class AttachmentSpooler {
   }
 
   async read(shape: DocumentBodyShape): Promise<unknown> {
-    const share = reserveBodyMemory(this.#exchange);
-    await this.#receive(shape, share);
-    share.complete();
+    const reservation = reserveBodyMemory(this.#exchange);
+    await this.#receive(shape, reservation);
+    reservation.complete();
     await this.#pendingWrites.allDone();
     const text = this.#takeText();
     const contentType = this.#exchange.header('content-type');
     return parseJsonBody(this.#exchange, text, { depthMin: documentBodyDepthMax, contentType });
   }
 
-  async #receive(shape: DocumentBodyShape, share: Pick<BodyMemoryReservation, 'resize'>): Promise<void> {
+  async #receive(shape: DocumentBodyShape, reservation: Pick<BodyMemoryReservation, 'resize'>): Promise<void> {
     const { attachedBodyBytesMax, requestBodyBytesMax } = this.#exchange.services.http.limits;
     const bytesMax = Math.max(attachedBodyBytesMax, requestBodyBytesMax);
     const tooLong = () => bodyTooLargeError('attachedBodyBytesMax', bytesMax);
@@ -131,7 +131,7 @@ export class AttachmentSpooler {
         }
       }
       if (this.#text.length > requestBodyBytesMax) throw bodyTooLargeError('requestBodyBytesMax', requestBodyBytesMax);
-      share.resize(this.#text.length);
+      reservation.resize(this.#text.length);
     }
   }
 
@@ -186,15 +186,13 @@ export class AttachmentSpooler {
 
   #begin(): ArrivingAttachment {
     const { attachmentBytesMax } = this.#exchange.contentLimits;
-    const content = this.#database.blobs.arriving(
-      attachmentBytesMax,
-      reserveStorageQuota(this.#exchange, this.#database),
-    );
+    const quota = reserveStorageQuota(this.#exchange, this.#database);
+    const content = this.#database.blobs.arriving(attachmentBytesMax, quota);
     this.#contents.push(content);
     const isRefused = isDatabaseReader(this.#exchange.principal, this.#database.security());
     return {
       content,
-      reader: new StreamingBase64Decoder(),
+      decoder: new StreamingBase64Decoder(),
       isBroken: false,
       ...(isRefused && { refusal: readOnlyAccessError() }),
     };
@@ -202,7 +200,7 @@ export class AttachmentSpooler {
 
   async #store(current: ArrivingAttachment, bytes: Uint8Array, isLast: boolean): Promise<void> {
     if (current.isBroken || current.refusal !== undefined) return;
-    const decoded = current.reader.read(bytes, isLast);
+    const decoded = current.decoder.read(bytes, isLast);
     if (decoded === undefined) {
       current.isBroken = true;
       return;

@@ -56,7 +56,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
   latest: RequestResponsePair | undefined;
   /** Whether the parser has the beginning of a head. */
   isInHead = false;
-  #hasWholeHead = false;
+  #hasCompleteHead = false;
   readonly #socket: SocketTransport;
   readonly #hooks: ClientConnectionHooks;
   #unread = noBytes;
@@ -113,7 +113,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
     }
     this.latest = parsed;
     this.isInHead = false;
-    this.#hasWholeHead = false;
+    this.#hasCompleteHead = false;
     this.#bodyBytesLeft = Number(parsed.request.headers['content-length'] ?? 0);
     this.#isAnswering = true;
     parsed.response.once('close', this.#onAnswered);
@@ -223,7 +223,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
     if (this.#socket.destroyed) return;
     this.#reportHeldBytes();
     if (!this.#isWanted || this.#waitsForSlice || this.#waitsForAnswer) return;
-    if (this.#hasWholeHead && this.writable) this.#hooks.onUnparsed(this);
+    if (this.#hasCompleteHead && this.writable) this.#hooks.onUnparsed(this);
     else if (this.#unread.length > quickBytesMax && isEventLoopOverdue()) this.#feedInNextSlice();
     else if (this.#unread.length > 0) this.#give(this.#nextPiece());
     else if (this.isHalfClosed) this.#give(null);
@@ -252,7 +252,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
     else {
       // Some clients send a line break after a body.
       this.isInHead ||= !piece.every(isLineBreakByte);
-      this.#hasWholeHead = this.isInHead && endsWithBlankLine(piece);
+      this.#hasCompleteHead = this.isInHead && endsWithBlankLine(piece);
     }
     return piece;
   }

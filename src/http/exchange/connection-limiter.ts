@@ -33,7 +33,7 @@ export interface ConnectionUsage {
 const ranks = { idle: 0, lasting: 1, busy: 2, kept: 3 } as const;
 
 export class FairConnectionLimiter {
-  readonly #context: ConnectionLimiterOptions;
+  readonly #options: ConnectionLimiterOptions;
   /** Oldest first. */
   readonly #sockets = new Set<ClientSocket>();
   readonly #usages = new WeakMap<ClientSocket, ConnectionUsage>();
@@ -44,15 +44,15 @@ export class FairConnectionLimiter {
   /** The tenant with more than half of the connections when the node last closed some, while the node stays full. */
   #greedy: Tenant | undefined;
 
-  constructor(context: ConnectionLimiterOptions) {
-    this.#context = context;
-    this.#shedAtOnce = Math.ceil(context.connectionsMax / 200);
-    this.#silentKept = Math.max(4, Math.ceil(context.connectionsMax / 20));
+  constructor(options: ConnectionLimiterOptions) {
+    this.#options = options;
+    this.#shedAtOnce = Math.ceil(options.connectionsMax / 200);
+    this.#silentKept = Math.max(4, Math.ceil(options.connectionsMax / 20));
   }
 
   /** Where too few connections can be closed, the node takes new ones up to this number. */
   get ceiling(): number {
-    return this.#context.connectionsMax + 2 * this.#silentKept;
+    return this.#options.connectionsMax + 2 * this.#silentKept;
   }
 
   add(socket: ClientSocket): void {
@@ -60,7 +60,7 @@ export class FairConnectionLimiter {
     this.#sockets.add(socket);
     socket.once('close', () => this.remove(socket));
     this.#arrivalsUntilCheck -= 1;
-    if (this.#sockets.size <= this.#context.connectionsMax || this.#arrivalsUntilCheck > 0) return;
+    if (this.#sockets.size <= this.#options.connectionsMax || this.#arrivalsUntilCheck > 0) return;
     this.#arrivalsUntilCheck = this.#shedAtOnce;
     this.#shedConnections();
   }
@@ -72,7 +72,7 @@ export class FairConnectionLimiter {
   /** Whether this request is the first of its connection, and its tenant has to leave the last connections to others. */
   isOneTooMany(socket: ClientSocket, tenant: Tenant): boolean {
     if (this.#greedy !== tenant || this.#usages.has(socket) || !this.#sockets.has(socket)) return false;
-    if (this.#sockets.size <= this.#context.connectionsMax - this.#shedAtOnce) this.#greedy = undefined;
+    if (this.#sockets.size <= this.#options.connectionsMax - this.#shedAtOnce) this.#greedy = undefined;
     return this.#greedy !== undefined;
   }
 
@@ -85,7 +85,7 @@ export class FairConnectionLimiter {
   }
 
   #shedConnections(): void {
-    const { connectionsMax, shed } = this.#context;
+    const { connectionsMax, shed } = this.#options;
     const silent: ClientSocket[] = [];
     const byTenant = new Map<Tenant, ClientSocket[]>();
     for (const socket of this.#sockets) {
@@ -126,7 +126,7 @@ export class FairConnectionLimiter {
     if (by === 'editor') return ranks.lasting;
     if (socket.open === undefined) return ranks.idle;
     const { request, response } = socket.open;
-    if (this.#context.feeds.has(response)) return ranks.lasting;
+    if (this.#options.feeds.has(response)) return ranks.lasting;
     const mayWrite = request.method !== 'GET' && request.method !== 'HEAD';
     return mayWrite && request.complete && !response.writableEnded ? ranks.kept : ranks.busy;
   }

@@ -15,10 +15,13 @@ export function corsResponseHeaders(exchange: HttpExchange): readonly string[] |
   const { cluster, http } = exchange.services;
   const { cors } = http;
   if (cors === undefined) return undefined;
-  const origin = allowedOrigin(cors, exchange.header('origin'));
-  if (origin === undefined) return ['Vary', 'Origin'];
+  const origin = exchange.header('origin');
+  if (origin === undefined || corsAllowanceOf(cors, origin) === 'none') return ['Vary', 'Origin'];
   const exposed = cluster === undefined ? exposedHeaders : `${exposedHeaders}, ${exposedByCluster}`;
-  return [...originHeaders(cors, origin), 'Access-Control-Expose-Headers', exposed];
+  // Browsers refuse `*` together with credentials, so the origin itself is named.
+  const headers = ['Access-Control-Allow-Origin', origin, 'Vary', 'Origin'];
+  if (cors.credentials) headers.push('Access-Control-Allow-Credentials', 'true');
+  return [...headers, 'Access-Control-Expose-Headers', exposed];
 }
 
 /** The headers that answer a preflight. Undefined: the request is no preflight, or asks for something that is not allowed. */
@@ -26,8 +29,9 @@ export function corsPreflightHeaders(exchange: HttpExchange): readonly string[] 
   if (exchange.method !== 'OPTIONS') return undefined;
   const { cors } = exchange.services.http;
   const wanted = exchange.header('access-control-request-method');
-  if (cors === undefined || wanted === undefined) return undefined;
-  if (allowedOrigin(cors, exchange.header('origin')) === undefined || !cors.methods.includes(wanted)) return undefined;
+  const origin = exchange.header('origin');
+  if (cors === undefined || wanted === undefined || origin === undefined) return undefined;
+  if (corsAllowanceOf(cors, origin) === 'none' || !cors.methods.includes(wanted)) return undefined;
   return [
     'Access-Control-Allow-Methods',
     cors.methods.join(', '),
@@ -36,10 +40,6 @@ export function corsPreflightHeaders(exchange: HttpExchange): readonly string[] 
     'Access-Control-Max-Age',
     String(cors.maxAgeSeconds),
   ];
-}
-
-function allowedOrigin(cors: CorsSettings, origin: string | undefined): string | undefined {
-  return origin === undefined || corsAllowanceOf(cors, origin) === 'none' ? undefined : origin;
 }
 
 /** Whether pages of this origin may use the node, and whether the settings name the origin or allow every page. */
@@ -52,12 +52,6 @@ export function corsAllowanceOf(cors: CorsSettings | undefined, origin: string):
 
 function isOnLoopback(origin: string): boolean {
   return /^https?:/.test(origin) && URL.canParse(origin) && isLoopbackHost(new URL(origin).hostname);
-}
-
-function originHeaders(cors: CorsSettings, origin: string): string[] {
-  // Browsers refuse `*` together with credentials, so the origin itself is named.
-  const headers = ['Access-Control-Allow-Origin', origin, 'Vary', 'Origin'];
-  return cors.credentials ? [...headers, 'Access-Control-Allow-Credentials', 'true'] : headers;
 }
 
 /** The defaults for pages that are allowed. They name no origin. */

@@ -86,6 +86,8 @@ export const defaultRequestHandling: RequestHandlingOptions = {};
 
 /** `answered`: another node has answered the client. */
 export type RequestRoutingResult = RequestHandlingOptions | 'answered';
+/** A step of routing makes a promise only if it has to wait. */
+export type PendingRouting = RequestRoutingResult | Promise<RequestRoutingResult>;
 
 export type ReadWriteIntent = 'read' | 'write' | 'neither';
 

@@ -26,6 +26,7 @@
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { formatOnBehalfOfHeader, onBehalfOfHeader } from '../../access/on-behalf-of.ts';
+import type { PeerNode } from '../../config/config.ts';
 import { databaseSwitchedError } from '../../database/write-gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { sharedDnsLookup } from '../../runtime/dns-lookups.ts';
@@ -47,15 +48,11 @@ import { leaderAddressHeader, writeResponseHead } from './respond.ts';
 const graceMs = 1_000;
 const connectMsMax = 2_000;
 
+const hopByHopHeaders = ['connection', 'keep-alive', 'proxy-connection', 'trailer', 'transfer-encoding', 'upgrade'];
 /** Headers that belong to one connection, or that this node has already handled. */
 const notForwarded: ReadonlySet<string> = new Set([
-  'connection',
-  'keep-alive',
-  'proxy-connection',
+  ...hopByHopHeaders,
   'te',
-  'trailer',
-  'transfer-encoding',
-  'upgrade',
   'host',
   'expect',
   'authorization',
@@ -67,21 +64,7 @@ const notForwarded: ReadonlySet<string> = new Set([
   onBehalfOfHeader,
   forwardedByNodeHeader,
 ]);
-const notRelayed: ReadonlySet<string> = new Set([
-  'connection',
-  'keep-alive',
-  'proxy-connection',
-  'trailer',
-  'transfer-encoding',
-  'upgrade',
-  'date',
-  'x-couch-request-id',
-]);
-
-export interface ForwardingTarget {
-  readonly name: string;
-  readonly url: string;
-}
+const notRelayed: ReadonlySet<string> = new Set([...hopByHopHeaders, 'date', 'x-couch-request-id']);
 
 export type ForwardingResult =
   /** The client has the other node's answer, or the part of it that arrived. */
@@ -103,12 +86,12 @@ export interface RequestForwarder {
    * @param timeout whether to give up when the other node stops leading, or when it has not begun to answer in time
    * @throws TercetError, clientDisconnectedError when the request cannot be tried again
    */
-  forward(exchange: HttpExchange, to: ForwardingTarget, timeout: ForwardingTimeout): Promise<ForwardingResult>;
+  forward(exchange: HttpExchange, to: PeerNode, timeout: ForwardingTimeout): Promise<ForwardingResult>;
   close(): void;
 }
 
 interface PendingForward {
-  readonly to: ForwardingTarget;
+  readonly to: PeerNode;
   readonly outgoing: ClientRequest;
 }
 
@@ -183,11 +166,7 @@ function abortAfterTimeout(clock: Clock, outgoing: ClientRequest, answerMsMax: n
   outgoing.once('response', cancel).once('close', cancel);
 }
 
-function open(
-  exchange: HttpExchange,
-  to: ForwardingTarget,
-  connection: { readonly agent: HttpAgent | HttpsAgent },
-): ClientRequest {
+function open(exchange: HttpExchange, to: PeerNode, connection: { readonly agent: HttpAgent }): ClientRequest {
   const { protocol, hostname, port } = new URL(to.url);
   const send = protocol === 'https:' ? httpsRequest : httpRequest;
   const { method } = exchange;
@@ -227,16 +206,11 @@ function lengthHeader({ bufferedBody, request }: HttpExchange): Record<string, s
   return length === undefined ? { 'transfer-encoding': 'chunked' } : { 'content-length': length };
 }
 
-interface Outgoing {
-  readonly outgoing: ClientRequest;
-  /** Whether the body is held back until the other node asks for it. */
-  readonly awaitsContinue: boolean;
-}
-
 function relay(
   exchange: HttpExchange,
-  to: ForwardingTarget,
-  { outgoing, awaitsContinue }: Outgoing,
+  to: PeerNode,
+  /** `awaitsContinue`: the body is held back until the other node asks for it. */
+  { outgoing, awaitsContinue }: { readonly outgoing: ClientRequest; readonly awaitsContinue: boolean },
 ): Promise<ForwardingResult> {
   const link = { isConnected: false };
   watchConnecting(exchange.services.clock, outgoing, link);
@@ -352,11 +326,11 @@ async function pipeResponse(exchange: HttpExchange, reply: IncomingMessage): Pro
   }
 }
 
-function unreachableError(to: ForwardingTarget): TercetError {
+function unreachableError(to: PeerNode): TercetError {
   return failure('no_leader', `${to.name} leads, and cannot be reached; the write did not happen.`);
 }
 
-function connectionLostError(to: ForwardingTarget, outgoing: ClientRequest): TercetError {
+function connectionLostError(to: PeerNode, outgoing: ClientRequest): TercetError {
   return outgoing.writableEnded
     ? failure('write_outcome_unknown', `${to.name} did not answer; the write may or may not have happened.`)
     : failure('service_unavailable', `${to.name} went away before it had the whole request; the write did not happen.`);

@@ -132,10 +132,7 @@ export async function collectBodyChunks(
 /** Counts the memory of a streamed body until its answer. Its functions throw once the body has lost its reservation. */
 export function reserveBodyMemory(exchange: HttpExchange): Pick<BodyMemoryReservation, 'complete' | 'resize'> {
   const { request, shared } = exchange;
-  const reservation = shared.bodyMemory.reserve(
-    (error) => shared.bodyWatchdog.abort(request, error),
-    limitedTenant(exchange),
-  );
+  const reservation = reserveUntilEvicted(exchange);
   // A compressed body may have arrived long ago, so that no sender is left to break off.
   const mustGoOn = (): void => {
     shared.bodyWatchdog.throwIfAborted(request);
@@ -152,6 +149,11 @@ export function reserveBodyMemory(exchange: HttpExchange): Pick<BodyMemoryReserv
       reservation.complete();
     },
   };
+}
+
+function reserveUntilEvicted(exchange: HttpExchange): BodyMemoryReservation {
+  const { bodyMemory, bodyWatchdog } = exchange.shared;
+  return bodyMemory.reserve((error) => bodyWatchdog.abort(exchange.request, error), limitedTenant(exchange));
 }
 
 function limitedTenant(exchange: HttpExchange): Tenant | undefined {
@@ -253,7 +255,7 @@ export function requireJsonContentType(exchange: HttpExchange): void {
 export function streamRequestBody(
   exchange: HttpExchange,
   bytesMax: number,
-  tooLong = () => failure('too_large'),
+  tooLong?: () => TercetError,
 ): AsyncIterable<Uint8Array> {
   const compressed = isBodyGzipped(exchange);
   const sent = streamRawBody(exchange, bytesMax, tooLong);
@@ -273,7 +275,7 @@ async function* limitBytes(pieces: AsyncIterable<Uint8Array>, bodyLimit: BodyLim
 export function streamRawBody(
   exchange: HttpExchange,
   bytesMax: number,
-  tooLong = () => failure('too_large'),
+  tooLong?: () => TercetError,
 ): AsyncIterable<Uint8Array> {
   const bodyLimit = bodyLimitOf(exchange, bytesMax, tooLong);
   startReading(exchange, bodyLimit);
@@ -351,10 +353,7 @@ export async function* gunzipAttachment(
   content: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
   const { bodyWatchdog, bodyMemory } = exchange.shared;
-  const reservation = bodyMemory.reserve(
-    (error) => bodyWatchdog.abort(exchange.request, error),
-    limitedTenant(exchange),
-  );
+  const reservation = reserveUntilEvicted(exchange);
   // The contents of one request have to fit, however low the operator has set the limit.
   const bytes = Math.min(gunzipMemoryBytes, Math.floor(bodyMemory.tenantBytesMax / 16));
   const hold = () => {
@@ -386,17 +385,16 @@ function startReading(exchange: HttpExchange, { bytesMax, tooLong }: BodyLimit):
   if (exchange.expectsContinue && exchange.bufferedBody === undefined) exchange.response.writeContinue();
 }
 
+function beginUpload({ request, services }: HttpExchange, giveUp: BodyUploadProgress['giveUp']) {
+  return { request, startedAtMs: services.clock.monotonic(), bytes: 0, giveUp };
+}
+
 function collect(exchange: HttpExchange, { bytesMax, tooLong }: BodyLimit): Promise<Buffer> {
   const { request, shared } = exchange;
   return new Promise((resolve, reject) => {
     const buffer = new GrowingBuffer(Number(request.headers['content-length'] ?? 0));
     const reservation = shared.bodyMemory.reserve((error) => stop(error), limitedTenant(exchange));
-    const arrival = {
-      request,
-      startedAtMs: exchange.services.clock.monotonic(),
-      bytes: 0,
-      giveUp: (cause: TercetError) => stop(cause),
-    };
+    const arrival = beginUpload(exchange, (cause) => stop(cause));
     let isOver = false;
     const stop = (error: Error | undefined): void => {
       if (isOver) return;
@@ -487,12 +485,7 @@ async function* streamAsItArrives(
     if (outcome === 'open') outcome = value;
     wake?.();
   };
-  const arrival = {
-    request,
-    startedAtMs: exchange.services.clock.monotonic(),
-    bytes: 0,
-    giveUp: (cause: TercetError) => finish(cause),
-  };
+  const arrival = beginUpload(exchange, finish);
   const onData = (chunk: Buffer): void => {
     arrival.bytes += chunk.length;
     if (arrival.bytes > bytesMax) finish(tooLong());

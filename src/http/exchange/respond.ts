@@ -153,10 +153,8 @@ export function sendErrorResponse(
 ): void {
   const { request } = exchange;
   const isWrite = exchange.method !== 'GET' && exchange.method !== 'HEAD';
-  if (hasRequestBody(request) && !request.complete) {
-    // A client that was not told to continue will not send its body, so the start of its next request could not be found.
-    if (exchange.expectsContinue) exchange.closesConnection = true;
-  }
+  // A client that was not told to continue will not send its body, so the start of its next request could not be found.
+  if (exchange.expectsContinue && hasRequestBody(request) && !request.complete) exchange.closesConnection = true;
   if (error.limit !== undefined) countLimitRefusal(exchange.shared.counters, error.limit);
   let all = isWrite ? [...headers, 'Tercet-Write', writeOutcome(error)] : headers;
   if (error.subcode !== undefined) all = [...all, 'Tercet-Subcode', error.subcode];
@@ -203,8 +201,7 @@ export function clientAcceptsGzip(exchange: HttpExchange): boolean {
 /** Sends 304 if the client already has the version that `etag` (with its quotes) names. */
 export function sendIfNotModified(exchange: HttpExchange, etag: string): boolean {
   const known = exchange.header('if-none-match');
-  if (known === undefined) return false;
-  if (!matchesEntityTag(known, etag)) return false;
+  if (known === undefined || !matchesEntityTag(known, etag)) return false;
   sendEmptyResponse(exchange, 304, ['ETag', etag]);
   return true;
 }

@@ -203,12 +203,9 @@ export class StreamedResponse {
     const headers = streamHeaders(this.#settings);
     const isWanted = this.#settings.live !== true && clientAcceptsGzip(this.#exchange);
     const releaseCompressor = isWanted ? this.#exchange.shared.compressors.tryAcquire() : undefined;
-    if (releaseCompressor === undefined) {
-      writeResponseHead(this.#exchange, this.#settings.status ?? 200, headers);
-      return;
-    }
-    headers.push('Content-Encoding', 'gzip', 'Vary', 'Accept-Encoding');
+    if (releaseCompressor !== undefined) headers.push('Content-Encoding', 'gzip', 'Vary', 'Accept-Encoding');
     writeResponseHead(this.#exchange, this.#settings.status ?? 200, headers);
+    if (releaseCompressor === undefined) return;
     const gzip = createGzip({ level: 1 });
     gzip.pipe(response);
     response.once('close', () => {

@@ -15,12 +15,12 @@ export class StreamingBase64Decoder {
     const plain = unescaped(text.slice(0, text.length - begun));
     if (plain === undefined || (isLast && begun > 0)) return undefined;
     const characters = groups.test(plain) ? plain : plain.replace(/\s+/g, '');
-    const whole = characters.length - (characters.length % 4);
+    const groupsEnd = characters.length - (characters.length % 4);
     const isMore = this.#isOver && characters !== '';
-    if (isMore || !groups.test(characters) || (isLast && whole < characters.length)) return undefined;
-    this.#isOver = characters.slice(0, whole).endsWith('=');
-    this.#rest = characters.slice(whole) + text.slice(text.length - begun);
-    return Buffer.from(characters.slice(0, whole), 'base64');
+    if (isMore || !groups.test(characters) || (isLast && groupsEnd < characters.length)) return undefined;
+    this.#isOver = characters.slice(0, groupsEnd).endsWith('=');
+    this.#rest = characters.slice(groupsEnd) + text.slice(text.length - begun);
+    return Buffer.from(characters.slice(0, groupsEnd), 'base64');
   }
 }
 

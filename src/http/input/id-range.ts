@@ -64,12 +64,9 @@ export function clampIdRange(
   const { descending } = range;
   const low = descending ? range.endKey : range.startKey;
   const high = descending ? range.startKey : range.endKey;
-  const isInside = (id: string): boolean => id >= limit.startKey && id < limit.endKey;
   const startsBelow = low === undefined || low < limit.startKey;
   const endsAbove = high === undefined || high >= limit.endKey;
-  if ((low !== undefined && !startsBelow && !isInside(low)) || (high !== undefined && !endsAbove && !isInside(high))) {
-    return { kind: 'nothing' };
-  }
+  if ((!startsBelow && low >= limit.endKey) || (!endsAbove && high < limit.startKey)) return { kind: 'nothing' };
   const from = startsBelow ? limit.startKey : low;
   const to = endsAbove ? limit.endKey : high;
   const inclusiveEnd = descending ? startsBelow || range.inclusiveEnd : !endsAbove && range.inclusiveEnd;

@@ -5,6 +5,7 @@ import { failure } from '../../errors/errors.ts';
 import { compareCollated } from '../../query/collation.ts';
 import { SortKeyEncoder } from '../../query/sort-key.ts';
 import type { IndexRowQuery, IndexUpdateMode } from '../../services/indexes.ts';
+import type { AllDocsQuery } from './all-docs-query.ts';
 import {
   booleanQueryParameter,
   integerQueryParameter,
@@ -14,16 +15,10 @@ import {
   rangeBoundParameterNames,
 } from './query-parameters.ts';
 
-export interface ViewQuery {
+export interface ViewQuery extends Omit<AllDocsQuery, 'keys' | 'range'> {
   /** One range for each key of the request, or a single range. */
   readonly ranges: readonly IndexRowQuery[];
-  readonly skip: number;
-  readonly limit: number;
   readonly update: IndexUpdateMode;
-  readonly showsSequence: boolean;
-  readonly includeDocuments: boolean;
-  readonly conflicts: boolean;
-  readonly attachments: boolean;
   /** Undefined: the answer has rows, not reductions. `exact`: one group for each key. */
   readonly groupLevel: number | 'exact' | undefined;
 }

@@ -21,6 +21,7 @@ import {
   defaultRequestHandling,
   forwardedByNodeHeader,
   type HttpExchange,
+  type PendingRouting,
   type ReadWriteIntent,
   type RequestHandlingOptions,
   type RequestRoutingResult,
@@ -51,7 +52,7 @@ export function routeLeaderlessRequest(
   exchange: HttpExchange,
   cluster: ClusterServices,
   access: ReadWriteIntent,
-): RequestRoutingResult | Promise<RequestRoutingResult> {
+): PendingRouting {
   const [name = '', second] = exchange.segments;
   const { leaderless } = exchange.services;
   const placement = leaderless?.placementOf(name);

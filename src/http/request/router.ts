@@ -153,16 +153,11 @@ function route(routes: HttpRouteTable, exchange: HttpExchange, first: string | u
 
 /** Lets a request wait for rights that may be on their way to this node. */
 function rightsReady(exchange: HttpExchange, name: string): Promise<unknown> | undefined {
-  return userDatabaseReady(exchange, name) ?? catchUpBeforeDenyingAccess(exchange, name);
-}
-
-/** An admin who creates the database of a user does not wait for the cluster to do the same. */
-function userDatabaseReady(
-  { method, principal, segments, services }: HttpExchange,
-  name: string,
-): Promise<void> | undefined {
+  const { method, principal, segments, services } = exchange;
+  // An admin who creates the database of a user does not wait for the cluster to do the same.
   const isCreation = segments.length === 1 && method === 'PUT';
-  return isCreation ? undefined : services.userDatabases?.whenReady(name, principal);
+  const userDatabaseReady = isCreation ? undefined : services.userDatabases?.whenReady(name, principal);
+  return userDatabaseReady ?? catchUpBeforeDenyingAccess(exchange, name);
 }
 
 function onServer(exchange: HttpExchange, methods: EndpointsByMethod<ServerEndpoint>): Outcome {

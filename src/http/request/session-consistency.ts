@@ -15,6 +15,7 @@ import {
 import type { SessionConsistencyService } from '../../services/sessions.ts';
 import type {
   HttpExchange,
+  PendingRouting,
   ReadWriteIntent,
   RequestHandlingOptions,
   RequestRoutingResult,
@@ -35,7 +36,7 @@ const noProgress: Progress = { reached: [], open: [] };
 interface SessionStep {
   readonly access: ReadWriteIntent;
   /** The step of the database's strategy. */
-  readonly route: () => RequestRoutingResult | Promise<RequestRoutingResult>;
+  readonly route: () => PendingRouting;
   /** Whether the request needs the data of this position on this replica. Default: it does. */
   readonly needsHere?: (sent: SessionPosition) => boolean;
 }
@@ -54,10 +55,7 @@ export function parseSessionHeader(
 }
 
 /** Makes no promise of its own for a request without positions. */
-export function withSessionConsistency(
-  exchange: HttpExchange,
-  step: SessionStep,
-): RequestRoutingResult | Promise<RequestRoutingResult> {
+export function withSessionConsistency(exchange: HttpExchange, step: SessionStep): PendingRouting {
   const { databases, node, sessions } = exchange.services;
   if (sessions === undefined || step.access === 'neither') return step.route();
   const database = databases.get(exchange.segments[0]!);

@@ -19,6 +19,7 @@ import {
   defaultRequestHandling,
   forwardedByNodeHeader,
   type HttpExchange,
+  type PendingRouting,
   type ReadWriteIntent,
   type RequestHandlingOptions,
   type RequestRoutingResult,
@@ -35,7 +36,7 @@ export function routeSingleLeaderRequest(
   exchange: HttpExchange,
   cluster: LeadershipServices,
   access: ReadWriteIntent,
-): RequestRoutingResult | Promise<RequestRoutingResult> {
+): PendingRouting {
   switch (access) {
     case 'read':
       return awaitReadConsistency(exchange, cluster);
@@ -49,7 +50,7 @@ export function routeSingleLeaderRequest(
 // --- writes
 
 /** The sender needs no word of overtaken revisions, whose tombstones keep their content. */
-const isLate = { onOvertaken: () => {} };
+const lateRevisionOptions = { onOvertaken: () => {} };
 
 async function routeWrite(exchange: HttpExchange, cluster: LeadershipServices): Promise<RequestRoutingResult> {
   const ack = parseRequestedAck(exchange.query);
@@ -73,7 +74,7 @@ async function routeWrite(exchange: HttpExchange, cluster: LeadershipServices): 
       ack,
       onBehalfOf: isForwarded ? formatOnBehalfOfHeader(exchange.principal) : undefined,
       onReceipt: (receipt) => receipts.push(receipt),
-      ...(exchange.principal.isPeer && exchange.header(lateRevisionsHeader) !== undefined && isLate),
+      ...(exchange.principal.isPeer && exchange.header(lateRevisionsHeader) !== undefined && lateRevisionOptions),
     },
     consistencyHeaders: writeAckHeaders(receipts, () => (wantsReceipt ? receiptHeader(receipts) : [])),
     position: () =>

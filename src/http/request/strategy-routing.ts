@@ -16,6 +16,7 @@ import {
   defaultRequestHandling,
   forwardedByNodeHeader,
   type HttpExchange,
+  type PendingRouting,
   type ReadWriteIntent,
   type RequestRoutingResult,
   routedDatabaseReferenceHeader,
@@ -54,11 +55,7 @@ const loggedSettings: ReadonlySet<string> = new Set([
 /** Endpoints that change `_security` with every method that writes. */
 const sharingEndpoints: ReadonlySet<string> = new Set(['_people', '_invitations', '_join']);
 
-type StrategyRouter = (
-  exchange: HttpExchange,
-  cluster: ClusterServices,
-  access: ReadWriteIntent,
-) => RequestRoutingResult | Promise<RequestRoutingResult>;
+type StrategyRouter = (exchange: HttpExchange, cluster: ClusterServices, access: ReadWriteIntent) => PendingRouting;
 
 const routerByStrategy: Readonly<Record<ReplicationStrategyName, StrategyRouter>> = {
   'single-leader': routeSingleLeaderRequest,
@@ -68,11 +65,7 @@ const routerByStrategy: Readonly<Record<ReplicationStrategyName, StrategyRouter>
 };
 
 /** @throws TercetError at once, even though other errors reject the promise */
-export function routeByStrategy(
-  exchange: HttpExchange,
-  cluster: ClusterServices,
-  name: string,
-): RequestRoutingResult | Promise<RequestRoutingResult> {
+export function routeByStrategy(exchange: HttpExchange, cluster: ClusterServices, name: string): PendingRouting {
   // The handler reads the settings of a new database before it asks the leader.
   const isCreation = exchange.segments.length === 1 && exchange.method === 'PUT';
   if (isCreation) return defaultRequestHandling;
@@ -99,14 +92,10 @@ async function routeToUnknownDatabase(
   return exchange.services.databases.has(name) ? routeToKnownDatabase(exchange, cluster, name) : defaultRequestHandling;
 }
 
-function routeToKnownDatabase(
-  exchange: HttpExchange,
-  cluster: ClusterServices,
-  name: string,
-): RequestRoutingResult | Promise<RequestRoutingResult> {
+function routeToKnownDatabase(exchange: HttpExchange, cluster: ClusterServices, name: string): PendingRouting {
   const replication = exchange.services.databases.replication(name);
   exchange.replica = exchange.services.databases.get(name);
-  if (exchange.query.has('if_strategy')) mustHaveStrategy(exchange, exchange.replica, replication.strategy);
+  if (exchange.query.has('if_strategy')) requireStrategy(exchange, exchange.replica, replication.strategy);
   const isOfThisNodeAlone = replication.reference === undefined;
   if (isOfThisNodeAlone)
     return withSessionConsistency(exchange, {
@@ -138,7 +127,7 @@ function routeToKnownDatabase(
  * A node ignores the options of other strategies, as CouchDB's clients expect. With `if_strategy` a client that relies on such an
  * option is refused after a switch. @throws TercetError `bad_request`, `query_parse_error`
  */
-function mustHaveStrategy(exchange: HttpExchange, database: Database, present: ReplicationStrategyName): void {
+function requireStrategy(exchange: HttpExchange, database: Database, present: ReplicationStrategyName): void {
   const needed = readEnumParameter(parameterSourceOfQuery(exchange.query), 'if_strategy', replicationStrategyNames);
   if (needed === present) return;
   // A stranger gets the same refusal under every strategy.

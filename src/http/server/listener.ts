@@ -15,6 +15,7 @@ import type { TlsServices } from '../../services/tls-services.ts';
 import { endSocketWithError } from './client-errors.ts';
 
 const handshake = 22;
+const useHttpsMessage = 'This node speaks HTTPS: begin the URL with https://.';
 
 export interface TcpListenerOptions {
   readonly clock: Clock;
@@ -67,12 +68,7 @@ function tlsAcceptor(
     onFirstByte(clock, socket, timeoutMs, (byte) => {
       if (byte === handshake) shakeHands(socket);
       else if (tls.isOptional) onReady(socket, socket);
-      else
-        endSocketWithError(
-          clock,
-          socket,
-          failure('bad_request', 'This node speaks HTTPS: begin the URL with https://.'),
-        );
+      else endSocketWithError(clock, socket, failure('bad_request', useHttpsMessage));
     });
   };
 }
