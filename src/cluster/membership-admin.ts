@@ -129,9 +129,8 @@ export class ClusterMembershipAdmin implements ClusterMembershipService {
 
   #validateNewPeer({ name, url: text }: PeerNode): PeerNode {
     const { addresses, hasSecret, transport } = this.#context;
-    if (!isValidNodeName(name)) {
+    if (!isValidNodeName(name))
       throw failure('bad_request', `${JSON.stringify(name)} cannot be a node's name: use for example n4.`);
-    }
     const url = normalizeNodeUrl(text);
     if (url === undefined) {
       throw failure(
@@ -144,9 +143,8 @@ export class ClusterMembershipAdmin implements ClusterMembershipService {
     if (present !== undefined) throw failure('conflict', `${name} is a ${present.kind} already.`);
     if (name === self) throw failure('conflict', `${name} is the node that was asked.`);
     const fixed = addresses.operatorGivenUrlOf(name);
-    if (fixed !== undefined && fixed !== url) {
+    if (fixed !== undefined && fixed !== url)
       throw failure('conflict', `${self} was told that ${name} is at ${fixed}: use that, or correct its --peers.`);
-    }
     const other = addresses.peers().find((peer) => peer.url === url && peer.name !== name);
     if (other !== undefined) throw failure('conflict', `${url} is the address of ${other.name}.`);
     if (!transport.takesPeers || (!hasSecret && !isLoopbackHost(new URL(url).hostname))) {
@@ -198,9 +196,8 @@ export class ClusterMembershipAdmin implements ClusterMembershipService {
   #learnerNamed(name: string): RaftMemberStatus {
     const member = this.#memberNamed(name);
     if (member.kind === 'voter') throw failure('conflict', `${name} is a voter already.`);
-    if (member.kind === 'witness') {
+    if (member.kind === 'witness')
       throw failure('conflict', `${name} is a witness, which has no documents: remove it, and add it as a learner.`);
-    }
     return member;
   }
 

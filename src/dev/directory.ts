@@ -52,9 +52,7 @@ const nodePattern = /^n\d$/;
 export function findDevClusterDirectory(directory: string): DevClusterDirectory | undefined {
   const path = resolve(directory);
   const marker = readMarker(path);
-  if (marker !== undefined) {
-    return { path, cluster: marker.cluster, nodes: marker.nodes, run: marker.run };
-  }
+  if (marker !== undefined) return { path, cluster: marker.cluster, nodes: marker.nodes, run: marker.run };
   if (existsSync(path) && readdirSync(path).length > 0) {
     throw new OptionsError(
       `${path} was not made by "tercet dev", so it is left alone: choose another directory with --data DIR.`,
@@ -136,9 +134,7 @@ function parseMarker(text: string): Marker | undefined {
     const { createdBy, cluster, nodes, run } = JSON.parse(text) as Partial<Record<string, unknown>>;
     const isOurs = createdBy === 'tercet dev' && typeof cluster === 'string' && /^[0-9a-f]{32}$/.test(cluster);
     // The names become paths that --fresh deletes, so only names of the expected form are accepted.
-    if (!isOurs || !Array.isArray(nodes) || !nodes.every((node) => nodePattern.test(String(node)))) {
-      return undefined;
-    }
+    if (!isOurs || !Array.isArray(nodes) || !nodes.every((node) => nodePattern.test(String(node)))) return undefined;
     return { createdBy, cluster, nodes: nodes.map(String), ...(isRun(run) && { run }) };
   } catch {
     // A marker that is not JSON does not show who made the directory.

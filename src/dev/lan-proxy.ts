@@ -37,12 +37,10 @@ const uninvitedText =
 /** @throws OptionsError */
 export function checkDevProxyOptions({ address, directory }: Pick<ProxyOptions, 'address' | 'directory'>): void {
   const own = [...listLocalNetworkAddresses(), '127.0.0.1'];
-  if (!own.includes(address)) {
+  if (!own.includes(address))
     throw new OptionsError(`--share must be an address of this machine (${own.join(', ')}), not "${address}".`);
-  }
-  if (listBuiltExampleApps(directory).length === 0) {
+  if (listBuiltExampleApps(directory).length === 0)
     throw new OptionsError('--share needs the example apps: run "npm start" in a checkout of Tercet.');
-  }
 }
 
 /** @returns the invitation. The apps are served until the process ends. */

@@ -25,10 +25,7 @@ export interface DevNodeProcessOptions extends Omit<DevNodeInfo, 'pid'> {
 export async function startDevNodeProcess(options: DevNodeProcessOptions): Promise<DevNodeProcess> {
   const { onLog, onEnd, ...node } = options;
   const [program, ...argv] = node.command;
-  const child = spawn(program!, argv, {
-    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-    env: plainEnvironment(),
-  });
+  const child = spawn(program!, argv, { stdio: ['ignore', 'ignore', 'pipe', 'ipc'], env: plainEnvironment() });
   const lines: string[] = [];
   let state: 'starting' | 'running' | 'stopping' = 'starting';
   createInterface({ input: child.stderr! }).on('line', (line) => {

@@ -64,10 +64,7 @@ const goods = ['bread', 'milk', 'apples', 'coffee', 'soap', 'rice'] as const;
 const owners = ['anna', 'bruno', 'chen', 'dana', 'emil'] as const;
 
 export function sampleCarts() {
-  return owners.map((owner, index) => ({
-    _id: `cart-${owner}`,
-    items: goods.slice(index, index + 1 + (index % 3)),
-  }));
+  return owners.map((owner, index) => ({ _id: `cart-${owner}`, items: goods.slice(index, index + 1 + (index % 3)) }));
 }
 
 export function sampleWikiPages(): readonly { readonly _id: string; readonly text: string }[] {

@@ -74,12 +74,7 @@ export class BackupCollector {
       await this.#add('header', { ...first, elsewhere: {}, behind: [], databases: deleted, deleted });
       await this.#endPart(missing);
     }
-    return {
-      madeAt: first.made_at,
-      documents: this.#documents,
-      databases: this.#databases,
-      gaps: this.#gaps,
-    };
+    return { madeAt: first.made_at, documents: this.#documents, databases: this.#databases, gaps: this.#gaps };
   }
 
   async #fetch(database: string): Promise<FetchResult> {

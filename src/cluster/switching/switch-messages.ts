@@ -59,10 +59,7 @@ export const strategySwitchStepMessage = declarePeerRequest('strategySwitchStep'
 
 export const switchBaseFeedPageMessage = declarePeerRequest('switchBaseFeedPage', {
   request: json.object({ name: json.string, base: json.string, since: json.string }),
-  response: json.object({
-    rows: json.array(json.tuple(json.number, json.string, json.strings)),
-    since: json.string,
-  }),
+  response: json.object({ rows: json.array(json.tuple(json.number, json.string, json.strings)), since: json.string }),
   timeoutMs: 10_000,
   isRepeatable: true,
 });

@@ -22,10 +22,7 @@ import { hasRequestBody, readJsonObjectBody } from './request-body.ts';
 
 const queriesMax = 100;
 /** CouchDB words this refusal in two ways. */
-const keysRefusals = {
-  view: '`keys` member must be an array.',
-  list: '`keys` body member must be an array.',
-};
+const keysRefusals = { view: '`keys` member must be an array.', list: '`keys` body member must be an array.' };
 
 /** Parameters of the URL win over those of the body. */
 export async function readQueryParameters(exchange: HttpExchange, of: 'view' | 'list'): Promise<QueryParameters> {

@@ -54,9 +54,8 @@ export function ackSettingsToJson(ack: AckSettings): object {
 function readAckParameters(parameters: ParameterSource): RequestedAck {
   const followers = followersOf(parameters);
   const policy = readEnumParameter(parameters, 'ack', policies) ?? (followers === undefined ? undefined : 'semi-sync');
-  if (followers !== undefined && policy !== 'semi-sync') {
+  if (followers !== undefined && policy !== 'semi-sync')
     throw parameters.invalid('`followers` goes with `ack=semi-sync`.');
-  }
   const onTimeout = readEnumParameter(parameters, 'on_timeout', timeoutActions);
   const timeoutMs = readIntegerParameter(parameters, 'ack_timeout_ms', { max: timeoutMsMax });
   return { policy, followers, onTimeout, timeoutMs };

@@ -31,9 +31,8 @@ export function parseAllDocsQuery(query: QueryParameters): AllDocsQuery {
   checkViewParameters(query);
   const keys = wantedKeys(query);
   const range = parseDocumentIdRange(query);
-  if (keys !== undefined && !keysAgreeWithRange(keys, query, range)) {
+  if (keys !== undefined && !keysAgreeWithRange(keys, query, range))
     throw failure('query_parse_error', '`keys` is incompatible with `key`, `start_key` and `end_key`');
-  }
   const skip = integerQueryParameter(query, 'skip') ?? 0;
   const limit = integerQueryParameter(query, 'limit') ?? Number.MAX_SAFE_INTEGER;
   const ordered = booleanQueryParameter(query, 'descending') ? keys?.toReversed() : keys;
@@ -73,12 +72,9 @@ const allowedValues: Readonly<Record<string, readonly string[]>> = {
 function checkViewParameters(query: QueryParameters): void {
   if (booleanQueryParameter(query, 'reduce'))
     throw failure('query_parse_error', 'Reduce is invalid for map-only views.');
-  if (booleanQueryParameter(query, 'group') || (integerQueryParameter(query, 'group_level') ?? 0) > 0) {
+  if (booleanQueryParameter(query, 'group') || (integerQueryParameter(query, 'group_level') ?? 0) > 0)
     throw failure('query_parse_error', 'Invalid use of grouping on a map view.');
-  }
-  if (query.has('partition')) {
-    throw failure('query_parse_error', '`partition` parameter is not supported on this db');
-  }
+  if (query.has('partition')) throw failure('query_parse_error', '`partition` parameter is not supported on this db');
   for (const name of ['sorted', 'stable', 'att_encoding_info']) booleanQueryParameter(query, name);
   for (const [name, known] of Object.entries(allowedValues)) {
     const value = query.get(name);

@@ -108,9 +108,8 @@ export function leaderlessSettingsToJson(settings: LeaderlessSettings): object {
 
 function replicasOf(parameters: ParameterSource, nodes: number): number | undefined {
   const n = readIntegerParameter(parameters, 'n', { max: Number.MAX_SAFE_INTEGER });
-  if (n !== undefined && n > nodes) {
+  if (n !== undefined && n > nodes)
     throw parameters.invalid(`\`n\` must not exceed the number of nodes, which is ${nodes}.`);
-  }
   return n;
 }
 
@@ -136,8 +135,7 @@ function checkQuorumSizes({ invalid }: ParameterSource, settings: LeaderlessSett
     ['pr', 'r'],
     ['pw', 'w'],
   ] as const) {
-    if (settings[owners] > settings[all]) {
+    if (settings[owners] > settings[all])
       throw invalid(`\`${owners}\` must not exceed \`${all}\`, which is ${settings[all]}.`);
-    }
   }
 }

@@ -11,10 +11,7 @@ export interface ParameterSource {
 }
 
 export function parameterSourceOfQuery(query: QueryParameters): ParameterSource {
-  return {
-    read: (name) => query.get(name),
-    invalid: (reason) => failure('query_parse_error', reason),
-  };
+  return { read: (name) => query.get(name), invalid: (reason) => failure('query_parse_error', reason) };
 }
 
 export function parameterSourceOfJson(object: ClientJsonDocument): ParameterSource {
@@ -44,9 +41,8 @@ export function readIntegerParameter(
   const value = read(name);
   if (value === undefined) return undefined;
   const number = typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : value;
-  if (typeof number !== 'number' || !Number.isInteger(number) || number < min || number > max) {
+  if (typeof number !== 'number' || !Number.isInteger(number) || number < min || number > max)
     throw invalid(`\`${name}\` must be a whole number from ${min} to ${max}.`);
-  }
   return number;
 }
 

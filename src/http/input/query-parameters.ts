@@ -86,13 +86,10 @@ export function queryFlagDefaultTrue(query: QueryParameters, name: string): bool
 export function integerQueryParameter(query: QueryParameters, name: string): number | undefined {
   const value = query.get(name);
   if (value === undefined) return undefined;
-  if (!/^-?\d+$/.test(value)) {
-    throw failure('query_parse_error', `Invalid value for integer: ${JSON.stringify(value)}`);
-  }
+  if (!/^-?\d+$/.test(value)) throw failure('query_parse_error', `Invalid value for integer: ${JSON.stringify(value)}`);
   const number = Number(value);
-  if (number < 0 || !Number.isSafeInteger(number)) {
+  if (number < 0 || !Number.isSafeInteger(number))
     throw failure('query_parse_error', `Invalid value for positive integer: ${JSON.stringify(value)}`);
-  }
   return number;
 }
 

@@ -39,10 +39,7 @@ export function parseReplicationSettings(
     case 'multi-leader':
       return { strategy };
     case 'single-leader':
-      return {
-        strategy,
-        ack: parseAckSettings(parameters, present?.strategy === strategy ? present.ack : undefined),
-      };
+      return { strategy, ack: parseAckSettings(parameters, present?.strategy === strategy ? present.ack : undefined) };
     case 'leaderless': {
       const settings = present?.strategy === strategy ? { present: present.settings } : {};
       return { strategy, settings: parseLeaderlessSettings(parameters, { nodes, ...settings }) };
@@ -86,17 +83,15 @@ export function rejectOtherStrategySettings(query: QueryParameters, { strategy }
   const foreign = replicationStrategyNames
     .flatMap((each) => settingNames[each])
     .find((name) => query.has(name) && !settingNames[strategy].includes(name) && !couchNames.has(name));
-  if (foreign !== undefined) {
+  if (foreign !== undefined)
     throw failure('query_parse_error', `A ${strategy} database has no setting ${JSON.stringify(foreign)}.`);
-  }
 }
 
 /** Refuses unknown settings, which may be misspelt. @throws TercetError `bad_request` */
 export function rejectUnknownSettings(object: ClientJsonDocument, { strategy }: ReplicationStrategyChoice): void {
   const extra = Object.keys(object).find((name) => name !== 'strategy' && !settingNames[strategy].includes(name));
-  if (extra !== undefined) {
+  if (extra !== undefined)
     throw failure('bad_request', `A ${strategy} database has no setting ${JSON.stringify(extra)}.`);
-  }
 }
 
 /** The settings in the form that creates a database with them. */

@@ -94,9 +94,7 @@ export function setCookieHeaderFor(exchange: HttpExchange, setCookie: string): s
 /** @throws TercetError `unauthorized`, `forbidden` */
 export function requireServerAccessLevel(exchange: HttpExchange, level: ServerAccessLevel): void {
   const mayWatch = level === 'metrics' && exchange.principal.roles.includes(metricsRole);
-  if (level === 'admin' || (level === 'metrics' && !mayWatch)) {
-    requireServerAdmin(exchange.principal);
-  }
+  if (level === 'admin' || (level === 'metrics' && !mayWatch)) requireServerAdmin(exchange.principal);
 }
 
 /** @throws TercetError `unauthorized`, `forbidden` */

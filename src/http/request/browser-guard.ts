@@ -55,9 +55,7 @@ export function cookiesIfOriginTrusted(exchange: HttpExchange): string | undefin
   if (cookie === undefined || origin === undefined || isOwnOrigin(exchange, origin)) return cookie;
   if (corsAllowanceOf(exchange.services.http.cors, origin) === 'named') return cookie;
   const page = hostOf(origin);
-  if (page !== undefined && hostsAskedFor(exchange).some(({ hostname }) => hostname === page.hostname)) {
-    return cookie;
-  }
+  if (page !== undefined && hostsAskedFor(exchange).some(({ hostname }) => hostname === page.hostname)) return cookie;
   warnOnce(
     exchange,
     `a page of ${truncate(origin)} asks with a cookie, which "*" gives no rights: add ${truncate(origin)} to --cors-origins`,
@@ -130,9 +128,8 @@ function hostsAskedFor(exchange: HttpExchange): readonly URL[] {
 /** The host names to which the client sent the request, as reported by a proxy if there is one. */
 function hostHeaders({ request: { headers } }: HttpExchange): readonly string[] {
   // Most requests come without a proxy, and a node without an admin asks for each.
-  if (headers.forwarded === undefined && headers['x-forwarded-host'] === undefined) {
+  if (headers.forwarded === undefined && headers['x-forwarded-host'] === undefined)
     return headers.host ? [headers.host] : [];
-  }
   const forwarded = /(?:^|[;,\s])host="?([^";,\s]+)/i.exec(headers.forwarded ?? '')?.[1];
   const others = String(headers['x-forwarded-host'] ?? '').split(',');
   return [headers.host, forwarded, ...others].map((host) => host?.trim() ?? '').filter((host) => host !== '');

@@ -47,9 +47,8 @@ export async function forwardUnlessLeader(
     const isForwarded = exchange.header(forwardedByNodeHeader) !== undefined;
     const { forwarder } = exchange.shared;
     const isRefused = policy === 'as_configured' && cluster.followerWrites === 'refuse';
-    if (isForwarded || isRefused || forwarder === undefined) {
+    if (isForwarded || isRefused || forwarder === undefined)
       throw failure('not_leader', `${leader.name} leads, at ${leader.url}; the write did not happen.`);
-    }
     await bufferBodyIfSmall(exchange);
     const forwarded = await forwarder.forward(exchange, leader, { whileLeading: cluster });
     if (forwarded.kind === 'answered') return 'answered';
@@ -63,9 +62,8 @@ export async function forwardUnlessLeader(
 function noLeaderError(exchange: HttpExchange, cluster: LeadershipServices): TercetError {
   const refusal = diskRefusal(exchange);
   const cause = explainPeerHandshakeFailure(exchange) ?? explainLostQuorum(exchange.services, cluster);
-  if (refusal === undefined) {
+  if (refusal === undefined)
     return failure('no_leader', cause && `Nobody leads at the moment; the write did not happen. ${cause}`);
-  }
   return failure(refusal.code, `${refusal.reason} The write did not happen.`);
 }
 

@@ -155,9 +155,8 @@ function parseRequestedQuorum(exchange: HttpExchange, { settings: { n } }: Leade
   for (const name of countNames) {
     counts[name] = readIntegerParameter(parameters, name, { min: name.startsWith('p') ? 0 : 1, max: n });
   }
-  if (counts.n !== undefined && counts.n !== n) {
+  if (counts.n !== undefined && counts.n !== n)
     throw parameters.invalid(`\`n\` is ${n} for this database, and cannot be another one for a request.`);
-  }
   return counts;
 }
 
@@ -205,15 +204,13 @@ function routeRead(
   { name, placement, requestedQuorum }: LeaderlessRead,
 ): RequestHandlingOptions | Promise<RequestHandlingOptions> {
   const level = exchange.query.get('consistency');
-  if (level !== undefined && level !== 'eventual') {
+  if (level !== undefined && level !== 'eventual')
     throw failure('query_parse_error', 'A leaderless database reads by quorum: ask for `r` replicas.');
-  }
   const id = documentId(exchange);
   const r = level === 'eventual' ? 1 : (requestedQuorum.r ?? placement.settings.r);
   if (id === undefined || (r === 1 && placement.isCaughtUp)) {
-    if (id === undefined && (requestedQuorum.r ?? 1) > 1) {
+    if (id === undefined && (requestedQuorum.r ?? 1) > 1)
       throw failure('query_parse_error', '`r` is for single documents; lists and feeds are of one replica.');
-    }
     return readHandling(`eventual; r=1/${placement.settings.n}; ${exchange.services.node.name}`);
   }
   const sequenceBefore = exchange.services.databases.get(name).place;
@@ -255,9 +252,7 @@ function isMetByQuorum(
 }
 
 function readHandling(consistency: string): RequestHandlingOptions {
-  return {
-    consistencyHeaders: { headers: () => ['Tercet-Consistency', consistency] },
-  };
+  return { consistencyHeaders: { headers: () => ['Tercet-Consistency', consistency] } };
 }
 
 /** The document that a GET reads. Undefined for lists, feeds and documents that stay on one replica. */

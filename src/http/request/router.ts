@@ -171,9 +171,8 @@ function onServer(exchange: HttpExchange, methods: EndpointsByMethod<ServerEndpo
 function inDatabase(routes: HttpRouteTable, exchange: HttpExchange, name: string): Outcome {
   const { cluster, databases } = exchange.services;
   const isAlone = exchange.segments.length === 1;
-  if (isAlone && routes.unlessDatabase.has(name) && !databases.has(name) && isReading(exchange)) {
+  if (isAlone && routes.unlessDatabase.has(name) && !databases.has(name) && isReading(exchange))
     return onServer(exchange, routes.unlessDatabase.get(name) as EndpointsByMethod<ServerEndpoint>);
-  }
   if (cluster === undefined) return throttleAndDispatch(routes, exchange, name);
   const attempt = () =>
     retryIfReplicaReplaced(

@@ -148,9 +148,8 @@ export async function awaitReadConsistency(
 /** Waits for the requested level of consistency, and returns its description for the answer. */
 function consistencyWaiter(exchange: HttpExchange, level: string): (cluster: LeadershipServices) => Promise<string> {
   const stalenessMsMax = integerQueryParameter(exchange.query, 'max_staleness_ms');
-  if ((level === 'bounded') !== (stalenessMsMax !== undefined)) {
+  if ((level === 'bounded') !== (stalenessMsMax !== undefined))
     throw failure('query_parse_error', '`consistency=bounded` and `max_staleness_ms` go together.');
-  }
   switch (level) {
     case 'linearizable':
       return (cluster) => linearizable(exchange, cluster, 'It cannot be told whether this node is current.');
@@ -173,9 +172,7 @@ async function linearizable(exchange: HttpExchange, cluster: LeadershipServices,
 /** A replica that is too old for the request is brought up to date first. */
 async function bounded(exchange: HttpExchange, cluster: LeadershipServices, stalenessMsMax: number): Promise<string> {
   const stalenessMs = cluster.stalenessMs();
-  if (stalenessMs !== undefined && stalenessMs <= stalenessMsMax) {
-    return `bounded${formatStaleness(stalenessMs)}`;
-  }
+  if (stalenessMs !== undefined && stalenessMs <= stalenessMsMax) return `bounded${formatStaleness(stalenessMs)}`;
   const age = stalenessMs === undefined ? 'of unknown age' : `${Math.ceil(stalenessMs)} ms old`;
   return linearizable(exchange, cluster, `The data on this node is ${age}.`);
 }
@@ -215,9 +212,7 @@ function consistencyRefusal(
     if (!(cause instanceof TercetError) || cause.code === 'removed_from_cluster') throw cause;
     const advice = localCauseOfNoLeader(exchange) ?? explainLostQuorum(exchange.services, cluster);
     const why = [reason, cause.reason, advice].filter(Boolean).join(' ');
-    throw failure('consistency_unavailable', `${why} A weaker \`consistency\` may be available.`, {
-      subcode,
-    });
+    throw failure('consistency_unavailable', `${why} A weaker \`consistency\` may be available.`, { subcode });
   };
 }
 

@@ -42,12 +42,7 @@ function tlsAcceptor(
   /** Connections in their handshake, by their addresses. A TLS socket does not tell which one it wraps. */
   const handshaking = new Map<string, Socket>();
   const { cert, key } = tls.serverCertificate ?? {};
-  const options = {
-    cert,
-    key,
-    handshakeTimeout: timeoutMs,
-    ALPNProtocols: ['http/1.1'],
-  };
+  const options = { cert, key, handshakeTimeout: timeoutMs, ALPNProtocols: ['http/1.1'] };
   const server = createTlsServer(options, (socket) => {
     socket.allowHalfOpen = true;
     onReady(socket, handshaking.get(addressesOf(socket)));
