@@ -259,7 +259,8 @@ function readHandling(consistency: string): RequestHandlingOptions {
 function documentId({ method, segments }: HttpExchange): string | undefined {
   const [, second, third] = segments;
   if (second === undefined || (method !== 'GET' && method !== 'HEAD')) return undefined;
-  if (!second.startsWith('_')) return second;
+  // A client may encode the slash of `_design/x`, which is then one segment.
+  if (!second.startsWith('_') || second.startsWith('_design/')) return second;
   if (second !== '_design' || third === undefined) return undefined;
   return segments.length === 3 || !(segments[3] ?? '').startsWith('_') ? `_design/${third}` : undefined;
 }
