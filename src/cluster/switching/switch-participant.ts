@@ -101,8 +101,8 @@ export class StrategySwitchParticipant {
     const switching = inForce();
     if (roles !== undefined && switching?.prepared === prepared) this.#applyRoles(database, switching, roles);
     const sizes = request.op === 'standing' ? await this.#sizes(database) : undefined;
-    await this.#performStep(database, request);
-    return { bytes: 0, ...sizes, ...this.#status(database, inForce(), request) };
+    const refusal = await this.#performStep(database, request).then(() => undefined, refusalAsBlocker);
+    return { bytes: 0, ...sizes, ...this.#status(database, inForce(), request), ...refusal };
   }
 
   async #performStep(database: Database, request: StrategySwitchStepRequest): Promise<void> {
@@ -198,6 +198,12 @@ export class StrategySwitchParticipant {
     const { blocker, isStuck } = this.#begun.get(name)!.mapper ?? {};
     return blocker === undefined ? {} : blockedBy(blocker, isStuck);
   }
+}
+
+/** The blocker ends the leader's try, as silence would, and tells the operator why. */
+function refusalAsBlocker(cause: unknown): { readonly hindrance: string } {
+  if (!(cause instanceof TercetError)) throw cause;
+  return { hindrance: `refused a step: ${cause.reason.replace(/\.$/, '')}` };
 }
 
 /** A refusal counts as no answer. Any other error is a defect. */
