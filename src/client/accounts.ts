@@ -1,6 +1,7 @@
 /**
- * A person's account in `_users`, for the client and the device. Each request may be repeated at another node. A repeat of a request
- * that was done is refused, so the password that works afterwards tells what happened.
+ * Sign-up, change of password and deletion of an account in `_users`, for the HTTP client and the browser device. Each
+ * request may be repeated at another node. A repeat of a request that was done is refused, so the password that works
+ * afterwards tells what happened.
  *
  * A device loads this file on demand. It imports no code, because each shared file would become a download of its own.
  */

@@ -1,4 +1,4 @@
-/** The content of attachments on its way, with reports of progress. */
+/** Streams attachment uploads and downloads with progress reports, for the HTTP client and the browser device. */
 
 import type { ClientRequest } from './client-call-executor.ts';
 import type { Transfer } from './client-types.ts';

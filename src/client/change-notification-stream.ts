@@ -1,7 +1,7 @@
 /**
- * The one connection on which a client or a device waits for changes of all its databases. `POST /_news` names each database
- * that changes, and its listeners then read the changes by ordinary requests. A new connection names every database once, so
- * lost news delays a change and never hides it.
+ * The one connection on which the HTTP client or a browser device waits for changes of all its databases. `POST /_news`
+ * names each database that changes, and its listeners then read the changes by ordinary requests. A new connection
+ * names every database once, so a lost notification delays a change and never hides it.
  */
 
 import { type ResponseStreamReader, readResponseLines } from './failover.ts';
@@ -13,7 +13,7 @@ interface NotificationTransport {
     signal: AbortSignal,
     read: ResponseStreamReader<string>,
   ): AsyncIterable<string>;
-  /** Hears of a failure, and says whether to open the line again. */
+  /** Called for each failure. Says whether to connect again. */
   mayRetry(error: unknown): boolean;
 }
 
@@ -59,7 +59,7 @@ export class ChangeNotificationStream {
         if (signal.aborted) return;
         const goesOn = this.#transport.mayRetry(error);
         this.isSupported &&= goesOn;
-        // Trouble that concerns the listeners too, such as a wrong password, reaches them through their own requests.
+        // A failure that concerns the listeners too, such as a wrong password, reaches them through their own requests.
         for (const database of this.#listeners.keys()) this.#notify(database);
         if (!goesOn) return;
       }
@@ -72,5 +72,5 @@ export class ChangeNotificationStream {
 }
 
 async function* namesIn(chunks: AsyncIterable<Uint8Array>): AsyncIterable<string> {
-  for await (const transport of readResponseLines(chunks)) if (transport !== '') yield JSON.parse(transport).db_name;
+  for await (const line of readResponseLines(chunks)) if (line !== '') yield JSON.parse(line).db_name;
 }

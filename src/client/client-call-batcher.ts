@@ -1,11 +1,12 @@
 /**
- * Sends the `put` and `add` calls of one moment in one request, and the `get` calls in another. A request costs both sides many times
- * as much as a row in it. The law: each call ends as it would if all calls were single requests that leave in the order of the calls.
+ * Batches the concurrent calls of the HTTP client (`DatabaseClient`): the `put` and `add` calls of one tick go in one
+ * request, and the `get` calls in another. A request costs both sides many times as much as a row in it. The law: each
+ * call ends as it would if all calls were single requests that leave in the order of the calls.
  *
  * 1. No call waits for a timer or for another call's answer, and a call that comes alone goes alone.
  * 2. Calls share a request only if they have the same token, signal and deadline, and no other option.
  * 3. A further write of an id goes alone, and leaves after the earlier ones.
- * 4. A call that the shared request did not settle is sent again alone, so its error is the one that it would have had anyway.
+ * 4. A call that the shared request did not complete is sent again alone, so its error is the one that it would have had anyway.
  * 5. A write that may have arrived is not sent again after a failure of the whole request.
  */
 
@@ -23,7 +24,7 @@ const rowLengthMax = 16_384;
 const timeLeftMin = 0.99;
 
 /**
- * In Node a moment lasts until the process has read all answers that have arrived. With a shorter moment, loops that once got their
+ * In Node a tick lasts until the process has read all answers that have arrived. With a shorter one, loops that once got their
  * answers one by one would never share a request again. Pages lack `setImmediate`. The module keeps the original function, because
  * the fake timers of a test replace it.
  */
@@ -61,7 +62,7 @@ const bulkReadRequest: ClientRequest = { path: '/_all_docs', query: { include_do
 export class ClientCallBatcher {
   readonly #calls: ClientCallExecutor;
   readonly #open = new Map<string, Batch>();
-  /** The documents that calls of this moment write. */
+  /** The documents that calls of this tick write. */
   readonly #written = new Set<string>();
   #tick: Promise<void> | undefined;
 

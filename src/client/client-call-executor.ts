@@ -1,4 +1,4 @@
-/** The calls of a client: their deadlines, idempotency keys and session. failover.ts takes each one to a node that answers. */
+/** Runs each request of the client library (`connect`) with its deadline, idempotency key, session and failover. */
 
 import { ConflictError, hasHttpStatus, invalidCallError, isPermanentRefusal, NoAnswerError } from './client-errors.ts';
 import { ClientSession } from './client-session.ts';
@@ -36,7 +36,7 @@ export interface ClientRequest extends Call, FailoverRequest, Pick<HttpRequestOp
   readonly isLong?: boolean;
 }
 
-/** Nodes ignore some wishes that a strategy cannot fulfil, as CouchDB's clients expect. This client refuses them. */
+/** Nodes ignore some options that a strategy cannot fulfil, as CouchDB's clients expect. This client refuses them. */
 export const requiredStrategyByOption = {
   transact: 'single-leader',
   'update with a key': 'single-leader',
@@ -55,7 +55,7 @@ const firstRoundsMax = 3;
 export class ClientCallExecutor {
   readonly session: ClientSession;
   readonly options: ClientOptions;
-  /** Hears the answer of the option `token` for each request that a node has answered. */
+  /** Gets the result of the option `token` for each request that a node has answered. */
   onToken: ((authorization: string | undefined) => void) | undefined;
   readonly #addresses: JsonHttpClient[];
   #hadResponse = false;
@@ -93,7 +93,7 @@ export class ClientCallExecutor {
   }
 
   /**
-   * Whether calls of one moment may share a request. Other servers give such requests another meaning. An app's `fetch` may add the
+   * Whether calls of one tick may share a request. Other servers give such requests another meaning. An app's `fetch` may add the
    * login of each caller, unless the client has one itself.
    */
   get mayBatch(): boolean {

@@ -1,4 +1,4 @@
-/** The errors of the client. Each says whether a write may have happened. */
+/** The errors that the client library and the browser device throw, and the checks by which their retries decide. */
 
 import type { ErrorSubcode, FailedWriteOutcome } from '../errors/errors.ts';
 import type { BulkOutcome, SchemaIssue, Stored } from './client-types.ts';
@@ -95,7 +95,7 @@ export function isPermanentRefusal(error: unknown): boolean {
   return error instanceof RequestError && !isTransientError(error);
 }
 
-/** Whether the trouble is with a node or the line to it, and not with the request. */
+/** Whether the fault lies with a node or the network, and not with the request. */
 export function isNodeFailure(error: unknown): boolean {
   return isTransientError(error) || (error instanceof RequestError && error.status >= 500);
 }

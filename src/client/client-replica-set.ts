@@ -1,6 +1,4 @@
-/**
- * The replicas of one database as a coordinating client knows them: which is the quickest, and which work still runs.
- */
+/** Tracks the replicas' latencies and running work for the leaderless quorum reads and writes that a client runs. */
 
 import type { DocumentWithHistory, ReplicaHttpClient, ReplicaLeafDocument } from './replica-http-client.ts';
 

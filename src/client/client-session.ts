@@ -1,5 +1,6 @@
 /**
- * The positions that a client has seen in each database. A node that gets them as `Tercet-After` shows nothing older.
+ * Session consistency for the client library: the positions that a client has seen in each database.
+ * `ClientCallExecutor` sends them as `Tercet-After`, and the node then shows nothing older.
  *
  * A position has parts, separated by commas. Of two parts `NAME:NUMBERS` with one name, the greater includes the smaller, so
  * any number of concurrent calls leaves one part for each name.

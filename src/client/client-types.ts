@@ -1,4 +1,4 @@
-/** The types that programs give to the client and get from it. */
+/** The public types of the client library, shared with the browser device: options, documents, queries, conflicts. */
 
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { TokenSource } from './tokens.ts';
@@ -159,7 +159,7 @@ export interface ChangesOptions extends Call, Pick<ListOptions, 'designs' | 'lim
   readonly since?: string | undefined;
   /** Waits for later changes, through restarts of nodes and faults of the network. */
   readonly live?: boolean;
-  /** A name under which the database keeps the feed's place. A stored place goes before `since`. */
+  /** A name under which the database keeps the feed's position. A stored position goes before `since`. */
   readonly checkpoint?: string;
   /** False leaves `document` out, which saves traffic. True adds `doc`. */
   readonly includeDocuments?: boolean;

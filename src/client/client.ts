@@ -1,9 +1,11 @@
 /**
- * The typed client: one fetch-based module for browsers and Node, for Tercet and anything else that speaks CouchDB. It finds a
- * node, repeats what is safe to repeat, and says what happened. For offline storage and two-way sync, use `tercet/device`.
+ * The entry `tercet/client`: the typed HTTP client with which apps in browsers and Node use a Tercet or CouchDB
+ * cluster. It finds a node, repeats what is safe to repeat, and says what happened. For offline storage and two-way
+ * sync, use `tercet/device`.
  */
 
 import { type AccountTransport, changePassword, createAccount, deleteAccount } from './accounts.ts';
+import { ClientCallBatcher } from './client-call-batcher.ts';
 import { ClientCallExecutor, type ClientRequest } from './client-call-executor.ts';
 import { hasHttpStatus, RequestError } from './client-errors.ts';
 import type { Call, ClientOptions, SchemaOptions, Settings } from './client-types.ts';
@@ -30,8 +32,6 @@ export { connectReplicas } from './replicas.ts';
 export type * from './sharing-types.ts';
 export type * from './switch-types.ts';
 export type { TokenSource } from './tokens.ts';
-
-import { ClientCallBatcher } from './client-call-batcher.ts';
 
 export { DatabaseClient };
 
@@ -219,7 +219,7 @@ export class TercetClient {
     const name = newSharedDatabaseName(template, await fetchOwnUserName(request, left()), id);
     await request('PUT', `/${name}`, left()).catch(async (error) => {
       ignoreHttpStatus(412)(error);
-      // The maker may have left the database, or may have been removed.
+      // The creator may have left the database, or may have been removed.
       await request('GET', `/${name}/_people`, left()).catch((cause) => {
         ignoreHttpStatus(403)(cause);
         const reason = 'The database with this id exists, and you have no right in it. Choose another id.';
@@ -249,7 +249,7 @@ export class TercetClient {
   /**
    * Creates a user. Nodes with `--sign-up on` let everybody do that, and others only admins.
    * @throws ConflictError when the name is taken
-   * @example await tercet.createAccount('anna', password);
+   * @example await tercet.signUp('anna', password);
    */
   async signUp(name: string, password: string, options: Call = {}): Promise<void> {
     await createAccount(this.#accountTransport(options), name, password);

@@ -1,4 +1,4 @@
-/** The open conflicts of a database, each with the documents of its sides. */
+/** Fetches a database's open conflicts and their revisions from a node, for the client library's `conflicts()`. */
 
 import { undefinedIfNotFound } from './client-errors.ts';
 import type { Call, Conflict, Doc, Side } from './client-types.ts';
@@ -34,7 +34,7 @@ export async function* listRemoteConflicts<Body>(
   } while (after !== undefined);
 }
 
-/** Undefined: the conflict was settled meanwhile. */
+/** Undefined: the conflict was resolved meanwhile. */
 async function readConflict<Body>(
   { calls, database }: DatabaseCallTarget,
   id: string,

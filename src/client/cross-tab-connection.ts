@@ -1,12 +1,14 @@
 /**
- * One waiting connection for all tabs of an origin, because a browser opens only six connections to a host. One tab holds the line,
- * waits there for the topics of all tabs, and tells them of news. The tabs agree over a channel, because locks need TLS.
+ * Shares one long-lived connection for notifications among all tabs of an origin, because a browser opens only six
+ * connections to a host. The client library, the device and the admin console use it. One tab holds the connection,
+ * waits there for the topics of all tabs, and notifies them. The tabs agree over a channel, because locks need TLS.
  *
- * 1. A tab claims the line when it begins to listen, and when the holder leaves or falls silent. Of two claims, the older one stays.
+ * 1. A tab claims the connection when it begins to listen, and when the holder leaves or falls silent. Of two claims, the older one stays.
  * 2. The holder answers messages and needs no timer for that, because a browser slows down the timers of hidden tabs.
  * 3. A tab asks for its topics again and again. The holder drops a topic for which no tab has asked for some minutes.
  */
 
+/** Tabs of other releases read these kinds. `question` asks the holder to serve topics, and `news` notifies of one. */
 type Message =
   | { readonly kind: 'claim'; readonly sinceMs: number }
   | { readonly kind: 'question'; readonly topics: readonly string[] }
@@ -28,7 +30,7 @@ export class CrossTabConnection {
   readonly #name: string;
   readonly #source: NotificationSource;
   readonly #listeners = new Map<() => void, string>();
-  /** Empty unless this tab holds the line. */
+  /** Empty unless this tab holds the connection. */
   readonly #served = new Map<string, { readonly stop: () => void; readonly askedMs: number }>();
   #channel: InstanceType<typeof BroadcastChannel> | undefined;
   /** The time of the claim that stands, and whether it is this tab's. */
@@ -42,7 +44,7 @@ export class CrossTabConnection {
     this.#source = source;
   }
 
-  /** Calls back when there may be news of the topic, until the returned function is called. */
+  /** Calls back when the topic may have changed, until the returned function is called. */
   listen(topic: string, listener: () => void): () => void {
     this.#listeners.set(listener, topic);
     if (this.#channel) this.#requestTopics();

@@ -1,7 +1,8 @@
 /**
- * Wakes the feeds of a client. A node tells a connection only of the databases that its token may read, so each token has a line
- * of its own. A line never calls `token`, because it runs in the context of one feed and serves others too. Each feed asks for its
- * own reads, and then waits on the line of the token that the node has accepted.
+ * Wakes the live feeds and queries of the client library (feeds.ts) when a node reports a change of their database. A
+ * node notifies a connection only of the databases that its token may read, so each token has a connection of its own.
+ * A connection never calls `token`, because it runs in the context of one feed and serves others too. Each feed gets a
+ * token for its own reads, and then waits on the connection of the token that the node has accepted.
  */
 
 import { ChangeNotificationStream } from './change-notification-stream.ts';
@@ -11,7 +12,7 @@ import { CrossTabConnection, type NotificationSource } from './cross-tab-connect
 import type { RequestLogin } from './tokens.ts';
 import { abortableSleep, onAbort } from './waiting.ts';
 
-/** A quiet connection for news is renewed, because its node may be cut off from the others. */
+/** A quiet connection for notifications is renewed, because its node may be cut off from the others. */
 const quietMsMax = 60_000;
 /** A new connection wakes its feeds, so a function that makes a new token for each read would keep a feed moving. */
 const stayMsMin = 10_000;
@@ -31,7 +32,7 @@ export interface DatabaseChangeWatch {
   canNotify(): boolean;
   /** Runs a read of the feed, whose requests must go with `login`. */
   read<Result>(work: (login: RequestLogin) => Promise<Result>): Promise<Result>;
-  /** Resolves after the time, or when there is news. */
+  /** Resolves after the time, or when the database may have changed. */
   waitForChange(ms: number): Promise<void>;
   stop(): void;
 }
@@ -45,7 +46,7 @@ export class DatabaseChangeWatcher {
   constructor(calls: ClientCallExecutor, tabs: string | undefined) {
     this.#calls = calls;
     this.#tabs = tabs;
-    // A page has one person at a time. After a sign-in or a sign-out the feeds read again, and so move to their new line.
+    // A page has one person at a time. After a sign-in or a sign-out the feeds read again, and so move to their new connection.
     if (tabs)
       calls.onToken = (latest) => {
         for (const { authorization, listeners } of this.#connections.values())
@@ -83,7 +84,7 @@ export class DatabaseChangeWatcher {
               performance.now() < joinedMs + stayMsMin));
         if (!stays && !signal?.aborted) {
           join(authorization);
-          // The line may have told of a change before the feed joined it.
+          // The connection may have reported a change before the feed joined it.
           listener();
         }
         return result;
@@ -126,7 +127,7 @@ export class DatabaseChangeWatcher {
         const headers = token && { authorization };
         return calls.stream({ path: '/_news', query, headers, body, signal, isLong: true }, read);
       },
-      // The failure wakes the feeds, which renew their token and move to its line.
+      // The failure wakes the feeds, which renew their token and move to its connection.
       mayRetry: (error) => isTransientError(error) || (authorization !== '' && hasHttpStatus(error, 401)),
     });
     const alone: NotificationSource = {

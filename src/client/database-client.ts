@@ -1,4 +1,4 @@
-/** The calls that concern one database. */
+/** The client library's API for one database, which apps call: reads, writes, queries, feeds and sharing over HTTP. */
 
 import { prepareAttachmentUpload, readAttachmentDownload } from './attachment-transfers.ts';
 import type { ClientCallBatcher } from './client-call-batcher.ts';
@@ -52,7 +52,6 @@ import { runTransaction } from './transaction.ts';
 import { attachmentUrlPath, documentUrlPath } from './url-paths.ts';
 import { awaitWithDeadline, backOffAfterConflict } from './waiting.ts';
 
-/** The parts that all databases of one client share. */
 export interface ClientComponents {
   /** Equal for clients that ask the same addresses in the same way. */
   readonly key: string;
@@ -157,7 +156,7 @@ export class DatabaseClient<Body extends object> {
         this.#toCheckedJson(withGeneratedId(document, options)).catch((error) => failedBulkOutcome(document, error)),
       ),
     );
-    // A key counts with the place of each row. A bad row keeps its place, so that a repeat may bring it mended.
+    // A key counts with the index of each row. A bad row keeps its index, so that a repeat may bring it corrected.
     const isSent = (row: unknown) => typeof row === 'string' || options.idempotencyKey !== undefined;
     const body = `{"docs":[${rows.filter(isSent).map((row) => (typeof row === 'string' ? row : 'null'))}]}`;
     const request = { path: '/_bulk_docs', query: { bad_rows_alone: true }, body };
@@ -405,7 +404,7 @@ export class DatabaseClient<Body extends object> {
   /**
    * Changes the right of somebody who has joined, and `none` removes the person. Taking a right away ends all open invitations.
    * @throws RequestError 403 unless the person manages the database, 404 if nobody of this name takes part, ConflictError if no manager would be left
-   * @example await list.requestRightChange('auth:ben', 'read');
+   * @example await list.setRight('auth:ben', 'read');
    */
   setRight(person: string, right: Right | 'none', options: Call = {}): Promise<void> {
     return requestRightChange(createJsonRequester(this.#target.calls), this.name, { person, right }, options);
@@ -482,7 +481,7 @@ export class DatabaseClient<Body extends object> {
 
   /**
    * Gives the time that is left for the call, and the strategy that it needs. The node checks that again, because the database may
-   * have been switched. @throws RequestError 400 for a wish of another strategy
+   * have been switched. @throws RequestError 400 for an option of another strategy
    */
   async #requireStrategy(
     requested: { readonly [Option in keyof typeof requiredStrategyByOption]?: unknown },

@@ -1,4 +1,4 @@
-/** Answers with many documents. A list that breaks goes on behind its last row, and never ends early without an error. */
+/** The client library's `all` and `find`: reads long results from a node, and resumes a list that breaks off. */
 
 import type { ClientCallExecutor, ClientRequest } from './client-call-executor.ts';
 import { RequestError } from './client-errors.ts';
@@ -6,7 +6,6 @@ import type { Call, Doc, Found, ListOptions, Page, Query } from './client-types.
 import { readResponseLines } from './failover.ts';
 import { checkCallOptions, checkOptionNames, listOptionNames } from './options.ts';
 
-/** One database, as the functions of the client reach it. */
 export interface DatabaseCallTarget {
   readonly calls: ClientCallExecutor;
   readonly database: string;
@@ -18,7 +17,7 @@ const couchListOptions = 'attachments conflicts key startkey endkey inclusive_en
 const couchQueryFields = 'conflicts fields skip use_index';
 
 /**
- * The rows of `_all_docs` or `_changes` with their lengths. Each row is a line. The members behind the rows come last, as one
+ * The rows of `_all_docs` or `_changes` with their lengths. Each row is a line. The fields behind the rows come last, as one
  * more row. Only rows that pass `isNew` count as progress, so a list that always breaks at one place meets its deadline.
  */
 export function streamResponseRows<Row>(

@@ -1,4 +1,4 @@
-/** Lines up a client's writers of one document. If all tried at once, each round would have one winner, and the work would be quadratic. */
+/** Runs a client's or device's `update` calls on one document in order. Racing retries would take quadratic work. */
 
 import { awaitWithDeadline, type RemainingDeadline } from './waiting.ts';
 

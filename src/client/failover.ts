@@ -1,7 +1,7 @@
 /**
- * Takes a request to a node that answers, for the client and the device. `decideRetry` decides what follows a failure, and
- * `requestWithFailover` does it. The client pauses and tries again until its deadline. The device asks each node once, because its sync
- * has pauses of its own.
+ * Retries and failover for the HTTP requests of the client library and the browser device. `decideRetry` decides what
+ * follows a failure, and `requestWithFailover` does it. The client pauses and tries again until its deadline. The
+ * device asks each node once, because its sync has pauses of its own.
  *
  * 1. A write that may have arrived is sent again only if a repeat counts once.
  * 2. After such a write no error says `did_not_happen`.
@@ -88,8 +88,8 @@ export async function* requestWithFailover<Node, Item>(
     const attempt = new AbortController();
     let isBroken = false;
     let response: Response | undefined;
-    const withTimeout = <Result>(decision: Promise<Result>) =>
-      awaitWithDeadline(decision, { signal, deadlineMs: route.timeoutMs(response !== undefined) }).catch((error) => {
+    const withTimeout = <Result>(step: Promise<Result>) =>
+      awaitWithDeadline(step, { signal, deadlineMs: route.timeoutMs(response !== undefined) }).catch((error) => {
         isBroken = true;
         throw error;
       });
@@ -135,7 +135,6 @@ export function rotateFailedNode<Node>(nodes: Node[], node: Node): void {
   if (nodes[0] === node) nodes.push(nodes.shift()!);
 }
 
-/** An answer that is read as one item. */
 export async function readFullResponse<Result>(
   items: (read: ResponseStreamReader<Result>) => AsyncIterable<Result>,
   read: FullResponseReader<Result>,

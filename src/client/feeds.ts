@@ -1,6 +1,7 @@
 /**
- * Changes and live queries. A live feed reads a batch, hands it to its loop, and reads on from the last sequence, at whichever
- * node answers. It holds no connection while the loop works.
+ * The client library's changes feeds and live queries (`changes` and `live` of `DatabaseClient`). A live feed reads a
+ * batch, hands it to its loop, and reads on from the last sequence, at whichever node answers. It holds no connection
+ * while the loop works.
  */
 
 import { invalidCallError, isNodeFailure, undefinedIfNotFound } from './client-errors.ts';
@@ -20,7 +21,7 @@ import { abortableSleep, backOffMs } from './waiting.ts';
 const batchLengthMax = 262_144;
 const batchRowsMax = 500;
 const liveDocumentsMax = 1_000;
-/** Behind a load balancer, news may come from a node that is ahead of the one that is read. */
+/** Behind a load balancer, a notification may come from a node that is ahead of the one that is read. */
 const recheckMs = 1_000;
 
 /** A change, or the end of an answer. */
@@ -161,7 +162,7 @@ async function* liveRows<Body>(
   }
 }
 
-/** The place of a named feed, in a local document of its database. */
+/** The position of a named feed, in a local document of its database. */
 async function openCheckpoint({ calls, database }: DatabaseCallTarget, options: ChangesOptions) {
   const { checkpoint, deadlineMs, live, signal } = options;
   const request = {
@@ -178,7 +179,7 @@ async function openCheckpoint({ calls, database }: DatabaseCallTarget, options: 
     since: stored?.since,
     async store(since: string): Promise<void> {
       if (since === stored?.since) return;
-      // A worker that is stopped during a change has finished that change, so its place is still stored.
+      // A worker that is stopped during a change has finished that change, so its position is still stored.
       const writing = {
         ...request,
         method: 'PUT',
@@ -191,7 +192,6 @@ async function openCheckpoint({ calls, database }: DatabaseCallTarget, options: 
   };
 }
 
-/** Outlasts every trouble of lines and nodes. */
 export async function retryOnNodeFailure<Result>({ signal }: Call, work: () => Promise<Result>): Promise<Result> {
   for (let round = 3; ; round++) {
     try {

@@ -1,8 +1,10 @@
+/** Takes id and revision from a document or a write's result, for `remove` and `attach` of the client and device. */
+
 import type { Stored, Written } from './client-types.ts';
 
 /**
- * Id and revision of a document, or of the result of a write. A document may have members `id` and `rev` of its own. They count only
- * where they name a revision of that very document, as in `{ ...document, ...written }`.
+ * A document may have fields `id` and `rev` of its own. They count only where they name a revision of that very
+ * document, as in `{ ...document, ...written }`.
  */
 export function idAndRevisionOf(named: Stored | Written): Stored {
   const { id, rev, _id = id, _rev } = named as Stored & Written;

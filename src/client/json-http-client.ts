@@ -1,4 +1,4 @@
-/** The client's requests over HTTP: URLs, credentials, JSON in and out, failures as errors. */
+/** Sends JSON requests with credentials to one node, without retries, for the client library and the admin commands. */
 
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { parseStoredJson } from '../document/json/stored-json.ts';

@@ -1,7 +1,8 @@
 /**
- * A call honours an option or refuses it. JavaScript has no compiler that finds `idempotencykey`, and TypeScript does not find it in
- * a variable. A program that relies on such an option would pay twice. Other names pass, because programs hand on
- * objects with members of their own.
+ * Checks the options that apps give to the client library and the browser device, and takes credentials out of URLs. A
+ * call honours a known option or refuses it: no compiler finds `idempotencykey` in JavaScript or in a variable, and a
+ * program that relies on it would pay twice. Other names pass, because programs hand on objects with fields of their
+ * own.
  */
 
 import { invalidCallError } from './client-errors.ts';

@@ -1,3 +1,5 @@
+/** The error that the client library throws when a leaderless read or write reaches too few replicas. */
+
 import { TercetError } from './client-errors.ts';
 
 /** Fewer replicas than needed have stored a write or answered a read. */

@@ -1,4 +1,4 @@
-/** Keys and ids that the client chooses. */
+/** Generates random keys and ascending document ids for the writes of the client library and the browser device. */
 
 let lastTime = 0;
 

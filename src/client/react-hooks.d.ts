@@ -1,4 +1,5 @@
-/** The two hooks that react.ts uses. React is the application's package, so a build of Tercet does not install it. */
+/** Declares the two React hooks that `tercet/react` imports, so that Tercet compiles without React installed. */
+
 declare module 'react' {
   export function useEffect(effect: () => () => void, dependencies: readonly unknown[]): void;
   export function useState<State>(initial: State): [State, (next: State) => void];

@@ -1,4 +1,4 @@
-/** Live queries in React: `import { useLive, useShared } from 'tercet/react'`. */
+/** The entry `tercet/react`: hooks with which an app's components follow a live query or the shared databases. */
 
 import { useEffect, useState } from 'react';
 import type { Database, Doc, Query, SharedDatabase, TercetClient } from './client.ts';
@@ -38,7 +38,7 @@ export function useShared(tercet: Pick<TercetClient, 'key' | 'shared'>, template
   return useLatest('databases', [tercet.key, template], (signal) => tercet.shared(template, { signal }));
 }
 
-/** The latest result as the member `name`. Other `terms` begin a new loop. */
+/** The latest result as the field `name`. Other `terms` begin a new loop. */
 const useLatest = (name: string, terms: unknown, results: (signal: AbortSignal) => AsyncIterable<unknown>) => {
   const [attempt, begin] = useState(0);
   const key = JSON.stringify([attempt, terms]);

@@ -1,6 +1,6 @@
 /**
- * The questions that a coordinating client asks one replica, over CouchDB's HTTP API. With `coordinator=client` the
- * replica does not coordinate as well: it answers for itself alone, and does not pass writes on.
+ * The HTTP requests to one replica of a leaderless database, for the quorum reads and writes that a client coordinates
+ * (`connectReplicas`). With `coordinator=client` the replica answers for itself alone, and does not pass writes on.
  */
 
 import type { RevisionPath } from '../document/document.ts';
@@ -10,7 +10,6 @@ import { isDefinitelyNotWritten, RequestError } from './client-errors.ts';
 import type { JsonHttpClient } from './json-http-client.ts';
 import { databaseUrlPath, documentUrlPath } from './url-paths.ts';
 
-/** A document to write. */
 export interface DocumentInput {
   readonly _id: string;
   readonly _rev?: string;

@@ -1,6 +1,7 @@
 /**
- * Runs one read that the client coordinates. The core (leaderless/core/read-coordinator.ts) decides which replicas to
- * ask, which answer is newest and which replicas are stale. This file sends the questions and repairs.
+ * Runs one leaderless quorum read with read repair in the client library, for `get` of `connectReplicas`. The core
+ * (leaderless/core/read-coordinator.ts) decides which replicas to ask, which answer is newest and which replicas are
+ * stale. This driver sends the requests and repairs.
  *
  *     n1  v7 ─┐
  *     n2  v7 ─┼─► v7, made from v6, is newer: the answer        and n3 is sent it
@@ -64,7 +65,7 @@ class ReadRound {
   readonly #sent = new Set<string>();
   #state: QuorumReadState<ReplicaLeafDocument>;
   #isDecided = false;
-  /** The number of questions and repairs that are under way. */
+  /** The number of requests and repairs that are under way. */
   #inFlight = 0;
 
   constructor(

@@ -1,5 +1,5 @@
 /**
- * Runs one write that the client coordinates:
+ * Runs one leaderless quorum write in the client library, for `put` and `remove` of `connectReplicas`:
  *
  *     n1  PUT, base v6 ──► v7 is made ─┐
  *     n2                               ├─ PUT, base v6 ──► v7 is made       W = 2: the caller is told
@@ -155,7 +155,6 @@ class WriteRound {
     return attempt;
   }
 
-  /** Makes sure that the replica has the new revision, if the replica answers. */
   async #ensureRevision(replica: ReplicaHttpClient, made: Made): Promise<void> {
     const isAsked = this.#attempts.has(replica.name);
     // Two replicas can make different revisions of an edit without a base, when only one of them knows of an earlier
@@ -219,7 +218,7 @@ function isSameFailure(a: RequestError, b: RequestError): boolean {
 }
 
 /**
- * The first answer that settles an edit: the edit was made, or it is superseded. Undefined when no such answer comes
+ * The first answer that decides an edit: the edit was made, or it is superseded. Undefined when no such answer comes
  * in time. Answers that have come are removed from `open`.
  */
 async function firstDecisiveResponse(

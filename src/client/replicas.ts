@@ -1,5 +1,6 @@
 /**
- * Leaderless databases with the client as coordinator: no node stands between it and the replicas.
+ * `connectReplicas`, with which an app coordinates the quorums of a leaderless database itself: no node stands between
+ * the client library and the replicas.
  *
  *   import { connectReplicas } from 'tercet/client';
  *

@@ -1,10 +1,10 @@
-/** Checks documents by a schema of Zod, Valibot, ArkType or any other library that follows Standard Schema. */
+/** Validates a document by the app's schema (Zod or another Standard Schema) before the client or a device writes. */
 
 import { SchemaError } from './client-errors.ts';
 import type { Schema, SchemaResult } from './client-types.ts';
 
 /**
- * Judges a document as readers will get it, without the members of the database. The schema's output is not used: it may lack members
+ * Checks a document as readers will get it, without the fields of the database. The schema's output is not used: it may lack fields
  * that a newer app has written. Only an asynchronous schema gives a promise.
  * @throws SchemaError
  */

@@ -1,6 +1,8 @@
 /**
- * Mango selectors as types. They refuse unknown fields and operators, and values that a field cannot have. They take what the compiler
- * cannot judge: a `string` for a field with a few words, an `object`, and any selector in a function whose document type is a parameter.
+ * Types with which the compiler checks an app's Mango selectors in `find`, `live` and `changes` of the client library.
+ * They refuse unknown fields and operators, and values that a field cannot have. They take what the compiler cannot
+ * judge: a `string` for a field with a few words, an `object`, and any selector in a function whose document type is a
+ * parameter.
  *
  * A type that takes a value of the type `unknown` takes every value. So only a call, which learns the type of its argument, can both take
  * `unknown` and refuse a wrong value. The types of options check the names of fields alone.
@@ -20,7 +22,7 @@ type Names<Body> = Body extends unknown ? keyof Body & string : never;
 type ItemOf<Value> = Value extends readonly (infer Item)[] ? Item : never;
 type Nested<Value> = Exclude<Extract<Value, object>, Word | Date | readonly unknown[]>;
 
-/** The members of a document, and the paths to theirs, such as `author.name`. */
+/** The fields of a document, and the paths to theirs, such as `author.name`. */
 type Path<Body, Depth extends readonly unknown[] = []> = Depth['length'] extends 3
   ? never
   : Body extends unknown
@@ -80,7 +82,7 @@ type Condition<Value> = unknown extends Value
   ? unknown
   : Operand<Value> | Operators<Value> | ([Nested<Value>] extends [never] ? never : Fields<Nested<Value>>);
 
-/** A path may also lead into a list, as `tags.0` does, or to a member of the database, such as `_deleted`. */
+/** A path may also lead into a list, as `tags.0` does, or to a field of the database, such as `_deleted`. */
 type Fields<Body> = { readonly [At in Path<Body>]?: Condition<ValueAt<Body, At>> } & {
   readonly [At in `${Names<Body>}.${string}` | `_${string}`]?: unknown;
 };
@@ -117,7 +119,7 @@ type DoubtWithin<Given, Depth extends readonly unknown[]> = Given extends readon
 /** Takes every value, unless `Reason` is known to be `never`. The compiler checks the members of a literal against the record. */
 type AnyFor<Reason> = (Reason extends unknown ? unknown : unknown) | (Record<string, unknown> & Vanishing<Reason>);
 
-/** The members of the given selector. A member with a doubtful value may have any condition. */
+/** The fields of the given selector. A field with a doubtful value may have any condition. */
 type Lenient<Body, Given> = {
   readonly [At in keyof Given]: At extends Key<Body>
     ? (At extends keyof Clause<Body> ? Clause<Body>[At] : never) | AnyFor<Doubt<Given[At]>>
@@ -128,7 +130,7 @@ type SelectorIn<Asked> = Asked extends { readonly selector?: infer Given } ? Non
 
 /**
  * `Options` with a checked selector, from which the compiler learns `Asked`. The part that names `Asked` takes nothing itself, so a
- * misspelt member stays an error.
+ * misspelt field stays an error.
  */
 export type WithCheckedSelector<Options, Body, Asked> =
   | (Omit<Options, 'selector'> & {
@@ -159,7 +161,7 @@ type Misses<Kind, Given> = string extends keyof Given
     }[keyof Given & keyof Kind];
 
 /**
- * The kinds of a union that a query can find: `{ type: 'item' }` leaves those with this type. A stand-in for a call, such as a test's
+ * The kinds of a union that a query can find: `{ type: 'item' }` leaves those with this type. A substitute for a call, such as a test's
  * mock, does not know the query and may give every kind.
  */
 export type DocumentMatchingQuery<Body, Asked> = Kinds<Body, Asked> | (Body & WhileUnknown<Asked>);

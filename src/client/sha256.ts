@@ -1,6 +1,6 @@
 /**
- * SHA-256 (FIPS 180-4) in plain JavaScript. A browser's own implementation answers with a promise, and the cores of
- * replication do not wait. Pages without TLS have no other one.
+ * Synchronous SHA-256 (FIPS 180-4) in plain JavaScript, for the revision ids and other digests of the client library,
+ * the browser device and imports. A browser's own one answers with a promise, and pages without TLS lack it.
  */
 
 import type { DigestFunction } from '../document/graph/revision.ts';

@@ -1,10 +1,13 @@
-/** The name of a shared database is `{template}-{maker}-{id}`. It proves its maker, so a device can choose it without a node. */
+/**
+ * Makes and parses the names of shared databases, `{template}-{creator}-{id}`, for the client and the browser device.
+ * The name proves its creator, so a device can choose it offline. Nodes parse it in sharing/shared-database-names.ts.
+ */
 
 import { invalidCallError } from './client-errors.ts';
 import { generateAscendingId } from './random-ids.ts';
 import { portableDigest128 } from './sha256.ts';
 
-/** The maker in a name that a device has chosen while nobody was signed in. No person has the empty name. */
+/** The creator in a name that a device has chosen while nobody was signed in. No person has the empty name. */
 export const anonymousCreatorHash = creatorHashOf('');
 
 const sharedName = /^([a-z][a-z\d_-]{0,31})-([\da-f]{32})-[a-z\d_-]{1,64}$/;
@@ -25,6 +28,6 @@ export function creatorHashOf(user = ''): string {
 export function parseSharedDatabaseName(
   name: string,
 ): { readonly template: string; readonly creator: string } | undefined {
-  const [, template, maker] = sharedName.exec(name) ?? [];
-  return template ? { template, creator: maker! } : undefined;
+  const [, template, creator] = sharedName.exec(name) ?? [];
+  return template ? { template, creator: creator! } : undefined;
 }

@@ -1,4 +1,4 @@
-/** The shared databases of a client's person, now and after each change. */
+/** The client library's `shared()`: follows the list of the user's shared databases through `GET /_shared`. */
 
 import type { ClientCallExecutor } from './client-call-executor.ts';
 import type { Call } from './client-types.ts';
@@ -8,7 +8,7 @@ import { checkCallOptions } from './options.ts';
 import type { JsonRequester, SharedDatabasesResponse } from './sharing-requests.ts';
 import type { SharedDatabase } from './sharing-types.ts';
 
-/** No news says that a list has become current. */
+/** No notification says that a list has become current, so the feed asks again after this time. */
 const unconfirmedMs = 2_000;
 
 export function createJsonRequester(calls: ClientCallExecutor): JsonRequester {

@@ -1,4 +1,4 @@
-/** The requests of shared databases, for the client and the device. Each may be repeated at another node. */
+/** The HTTP requests by which the client library and the browser device invite, join and set rights in a database. */
 
 import { hasHttpStatus, invalidCallError, RequestError } from './client-errors.ts';
 import type { Call } from './client-types.ts';
@@ -23,9 +23,9 @@ export type JsonRequester = <Answer>(method: string, path: string, call: Call, b
 export interface SharedDatabasesResponse {
   /** Whether the leader has confirmed it. */
   readonly current: boolean;
-  /** Only of a current list. The next request names it. */
+  /** The position of a current list, which the next request names. The key is part of the HTTP API. */
   readonly mark?: string;
-  /** The cluster has gone back behind the mark of the request, so a missing database need not have been taken away. */
+  /** The cluster has gone back behind the position of the request, so a missing database need not have been taken away. */
   readonly rewound?: true;
   readonly templates: readonly string[];
   readonly databases: readonly SharedDatabase[];

@@ -1,4 +1,4 @@
-/** The types of shared databases, for the client and the device. */
+/** The public types for databases that users share (rights, invitations), in the client library and the device. */
 
 import type { Call } from './client-types.ts';
 

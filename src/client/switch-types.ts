@@ -1,4 +1,4 @@
-/** The answers about a switch of a database's strategy, with the names that docs/operating/switching.md gives their members. */
+/** The plan and progress of a switch of a database's replication strategy, as the client library and CLI get them. */
 
 import type { Call } from './client-types.ts';
 

@@ -1,4 +1,4 @@
-/** Sends requests with the token of an identity provider, for the client and the device. */
+/** Adds an identity provider's bearer token to requests of the client and the device, and renews it after a 401. */
 
 import { RequestError } from './client-errors.ts';
 import { awaitWithDeadline } from './waiting.ts';
@@ -47,7 +47,7 @@ export async function sendWithBearerToken(
   return send(fresh);
 }
 
-/** The value for `Authorization`. @throws RequestError 503 `no_token` */
+/** @throws RequestError 503 `no_token` */
 export async function getBearerAuthorization(source: TokenSource, fresh: boolean): Promise<string | undefined> {
   try {
     const token = await awaitWithDeadline(Promise.resolve(source({ fresh })), { deadlineMs: silenceMs });

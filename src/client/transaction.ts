@@ -1,5 +1,6 @@
 /**
- * Optimistic transactions: the client notes what `work` reads and writes, and the leader stores the writes if the reads still hold.
+ * Optimistic transactions for `transact` of the client library: the client records what `work` reads and writes, and
+ * the leader stores the writes if the reads still hold.
  *
  * A program that repeats a transaction reads other revisions, and so sends another request, which no node could recognise. So a
  * transaction with a key of the program writes one more document, its receipt. A receipt is deleted from the start: no list or query
@@ -82,7 +83,7 @@ async function attempt<Body, Result>(run: TransactionRun<Body, Result>): Promise
   let written: readonly Written[] = [];
   try {
     if (docs.length > 0) written = await calls.json({ ...request, query: { ack }, write: 'keyed' });
-    // Several reads may be of different moments, so even an error of `work` counts only if they hold together.
+    // Several reads may be of different times, so even an error of `work` counts only if they hold together.
     else if (reads.size > 1) await calls.json(request);
   } catch (error) {
     if (!(error instanceof ConflictError)) throw error;

@@ -1,4 +1,4 @@
-/** Names as parts of a URL. A name may come from a visitor, so none may lead to another endpoint. */
+/** Escapes database, document and attachment names for a client's URLs, so that none leads to another endpoint. */
 
 import { invalidCallError } from './client-errors.ts';
 

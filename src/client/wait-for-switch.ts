@@ -1,4 +1,4 @@
-/** Follows the switch of a database's strategy to its end, for the client and for `tercet switch`. */
+/** Polls a node until a switch of a database's replication strategy ends, for the client and `tercet switch`. */
 
 import type { SwitchOptions, SwitchProgress } from './switch-types.ts';
 import { abortableSleep } from './waiting.ts';

@@ -1,4 +1,4 @@
-/** Pauses and deadlines. */
+/** Abortable sleeps, deadlines and random back-off for the retries of the client library and the browser device. */
 
 import { NoAnswerError } from './client-errors.ts';
 import type { Call } from './client-types.ts';

@@ -1,6 +1,7 @@
 /**
- * Addresses, credentials and refusals in HTTP, for the client and the device. They stand apart from json-http-client.ts, because esbuild
- * would put all imports of that file into the first chunk of a device.
+ * Base URLs, Basic authentication and the parsing of HTTP errors, for the client library and the browser device. They
+ * stand apart from json-http-client.ts, because esbuild would put all imports of that file into the first chunk of a
+ * device.
  */
 
 import { errorSubcodeFromReason } from '../errors/error-messages.ts';

@@ -1,11 +1,12 @@
 /**
- * Decides when the changes of a page are stored: after a pause in typing, or every few seconds while people go on.
+ * Decides when a node stores the edits of a collaboratively edited text, for `LiveDocument`: after a pause in typing,
+ * or every few seconds while people go on.
  *
  *     typing  ▪▪▪ ▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪▪ ▪▪
  *     stored                       ↑                 ↑
  *
- * All nodes that have the page open know its changes. They take turns, so that usually one of them writes: a node that comes
- * later in the order waits longer, and finds the changes stored by then.
+ * All nodes that have the document open know its changes. Usually only one of them writes: a node that comes
+ * later in their order waits longer, and finds the changes stored by then.
  */
 
 import type { Clock } from '../runtime/ports.ts';
@@ -16,7 +17,7 @@ const retriesDoubledMax = 4;
 export interface AutosaveSchedulerContext {
   readonly clock: Clock;
   readonly limits: LiveEditingLimits;
-  /** The number of nodes that store the page before this one does. */
+  /** The number of nodes that store the document before this one does. */
   readonly rank: () => number;
   /** Stores the present state. */
   readonly save: () => Promise<void>;
@@ -69,7 +70,7 @@ export class AutosaveScheduler {
     if (this.#running === undefined) this.#wait();
   }
 
-  /** Makes one attempt without waiting for a pause or a turn. Returns whether the changes from before the call are stored. */
+  /** Makes one attempt without waiting for a pause or for other nodes. Returns whether the changes from before the call are stored. */
   async saveNow(): Promise<boolean> {
     await this.#running;
     // An attempt that another caller has begun meanwhile has these changes, too.

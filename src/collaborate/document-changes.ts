@@ -1,3 +1,5 @@
+/** Follows a database's changes feed for `LiveDocumentRegistry`, so that live editing sees writes from elsewhere. */
+
 import type { Database } from '../database/database.ts';
 
 export interface DocumentChangeListener {
@@ -6,7 +8,6 @@ export interface DocumentChangeListener {
   readonly onEnd: (error: unknown) => void;
 }
 
-/** Tells the id of each document that changes from now on, until the returned function is called. */
 export function watchDocumentChanges(database: Database, listener: DocumentChangeListener): () => void {
   const stop = new AbortController();
   const query = {

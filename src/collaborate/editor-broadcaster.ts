@@ -1,6 +1,7 @@
 /**
- * Tells the editors of a page what has changed. A few editors hear of each change at once. In a crowd the number of messages would
- * grow with the square of the people, so the changes of a moment go together. The moment grows with the crowd.
+ * Sends the edits and cursors of a collaboratively edited text to its WebSocket editors, for `LiveDocument`. A few
+ * editors get each change at once. In a crowd the number of messages would grow with the square of the people, so
+ * changes are batched, after a delay that grows with the crowd.
  */
 
 import type { Awareness } from 'y-protocols/awareness';
@@ -56,7 +57,7 @@ export class EditorBroadcaster {
     this.#scheduleBroadcast();
   }
 
-  /** The sender hears of its own presence, too: editors take a silent connection for a broken one. */
+  /** The sender gets its own presence, too: editors take a silent connection for a broken one. */
   broadcastPresence(clients: readonly number[]): void {
     for (const client of clients) this.#changedClients.add(client);
     this.#scheduleBroadcast();

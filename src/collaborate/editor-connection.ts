@@ -1,4 +1,4 @@
-/** The connection of one editor: its messages, its rights, and how much of it the node keeps in memory. */
+/** A node's side of one Yjs editor's WebSocket in live editing: reads its messages, checks its rights and limits. */
 
 import { createDecoder, readVarUint, readVarUint8Array } from 'lib0/decoding';
 import { WebSocket } from 'ws';
@@ -48,9 +48,9 @@ export const editorCloseCodes = {
 
 export const nodeLeavingCloseReason = 'The node leaves the cluster: connect to another one.';
 
-/** An editor shows itself under one number, and gets a new one when its page is loaded again. */
+/** An editor shows itself under one number, and gets a new one when its tab is loaded again. */
 const clientsMax = 16;
-/** A page remembers the number and the name of everybody who has been there. */
+/** A document remembers the number and the name of everybody who has been there. */
 const clientBytes = 500;
 /** About the bytes with which an editor names one author or one deleted range. */
 const summaryBytesOfPiece = 4;
@@ -70,13 +70,13 @@ interface EditedDocument {
   readonly doc: Doc;
   readonly awareness: Awareness;
   hasInferredEditSince(known: Uint8Array): boolean;
-  /** Whether the page has all of these edits. */
+  /** Whether the document has all of these edits. */
   has(edits: SplitYjsUpdate, editor: EditorConnection): Promise<boolean>;
   /** @param known the state vector of an editor that has made these edits while it was not connected */
   edit(edits: SplitYjsUpdate, editor: EditorConnection, known: Uint8Array | undefined): Promise<void>;
   /** Runs work while no change is half applied. */
   betweenChanges(work: () => void, editor: EditorConnection): Promise<void>;
-  /** Counts memory for presence. @throws TercetError when the user has no room for more */
+  /** Counts memory for presence. @throws TercetError when the user has no memory left for more */
   accountPresence(bytes: number, editor: EditorConnection): void;
   refusalFor(principal: Principal): Promise<TercetError | undefined> | undefined;
   leave(editor: EditorConnection): void;
@@ -102,7 +102,7 @@ export class EditorConnection implements AccessChangeListener {
   readonly clients = new Set<number>();
   /** The edits that the editor had when it connected, as a state vector of Yjs. */
   #stateVector: Uint8Array | undefined;
-  /** The editor gets no edits of the page, because its own ones may have the same words. */
+  /** The editor gets no edits of the document, because its own ones may have the same words. */
   #isSyncWithheld = false;
   #hasSentSyncResponse = false;
   /** Ends when all messages that have arrived are read. */
@@ -116,7 +116,7 @@ export class EditorConnection implements AccessChangeListener {
   #isAlive = true;
   /** Messages go on arriving until the client confirms a close. */
   #isAcceptingMessages = true;
-  /** Counts changes of the rights, so that a verdict from before one is not used. */
+  /** Counts changes of the rights, so that a decision from before one is not used. */
   #rightsChanges = 0;
 
   constructor(socket: WebSocket, context: EditorConnectionContext) {
@@ -143,7 +143,7 @@ export class EditorConnection implements AccessChangeListener {
       this.#dismiss(editorCloseCodes.stopping, 'The token has ended: connect with a new one.'),
     );
     if (cancelTokenEnd !== undefined) socket.on('close', cancelTokenEnd);
-    // The editor stays on its page until its messages are read.
+    // The editor stays in its document until its messages are read.
     socket.on('close', () =>
       this.#enqueue(() => {
         awareness.off('update', onPresence);
@@ -172,7 +172,7 @@ export class EditorConnection implements AccessChangeListener {
     this.#socket.close(code, reason);
   }
 
-  /** The page cannot take the edits of this editor without doubling words. */
+  /** The document cannot take the edits of this editor without doubling words. */
   rejectReconnect(why: 'awaited' | 'apart'): undefined {
     if (why === 'awaited') this.close(editorCloseCodes.later, 'The editor has a revision that this node lacks.');
     else this.close(editorCloseCodes.conflict, 'The editor has another text than the one that this node shows.');
@@ -193,7 +193,7 @@ export class EditorConnection implements AccessChangeListener {
   #dismiss(code: number, reason: string): void {
     this.close(code, reason);
     if (this.#socket.readyState === this.#socket.CLOSED) return;
-    // A client that does not confirm the close would stay on the page for half a minute.
+    // A client that does not confirm the close would stay in the document for half a minute.
     const cancel = this.#context.clock.after(confirmMsMax, () => this.#socket.terminate());
     this.#socket.once('close', cancel);
   }
@@ -206,7 +206,7 @@ export class EditorConnection implements AccessChangeListener {
       return;
     }
     this.#isAlive = false;
-    // The verdict of a design document depends on its function and on the text. The next edit asks again.
+    // The decision of a design document depends on its function and on the text. The next edit asks again.
     this.#mayWrite = 'unknown';
     this.#socket.ping();
   }
@@ -317,7 +317,7 @@ export class EditorConnection implements AccessChangeListener {
     applyAwarenessUpdate(liveDocument.awareness, encodePresenceUpdate(updates), this);
   }
 
-  /** @param isSyncResponse whether the editor answers the question for everything that the page lacks */
+  /** @param isSyncResponse whether the editor answers the request for everything that the document lacks */
   async #edit(update: Uint8Array, isSyncResponse: boolean): Promise<void> {
     const { isLeaving, liveDocument } = this.#context;
     // No other node would copy these edits.

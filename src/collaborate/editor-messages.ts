@@ -1,10 +1,11 @@
 /**
- * The messages between a node and an editor, as y-websocket defines them:
+ * Encodes the WebSocket messages that a node sends to Yjs editors in live editing, for `EditorConnection` and
+ * `EditorBroadcaster`. y-websocket defines their kinds:
  *
  *     0 sync       what one side has, what the other side lacks, or one edit
  *     1 awareness  names, cursors and whatever else editors show to each other while they are connected
  *     2 refusal    the node does not take an edit, with the reason
- *     3 question   an editor asks for the awareness of the others
+ *     3 query      an editor asks for the awareness of the others
  */
 
 import { createEncoder, toUint8Array, writeVarUint, writeVarUint8Array } from 'lib0/encoding';
@@ -26,7 +27,7 @@ export function encodeYjsSyncRequest(doc: Doc): Uint8Array {
   return encodeMessage(yjsSyncMessageType, (encoder) => writeSyncStep1(encoder, doc));
 }
 
-/** Answers the question of an editor. @param known the state vector of the editor */
+/** @param known the state vector of the editor */
 export function encodeYjsSyncResponse(known: Uint8Array, doc: Doc): Uint8Array {
   return encodeMessage(yjsSyncMessageType, (encoder) => writeSyncStep2(encoder, doc, known));
 }

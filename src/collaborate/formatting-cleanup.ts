@@ -1,6 +1,7 @@
 /**
- * Yjs keeps a format as marks between the characters. When a change arrives, each editor deletes the marks that have no effect, and
- * sends that deletion like the edit of a person.
+ * Recognises Yjs updates that only delete redundant rich-text formatting, so that live editing neither stores nor
+ * refuses them as edits. Yjs keeps a format as markers between the characters. When a change arrives, each editor
+ * deletes the markers that have no effect, and sends that deletion like the edit of a person.
  *
  *     arrived   ‹bold›‹bold›tea‹plain›‹plain›        sent back   ‹bold›tea‹plain›
  */
@@ -8,7 +9,7 @@
 import { type AbstractType, ContentFormat, type Doc, decodeSnapshot, findIndexSS, getState, Item } from 'yjs';
 import type { SplitYjsUpdate } from '../document/text/split-updates.ts';
 
-/** Whether these edits would do no more than delete marks that have no effect. */
+/** Whether these edits would do no more than delete format markers that have no effect. */
 export function isFormattingCleanupOnly(doc: Doc, { pieces, snapshot }: SplitYjsUpdate): boolean {
   if (pieces > 0) return false;
   const formats: Item[] = [];
@@ -26,7 +27,7 @@ export function isFormattingCleanupOnly(doc: Doc, { pieces, snapshot }: SplitYjs
   return areRedundant(formats);
 }
 
-/** Whether each character has the same format without these marks. */
+/** Whether each character has the same format without these markers. */
 function areRedundant(formats: readonly Item[]): boolean {
   const leaving = new Set(formats);
   for (const text of new Set(formats.map(({ parent }) => parent as AbstractType<unknown>))) {

@@ -1,6 +1,7 @@
 /**
- * Adds a piece that has very many others between the two neighbours that its author saw. Yjs would compare it with all of them in
- * one go. This file finds the same place with pauses, and gives Yjs the piece with its final neighbours.
+ * Inserts a Yjs item (a piece) into a live-edited text without blocking the node, for `TimeSlicedYjsDoc`. If very many
+ * pieces lie between the two neighbours that its author saw, Yjs would compare it with all of them in one go. This code
+ * finds the same position with pauses, and gives Yjs the piece with its final neighbours.
  */
 
 import { AbstractType, compareIDs, type Doc, decodeUpdate, getItem, getState, ID, Item } from 'yjs';
@@ -29,7 +30,7 @@ export function* integrateYjsItemInSteps(doc: Doc, update: Uint8Array): Generato
   return true;
 }
 
-/** The part of the update's piece that the text lacks, with its author's neighbours. Undefined when there is no place to find. */
+/** The part of the update's piece that the text lacks, with its author's neighbours. Undefined when there is no position to find. */
 function newPiece(doc: Doc, update: Uint8Array): Item | undefined {
   const [piece] = decodeUpdate(update).structs;
   if (!(piece instanceof Item)) return undefined;

@@ -1,4 +1,4 @@
-/** Limits of live editing, in memory and time. */
+/** The size limits and delays that a node's live text editing (Yjs over WebSocket) obeys, and their errors. */
 
 import { limits } from '../config/config.ts';
 import { failure, type TercetError } from '../errors/errors.ts';
@@ -13,7 +13,7 @@ export const liveEditingLimits = {
   presenceBytesMax: limits.livePresenceBytesMax,
   /** The people of whom one message tells. Editors send back the presence of everybody else. */
   presencesOfMessageMax: 50_000,
-  /** So many editors of a page hear of each change at once. */
+  /** So many editors of a document get each change at once. */
   unbatchedEditorsMax: 50,
   /** With more editors, a change waits so long for each of them. */
   batchDelayPerEditorMs: 0.4,
@@ -31,11 +31,11 @@ export const liveEditingLimits = {
   lingerMs: 10_000,
   /** A connection that does not answer within this time is closed. */
   beatMs: 30_000,
-  /** A new page waits no longer than this for the nodes that have it open. */
+  /** A document that is being opened waits no longer than this for the nodes that have it open. */
   joinMsMax: 500,
   /** How often a node that did not answer is asked again. */
   rejoinDelayMs: 2_000,
-  /** How long a node that stops or leaves the cluster tries to store its pages. */
+  /** How long a node that stops or leaves the cluster tries to store its documents. */
   closeMsMax: 5_000,
   /** The greatest time for an answer of another node. */
   responseTimeMsMax: 5_000,

@@ -1,12 +1,13 @@
 /**
- * Counts the memory of open pages by user. An editor pays for its presence and for the growth that its edits cause. The user who opened
- * a page pays for the rest of it. So a user who has used up his share cannot stop the people who edit a document with him.
+ * Charges the memory of a document in live editing to its users' quotas, for `LiveDocument`. An editor pays for its
+ * presence and for the growth that its edits cause. The user who opened the document pays for the rest of it. So a user
+ * who has used up the quota cannot stop the other people who edit the document.
  */
 
 import type { MemoryLedger, MemoryReservation } from '../runtime/memory-ledger.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 
-/** A user who has used up his share may still watch a document, and show so much of himself there. */
+/** A user who has used up the quota may still watch a document, and show so much presence there. */
 const freePresenceBytes = 8_000;
 
 export class LiveDocumentMemoryAccount {
@@ -24,14 +25,14 @@ export class LiveDocumentMemoryAccount {
     return this.#paid.has(user);
   }
 
-  /** @param user undefined for a page that another node has asked for */
+  /** @param user undefined for a document that another node has asked for */
   accountTextSize(textBytes: number, user: Tenant | undefined): void {
     const bytes = Math.max(0, textBytes - this.#textBytes);
     this.#textBytes += bytes;
     if (user !== undefined) this.#pay(user, bytes);
   }
 
-  /** Whether the user needs room in his share for so much more presence. */
+  /** Whether the user needs quota for so much more presence. */
   exceedsFreePresence(bytes: number, user: Tenant): boolean {
     return bytes > 0 && (this.#presence.get(user) ?? 0) + bytes > freePresenceBytes;
   }

@@ -6,7 +6,7 @@ import { systemClock } from '../runtime/system-clock.ts';
 import { liveEditingLimits } from './limits.ts';
 import { documentNotOpenResponse, LiveDocumentPeers } from './live-document-peers.ts';
 
-it('counts a node as open whose join overtakes its answer that the page is closed', async () => {
+it('counts a node as open whose join overtakes its answer that the live document is closed', async () => {
   const doc = createEmptyYjsDoc();
   const key = { database: 'pages', id: 'home' };
   let response = (_bytes: Uint8Array) => {};

@@ -1,11 +1,12 @@
 /**
- * A page that is open on several nodes: each node sends the edits and the presence of its own editors to the others.
+ * Relays the edits and presence of a collaboratively edited text between the nodes that have it open. Each
+ * `LiveDocument` sends those of its own editors to the other nodes.
  *
- *     n1 opens the page   ── join: what I have ──►   n2 has it open   ── what you lack, what I have ──►   n1
+ *     n1 opens the text   ── join: what I have ──►   n2 has it open   ── what you lack, what I have ──►   n1
  *     typing on n1        ── edit ──►                n2, n3
  *
  * Every frame is a request with an answer, so the sender learns when one was lost. It then joins again, and both nodes send what
- * the other one lacks. A node without the page says so and is left alone until it joins by itself.
+ * the other one lacks. A node without the document says so and is left alone until it joins by itself.
  */
 
 import { createDecoder, hasContent, readVarString, readVarUint, readVarUint8Array } from 'lib0/decoding';
@@ -25,7 +26,7 @@ import type { PresenceChange } from './editor-messages.ts';
 import type { LiveEditingLimits } from './limits.ts';
 import type { LiveDocumentBaseRevisions } from './live-document-storage.ts';
 
-/** What a frame says. */
+/** The kinds of frames. Their numbers are part of the protocol between nodes. */
 const joinKind = 0;
 const editKind = 1;
 const presenceKind = 2;
@@ -63,22 +64,22 @@ export interface LiveDocumentPeersContext {
   readonly author: () => string;
   /** The editors that are connected to this node. */
   readonly editors: () => Iterable<{ readonly clients: ReadonlySet<number>; readonly principal: Principal }>;
-  /** The stored revisions that the page has taken in. */
+  /** The stored revisions that the document has taken in. */
   readonly loadedRevisions: () => LiveDocumentBaseRevisions;
   /** Takes the edits of another node. */
   readonly edit: (updates: readonly Uint8Array[], node: LiveDocumentPeer) => Promise<void>;
-  /** Takes the edits that a node with this state vector has made apart. Returns false if they do not fit the page. */
+  /** Takes the edits that a node with this state vector has made apart. Returns false if they do not fit the document. */
   readonly mergeOnJoin: (update: Uint8Array, node: LiveDocumentPeer, known: Uint8Array) => Promise<boolean>;
   /** Runs work in a time slice, while no edits are half applied. */
   readonly runExclusive: <Result>(work: () => Result) => Promise<Result>;
-  /** Another node with the page open has these revisions in it, and so has this node now. */
+  /** Another node with the document open has these revisions in it, and so has this node now. */
   readonly onLoadedRevisions: (loaded: LiveDocumentBaseRevisions) => void;
   readonly onDefect: (error: unknown) => void;
-  /** Called when another node has opened the page, has closed it, or is gone. */
+  /** Called when another node has opened the document, has closed it, or is gone. */
   readonly onChange: () => void;
 }
 
-/** Another node, as one page sees it. It is also the origin of the changes that come from there. */
+/** Another node, as one live document sees it. It is also the origin of the changes that come from there. */
 export class LiveDocumentPeer {
   readonly name: string;
   state: 'asked' | 'open' | 'closed' | 'lost' = 'asked';
@@ -88,7 +89,7 @@ export class LiveDocumentPeer {
   presenceUser = '';
   /** The editors that are connected there. */
   readonly clients = new Set<number>();
-  /** How often the node has joined this page. */
+  /** How often the node has joined this document. */
   joins = 0;
   framesOut = 0;
   /** Edits that wait until fewer frames are on their way. */
@@ -112,12 +113,12 @@ export class LiveDocumentPeers {
     });
   }
 
-  /** The names of the nodes that have the page open, without this one. */
+  /** The names of the nodes that have the document open, without this one. */
   get open(): readonly string[] {
     return [...this.#nodes.values()].filter(({ state }) => state === 'open').map(({ name }) => name);
   }
 
-  /** Asks all nodes whether they have the page open. Resolves when each has answered or is out of reach. */
+  /** Asks all nodes whether they have the document open. Resolves when each has answered or is out of reach. */
   async join(): Promise<void> {
     await Promise.all(this.#context.peers().map((peer) => this.#join(this.#node(peer))));
   }
@@ -134,7 +135,6 @@ export class LiveDocumentPeers {
       if (node.state === 'open') void this.#send(node, presenceKind, update, author);
   }
 
-  /** Shows the editors of this node to another one. */
   async #sendLocalPresence(node: LiveDocumentPeer): Promise<void> {
     const { awareness, editors, runExclusive } = this.#context;
     for (const { clients, principal } of [...editors()])
@@ -145,7 +145,7 @@ export class LiveDocumentPeers {
       });
   }
 
-  /** Lets another node store the page. Returns whether it has done so. */
+  /** Lets another node store the document. Returns whether it has done so. */
   async storeAt(name: string): Promise<boolean> {
     const { doc, runExclusive } = this.#context;
     const edits = createEncoder();
@@ -160,7 +160,6 @@ export class LiveDocumentPeers {
       if (node.state === 'open') void this.#send(node, leaveKind, new Uint8Array(0));
   }
 
-  /** Answers a frame of another node. */
   async serve(from: string, { bytes, onBehalfOf, kind }: LiveEditingPeerFrame): Promise<Uint8Array> {
     const { awareness, edit, runExclusive } = this.#context;
     const node = this.#node(from);
@@ -229,7 +228,7 @@ export class LiveDocumentPeers {
     });
   }
 
-  /** Edits of one moment go together, as do those that come while many frames are on their way. */
+  /** Edits of one tick go together, as do those that come while many frames are on their way. */
   #sendEdit(node: LiveDocumentPeer, update: Uint8Array): void {
     node.waiting.push(update);
     if (node.waiting.length === 1) queueMicrotask(() => this.#sendWaiting(node));
@@ -243,7 +242,7 @@ export class LiveDocumentPeers {
     void this.#send(node, editKind, toUint8Array(edits));
   }
 
-  /** The answer of the node. Undefined when the page is not open there, or when no answer comes. */
+  /** The answer of the node. Undefined when the document is not open there, or when no answer comes. */
   async #send(
     node: LiveDocumentPeer,
     kind: number,
@@ -257,7 +256,7 @@ export class LiveDocumentPeers {
     try {
       const response = await request(node.name, frame, limits.responseTimeMsMax);
       if (response[0] === 1) return response;
-      // The node may have opened the page after it gave this answer, and its join may have come first.
+      // The node may have opened the document after it gave this answer, and its join may have come first.
       if (node.joins === joins) this.#setState(node, 'closed');
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;

@@ -1,6 +1,7 @@
 /**
- * The documents that are open for live editing on this node. Each is open once: everybody who comes while it is being loaded
- * waits for the same load.
+ * A node's service for live text editing: it accepts editors' WebSockets from the HTTP layer and frames from other
+ * nodes, and opens, limits and closes the `LiveDocument`s. Each is open once: all who come during its load wait for the
+ * same load.
  */
 
 import { WebSocketServer } from 'ws';
@@ -32,9 +33,9 @@ import {
   storeEditsFrameKind,
 } from './live-document-peers.ts';
 
-/** A user may open this part of the pages that the others leave. */
+/** A user may open this part of the documents that the others leave. */
 const shareOfUser = 0.9;
-/** A node that stops or leaves waits so long between its attempts to store a page. */
+/** A node that stops or leaves waits so long between its attempts to store a document. */
 const lastAttemptsMs = 250;
 const stoppingReason = 'The node stops: connect again.';
 const replacedReason = 'The database has been switched or replaced: connect again.';
@@ -62,7 +63,6 @@ export interface LiveDocumentRegistryContext {
   readonly limits?: Partial<LiveEditingLimits>;
 }
 
-/** The open pages of one database. */
 interface OpenDatabase {
   readonly liveDocuments: Map<string, LiveDocument>;
   database: Database;
@@ -140,7 +140,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
     return this.#open.get(frame.database)?.liveDocuments.get(frame.id)?.serve(from, frame) ?? documentNotOpenResponse();
   }
 
-  /** Stores a page for a node that cannot do it. The page is opened here, if nobody has. */
+  /** Stores a document for a node that cannot do it. The document is opened here, if nobody has. */
   async #storeFor(from: string, frame: LiveEditingPeerFrame): Promise<Uint8Array> {
     const liveDocument = this.#getOrOpen(frame.database, frame.id);
     await liveDocument.loaded;
@@ -150,7 +150,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
     throw failure('service_unavailable', 'This node could not store the text.');
   }
 
-  /** Stores all pages, and tells their editors to connect to another node. */
+  /** Stores all documents, and tells their editors to connect to another node. */
   async close(): Promise<void> {
     this.#isClosing = true;
     void this.#heartbeats.close();
@@ -158,13 +158,13 @@ export class LiveDocumentRegistry implements LiveEditingService {
     for (const liveDocument of this.#all()) this.#drop(liveDocument, editorCloseCodes.stopping, stoppingReason);
   }
 
-  /** Closes all editors and stores their pages. Returns the databases of the pages that could not be stored in time. */
+  /** Closes all editors and stores their documents. Returns the databases of the documents that could not be stored in time. */
   async storeAndDismiss(reason = nodeLeavingCloseReason): Promise<readonly string[]> {
     const { clock } = this.#context;
     const unstored = new Set(this.#all());
     let isOver = false;
     const store = async (liveDocument: LiveDocument) => {
-      // The page must take no words after its last save.
+      // The document must take no words after its last save.
       for (const editor of liveDocument.editors) editor.close(editorCloseCodes.stopping, reason);
       while (!isOver && !(await storeNow(liveDocument)) && !liveDocument.isRefused)
         await sleepOnClock(clock, lastAttemptsMs);
@@ -215,14 +215,14 @@ export class LiveDocumentRegistry implements LiveEditingService {
       onIdle: (idle) => this.#drop(idle, editorCloseCodes.stopping, 'The document is closed: connect again.'),
     });
     open.liveDocuments.set(id, liveDocument);
-    // Everybody who waits for the page gets the error. The next one begins anew.
+    // Everybody who waits for the document gets the error. The next one begins anew.
     liveDocument.loaded.catch(() =>
       this.#drop(liveDocument, editorCloseCodes.stopping, 'The document could not be read.'),
     );
     return liveDocument;
   }
 
-  /** Pages that nobody uses go first. */
+  /** Undefined if the user is within the quota, or is so after idle documents have been evicted. */
   #memoryQuotaError(user: Tenant | undefined): TercetError | undefined {
     const isWithinShare = () => this.#memory.bytesOf(user) < this.#context.memoryOfUserBytesMax;
     if (user === undefined || isWithinShare()) return undefined;
@@ -254,7 +254,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
       onChange: (id) => this.#onStoredChange(liveDocuments.get(id)),
       onEnd: (error) => {
         if (!(error instanceof TercetError)) this.#context.onDefect(error);
-        // The pages wait for the replica that follows.
+        // The documents wait for the replica that follows.
         if (!database.isRetired && !database.needsBootstrap) this.#dropAsGone(liveDocuments);
       },
     });
@@ -280,7 +280,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
         void database.gate.expect(storeNow(liveDocument).then(() => {}));
   }
 
-  /** The pages go on with a new replica. Their editors connect again, because the old replica has given them their rights. */
+  /** The documents go on with a new replica. Their editors connect again, because the old replica has given them their rights. */
   #move(open: OpenDatabase, database: Database): void {
     open.stopWatching();
     open.database = database;
@@ -305,7 +305,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
   }
 
   #onStoredChange(liveDocument: LiveDocument | undefined): void {
-    // The page goes on with what it has. The next change of the document tries again.
+    // The document goes on with what it has. The next change of the document tries again.
     liveDocument?.onStoredChange().catch((error: unknown) => this.#reportFailure(error, liveDocument));
   }
 
@@ -334,7 +334,7 @@ async function storeNow(liveDocument: LiveDocument): Promise<boolean> {
   );
 }
 
-/** Closes an editor of the user who has most of them on the page, if the newcomer has fewer even then. */
+/** Closes an editor of the user who has most of them in the document, if the newcomer has fewer even then. */
 function freesSeat({ editors }: LiveDocument, newcomer: Tenant): boolean {
   const seats = new Map<Tenant, EditorConnection[]>();
   const seated = [...editors].filter(({ isAcceptingMessages }) => isAcceptingMessages);

@@ -1,9 +1,9 @@
 /**
- * The stored side of a page: reads what the database has, and writes what the editors made. The long work is in
- * database/text/live-document-jobs.ts, and runs in a thread.
+ * Loads a collaboratively edited text from its stored document, and builds the write that stores it again, for
+ * `LiveDocument`. The long work is in database/text/live-document-jobs.ts, and runs in a thread.
  *
- * A read adds the stored state to the page and never replaces it. So a page loses nothing when somebody else writes the
- * document, and a node may read an old replica.
+ * A read adds the stored CRDT state to the text in memory and never replaces it. So editors lose nothing when somebody
+ * else writes the document, and a node may read an old replica.
  */
 
 import { decodeSnapshot, encodeSnapshot, encodeStateAsUpdate, type Snapshot, snapshot } from 'yjs';
@@ -25,32 +25,32 @@ import type { Tenant } from '../runtime/time-slices.ts';
 import { type LiveEditingLimits, liveEditingLimitError, tooManyTextPiecesError } from './limits.ts';
 import type { TimeSlicedYjsDoc } from './time-sliced-yjs-doc.ts';
 
-/** Marks changes of a page that came from its stored document. */
+/** The origin of Yjs transactions that bring edits from the stored document. */
 export const yjsOriginOfStoredEdits = 'stored';
 
-/** Editors fill a page up to its limits. Versions, merges and the editors of other nodes add to that, and the page must still open. */
+/** Editors fill a text up to its limits. Versions, merges and other nodes add to that, and the text must still open. */
 const piecesHeadroom = 1.25;
 
 export interface LiveDocumentStorageContext {
-  /** The present replica. A switch or a fetched state replaces it. */
+  /** The present replica. A switch or a fetched snapshot replaces it. */
   readonly database: () => Database;
   readonly id: string;
   readonly documentBytesMax: number;
   readonly limits: LiveEditingLimits;
 }
 
-/** The stored part of a page. */
+/** The stored part of a live document. */
 export interface LiveDocumentBaseRevisions {
   /** The leaves, the winner first, with commas between them. */
   readonly revisions: string;
-  /** The edits of the page that stand for these leaves. Undefined while the page has taken in nothing. */
+  /** The edits of the live document that stand for these leaves. Undefined while the live document has taken in nothing. */
   readonly state?: Snapshot | undefined;
 }
 
 interface LoadHooks {
-  /** Throws when the page may not grow. */
+  /** Throws when the live document may not grow. */
   readonly checkCapacity: () => void;
-  /** Called before anybody can edit the page again. @param isSame false if the page has more than the document */
+  /** Called before anybody can edit again. @param isSame false if the text has more than the stored document */
   readonly onLoaded: (isSame: boolean) => void;
 }
 
@@ -59,9 +59,9 @@ export class LiveDocumentStorage {
   readonly #text: TimeSlicedYjsDoc;
   readonly #tenant: Tenant;
   #loaded: LiveDocumentBaseRevisions | undefined;
-  /** The leaves whose text the page has. Undefined while only another node knows which sides of a conflict these are. */
+  /** The leaves whose text the live document has. Undefined while only another node knows which sides of a conflict these are. */
   #visibleLeaves: readonly Revision[] | undefined;
-  /** The last revision that the page has shown alone. Its editors are on that side of a conflict. */
+  /** The last revision that the live document has shown alone. Its editors are on that side of a conflict. */
   #own: Revision | undefined;
 
   constructor(context: LiveDocumentStorageContext, text: TimeSlicedYjsDoc) {
@@ -74,7 +74,7 @@ export class LiveDocumentStorage {
     return this.#loaded ?? { revisions: '' };
   }
 
-  /** Another node has put these leaves into the text, and the page has that text now. */
+  /** Another node has put these leaves into the text, and the live document has that text now. */
   adopt(loaded: LiveDocumentBaseRevisions): void {
     if (this.#loaded !== undefined) return;
     this.#loaded = loaded;
@@ -82,7 +82,7 @@ export class LiveDocumentStorage {
       this.#setVisibleLeaves([loaded.revisions as Revision]);
   }
 
-  /** Whether the page has the text of these revisions, may still get it, or shows another side of their conflict. */
+  /** Whether the live document has the text of these revisions, may still get it, or shows another side of their conflict. */
   loadStatusOf(revisions: readonly Revision[]): 'shown' | 'awaited' | 'apart' {
     const { database, id } = this.#context;
     const graph = database().preview((batch) => batch.head(id)?.graph) ?? emptyRevisionGraph;
@@ -93,7 +93,7 @@ export class LiveDocumentStorage {
     return this.isUpToDate && missing.some((revision) => findRevisionNode(graph, revision)) ? 'apart' : 'awaited';
   }
 
-  /** Whether the page has everything that is stored now. */
+  /** Whether the live document has everything that is stored now. */
   get isUpToDate(): boolean {
     const { database, id } = this.#context;
     const found = database().read(id, { conflicts: true });
@@ -107,7 +107,7 @@ export class LiveDocumentStorage {
     return database().read(id).kind !== 'found';
   }
 
-  /** Whether the document has every edit of the page. */
+  /** Whether the stored document has every edit of the live document. */
   async hasAll(): Promise<boolean> {
     const { database, id } = this.#context;
     const found = database().read(id, { conflicts: true });
@@ -117,7 +117,7 @@ export class LiveDocumentStorage {
     return scheduleMergeJob({ tenant: this.#tenant, name: 'bodyIncludesLiveEdits', read: () => ({ input, weight }) });
   }
 
-  /** Adds what is stored to the page. Adds nothing if the page is closed meanwhile, or has come to other revisions. */
+  /** Adds the stored edits to the text. Adds nothing if the text is closed meanwhile, or has come to other revisions. */
   async load(hooks: LoadHooks): Promise<void> {
     const needed: Revision[] = [];
     let loaded = this.#loaded;
@@ -154,7 +154,7 @@ export class LiveDocumentStorage {
     if (text.isLongerThan(limits.stateBytesMax + 2 * documentBytesMax - edits.bytes))
       throw liveEditingLimitError('liveStateBytesMax', 'The text and its history are too long.');
     await text.apply(edits, { origin: yjsOriginOfStoredEdits, tenant: this.#tenant, mustGoOn: () => mustFit(0) });
-    // Making room may have closed this page, and a write of the page may have ended meanwhile.
+    // An eviction may have closed this live document, and a write of the live document may have ended meanwhile.
     if (!isWanted()) return;
     const state = decodeSnapshot(stored.state);
     this.#setVisibleLeaves(visibleLeaves);
@@ -162,7 +162,7 @@ export class LiveDocumentStorage {
     onLoaded(sides.length < 2 && yjsSnapshotIncludes(state, snapshot(text.doc)));
   }
 
-  /** An edit that stores the present state of the page. Undefined when the page has not taken in all that is stored. */
+  /** An edit that stores the present text. Undefined when the text has not taken in all that is stored. */
   async edit(): Promise<DocumentEdit | undefined> {
     const { documentBytesMax, id } = this.#context;
     if (!this.isUpToDate) return undefined;
@@ -245,7 +245,7 @@ export class LiveDocumentStorage {
     });
   }
 
-  /** A text without a state is followed back through many revisions. Each round gives twice as many, so that few rounds are needed. */
+  /** A text without a CRDT state is followed back through many revisions. Each round gives twice as many, so that few rounds are needed. */
   #withOlder(revisions: readonly Revision[], count: number): readonly Revision[] {
     const { database, id } = this.#context;
     const { nodes } = database().preview((batch) => batch.head(id)?.graph) ?? emptyRevisionGraph;

@@ -1,11 +1,12 @@
 /**
- * A document that is open for live editing on this node: the shared text, and everybody who sees it.
+ * A document that is open for collaborative editing on this node: its Yjs text in memory, its editors, its peers and
+ * its autosave. `LiveDocumentRegistry` opens and closes it.
  *
- *     editor ──► page ──► the other editors, the other nodes ──► stored after a pause
+ *     editor ──► live document ──► the other editors, the other nodes ──► stored after a pause
  *
- * 1. Nothing is stored before the stored state was read. So a page that could not be loaded never replaces the document.
- * 2. A page stays in memory until everything is stored and its last editor has been away for some time.
- * 3. A page outlasts the replica of its database, and stores its text in the replica that follows.
+ * 1. Nothing is stored before the stored state was read. So a live document that could not be loaded never replaces the stored document.
+ * 2. A live document stays in memory until everything is stored and its last editor has been away for some time.
+ * 3. A live document outlasts the replica of its database, and stores its text in the replica that follows.
  */
 
 import { uint32 } from 'lib0/random';
@@ -44,9 +45,9 @@ import { LiveDocumentPeer, LiveDocumentPeers, type LiveEditingPeerFrame } from '
 import { LiveDocumentStorage, yjsOriginOfStoredEdits } from './live-document-storage.ts';
 import { type AppliedTextChange, splitYjsUpdatesAsJob, TimeSlicedYjsDoc } from './time-sliced-yjs-doc.ts';
 
-/** How often one attempt to store the page begins again because somebody else has written the document. */
+/** How often one attempt to store the live document begins again because somebody else has written the stored document. */
 const conflictAttemptsMax = 10;
-/** Another node's write may take a moment to arrive here. Each attempt waits longer by this time. */
+/** Another node's write may take some time to arrive here. Each attempt waits longer by this time. */
 const conflictBackoffMs = 50;
 const nameLengthMax = 200;
 /** The leader has another state than this node, or it has too much to do. */
@@ -59,19 +60,19 @@ export interface LiveDocumentContext {
   readonly clock: Clock;
   readonly limits: LiveEditingLimits;
   readonly documentBytesMax: number;
-  /** The user who has opened the page. Undefined when another node has asked for it. */
+  /** The user who has opened the live document. Undefined when another node has asked for it. */
   readonly opener: Tenant | undefined;
   readonly memory: LiveDocumentMemoryAccount;
-  /** The error for a user whose pages may not grow. */
+  /** The error for a user whose live documents may not grow. */
   readonly memoryQuotaError: (user: Tenant | undefined) => TercetError | undefined;
   readonly peers: () => readonly string[];
   readonly request: (peer: string, bytes: Uint8Array, timeoutMs: number) => Promise<Uint8Array>;
   /** The name of the node that leads a database, if it has a leader that is known. */
   readonly leader: (database: string) => string | undefined;
   readonly onDefect: (error: unknown) => void;
-  readonly onFailure: (error: unknown, liveState: LiveDocument) => void;
-  /** Called when the page can be dropped. */
-  readonly onIdle: (liveState: LiveDocument) => void;
+  readonly onFailure: (error: unknown, liveDocument: LiveDocument) => void;
+  /** Called when the live document can be dropped. */
+  readonly onIdle: (liveDocument: LiveDocument) => void;
 }
 
 export class LiveDocument {
@@ -79,7 +80,7 @@ export class LiveDocument {
   readonly #text = new TimeSlicedYjsDoc((change) => this.#onTextChange(change));
   readonly doc: Doc = this.#text.doc;
   readonly awareness = new Awareness(this.doc);
-  /** Resolves when the stored state is in the page. Rejects when it cannot be read; the page is then of no use. */
+  /** Resolves when the stored state is in the text. Rejects when it cannot be read, and this object is then of no use. */
   readonly loaded: Promise<void>;
   readonly #context: LiveDocumentContext;
   readonly #tenant: Tenant;
@@ -95,7 +96,7 @@ export class LiveDocument {
   #isFollowing = false;
   /** Ends when the node has made its own edits: versions, and what follows from edits that were made apart. */
   #amending = Promise.resolve();
-  /** Its range marks the state as one that names its guesses (document/text/legacy-inferred-edits.ts). */
+  /** Its range shows that the CRDT state names its inferred edits (document/text/legacy-inferred-edits.ts). */
   readonly #versionAuthor = yjsClientIdsPerKind + uint32();
   /** Counts the edits that were made here or on other nodes. */
   #edits = 0;
@@ -178,7 +179,7 @@ export class LiveDocument {
     return this.#editors.size === 0 && this.#saveScheduler.isDone;
   }
 
-  /** Whether the page can be dropped at once, to free the memory that this user pays for. */
+  /** Whether the live document can be dropped at once, to free the memory that this user pays for. */
   isEvictableFor(user: Tenant): boolean {
     return this.#isLoaded && this.isIdle && this.#context.memory.isPaidBy(user);
   }
@@ -208,7 +209,7 @@ export class LiveDocument {
     this.#dropLater();
   }
 
-  /** Whether the last editor here has left, and no version has the edits. Another node with the page looks after its own editors. */
+  /** Whether the last editor here has left, and no version has the edits. Each other node looks after its own editors. */
   get #lacksVersion(): boolean {
     const edits = this.#peers.open.length === 0 ? this.#edits : this.#latest.here;
     return this.#editors.size === 0 && edits > this.#versionEdits;
@@ -241,7 +242,7 @@ export class LiveDocument {
   }
 
   /**
-   * @param known the state vector of a sender that has made the edits apart. The lines that both sides have changed get a note
+   * @param known the state vector of a sender that has made the edits apart. The lines that both sides have changed get a record in `clashes`
    * @throws TercetError when an editor exceeds a limit; Error of any kind when the edits do not fit together
    */
   edit(edits: SplitYjsUpdate, origin: EditorConnection | LiveDocumentPeer, known?: Uint8Array): Promise<void> {
@@ -272,17 +273,17 @@ export class LiveDocument {
     });
   }
 
-  /** Whether the page has a guess that a text with this state vector lacks. The words may be in both, from different edits. */
+  /** Whether the text has an inferred edit that this state vector lacks. The words may be in both, from different edits. */
   hasInferredEditSince(known: Uint8Array): boolean {
     return hasInferredEditSince(this.doc, createSnapshot(createDeleteSet(), decodeStateVector(known)));
   }
 
-  /** How the edits of a returning editor stand to the page. The page never merges rival guesses: only the stored revisions can tell how. */
+  /** Rival inferred edits are never merged here: only the stored revisions can tell how to merge them. */
   #classifyReconnect({ provenance }: SplitYjsUpdate, known: Uint8Array): 'new' | 'outdated' | 'awaited' | 'apart' {
     const { inferredFor, hasInferredEdit, isComplete, wasStored } = provenance;
     const hasRival = this.hasInferredEditSince(known);
     const isRelated = [...decodeStateVector(known).keys()].some((author) => this.doc.store.clients.has(author));
-    // The page has begun anew, as when a client has dropped the state that the editor has.
+    // The live document has begun anew, as when a client has dropped the state that the editor has.
     if (hasRival && wasStored && !isRelated) return hasInferredEdit ? 'awaited' : 'apart';
     if (!hasInferredEdit) return 'new';
     const loadStatus = inferredFor === undefined ? 'awaited' : this.#stored.loadStatusOf(inferredFor);
@@ -290,7 +291,7 @@ export class LiveDocument {
     return isComplete ? 'outdated' : wasStored ? 'awaited' : 'apart';
   }
 
-  /** Two pages that each have a guess of their own might double its words. They get the edits of each other from the stored merge. */
+  /** Two nodes with rival inferred edits might double words. They get each other's edits from the stored merge. */
   async #mergeOnJoin(edits: SplitYjsUpdate, node: LiveDocumentPeer, known: Uint8Array): Promise<boolean> {
     if (edits.provenance.hasInferredEdit && this.hasInferredEditSince(known)) return false;
     await this.edit(edits, node, known);
@@ -322,13 +323,13 @@ export class LiveDocument {
   /** Runs work that ends with edits of the node, after all earlier such work. */
   #amend(work: () => Promise<void>): Promise<void> {
     const amending = this.#amending.then(work);
-    // The caller hears of a failure.
+    // The caller gets the failure.
     this.#amending = amending.catch(() => {});
     return amending;
   }
 
   /**
-   * Lets a thread make edits in a copy of the page, and adds them. If that fails, the text goes on without them.
+   * Lets a thread make edits in a copy of the live document, and adds them. If that fails, the text goes on without them.
    * @returns the number by which {@link #edits} has grown through them
    */
   async #applyJobEdits<Name extends 'computeReconnectRepairEdits' | 'computeHistoryVersionEdits'>(
@@ -365,7 +366,7 @@ export class LiveDocument {
     throw writeContentionError();
   }
 
-  /** Somebody may have written the document. */
+  /** Somebody may have written the stored document. */
   async onStoredChange(): Promise<void> {
     if (!this.#isLoaded || this.#isFollowing) return;
     this.#isFollowing = true;
@@ -384,7 +385,7 @@ export class LiveDocument {
     return this.#saveScheduler.saveNow();
   }
 
-  /** Ends the page. Changes that are not stored are given up. */
+  /** Ends the live document. Changes that are not stored are given up. */
   close(code: number, reason: string): void {
     this.#cancelDrop?.();
     this.#saveScheduler.close();
@@ -396,7 +397,7 @@ export class LiveDocument {
 
   async #load(): Promise<void> {
     const { clock, limits } = this.#context;
-    // A page that is open elsewhere has more than the document. A slow node need not be waited for: it is never too late to join.
+    // Other nodes may have edits that are not stored. A slow node need not be waited for: it can still join later.
     await awaitWithTimeout(clock, limits.joinMsMax, this.#peers.join());
     while (!this.#isLoaded && !this.doc.isDestroyed) {
       if (this.#stored.isUpToDate) {
@@ -431,7 +432,7 @@ export class LiveDocument {
     this.#versionEdits = named + own;
   }
 
-  /** The page may still lack something afterwards, because the document can change meanwhile. */
+  /** The live document may still lack something afterwards, because the stored document can change meanwhile. */
   #loadStored(): Promise<void> {
     this.#loadingStored ??= this.#stored
       .load({
@@ -444,13 +445,13 @@ export class LiveDocument {
     return this.#loadingStored;
   }
 
-  /** A page with changes that are not stored always has room: it needs the stored text to store them. */
+  /** A live document with changes that are not stored may always grow: it needs the stored text to store them. */
   #checkCapacity(): void {
     const { opener, memoryQuotaError } = this.#context;
     if (this.#isLoaded && !this.#saveScheduler.isDone) return;
     const refused = memoryQuotaError(opener);
     if (refused === undefined) return;
-    // The other editors connect again, and open the page at their own cost.
+    // The other editors connect again, and open the live document at their own cost.
     if (this.#isLoaded) this.#context.onIdle(this);
     throw refused;
   }
@@ -458,7 +459,7 @@ export class LiveDocument {
   #onStoredLoaded(isSame: boolean): void {
     this.#isLoaded = true;
     if (isSame) this.#storedEdits = this.#edits;
-    // A page that nobody has edited is not stored, whatever its form.
+    // A live document that nobody has edited is not stored, whatever its form.
     this.#saveScheduler.storedElsewhere(this.#needsSaving ? 'earlier changes' : 'everything');
   }
 

@@ -1,6 +1,7 @@
 /**
- * Reads the presence that an editor sends. y-websocket sends back every presence that it receives, so in a crowd nearly all of a
- * message is about other people, and the node knows it already.
+ * Decodes the presence (Yjs awareness: names and cursors) that an editor sends in live editing, for `EditorConnection`.
+ * y-websocket sends back every presence that it receives, so in a crowd nearly all of a message is about other people,
+ * and the node knows it already.
  */
 
 import { createDecoder, readVarUint, readVarUint8Array } from 'lib0/decoding';
@@ -18,7 +19,7 @@ interface Presence {
 }
 
 /**
- * The parts of an update that can be news. A person leaves without a new clock. Only the person's own connection may say so:
+ * The parts of an update that can be new to the node. A person leaves without a new clock. Only the person's own connection may say so:
  * other editors say the same of everybody of whom they have not heard for a while.
  * @param own the numbers under which the sender shows itself
  */

@@ -24,7 +24,7 @@ function shown(doc: Doc) {
   return [doc.getText('text').toString(), doc.getMap('notes').toJSON()];
 }
 
-/** An editor that hears every change of the text. */
+/** An editor that gets every change of the text. */
 function listenTo({ doc }: TimeSlicedYjsDoc): Doc {
   const listener = new Doc();
   doc.on('update', (update: Uint8Array) => applyUpdate(listener, update));

@@ -1,10 +1,11 @@
 /**
- * The text of a page in memory. It takes edits of any size without holding the main thread:
+ * The in-memory Yjs text of a `LiveDocument`, which people edit together. It applies edits of any size without blocking
+ * the node's main thread:
  *
  * 1. Edits come as steps (document/text/split-updates.ts), and the node turns to other work between them.
  * 2. A step, and every reading of the whole text, takes time for each piece of the text. So the pieces are limited.
- * 3. Work on the text takes turns. Work in a turn does not see a half of other edits.
- * 4. A change is announced whole. In a half of it a format mark may look needless, and editors would delete it (formatting-cleanup.ts).
+ * 3. Work on the text is serialized by `runExclusive`, so it never sees a half of other edits.
+ * 4. A change is announced as one. In a half of it a format marker may look needless, and editors would delete it (formatting-cleanup.ts).
  *
  * Edits that follow unknown ones wait here. Yjs could keep them too, but it would apply all of them in one go.
  */
@@ -61,7 +62,7 @@ export interface AppliedTextChange {
   readonly updates: readonly Uint8Array[];
   /** The state vector of the text without the change. */
   readonly before: Map<number, number>;
-  /** Whether it has only deleted needless format marks, which is no edit of a person. */
+  /** Whether it has only deleted needless format markers, which is no edit of a person. */
   readonly isFormattingCleanup: boolean;
 }
 
@@ -110,7 +111,7 @@ export class TimeSlicedYjsDoc {
   }
 
   isLongerThan(bytes: number): boolean {
-    // Edits need less room together than one by one.
+    // Edits need less space together than one by one.
     if (this.bytes > bytes) this.#bytes = encodeStateAsUpdate(this.doc).length;
     return this.bytes > bytes;
   }
@@ -122,13 +123,13 @@ export class TimeSlicedYjsDoc {
   /** Runs work after all earlier work. Typing waits meanwhile, so the work must wait for nothing but time slices. */
   runExclusive<Result>(tenant: Tenant, work: () => Result | Promise<Result>): Promise<Result> {
     const result = this.#queueTail.then(() => yieldIfTimeSliceOver(tenant)?.then(work) ?? work());
-    // The caller hears of a failure.
+    // The caller gets the failure.
     const end = () => {};
     this.#queueTail = result.then(end, end);
     return result;
   }
 
-  /** To be called in a turn. If it throws, the text keeps the earlier steps. */
+  /** To be called within {@link runExclusive}. If it throws, the text keeps the earlier steps. */
   async apply(edits: SplitYjsUpdate, source: TextEditSource): Promise<void> {
     // Steps that have waited may become a part of this change.
     const kind = {

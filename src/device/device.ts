@@ -1,4 +1,4 @@
-/** `tercet/device`: a replica in the browser, with the API of the client. It takes writes offline and sends them later. */
+/** The entry `tercet/device`: apps open a browser replica with the client's API, which works offline and syncs. */
 
 import { checkOptionNames, extractUrlCredentials } from '../client/options.ts';
 import { bytesToHex } from '../client/random-ids.ts';

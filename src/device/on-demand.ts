@@ -1,4 +1,4 @@
-/** The code of a device that a page loads when a call needs it, or else once a node has answered. No write waits for it. */
+/** The lazy chunk of the browser replica: open-device.ts imports it when a call needs it or a node has answered. */
 
 import { retryRefusedVersion } from './core/retry-refused.ts';
 import { followDeviceChanges } from './database/changes.ts';

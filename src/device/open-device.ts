@@ -1,4 +1,4 @@
-/** The databases of a device, and the person whom they belong to. */
+/** The object that an app gets from `openDevice`: it opens the browser's offline databases, and signs in and out. */
 
 import type { AccountTransport } from '../client/accounts.ts';
 import { invalidCallError } from '../client/client-errors.ts';
@@ -200,7 +200,7 @@ export class BrowserDevice extends ChangeEmitter implements Device {
       throw invalidCallError('This call takes a name and password, unless the device has the option `token`.');
   }
 
-  /** Repeats a sign-in or sign-out whose note the browser has lost. */
+  /** Repeats a sign-in or sign-out that the browser has lost from `localStorage`. */
   #recover(owner: string | undefined): void {
     if (owner !== this.user) this.#announce(owner).catch(this.#components.onFault);
   }
@@ -224,7 +224,7 @@ export class BrowserDevice extends ChangeEmitter implements Device {
     this.notify();
   }
 
-  /** A draft that cannot be saved is in the notes. */
+  /** A draft that cannot be saved is in the journal. */
   #flush(): Promise<unknown> {
     return Promise.all(
       [...this.#opened.keys()].flatMap(({ flushes }) =>

@@ -1,4 +1,4 @@
-/** Gets rows past a node or a proxy that refuses a whole request, for its size or for the sake of one row. */
+/** Halves a bulk write that a node or proxy refuses for its size or for one row. Imports and restores use it. */
 
 export interface BatchBisectionOptions<Row, Result> {
   readonly send: (rows: readonly Row[]) => Promise<readonly Result[]>;

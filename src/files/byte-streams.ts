@@ -1,4 +1,4 @@
-/** Streams as async iterables, which nodes and all browsers have. */
+/** Helpers with which the readers of import files iterate over, peek into and join streams, in Node and browsers. */
 
 export type ByteStream = AsyncIterable<Uint8Array> | ReadableStream<Uint8Array>;
 

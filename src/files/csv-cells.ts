@@ -1,6 +1,6 @@
 /**
- * The values of cells, in both directions. A column has one type, which all its first cells must fit. So one postal code
- * with a zero in front keeps the whole column text.
+ * Converts between CSV cells and JSON values, for the import and export of documents. A column has one type, which all
+ * its first cells must fit. So one postal code with a zero in front keeps the whole column text.
  */
 
 import { ExactNumber, fitsDoubleExactly } from '../document/json/exact-number.ts';
@@ -82,7 +82,7 @@ export function unescapeCsvCell(cell: string): string {
   return /^="([^"]*)"$/.exec(cell)?.[1] ?? cell;
 }
 
-/** @param plain for programs, which need no guard against the guesses of a spreadsheet */
+/** @param plain for programs, which need no guard against the conversions of a spreadsheet */
 export function formatCsvCell(value: unknown, plain: boolean): string {
   if (value === undefined || value === null) return '';
   const text = typeof value === 'string' ? value : stringifyLosslessJson(value);

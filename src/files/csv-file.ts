@@ -1,4 +1,4 @@
-/** Reads a table as people save it. Its first rows tell the delimiter, the header, the decimal mark and the types of the columns. */
+/** Reads a CSV file for an import (import-file.ts), and infers its delimiter, header, decimal sign and column types. */
 
 import {
   buildDocumentFromPaths,
@@ -92,11 +92,11 @@ export async function readCsvFile(
   return { layout, values: values() };
 }
 
-/** @param knownDecimal undefined: the sample did not tell the decimal mark, so a later number may be ambiguous */
+/** @param knownDecimal undefined: the sample did not tell the decimal separator, so a later number may be ambiguous */
 function recordReader(layout: CsvLayout, options: ImportFileOptions, knownDecimal: DecimalSeparator | undefined) {
   const { columns, decimal, delimiter } = layout;
   const paths = pathsOf(columns.map(({ name }) => name));
-  // An export has the ids, and points in its numbers. Other files must be able to mend the types of an earlier import.
+  // An export has the ids, and points in its numbers. Other files must be able to correct the types of an earlier import.
   const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
   const warned = new Set<string | RegExp>();
   const lostZeros = columns.map(() => createTrailingZeroDetector(decimal));
@@ -131,7 +131,7 @@ function recordReader(layout: CsvLayout, options: ImportFileOptions, knownDecima
         'text',
       );
     }
-    // Another run may give a column another type, because of an option or a mended row. The row must keep its id then.
+    // Another run may give a column another type, because of an option or a corrected row. The row must keep its id then.
     const identity = () =>
       buildDocumentFromPaths(
         fields.map(([path, one]) => [
@@ -173,7 +173,7 @@ function* fieldsOverStored(
   }
 }
 
-/** `address.city` is a member of `address`, unless that is a column too. `No.` and `Price incl. tax` are plain names. */
+/** `address.city` is a field of `address`, unless that is a column too. `No.` and `Price incl. tax` are plain names. */
 function pathsOf(names: readonly string[]): readonly (readonly string[])[] {
   const all = new Set(names);
   return names.map((name) => {
@@ -261,7 +261,7 @@ function namesOf(
   return names;
 }
 
-/** `1,5` and `1.5` tell the mark. `1,500` does not. Undefined: no cell depends on it. @throws ImportExportError */
+/** `1,5` and `1.5` tell the decimal separator. `1,500` does not. Undefined: no cell depends on it. @throws ImportExportError */
 function decimalOf(
   columns: readonly (readonly string[])[],
   names: readonly string[],

@@ -1,6 +1,7 @@
 /**
- * Cuts the text of a table into records, each with its line. A quotation mark that is never closed spoils only its own line:
- * the parser gets a few whole lines at a time, and begins again behind the line at which it failed.
+ * Cuts the text of a CSV file into records with their line numbers, for an import (csv-file.ts). A quotation mark that
+ * is never closed spoils only its own line: the parser gets a few lines at a time, and begins again behind the line at
+ * which it failed.
  */
 
 import { CsvError, parse } from 'csv-parse/browser/esm/sync';

@@ -1,4 +1,4 @@
-/** Writes the documents of a database, or those that a selector finds, as the text of a file. */
+/** Streams a database's documents as JSON, JSON Lines or CSV text, for `tercet export` and the admin console. */
 
 import { stringify } from 'csv-stringify/browser/esm/sync';
 import {

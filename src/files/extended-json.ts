@@ -1,6 +1,6 @@
 /**
- * MongoDB's extended JSON as plain values, in its relaxed, canonical and older forms. Types without a plain form, such as
- * timestamps and regular expressions, stay the objects that they are.
+ * Converts MongoDB's extended JSON in imported rows to plain values, for row-documents.ts. It reads the relaxed,
+ * canonical and older forms. Types without a plain form, such as timestamps and regular expressions, stay objects.
  *
  *     {"$oid":"65f1…"} → "65f1…"     {"$numberLong":"9007199254740993"} → 9007199254740993
  *     {"$date":{"$numberLong":"0"}} → "1970-01-01T00:00:00.000Z"

@@ -1,6 +1,7 @@
 /**
- * Turns the bytes of a file into text whose lines end with a line feed. It unpacks gzip, and tells UTF-8, UTF-16 and Korean
- * Windows' CP949 apart. Other encodings look too much alike, so the person has to name them.
+ * Decodes the bytes of an import file into text whose lines end with a line feed, for import-file.ts. It unpacks gzip,
+ * and tells UTF-8, UTF-16 and Korean Windows' CP949 apart. Other encodings look too much alike, so the person has to
+ * name them.
  */
 
 import { detectUtf16ByBom } from '../document/charsets.ts';

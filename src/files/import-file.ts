@@ -1,4 +1,4 @@
-/** Reads a file of any known format as documents. It holds little more than one row in memory. */
+/** Detects the format of a JSON or CSV file and streams it as documents, for `tercet import` and the admin console. */
 
 import { portableDigest128 } from '../client/sha256.ts';
 import type { DigestFunction } from '../document/graph/revision.ts';
@@ -16,7 +16,7 @@ export interface OpenedImportFile {
   readonly rows: AsyncGenerator<ImportRow>;
 }
 
-/** What Node brings along. Browsers need none of it. */
+/** Implementations that a program in Node supplies. Browsers need none of them. */
 export interface ImportPlatformSupport {
   /** For encodings other than Unicode. */
   readonly decoders?: TextDecoderFactory;

@@ -1,5 +1,6 @@
 /**
- * Writes the rows of a file into a database, in batches. It keeps no state between runs: the ids tell what is there already.
+ * Writes the rows of an import file into a database in batches, for `tercet import` and the admin console. It keeps no
+ * state between runs: the ids tell what is there already.
  *
  *     the database has                     the row is
  *     nothing under the id, or a deletion  created

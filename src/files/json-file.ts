@@ -1,4 +1,4 @@
-/** The forms in which tools write documents as JSON. The beginning of the file tells which one it has. */
+/** Detects and reads the JSON forms of an import file for import-file.ts: arrays, lines, `_all_docs`, couchbackup. */
 
 import { isJsonObject } from '../document/json/json-values.ts';
 import { importRowTooLongError, parseJsonImportRow, streamJsonItems } from './json-items.ts';
@@ -31,7 +31,7 @@ export function readJsonImportFile(
   if (list !== undefined) return { format: 'json', values: streamJsonItems(encodeUtf8(text), list) };
   if (couchbackupHeader.test(head)) return { format: 'couchbackup', values: couchbackupValues(text) };
   const start = head.trimStart();
-  // Rows may have a member `docs` too, but then another row follows the first one.
+  // Rows may have a field `docs` too, but then another row follows the first one.
   const listField = /^\{[^\n]*\}\s*\n\s*\{/.test(start) ? undefined : wrapped.exec(start)?.[1];
   if (listField === 'rows')
     return { format: 'all-docs', values: documentsOfRows(streamJsonItems(encodeUtf8(text), listField)) };

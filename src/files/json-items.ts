@@ -1,7 +1,7 @@
 /**
- * Cuts a stream of JSON into its documents: the items of arrays, objects that follow each other, or the items of one member.
- * The tokenizer only finds where an item begins and ends. The node's own reader then reads it, because that keeps long numbers
- * and explains mistakes.
+ * Cuts a stream of JSON into documents, for imports and exports: the items of arrays, objects that follow each other,
+ * or the items of one field. The tokenizer only finds where an item begins and ends. The node's own parser then reads
+ * it, because that keeps long numbers and explains mistakes.
  */
 
 import { Tokenizer, TokenizerError, TokenType } from '@streamparser/json';
@@ -43,7 +43,7 @@ export function importRowTooLongError(line: number): ImportExportError {
   );
 }
 
-/** @param list the member of the outermost object that has the items @throws ImportExportError */
+/** @param list the field of the outermost object that has the items @throws ImportExportError */
 export async function* streamJsonItems(
   source: AsyncIterable<Uint8Array>,
   list?: string,

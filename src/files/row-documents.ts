@@ -1,6 +1,7 @@
 /**
- * Makes documents of a file's values. Every document gets an id that the file alone decides, so a second import finds the
- * documents of the first one. A row without an id is named by its content, and equal rows are counted:
+ * Makes documents of the rows of an import file, for import-file.ts. Every document gets an id that the file alone
+ * decides, so a second import finds the documents of the first one. A row without an id is named by its content, and
+ * equal rows are counted:
  *
  *     {"n":1} → 2bfd14f4…     {"n":2} → 363379742…     {"n":1} → 2bfd14f4…-2
  */
@@ -23,7 +24,7 @@ import {
   rejectedImportRow,
 } from './rows.ts';
 
-/** Bounds the memory for counting equal rows. Later rows are told apart by their place in the file. */
+/** Bounds the memory for counting equal rows. Later rows are told apart by their position in the file. */
 const countedRowsMax = 1_000_000;
 /** Bounds the memory for finding an id that two rows have. */
 const comparedIdsMax = 1_000_000;
@@ -129,7 +130,7 @@ function documentOf(
 ): ConvertedRow {
   const { id: idField, withoutAttachments } = options;
   const bad = (...problem: [string, ImportRowDiagnostic['option']?]) => ({ row: rejectedImportRow(line, ...problem) });
-  // A document with a revision does not come from MongoDB, so a member such as `$date` is its own.
+  // A document with a revision does not come from MongoDB, so a field such as `$date` is its own.
   const given = isJsonObject(value) && '_rev' in value ? value : fromMongoExtendedJson(value);
   if (!isJsonObject(given)) return bad('The row is no JSON object.');
   const { _attachments, _id, ...fields } = given;
@@ -173,7 +174,7 @@ function documentOf(
     return bad(`The id ${quoteForMessage(id)} begins with an underscore.`);
   const document = { _id: id, ...body };
   const documentOver = (stored: JsonObject) => {
-    // The revision protects members such as `$date`, where the stored document has them as its own.
+    // The revision protects fields such as `$date`, where the stored document has them as its own.
     const own = fromMongoExtendedJson(stored) === stored ? {} : { _rev: stored._rev };
     const { row } = documentOf({ kind: 'value', line, value: { ...over!(stored), ...own } }, options, () => id);
     return row.kind === 'document' && row.id === id ? row.document : document;

@@ -1,18 +1,18 @@
-/** What the readers of all formats take and give. */
+/** The options, rows, warnings and error that the JSON and CSV readers share with the CLI's and console's import. */
 
 import type { JsonObject } from '../document/json/json-values.ts';
 
 /** A row is in memory as a whole. Attachments make rows this long, because they stand in them as base64. */
 export const importRowBytesMax = 128_000_000;
 
-/** Each option settles something that the content does not tell. */
+/** Each option decides something that the content does not tell. */
 export interface ImportFileOptions {
   readonly format?: 'json' | 'csv' | undefined;
   /** A name that browsers know, or `cp949`. */
   readonly encoding?: string | undefined;
   /** The field whose value becomes the id. */
   readonly id?: string | undefined;
-  /** JSON: the file is one object, and this member of it lists the documents. */
+  /** JSON: the file is one object, and this field of it lists the documents. */
   readonly list?: string | undefined;
   readonly withoutAttachments?: boolean | undefined;
   readonly delimiter?: string | undefined;
@@ -31,7 +31,7 @@ export type ImportExportOptionName = keyof ImportFileOptions | 'overwrite' | 'fi
 
 /** A sentence for the person. The command adds the flag of `option`, and the console shows its field. */
 export interface ImportRowDiagnostic {
-  /** `bad`: the row is left out. `importWarning`: the row goes in, perhaps not as the person expects. */
+  /** `bad`: the row is left out. `note`: the row goes in, perhaps not as the person expects. */
   readonly kind: 'bad' | 'note';
   /** Counted from 1. */
   readonly line: number;

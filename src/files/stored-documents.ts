@@ -1,4 +1,4 @@
-/** Reads documents from a database as a stream, with their numbers as they are stored. */
+/** Streams documents from a node over HTTP with exact numbers, for exports and for an import's comparisons. */
 
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { iterateByteStream } from './byte-streams.ts';
@@ -25,7 +25,7 @@ export async function* streamStoredDocuments(
   }
 }
 
-/** The items of one member of an answer. @throws ImportExportError */
+/** The items of one field of an answer. @throws ImportExportError */
 export async function* streamResponseItems({ body }: Response, listField: string): AsyncGenerator<JsonObject> {
   try {
     for await (const item of streamJsonItems(iterateByteStream(body!), listField)) {

@@ -1,5 +1,7 @@
 /**
- * Applies the database's rule on a device, by the function that nodes use. A node that merges the same sides makes the same revision.
+ * Resolves a document's conflict in the browser's offline replica (the device) by the database's merge rule, after a
+ * pull, a draft's save or an import. Nodes use the same function, so a node that merges the same sides makes the same
+ * revision.
  *
  * A device merges only conflicts in which it has an edit. The others are the business of the nodes and of their authors, and a
  * thousand devices need not send the same merge.

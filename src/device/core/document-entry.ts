@@ -1,5 +1,6 @@
 /**
- * Everything that a device knows of one document. The other files of this folder make one entry from another.
+ * The record that the browser's offline replica (the device) stores for one document: revision graph, bodies, and
+ * unsent and refused edits. The device's writes, pulls and pushes each make a new entry from an old one.
  *
  * Invariants:
  * 1. Every live leaf has a version.
@@ -52,17 +53,17 @@ export interface DeviceDocumentEntry extends SyncedDocument {
   readonly refused?: readonly RefusedDocumentVersion[] | undefined;
   /** An edit of this device may be part of a conflict: no node has shown it in a document with a single side yet. */
   readonly isParty?: boolean | undefined;
-  /** The device has to ask a node for the whole document. */
+  /** The device has to ask a node for the full history. */
   readonly isStale?: boolean | undefined;
   /** The comparison in which a node has confirmed it; see lost-revisions.ts. */
   readonly comparison?: number | undefined;
   /** The latest drafts, each with the number of its last save. */
   readonly saves?: readonly (readonly [draft: string, number: number])[] | undefined;
-  /** The place of its last change on this device. */
+  /** The local sequence of its last change. */
   readonly sequence?: number;
 }
 
-/** The circumstances of a change. */
+/** The settings and the time of one write to the replica. */
 export interface DeviceWriteContext {
   readonly digest: DigestFunction;
   readonly rule: 'merge' | TextMergeRule | undefined;
@@ -70,11 +71,11 @@ export interface DeviceWriteContext {
   readonly ms: number;
   /** Differs between all tabs and devices. */
   readonly writer: string;
-  /** See SyncOpening. */
+  /** See `SyncResponseHeader`. */
   readonly isTimed?: boolean | undefined;
-  /** Undefined while it is not loaded. Edits then have no marks, as those of PouchDB, and the nodes merge them. */
+  /** Undefined while it is not loaded. Edits then have no field versions, as those of PouchDB, and the nodes merge them. */
   readonly merger: FieldMerger | undefined;
-  /** The members of a version in the shape in which the program shows them. */
+  /** The fields of a version in the shape in which the program shows them. */
   readonly upgradedBodyOf?: ((id: string, version: SyncedRevision) => string) | undefined;
 }
 
@@ -96,7 +97,7 @@ export function liveLeafVersionsOf({ sides, versions }: DeviceDocumentEntry): re
   return versions.slice(0, sides);
 }
 
-/** The side on which a person goes on who saw this revision: one that came from it, and the own one if there are several. */
+/** The leaf on which a person who saw this revision goes on: a descendant of it, and the own one among several. */
 export function findDescendantLeaf(
   entry: DeviceDocumentEntry,
   seen: string | undefined,
@@ -113,12 +114,11 @@ export function hasUnsentRevisions(entry: DeviceDocumentEntry): boolean {
   return Boolean(entry.unsent?.length);
 }
 
-/** Whether the device has the only copy of an edit. */
 export function hasOnlyCopyOfEdit(entry: DeviceDocumentEntry): boolean {
   return hasUnsentRevisions(entry) || Boolean(entry.refused?.length);
 }
 
-/** A leaf and its first parents, as a history. */
+/** A leaf and its first parents, in the form of `history`. */
 export function encodeLeafHistory(graph: RevisionGraph, { deleted, revision }: RevisionNode): string {
   const { ids, start } = revisionPathOf(graph, revision);
   return (deleted ? '!' : '') + ids.map((digest, back) => formatRevisionId(start - back, digest)).join(' ');
@@ -167,7 +167,6 @@ export function replaceRevisionGraph(entry: DeviceDocumentEntry, grown: Revision
   };
 }
 
-/** Makes revisions unsent that a node had once. */
 export function requeueLostRevisions(entry: DeviceDocumentEntry, revisions: readonly Revision[]): DeviceDocumentEntry {
   return {
     ...entry,

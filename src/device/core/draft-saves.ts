@@ -1,5 +1,6 @@
 /**
- * Saves what a person changed in a document that may have moved on since the person saw it.
+ * Applies a save of an edited document to the browser's offline replica, although the document may have changed since
+ * the person saw it. `DeviceReplica` calls it for drafts (autosave) and for `save`.
  *
  *     seen {title: A, n: 1}   changed title: B   present {title: A, n: 2}  →  {title: B, n: 2} follows the present revision
  *                                                present {title: C, n: 1}  →  {title: B, n: 1} follows the seen one: a conflict
@@ -96,7 +97,7 @@ function upgraded(id: string, side: SyncedRevision, { upgradedBodyOf }: DeviceWr
   return upgradedBodyOf ? { ...side, body: unrounded(upgradedBodyOf(id, side), side.body) } : side;
 }
 
-/** A program has read `stored` with its long numbers rounded. Members that it has not changed get their digits back. */
+/** A program has read `stored` with its long numbers rounded. Fields that it has not changed get their digits back. */
 function unrounded(body: string, stored: string): string {
   const [given, rounded, exact] = [JSON.parse(body), JSON.parse(stored), parseStoredJson(stored)];
   for (const name of Object.keys(given))
@@ -116,7 +117,7 @@ function mergedInto(
     JsonObject,
     JsonObject,
   ];
-  // Only the changed members take part. So a text that was typed without a state of Yjs is merged as a plain one.
+  // Only the changed fields take part. So a text that was typed without a state of Yjs is merged as a plain one.
   const names = Object.keys({ ...seen, ...wanted }).filter(
     (name) =>
       canonicalBodyOf({ value: seen[name] }) !== canonicalBodyOf({ value: wanted[name] }) ||

@@ -1,4 +1,4 @@
-/** Tells a node when edits were made. Their ages say this also on a device whose clock is wrong; see document/hlc-stamp.ts. */
+/** Computes the age of an offline edit for a device's push, so that a node can date it despite a wrong clock. */
 
 import type { PushOfferRevision } from './push-offers.ts';
 

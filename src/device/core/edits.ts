@@ -1,4 +1,4 @@
-/** Makes revisions on a device, with the same ids that a node would give them. */
+/** Makes the revisions for local writes and merges in the browser's offline replica, with the ids a node would give. */
 
 import type { AttachmentStub } from '../../document/document.ts';
 import {
@@ -33,7 +33,7 @@ export interface DeviceEdit {
   readonly deleted?: boolean | undefined;
   readonly attachments?: readonly AttachmentStub[] | undefined;
   readonly draft?: string | undefined;
-  /** An earlier save of the draft, whose place it takes. */
+  /** An earlier save of the draft, which it replaces. */
   readonly replaces?: Revision | undefined;
 }
 
@@ -48,7 +48,7 @@ const depthMax = 256;
 export const encodeUtf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 export const decodeUtf8 = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
-/** The canonical text of a document's own members. */
+/** The canonical text of a document's own fields. */
 export function canonicalBodyOf(document: JsonObject): string {
   const fields = Object.entries(document).filter(([name, value]) => name[0] !== '_' && value !== undefined);
   return canonicalJson(Object.fromEntries(fields), depthMax);
@@ -84,7 +84,7 @@ export function applyDeviceEdit(
   return { entry: addUnsentRevision(entry, rev, { ...wanted, body: decodeUtf8(body) }, context), rev };
 }
 
-/** Adds a revision that was made here. A merge brings its marks, and the author of the side that it continues. */
+/** Adds a revision that was made here. A merge brings its field versions, and the author of the side that it continues. */
 export function addUnsentRevision(
   entry: DeviceDocumentEntry,
   rev: Revision,

@@ -1,4 +1,4 @@
-/** The code that marks and merges members. A page loads it only for a database with a rule, and for saves. */
+/** Bundles the field-by-field merge code, which the browser replica (`DeviceReplica`) loads only when it needs it. */
 
 import { FieldWriteIdAllocator } from '../../document/merge/edit-field-versions.ts';
 import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
@@ -9,7 +9,7 @@ export interface FieldMerger {
   readonly fieldVersionsOf: typeof fieldVersionsForLocalEdit;
 }
 
-/** @param writer differs between all tabs and devices. Without one, the marks have no runs. */
+/** @param writer differs between all tabs and devices. Without one, the field versions have no runs. */
 export function createFieldMerger(writer?: string): FieldMerger {
   const runs = writer === undefined ? undefined : new FieldWriteIdAllocator(writer);
   return {

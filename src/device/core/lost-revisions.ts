@@ -1,13 +1,14 @@
 /**
- * Finds the revisions that a device has and its node lacks: after a restore, in a database that was created again, in a directory
- * that was put back, or at a replica that has not heard of them yet.
+ * Finds the revisions that the browser's offline replica (the device) has and its server node lacks: after a restore,
+ * in a database that was created again, in a directory that was put back, or at a replica that lags. pulled-batch.ts
+ * calls it during a pull.
  *
  * Each such occasion begins a comparison, and every entry is in doubt until the node has confirmed it. The node sends all its
  * documents again. For those that differ or do not come, the device asks by id, and then decides on each leaf that the node lacks:
  *
  *     purged, outside the selector, or a forgotten deletion   →  it goes
  *     made on this device                                     →  it is sent again
- *     made by somebody else                                   →  it stands aside as `lost`, until a node has it or the app decides
+ *     made by somebody else                                   →  it is kept in `refused` as `lost`, until a node has it or the app decides
  *
  * Another person's version is not sent unasked. It would get this person's name, this person may not be allowed to write it, and
  * the database may have been emptied on purpose.
@@ -37,7 +38,7 @@ import { lastStemmedGeneration } from './pulled-documents.ts';
 
 const loss = { error: 'lost', reason: 'The node does not have this version.' };
 
-/** The entry with only the revisions that the node will get. `receive` then adds those that the node has. */
+/** The entry with only the revisions that the node will get. `applyPulledDocument` then adds those that the node has. */
 export function reconcileLostRevisions(
   entry: DeviceDocumentEntry,
   { history, known, purged, sides }: SyncedDocument & RemovedDocumentInfo,

@@ -1,5 +1,6 @@
 /**
- * A replica as a row of numbered pages, each with many entries, because a browser takes its time for each record.
+ * The storage layout of the browser's offline replica: a log of numbered pages, each with many document entries,
+ * because IndexedDB is slow for each record. `DeviceReplica` keeps this index in memory, and plans its writes with it.
  *
  *     7 [a b c]   9 [d]   ── b and d change ──►   7 [a b c]   10 [b d]
  *
@@ -10,16 +11,17 @@
 import { removedSyncedDocument, type SyncResponseHeader } from '../../document/synced-document.ts';
 import { type DeviceDocumentEntry, hasOnlyCopyOfEdit } from './document-entry.ts';
 
-/** Every page has these, so entries and the position that they lead to are stored together. */
+/** Every page stores this under `facts`, so entries and the position that they lead to are stored together. */
 export interface DeviceSyncMetadata extends Partial<Pick<SyncResponseHeader, 'instance' | 'isTimed' | 'rule'>> {
   readonly sequence: number;
   readonly position?: string | undefined;
+  /** The first sync has ended. This key and the next one are part of the stored format. */
   readonly isFilled?: boolean;
   /** In a first sync: the sequence at its beginning. */
   readonly refillsFrom?: number | undefined;
   /** Counts the occasions on which the node may have lost revisions; see lost-revisions.ts. */
   readonly comparison?: number | undefined;
-  /** The sequence before the first edit that a node has taken since the last whole pull. `position` does not cover those. */
+  /** The sequence before the first edit that a node has taken since the last complete pull. `position` does not cover those. */
   readonly takenFrom?: number | undefined;
 }
 
@@ -70,7 +72,7 @@ export class PagedReplicaState {
     return this.entries.get(id) ?? removedSyncedDocument(id);
   }
 
-  /** Takes the next page, and gives the ids that have changed. */
+  /** Gives the ids that have changed. */
   apply(page: DeviceStoragePage, entries: readonly DeviceDocumentEntry[] = JSON.parse(page.text)): string[] {
     const { number } = page;
     const contents = { number, size: entries.length, ids: new Set<string>() };
@@ -92,7 +94,7 @@ export class PagedReplicaState {
     return changed;
   }
 
-  /** The writes that store a change. Nothing changes here until the added pages are taken. */
+  /** The writes that store a change. Nothing changes here until the added pages are applied. */
   plan({ entries = [], facts: changedFacts, isFresh }: DeviceReplicaChange, newEpoch: string): StoragePageRewrite {
     const { last } = this;
     let { sequence } = this.facts;
@@ -121,7 +123,6 @@ export class PagedReplicaState {
   }
 }
 
-/** The approximate length of an entry as JSON. */
 export function estimateEntryLength({ history, id, versions }: DeviceDocumentEntry): number {
   return versions.reduce((sum, { body }) => sum + body.length, id.length + history.length + 100);
 }

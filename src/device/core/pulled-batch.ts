@@ -1,4 +1,4 @@
-/** Turns a part of an answer of `_sync`, up to a mark, into one change of the replica. */
+/** Turns a batch of documents that a browser replica has pulled from a node into one local write, for pulling.ts. */
 
 import { findRevisionNode } from '../../document/graph/revision-graph.ts';
 import {
@@ -25,12 +25,12 @@ export interface PulledBatch extends SyncResponseHeader, SyncCheckpointLine {
   readonly documents: readonly (SyncedDocument & RemovedDocumentInfo)[];
   /** So many of the first documents were asked for by their ids. */
   readonly asked: number;
-  /** No pull has come to its end since the tab was opened or the line broke. */
+  /** No pull has come to its end since the tab was opened or the connection broke. */
   readonly isResumed: boolean;
   readonly isShared?: boolean;
 }
 
-/** Undefined when there is no news. */
+/** Undefined when nothing changes. */
 export function replicaChangeFromPull(
   pages: PagedReplicaState,
   pulled: PulledBatch,
@@ -83,7 +83,6 @@ export function replicaChangeFromPull(
   };
 }
 
-/** The facts that are stored with a node's answer to a push. */
 export function syncMetadataAfterPush({ facts }: PagedReplicaState): Partial<DeviceSyncMetadata> {
   return { takenFrom: facts.takenFrom ?? facts.sequence };
 }

@@ -1,6 +1,7 @@
 /**
- * Joins what a node says of a document with what the device knows. It is a union, so a node that lags behind takes nothing away.
- * A short history that does not reach the device's own would look like a conflict: the entry then becomes stale, and waits for all.
+ * Joins a document that the browser's offline replica has pulled from a node with the local entry, for pulled-batch.ts.
+ * It is a union of revision graphs, so a node that lags takes nothing away. A short history that does not reach the
+ * device's own would look like a conflict: the entry then becomes stale, and waits for the full history.
  */
 
 import { revisionWithAncestors } from '../../document/graph/ancestors.ts';

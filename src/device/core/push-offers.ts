@@ -1,6 +1,7 @@
 /**
- * The way of an edit to a node: it is sealed, offered, and then taken or refused. Every unsent leaf is offered, also one that
- * has lost against another device's. The person may go on editing meanwhile, so an answer counts only for the offered revisions.
+ * The steps by which the browser's offline replica pushes a document's unsent edits to a node, for sync/pushing.ts:
+ * they are frozen, offered, and then acknowledged or refused. Every unsent leaf is offered, also one that has lost
+ * against another device's. The person may go on editing meanwhile, so an answer counts only for the offered revisions.
  */
 
 import type { RevisionPath } from '../../document/document.ts';
@@ -33,7 +34,7 @@ export interface PushOffer {
 
 export type PushRefusal = Pick<RefusedDocumentVersion, 'error' | 'reason'>;
 
-/** This must be stored before the offer leaves. */
+/** Keeps a draft's next save from replacing a revision. The result must be stored before the offer leaves. */
 export function freezeDraftRevisions(entry: DeviceDocumentEntry): DeviceDocumentEntry {
   if (!entry.versions.some(({ draft }) => draft)) return entry;
   return { ...entry, versions: entry.versions.map((version) => ({ ...version, draft: undefined })) };
@@ -60,13 +61,13 @@ export function applyPushAcknowledgement(entry: DeviceDocumentEntry, offer: Push
   return replaceRevisionGraph({ ...entry, unsent }, parseRevisionHistory(entry.history));
 }
 
-/** Takes the unsent revisions out of the graph, and keeps their leaves aside. */
+/** Takes the unsent revisions out of the graph, and keeps their leaves in `refused`. */
 export function applyPushRefusal(
   entry: DeviceDocumentEntry,
   offer: PushOffer,
   { error, reason }: PushRefusal,
 ): DeviceDocumentEntry {
-  // A later edit may have mended the cause. It is offered next.
+  // A later edit may have removed the cause. It is offered next.
   if (String(entry.unsent) !== String(offer.unsent)) return entry;
   const graph = parseRevisionHistory(entry.history);
   const own = new Set(entry.unsent);

@@ -1,7 +1,8 @@
 /**
- * Chooses the edits for a request, so that no edit waits for another one's trouble.
+ * Chooses the unsent edits for the next push request of the browser's offline replica (sync/pushing.ts), so that a
+ * large or failing edit delays no other one.
  *
- * Small edits that have not failed go in front, oldest first. All others go aside, beside the pulls and pushes in front: large ones
+ * Small edits that have not failed go in the foreground, oldest first. All others go in background requests: large ones
  * alone, and failed ones after a pause. When a whole request fails, one of its documents may be the cause. They then go in halves,
  * until each has passed or has failed alone.
  */
@@ -13,7 +14,7 @@ import { syncBackOffMs } from './sync-schedule.ts';
 
 interface Delay extends PushRefusal {
   readonly id: string;
-  /** A later edit may have mended the cause, and goes in front. */
+  /** A later edit may have removed the cause, and goes in the foreground. */
   readonly key: string;
   /** The greatest number of documents in its next request. */
   readonly rowsMax: number;
@@ -27,7 +28,6 @@ const foregroundLengthMax = 2_000_000;
 /** A browser has six connections to a host. */
 const backgroundRequestsMax = 2;
 
-/** Stands for the unsent revisions of a document. */
 export function unsentRevisionsKey({ id, unsent }: DeviceDocumentEntry | PushOffer): string {
   return `${unsent} ${id}`;
 }
@@ -35,16 +35,15 @@ export function unsentRevisionsKey({ id, unsent }: DeviceDocumentEntry | PushOff
 export class PushOutbox {
   /** The oldest failure first. */
   readonly delays = new Map<string, Delay>();
-  /** The ids of each request that is on its way aside. */
+  /** The ids of each background request in flight. */
   readonly background = new Set<readonly string[]>();
   restEndMs = 0;
   #failures = 0;
 
-  /** The entries of the next request in front, and of the next one aside. */
   next(
     entries: readonly DeviceDocumentEntry[],
     ms: number,
-  ): [front: DeviceDocumentEntry[], aside: DeviceDocumentEntry[]] {
+  ): [foreground: DeviceDocumentEntry[], background: DeviceDocumentEntry[]] {
     const inFlight = new Set([...this.background].flat());
     const fresh = new Map(
       entries.filter((entry) => hasUnsentRevisions(entry) && !inFlight.has(entry.id)).map((entry) => [entry.id, entry]),
@@ -88,7 +87,7 @@ export class PushOutbox {
     }
   }
 
-  /** A request has ended. A deletion in it may have made room in a full database. */
+  /** A request has ended. A deletion in it may have freed space in a full database. */
   ended(offers: readonly PushOffer[], ms: number): void {
     const hasFailed = offers.some(({ id }) => this.delays.get(id)?.isSuspect === false);
     if (hasFailed && ms >= this.restEndMs) this.restEndMs = ms + syncBackOffMs(this.#failures++);
@@ -97,7 +96,7 @@ export class PushOutbox {
   }
 }
 
-/** Deletions always go along, because they make room in a full database. */
+/** Deletions always go along, because they free space in a full database. */
 function takeBatch(entries: readonly DeviceDocumentEntry[]): DeviceDocumentEntry[] {
   let length = 0;
   return entries.slice(0, documentsMax).filter((entry) => {
@@ -107,7 +106,6 @@ function takeBatch(entries: readonly DeviceDocumentEntry[]): DeviceDocumentEntry
   });
 }
 
-/** About the bytes of its offer. */
 function offerBytesOf(entry: DeviceDocumentEntry): number {
   const stubs = entry.versions.flatMap(({ attachments = [] }) => attachments);
   // An attachment has no `revpos` until a node has shown it.

@@ -1,6 +1,7 @@
 /**
- * The revisions that the present node took in its last minute of writes. It may fail before it has passed them on, so the device
- * offers them to the next node, too. And while the device stays, that node needs no path beyond them.
+ * Remembers which revisions the present node has acknowledged in its last minute of pushes from a browser replica. The
+ * node may fail before it has replicated them, so sync/pushing.ts offers them to the next node, too. While the device
+ * stays with the node, a push leaves out their older ancestors.
  */
 
 import { type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
@@ -37,7 +38,7 @@ export class PushReceipts {
     });
   }
 
-  /** The line broke. The node may come back with less than it took, and another one may answer at its address. */
+  /** The connection broke. The node may come back with less than it took, and another one may answer at its address. */
   forgetNode(): void {
     this.#node = undefined;
   }

@@ -1,4 +1,4 @@
-/** Brings back a version that stands aside: a node has refused it, or has lost it. */
+/** Makes an edit that a node has refused or lost unsent again in the browser replica, for the device's `retry`. */
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';

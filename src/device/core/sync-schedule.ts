@@ -1,10 +1,10 @@
 /**
- * Decides when a device pulls and when it pushes. One of the two runs at a time, and they take turns, so an edit does not wait for
- * the end of a first sync.
+ * The state machine that decides when the browser's offline replica pulls, pushes and backs off. sync/sync-loop.ts
+ * drives it. One direction runs at a time, and they alternate, so an edit does not wait for the end of a first sync.
  *
  * Invariants:
- * 1. A wish is cleared when its work begins, so a wish that arises during the work is kept.
- * 2. Work that fails is wished again. It rests until `wake`.
+ * 1. `isDue` is cleared when the work begins, so work that becomes due meanwhile runs again.
+ * 2. Work that fails is due again. It rests until `wake`.
  */
 
 export type SyncDirection = 'pull' | 'push';
@@ -99,7 +99,7 @@ function applyEvent(schedule: SyncSchedule, event: SyncScheduleEvent): SyncSched
 function nextWork({ last, pull, push, running }: SyncSchedule): SyncDirection | undefined {
   if (running) return undefined;
   const mayPull = pull.isDue && !pull.isResting;
-  // An offer seals the saves of drafts, so none is made while no node answers.
+  // An offer freezes the saves of drafts, so none is made while no node answers.
   const mayPush = push.isDue && !push.isResting && /full|syncing/.test(pull.failure?.state ?? 'full');
   if (mayPush && (last === 'pull' || !mayPull)) return 'push';
   return mayPull ? 'pull' : undefined;

@@ -1,4 +1,4 @@
-/** All that the rule `text` needs. It includes the merger, so that a bundler makes one download of the code that both share. */
+/** Bundles the Yjs and field merge code in one download, which `DeviceReplica` loads for the merge rule `text`. */
 
 import { textMergeRule } from '../../document/text/text-merge-rule.ts';
 import { createFieldMerger, type FieldMerger } from './field-merger.ts';

@@ -1,4 +1,4 @@
-/** Loops that go on when the replica changes. */
+/** Streams the ids of changed documents in the browser replica to its live queries, changes feed and conflict list. */
 
 import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions } from '../../client/options.ts';

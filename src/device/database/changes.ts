@@ -1,4 +1,4 @@
-/** The changes feed of a replica. */
+/** Serves an app's `changes()` call from the browser's offline replica: a changes feed with local checkpoints. */
 
 import type { Change, ChangesOptions } from '../../client/client-types.ts';
 import { checkCallOptions, feedOptionNames } from '../../client/options.ts';

@@ -1,4 +1,4 @@
-/** The selectors and the order of the nodes, on a device. */
+/** Compiles Mango selectors and sort orders for `find`, `live` and `changes` on the browser's offline replica. */
 
 import { invalidCallError } from '../../client/client-errors.ts';
 import type { Query } from '../../client/client-types.ts';
@@ -20,7 +20,7 @@ export interface CompiledDeviceQuery {
 
 export async function compileDeviceSelector(selector: object = {}): Promise<DocumentMatcher> {
   if (!isJsonObject(selector)) throw invalidCallError('Selector error: expected a JSON object');
-  // As on the way to a node, dates become texts and undefined members vanish.
+  // As on the way to a node, dates become texts and undefined fields vanish.
   const text = JSON.stringify(selector);
   const regex = text.includes('"$regex"') ? await import('../../query/regex.ts') : undefined;
   const compileRegex = (pattern: string) => regex!.compileRegex(pattern);

@@ -1,4 +1,4 @@
-/** The conflicts that no rule has settled, in the form that the client gives them. */
+/** Lists the unresolved conflicts of the browser's offline replica, for an app's `conflicts` and `liveConflicts`. */
 
 import type { Call, Conflict } from '../../client/client-types.ts';
 import { formatFieldPath } from '../../document/json/field-paths.ts';

@@ -1,4 +1,4 @@
-/** The calls that only a device has. shapes.ts describes them. */
+/** Builds the object that an app gets from a browser device's `database()`: sync status, drafts and refused edits. */
 
 import { hasHttpStatus, invalidCallError, isTransientError } from '../../client/client-errors.ts';
 import type { Call } from '../../client/client-types.ts';

@@ -1,4 +1,4 @@
-/** The calls that a device has in common with the client. client/database-client.ts describes them. */
+/** Implements the HTTP client's calls (`get`, `put`, `find`…) on the browser's offline replica, for `tercet/device`. */
 
 import type { Database } from '../../client/client.ts';
 import { ConflictError, failedBulkOutcome, invalidCallError } from '../../client/client-errors.ts';

@@ -1,4 +1,4 @@
-/** Saves of drafts that could not wait for the replica, because the tab was closing or the device was full. Other tabs take them up. */
+/** Journals a draft's saves in `localStorage` if the tab closes or IndexedDB is full. The device replays them later. */
 
 import type { DraftSave } from '../core/draft-saves.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
@@ -11,7 +11,7 @@ export function journalDraftSaves({ options, space }: DeviceReplica, draft: stri
   }
 }
 
-/** The saves of each draft, with a function that removes them from the notes unless they have changed. */
+/** The saves of each draft, with a function that removes them from the journal unless they have changed. */
 export function* readJournaledDraftSaves({
   options,
   space,

@@ -1,6 +1,7 @@
 /**
- * A document that a person edits. Changes gather in `value`, become numbered saves, and go into the replica one after the other.
- * `value` follows the replica only while nothing is unsaved, so no typed letter is ever replaced.
+ * Autosave for a document that a person edits in the browser's offline replica: the object that an app gets from
+ * `draft(id)`. Changes gather in `value`, become numbered saves, and go into the replica one after the other. `value`
+ * follows the replica only while nothing is unsaved, so no typed character is ever replaced.
  */
 
 import type { Id } from '../../client/client-types.ts';
@@ -79,7 +80,7 @@ export class DocumentDraft<Body> extends ChangeEmitter implements Draft<Body> {
     this.#database.flushes.delete(this.flush);
   }
 
-  /** On a device that is still full, the text of an earlier draft is only in the notes. This draft goes on with it. */
+  /** On a device that is still full, the text of an earlier draft is only in the journal. This draft goes on with it. */
   #begin(): void {
     this.#follow();
     for (const [saves, remove] of readJournaledDraftSaves(this.#replica)) {
@@ -111,7 +112,7 @@ export class DocumentDraft<Body> extends ChangeEmitter implements Draft<Body> {
       this.error = undefined;
     } catch (error) {
       this.error = error as Error;
-      // One save stands for all that wait, or they would fill the notes.
+      // One save stands for all that wait, or they would fill the journal.
       const [first, last] = [this.#saves[0], this.#saves.at(-1)];
       if (first && last) this.#saves.splice(0, this.#saves.length, { ...last, rev: first.rev, seen: first.seen });
       throw error;

@@ -1,4 +1,4 @@
-/** Takes over the revisions of another replica, such as a PouchDB. */
+/** Imports revisions with their history from PouchDB or another replica into the browser replica, for `adopt`. */
 
 import { parseRevision, type Revision } from '../../document/graph/revision.ts';
 import { resolveDeviceConflict } from '../core/conflict-resolution.ts';

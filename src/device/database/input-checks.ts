@@ -1,4 +1,4 @@
-/** Refuses at once what a node would refuse later, when the person has long gone on. */
+/** Validates ids, bodies and options in calls to the browser replica, so that no node refuses the write much later. */
 
 import { ConflictError, invalidCallError, RequestError } from '../../client/client-errors.ts';
 import type { Call } from '../../client/client-types.ts';

@@ -1,4 +1,4 @@
-/** Moves a document to another database. The original goes only when a node has taken the copy, so no failure loses both. */
+/** A browser device's `move`: copies a document to another database, and deletes it once a node has the copy. */
 
 import { ConflictError, invalidCallError, RequestError } from '../../client/client-errors.ts';
 import type { Call } from '../../client/client-types.ts';
@@ -30,6 +30,7 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
   const [source, replica] = [await from.loaded(), await to.loaded()];
   // The target may have this id at the nodes.
   await calls.synced(call);
+  // The original goes only when a node has taken the copy, so no failure loses both.
   for (let copied: Revision | undefined; ; ) {
     await Promise.all([...from.flushes].map((flush) => flush()));
     const [original, ...others] = liveLeafVersionsOf(source.pages.entry(id));
@@ -68,7 +69,7 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
   }
 }
 
-/** The state of a shared text has all deleted words, which the readers of the target must not see. */
+/** The CRDT state of a shared text has all deleted words, which the readers of the target must not see. */
 function presentBody({ body }: SyncedRevision): string {
   const fields = parseStoredJson(body);
   return typeof fields.text === 'string' ? canonicalBodyOf({ ...fields, yjs: undefined }) : body;

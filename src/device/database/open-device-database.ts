@@ -1,4 +1,4 @@
-/** A database that a program has opened: the replica of the present user, its sync, and the documents as readers see them. */
+/** The state behind each database that an app opens on a browser device: the user's replica, its sync and status. */
 
 import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import type { Doc } from '../../client/client-types.ts';
@@ -55,9 +55,9 @@ export function signedOutError(outcome: RequestError['writeOutcome']): RequestEr
   return new RequestError(401, 'unauthorized', 'Signed out.', outcome);
 }
 
-/** Listeners hear the ids that have changed, which are none when only the status has. */
+/** Listeners get the ids that have changed, which are none when only the status has. */
 export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
-  /** Save the open drafts, and wait for the writes that are being stored. */
+  /** These functions save the open drafts, and wait for the writes that are being stored. */
   readonly flushes = new Set<() => Promise<unknown>>();
   readonly onDemand: DeviceComponents['onDemand'];
   readonly sharing: DeviceComponents['sharing'];
@@ -280,7 +280,7 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
       isAble: () => !replica.lost,
       onStatus: (loopStatus) => this.#setLoopStatus(loopStatus),
       work(signal, show) {
-        // A slow draft notes its saves. If every tab took them up, the storage would get slower still.
+        // A slow draft journals its saves. If every tab replayed them, the storage would get slower still.
         const replay = () => replayJournaledDraftSaves(replica).catch(onFault);
         onWindowEvents(['storage'], signal, replay);
         void replay();
@@ -315,5 +315,5 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
   }
 }
 
-/** Begins the key of a note for each database that a person has opened, in whichever tab. */
+/** Begins the key in `storage.notes` for each database that a person has opened, in whichever tab. */
 export const openedDatabaseKeyPrefix = 'database ';

@@ -1,4 +1,4 @@
-/** The way of a database from `newDatabase` to the nodes. Its edits wait for this code, so a page loads it at first. */
+/** Creates a shared database at the nodes that a browser device made offline or before sign-in. Its sync calls this. */
 
 import { hasHttpStatus } from '../../client/client-errors.ts';
 import { anonymousCreatorHash, creatorHashOf, parseSharedDatabaseName } from '../../client/shared-database-names.ts';

@@ -1,4 +1,4 @@
-/** Lists and queries over the entries in memory. */
+/** Runs an app's `all`, `find` and `live` queries over the in-memory documents of the browser's offline replica. */
 
 import type { Call, Doc, Found, ListOptions, Query } from '../../client/client-types.ts';
 import { checkCallOptions, checkOptionNames, listOptionNames } from '../../client/options.ts';
@@ -122,7 +122,7 @@ async function* matchingRows<Body>(
   }
 }
 
-/** Finds the place of each new row by halving, because comparing texts is slow. */
+/** Finds the position of each new row by binary search, because comparing texts is slow. */
 function withRows<Item>(sorted: readonly Item[], added: Item[], compare: (a: Item, b: Item) => number): Item[] {
   const all: Item[] = [];
   let copied = 0;

@@ -1,5 +1,6 @@
 /**
- * Keeps the device's listing of one person's shared databases in step with the nodes, and removes the databases that the person has lost.
+ * Keeps a browser device's list of one person's shared databases in step with the nodes, and removes the local replicas
+ * of those that the person has lost. `DeviceDatabaseSharing` runs one for the signed-in user.
  *
  * Invariants:
  * 1. Only a list that the leader has confirmed, and that names the template, removes a database.
@@ -43,7 +44,7 @@ function keptOf(entry: DeviceDocumentEntry, kept: Kept): DeviceDocumentEntry {
   return clearEntryRevisions(applyPushRefusal(left, buildPushOffer(left), kept === 'documents' ? loss : removal));
 }
 
-/** Listeners hear when `databases` may have changed. */
+/** Listeners are called when `databases` may have changed. */
 export class SharedDatabaseListSync extends ChangeEmitter {
   readonly user: string | undefined;
   readonly #options: DeviceComponents & { readonly user: string | undefined };
@@ -52,7 +53,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
   #hasFetched = false;
   #isRefreshRequested = false;
   #wake = () => {};
-  /** Only one tab waits for news of the list. */
+  /** Only one tab waits for changes of the list. */
   #syncTabSignal: AbortSignal | undefined;
 
   constructor(components: DeviceComponents, signal: AbortSignal) {
@@ -81,7 +82,6 @@ export class SharedDatabaseListSync extends ChangeEmitter {
   readonly request: JsonRequester = (method, path, { deadlineMs, signal }, body) =>
     this.#options.nodes.json(path, { method, body, signal, silenceMs: deadlineMs, user: this.user });
 
-  /** Asks the nodes for the list soon. */
   readonly requestRefresh = (): void => {
     this.#isRefreshRequested = true;
     this.#wake();
@@ -100,7 +100,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
       });
   }
 
-  /** Hears of each write to the storage, in any tab. */
+  /** Called for each write to the storage, in any tab. */
   onWritten(space: string): void {
     const [user, name] = JSON.parse(space);
     if ((user ?? undefined) !== this.user) return;
@@ -108,7 +108,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
     else if (this.#listing?.rights[name] === 'none') this.#dropIfDismissed(name).catch(this.#options.onFault);
   }
 
-  /** Notes a change that a node has made at this device's request. Undefined takes the database off the list. */
+  /** Records a change that a node has made at this device's request. Undefined takes the database off the list. */
   async recordRight(name: string, right: SharedDatabase['right'] | undefined): Promise<void> {
     await readOrUpdateSharedListing(this.#options, () => ({ [name]: right }));
   }
@@ -136,7 +136,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
   /** Removes the documents and files of a database, and gives whether versions are left. */
   async clearDatabase(name: string, kept: Kept): Promise<boolean> {
     const replica = this.#replicaOf(name);
-    // A draft that cannot be saved is in the notes.
+    // A draft that cannot be saved is in the journal.
     await Promise.allSettled([...(this.#opened(name)?.flushes ?? [])].map((flush) => flush()));
     await replayJournaledDraftSaves(replica);
     let hasCleared = false;

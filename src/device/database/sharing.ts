@@ -1,4 +1,4 @@
-/** The calls of shared databases on a device, for whoever is signed in. ports/device-types.ts describes them. */
+/** Implements an app's calls for shared databases on a browser device: `join`, `invite`, `setRight`, `leave`… */
 
 import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions } from '../../client/options.ts';
@@ -27,7 +27,7 @@ export type DatabaseSharingCalls = Pick<
   'invite' | 'leave' | 'move' | 'people' | 'setRight' | 'withdraw'
 >;
 
-/** Listeners hear when the list may have changed, and when the device closes. */
+/** Listeners are called when the list may have changed, and when the device closes. */
 export class DeviceDatabaseSharing extends ChangeEmitter {
   readonly #components: DeviceComponents;
   readonly #open: AbortSignal;
@@ -44,7 +44,7 @@ export class DeviceDatabaseSharing extends ChangeEmitter {
     this.#begin();
   }
 
-  /** Hears of each write of this tab to the storage. */
+  /** Called for each write of this tab to the storage. */
   onWritten(space: string): void {
     this.#list.onWritten(space);
   }
@@ -109,7 +109,6 @@ export class DeviceDatabaseSharing extends ChangeEmitter {
     await list.clearDatabase(name, 'nothing');
   }
 
-  /** Leaves all shared databases. */
   async leaveAll(): Promise<void> {
     const list = this.#signedIn();
     await list.request('DELETE', '/_shared', {});

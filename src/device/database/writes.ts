@@ -1,4 +1,4 @@
-/** Turns the documents that a program writes into changes of the replica. */
+/** Parses and stores the documents of an app's `put`, `bulk` and similar calls in the browser's offline replica. */
 
 import { RequestError } from '../../client/client-errors.ts';
 import type { New, Written } from '../../client/client-types.ts';
@@ -44,7 +44,7 @@ export function parseDocumentWrite(document: New<object>): IncomingDocumentWrite
 
 /**
  * Each document succeeds or fails alone.
- * @param sides those of the conflict that the only document settles
+ * @param sides those of the conflict that the only document resolves
  */
 export async function writeDeviceDocuments(
   replica: DeviceReplica,

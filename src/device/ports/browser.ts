@@ -1,6 +1,6 @@
 /**
- * The parts of a browser that a device uses. The package is compiled for Node, whose types lack them. Pages without TLS lack
- * `locks` and `storage`.
+ * Types for the browser APIs that the offline replica's storage and sync use: IndexedDB, `localStorage`, locks and page
+ * events. The package is compiled for Node, whose types lack them. Pages without TLS lack `locks` and `storage`.
  */
 
 interface IndexedDbRequest<Result> {
@@ -62,7 +62,6 @@ interface Browser extends Partial<Pick<EventTarget, 'addEventListener'>> {
 
 export const browserGlobals = globalThis as unknown as Browser;
 
-/** Listens to events of the page until the signal aborts. */
 export function onWindowEvents(events: readonly string[], signal: AbortSignal, listener: () => void): void {
   for (const event of events) browserGlobals.addEventListener?.(event, listener, { signal });
 }

@@ -1,4 +1,5 @@
-/** Tells others of changes. */
+/** A minimal event emitter: the base class of the browser device, its replicas and drafts, behind `subscribe`. */
+
 export class ChangeEmitter<Payload = void> {
   readonly #all = new Set<(payload: Payload) => void>();
 

@@ -1,6 +1,7 @@
 /**
- * The client's calls as a device has them. Calls and options that need a node are deprecated here, so that editors strike them through
- * and linters find them. They stay in the type, because a program may hand a device to a function that takes the client's calls.
+ * The types of the HTTP client's database calls as the browser's offline replica (`DeviceDatabase`) offers them. Calls
+ * and options that need a node are deprecated here, so that editors strike them through and linters find them. They
+ * stay in the type, because a program may hand a device to a function that takes the client's calls.
  */
 
 import type { Database } from '../../client/client.ts';

@@ -1,4 +1,4 @@
-/** The types that programs give to a device and get from it. Documents, queries and conflicts are those of the client. */
+/** The public types of `tercet/device`, the offline replica for browser apps: options, calls, drafts, sync status. */
 
 import type {
   Call,
@@ -55,7 +55,7 @@ export interface Watched {
   subscribe(listener: () => void): () => void;
 }
 
-/** The replicas of one browser, as `openDevice` gives them. Listeners hear when `user` changes, also in another tab. */
+/** The replicas of one browser, as `openDevice` gives them. Listeners are called when `user` changes, also in another tab. */
 export interface Device extends Watched {
   /** Differs between devices, for caches and lists of dependencies. */
   readonly key: string;
@@ -126,7 +126,7 @@ export type SyncState =
   | 'signed-out'
   /** The node does not let this person in, lacks the database, or refuses the selector. */
   | 'denied'
-  /** The device has no room. */
+  /** The device's storage is full. */
   | 'full'
   /** This tab has lost its storage. Writes reject with `StorageLostError`. */
   | 'needs-reload';
@@ -199,10 +199,10 @@ export interface ForeignRevision {
 
 /**
  * The client's database, on this device. `live` has no limit of 1,000 and keeps the objects of unchanged documents, `sort` needs no
- * index, and design documents are left out. Listeners hear when `sync` changes.
+ * index, and design documents are left out. Listeners are called when `sync` changes.
  */
 export interface DeviceDatabase<Body extends object> extends ClientCallsOnDevice<Body>, Watched {
-  /** How the sync of this database stands. */
+  /** The status of this database's sync. */
   readonly sync: SyncStatus<Body>;
   /**
    * Waits until a node has taken or refused all edits.

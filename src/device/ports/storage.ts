@@ -1,4 +1,4 @@
-/** The port to the place where a device keeps its data. A space is one database of one person. */
+/** The interface by which the browser replica (`DeviceReplica`) stores data in IndexedDB or memory, and its errors. */
 
 import { TercetError } from '../../client/client-errors.ts';
 import type { FailedWriteOutcome } from '../../errors/errors.ts';
@@ -10,6 +10,7 @@ export interface StoragePageWrite {
 }
 
 export interface StoragePageRange {
+  /** Names one database of one person. */
   readonly space: string;
   readonly from: number;
   readonly limit: number;
@@ -27,12 +28,12 @@ export interface StoredAttachmentFile {
 /** Small texts that are written at once, even while a tab closes. */
 export interface SynchronousKeyValueStore {
   get(key: string): string | undefined;
-  /** Undefined removes the note. */
+  /** Undefined removes the key. */
   set(key: string, text: string | undefined): void;
   keys(): Iterable<string>;
 }
 
-/** Writes reject with {@link StorageFullError} when there is no room. A step that cannot end rejects with {@link StorageLostError}. */
+/** Writes reject with {@link StorageFullError} when the storage is full. A step that cannot end rejects with {@link StorageLostError}. */
 export interface DeviceStorage {
   /** Reads pages in their order, and writes what `decide` makes of them. No other write comes between the two. */
   pages(
@@ -46,7 +47,7 @@ export interface DeviceStorage {
   readonly notes: SynchronousKeyValueStore;
 }
 
-/** The device has no room for a write. Edits that it has stored are still sent. */
+/** The device has no space for a write. Edits that it has stored are still sent. */
 export class StorageFullError extends TercetError {
   override readonly name = 'StorageFullError';
   override readonly message = 'This device has no room left.';

@@ -1,4 +1,4 @@
-/** The contents of attachments on a device. Those that a node has make way when room is short, oldest first. */
+/** Stores attachment contents by hash for the browser replica (`DeviceReplica`), and evicts the oldest synced ones. */
 
 import { bytesToHex } from '../../client/random-ids.ts';
 import { sha256Hex } from '../../client/sha256.ts';
@@ -52,7 +52,7 @@ export class DeviceAttachmentStore {
     if (this.#addedBytes > attachmentCacheBytesMax / 20) await this.trim(attachmentCacheBytesMax);
   }
 
-  /** Repeats a write that found no room, if files could make way for it. */
+  /** Repeats a write that found the storage full, if files could be evicted for it. */
   async evictIfFull(write: () => Promise<void>): Promise<void> {
     try {
       await write();

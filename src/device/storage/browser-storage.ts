@@ -1,4 +1,4 @@
-/** Pages and files in IndexedDB, notes in `localStorage`. */
+/** The default storage of `openDevice`: documents and attachments in IndexedDB, small values in `localStorage`. */
 
 import type { DeviceStoragePage } from '../core/pages.ts';
 import { browserGlobals, type IndexedDbObjectStore } from '../ports/browser.ts';

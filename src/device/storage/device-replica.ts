@@ -1,6 +1,7 @@
 /**
- * One database of one person on this device. Each tab has all entries in memory. It reads the pages of other tabs in the same
- * transaction in which it writes, so no change is decided on old data.
+ * The local replica of one database and one user in the browser. The device's reads, writes and sync all go through it.
+ * Each tab has all entries in memory, and reads the writes of other tabs in the transaction of its own write, so no
+ * change is decided on old data.
  */
 
 import { randomHex } from '../../client/random-ids.ts';
@@ -43,13 +44,13 @@ type Decide = (pages: PagedReplicaState, context: DeviceWriteContext) => DeviceR
 /** So many pages are parsed in a few milliseconds. */
 const limit = 8;
 
-/** Listeners hear the ids that have changed. */
+/** Listeners get the ids that have changed. */
 export class DeviceReplica extends ChangeEmitter<readonly string[]> {
   readonly options: DeviceReplicaOptions;
   readonly space: string;
   readonly files: DeviceAttachmentStore;
   pages = new PagedReplicaState();
-  /** Whether the last write found no room. */
+  /** Whether the last write found the storage full. */
   isFull = false;
   /** The failure of the last step, if that found the storage lost. */
   lost: StorageLostError | undefined;
@@ -81,7 +82,7 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
     return [...this.pages.pending.values()];
   }
 
-  /** Reads what other tabs have written. Calls that wait for their turn share one read. */
+  /** Reads what other tabs have written. Calls that are queued together share one read. */
   catchUp(): Promise<void> {
     this.#nextCatchUp ??= this.#lastChange.then(() => {
       this.#nextCatchUp = undefined;
@@ -120,7 +121,7 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
     return result;
   }
 
-  /** A save merges members also where the database has no rule. */
+  /** A save merges fields also where the database has no rule. */
   save(saving: DraftSave): Promise<ReturnType<typeof applyDraftSave>> {
     this.#hasSaves = true;
     return this.changeEntry(saving.id, (entry, context) => applyDraftSave(entry, saving, context));
@@ -136,7 +137,7 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
     });
   }
 
-  /** Loads the code that the rule needs. While that fails, edits are stored without marks and as plain texts, and the nodes merge them. */
+  /** Loads the code that the rule needs. While that fails, edits are stored without field versions and as plain texts, and the nodes merge them. */
   async loadRule(ofDatabase = this.pages.facts.rule): Promise<void> {
     const { onFault, resolver = ofDatabase } = this.options;
     if (!this.#textRule && resolver === 'text')

@@ -1,5 +1,6 @@
 /**
- * The transactions of IndexedDB, one for each step of the storage.
+ * Runs each read or write (a step) of the browser replica's storage (browser-storage.ts) as one IndexedDB transaction,
+ * with retries and timeouts for the faults of browsers.
  *
  * Invariants:
  * 1. A step that resolves is stored. So nothing calls `commit()`: after it, Firefox completes a transaction whose `put` has failed,
@@ -34,7 +35,7 @@ const waitingTicksMax = 6;
 const writingTicksMax = 60;
 const interruptionsMax = 3;
 
-/** Each with the function that hears why it has failed. */
+/** Each with the function that gets the cause of its failure. */
 const running = new Map<IndexedDbTransaction, (error: Error | null) => void>();
 let frozen: Promise<void> | undefined;
 
@@ -50,7 +51,6 @@ function onPageHide({ persisted }: Event & { persisted?: boolean }): void {
   for (const [transaction] of running) abort(transaction);
 }
 
-/** Gives a function that runs steps in the database of this name. */
 export function createIndexedDbRunner(name: string) {
   let opening: Promise<IndexedDbConnection> | undefined;
   browserGlobals.addEventListener?.('pagehide', onPageHide);

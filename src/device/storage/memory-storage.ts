@@ -1,3 +1,5 @@
+/** Keeps a device's offline replica in memory and not in IndexedDB. Tests and Node programs give it to `openDevice`. */
+
 import type { DeviceStoragePage } from '../core/pages.ts';
 import type { DeviceStorage, StoredAttachmentFile } from '../ports/storage.ts';
 

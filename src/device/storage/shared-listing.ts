@@ -1,6 +1,7 @@
 /**
- * The shared databases of one person, as the device remembers them. They stand in a page and not in the notes: a killed browser
- * loses its latest notes, and only this list leads to the edits in a database that no node has yet.
+ * Stores the list of one person's shared databases on a browser device, for `newDatabase` and `SharedDatabaseListSync`.
+ * It is in IndexedDB, because a killed browser loses its latest writes to `localStorage`, and only this list leads to
+ * the edits in a database that no node has yet.
  */
 
 import type { SharedDatabase } from '../../client/sharing-types.ts';
@@ -11,7 +12,7 @@ export interface StoredSharedListing {
   readonly turn: number;
   /** `new`: the nodes have to create it. */
   readonly rights: Readonly<Record<string, SharedDatabase['right'] | 'new' | undefined>>;
-  /** The mark of the last current list. */
+  /** The position of the last current list. `mark` and `turn` are keys of the stored format. */
   readonly mark?: string | undefined;
   /** Databases that a restore has lost, and that wait for a list with their template. */
   readonly doubted?: readonly string[];

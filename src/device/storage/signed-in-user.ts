@@ -1,4 +1,4 @@
-/** The fate of a replica when a person signs in or out. */
+/** At a browser device's sign-in and sign-out: stores the user's name, hands over anonymous edits, clears replicas. */
 
 import { hasOnlyCopyOfEdit } from '../core/document-entry.ts';
 import { importDocumentEntry } from '../core/pulled-documents.ts';
@@ -9,7 +9,7 @@ import type { DeviceReplica } from './device-replica.ts';
 /** One page has the name of the person who is signed in, which is empty for nobody. */
 const signedInUserPage = { space: 'owner', from: 0, limit: 1 };
 
-/** Stores the name durably. A browser may write its notes a minute late, and loses them when it is killed. */
+/** Stores the name durably. A browser may write `localStorage` a minute late, and loses that write when it is killed. */
 export async function storeSignedInUser(storage: DeviceStorage, text = ''): Promise<void> {
   // A full device can still remove the former name.
   for (const added of [[], [{ number: 0, epoch: '', facts: { sequence: 0 }, text }]])
@@ -24,7 +24,7 @@ export function readSignedInUser(storage: DeviceStorage, onUser: (user: string |
   );
 }
 
-/** Removes everything that the nodes have, too. */
+/** Removes all documents and files of which the nodes have a copy. */
 export async function clearDeviceReplica(replica: DeviceReplica, isKept = hasOnlyCopyOfEdit): Promise<void> {
   await replica.change(({ entries }) =>
     entries.size > 0 ? { isFresh: true, entries: replica.pending().filter(isKept) } : undefined,

@@ -1,4 +1,4 @@
-/** Fetches the contents of attachments. */
+/** Gets attachment contents from the browser replica's cache or from a node, for reads, pushes and prefetching. */
 
 import { readAttachmentDownload } from '../../client/attachment-transfers.ts';
 import { RequestError, undefinedIfNotFound } from '../../client/client-errors.ts';

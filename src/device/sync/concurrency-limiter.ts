@@ -1,4 +1,5 @@
-/** Lets only some pieces of work run at a time. */
+/** A semaphore with which a browser device's HTTP client limits how many of its databases pull at a time. */
+
 export class ConcurrencyLimiter {
   #free: number;
   readonly #waiting: (() => void)[] = [];

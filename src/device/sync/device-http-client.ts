@@ -1,4 +1,4 @@
-/** The requests of a device. It stays with one node, and goes to the next one when that fails or falls silent. */
+/** Sends the sync and login requests of a browser device to one node, and fails over to the next node. */
 
 import { ChangeNotificationStream } from '../../client/change-notification-stream.ts';
 import { NoAnswerError, type RequestError } from '../../client/client-errors.ts';
@@ -37,12 +37,12 @@ export interface DeviceRequestOptions {
 const silenceMsDefault = 15_000;
 /** A page sees no progress of an upload, so it waits as long as a slow line would need. */
 const slowBytesPerMs = 16;
-/** A quiet line is renewed after five minutes. That renews the session, and finds a node that is cut off from the others. */
+/** A quiet connection is renewed after five minutes. That renews the session, and finds a node that is cut off from the others. */
 const newsPath = '/_news?heartbeat=20000&timeout=300000';
 const newsSilenceMs = 45_000;
-/** The positions must leave room for the names in the body that `_news` takes. */
+/** The positions must leave space for the names in the body that `_news` takes. */
 const positionsLengthMax = 150_000;
-/** A browser opens six connections to a host, and news and edits need theirs. */
+/** A browser opens six connections to a host, and notifications and edits need theirs. */
 const pullsMax = 4;
 
 export class DeviceHttpClient {
@@ -112,7 +112,7 @@ export class DeviceHttpClient {
     const name = JSON.stringify([this.#device, this.user, this.url]);
     const joining = import('./cross-tab-notifications.ts').then(
       ({ getCrossTabConnection }) => {
-        // The line may have told of a change before this tab joined it.
+        // The connection may have reported a change before this tab joined it.
         queueMicrotask(listener);
         return getCrossTabConnection(this.#notifications, name).listen(database, listener);
       },

@@ -1,7 +1,8 @@
 /**
- * An edit keeps an attachment that the device never fetched. Meanwhile somebody has replaced it, and the node has compacted the old
- * content away. Nobody has that content, so the edit goes on without it. A version that the nodes have lost stays whole,
- * because its author may still have the content.
+ * Recovers a browser replica's push that a node has refused with `missing_stub`, for pushing.ts. The edit keeps an
+ * attachment that the device never fetched, and that the node has since replaced and compacted away. Nobody has that
+ * content, so the edit goes on without it. A version that the nodes have lost keeps all attachments, because its author
+ * may still have the content.
  */
 
 import { undefinedIfNotFound } from '../../client/client-errors.ts';

@@ -1,4 +1,4 @@
-/** Brings one answer of `_sync` into the replica. */
+/** The pull of a browser replica's sync loop: requests `_sync` from a node, and stores the streamed documents. */
 
 import { hasHttpStatus } from '../../client/client-errors.ts';
 import { databaseCreationBody } from '../../client/database-creation-body.ts';
@@ -9,7 +9,7 @@ import { replicaChangeFromPull } from '../core/pulled-batch.ts';
 import type { DeviceSyncLink } from './sync-link.ts';
 
 export interface PullProgress {
-  /** No pull has come to its end since the tab was opened, the line broke, or another node answered. */
+  /** No pull has come to its end since the tab was opened, the connection broke, or another node answered. */
   isResumed: boolean;
   /** The node's reason why the device has to ask again; see SyncResponseHeader. */
   lag?: string | undefined;
@@ -18,7 +18,7 @@ export interface PullProgress {
 }
 
 const idsMax = 1_000;
-/** A browser takes its time for each transaction, so the lines of several marks are stored together. */
+/** A browser takes its time for each transaction, so the lines of several checkpoints are stored together. */
 const storedLength = 390_000;
 
 /** Gives whether there is more to pull now. @param onAnswer is called before anything of an answer is stored */
@@ -68,7 +68,7 @@ async function store(
   let [asked, checkpointedCount, length] = [ids.length, 0, 0];
   const arrived: SyncedDocument[] = [];
 
-  /** Stores the documents before the last mark. False when another tab has pulled or emptied the replica meanwhile. */
+  /** Stores the documents before the last checkpoint. False when another tab has pulled or emptied the replica meanwhile. */
   async function storeUpToCheckpoint(): Promise<boolean> {
     const { instance, isTimed, rule } = opening!;
     const pulled = { ...opening!, ...checkpoint!, ...progress, asked, documents: arrived.splice(0, checkpointedCount) };

@@ -1,4 +1,4 @@
-/** Writes the body of a device's `_bulk_docs`: its revisions, and in `device` what a node needs to know of them. */
+/** Encodes the `_bulk_docs` body with which a browser replica (pushing.ts) sends revisions and attachments. */
 
 import { undefinedIfNotFound } from '../../client/client-errors.ts';
 import { editAgeMsOf } from '../core/edit-age.ts';
@@ -67,7 +67,7 @@ async function base64Of(content: Blob): Promise<Blob> {
   for (let at = 0; at < content.size; at += pieceBytes) {
     const bytes = new Uint8Array(await content.slice(at, at + pieceBytes).arrayBuffer());
     pieces.push(new Blob([btoa(Reflect.apply(String.fromCharCode, undefined, bytes))]));
-    // Node reads a Blob in memory without giving other requests a turn.
+    // Node reads a Blob in memory without yielding to other requests.
     if (typeof setImmediate === 'function') await new Promise((resolve) => setImmediate(resolve));
   }
   return new Blob(pieces);

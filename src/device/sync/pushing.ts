@@ -1,4 +1,4 @@
-/** Sends unsent edits by `_bulk_docs`, and stores what the node says of them. core/push-outbox.ts chooses them. */
+/** The push of a browser replica's sync loop: sends unsent edits by `_bulk_docs`, and stores the node's answers. */
 
 import { hasHttpStatus, isTransientError, RequestError } from '../../client/client-errors.ts';
 import {
@@ -34,13 +34,13 @@ const contentBytesMax = 450_000_000;
 export class UnsentEditPusher {
   readonly outbox = new PushOutbox();
   readonly receipts = new PushReceipts();
-  /** Answers for which the device has no room yet, each with the keys of its offers. */
+  /** Answers for which the device has no space yet, each with the keys of its offers. */
   readonly unstored = new Map<Decide, readonly string[]>();
   readonly #link: DeviceSyncLink;
   readonly #onEnd: (error?: unknown) => void;
   #instance: string | undefined;
 
-  /** @param onEnd hears of the end of each request, with the error of one that has failed as a whole */
+  /** @param onEnd is called at the end of each request, with the error of one that has failed as a whole */
   constructor(link: DeviceSyncLink, onEnd: (error?: unknown) => void) {
     this.#link = link;
     this.#onEnd = onEnd;
@@ -52,8 +52,8 @@ export class UnsentEditPusher {
   }
 
   /**
-   * Makes the next request in front, and begins one aside. A full device sends its edits, too.
-   * @param isResumed no pull has come to its end since the tab was opened, the line broke, or another node answered
+   * Makes the next foreground request, and begins one in the background. A full device sends its edits, too.
+   * @param isResumed no pull has come to its end since the tab was opened, the connection broke, or another node answered
    */
   async push(isResumed: boolean): Promise<void> {
     const { outbox, receipts, receiver, unstored } = this;
@@ -81,7 +81,7 @@ export class UnsentEditPusher {
         Date.now(),
       );
     let chosen: DeviceDocumentEntry[][] = choose();
-    // Without room the offer leaves unsealed. At worst the draft's next save then stands beside it, and not after it.
+    // On a full device the offer leaves unfrozen. At worst the draft's next save then stands beside it, and not after it.
     if (chosen.flat().some((entry) => freezeDraftRevisions(entry) !== entry))
       await this.#store(() => {
         chosen = choose().map((entries) => entries.map(freezeDraftRevisions));
@@ -99,7 +99,7 @@ export class UnsentEditPusher {
     else if (unstored.size > 0 || !hasMoved) throw new StorageFullError();
   }
 
-  /** False when there is no room. */
+  /** False when the storage is full. */
   async #store(decide: Decide, access?: 'relaxed'): Promise<boolean> {
     try {
       await this.#link.replica.change((pages, context) => {
@@ -126,7 +126,7 @@ export class UnsentEditPusher {
       failure = error;
       const { message: reason, name } = error as Error;
       outbox.failed(offers, isRefusal ? error : { error: name, reason }, true);
-      // The trouble of one document is no reason to leave a node.
+      // The failure of one document is no reason to leave a node.
       if (background) this.#link.nodes.stayAt(url);
       else this.receipts.forgetNode();
     }

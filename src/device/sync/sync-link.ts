@@ -1,9 +1,10 @@
+/** The context that a browser device's pull and push code gets: one local replica, its HTTP client and its path. */
+
 import type { DatabaseOptions } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import type { DeviceHttpClient } from './device-http-client.ts';
 import type { recoverFromLostAttachments } from './lost-attachments.ts';
 
-/** A replica and the way to its database on the nodes. */
 export interface DeviceSyncLink extends Pick<DatabaseOptions<unknown>, 'attachments' | 'create' | 'selector'> {
   readonly replica: DeviceReplica;
   readonly nodes: DeviceHttpClient;

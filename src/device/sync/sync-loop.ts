@@ -1,4 +1,4 @@
-/** Keeps one replica in sync, in the tab that has the turn. core/sync-schedule.ts decides what happens next. */
+/** Runs the pulls, pushes and retries that keep a browser replica in sync, for `OpenDeviceDatabase` in one tab. */
 
 import { hasHttpStatus, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import { onAbort } from '../../client/waiting.ts';
@@ -24,7 +24,7 @@ export interface SyncLoopStatus extends Pick<SyncFailure, 'error' | 'status'> {
   readonly reason?: string | undefined;
   readonly node?: string | undefined;
   readonly delayed?: readonly Delayed[];
-  /** The keys of edits that a node has answered, although the replica has no room to say so. */
+  /** The keys of edits that a node has answered, although the replica has no space to record that. */
   readonly answered?: readonly string[];
 }
 
@@ -74,7 +74,7 @@ export function startSyncLoop(link: DeviceSyncLink, onStatus: (loopStatus: SyncL
         (error) => fail(work, error),
       );
     if (event.kind !== 'ended') return;
-    // The news must come from the node that the device pulls from.
+    // Notifications must come from the node that the device pulls from.
     if (schedule.pull.failure || listening?.url !== nodes.url) {
       listening?.stop();
       listening = schedule.pull.failure
@@ -93,7 +93,7 @@ export function startSyncLoop(link: DeviceSyncLink, onStatus: (loopStatus: SyncL
     onStatus({ state: isBehind ? 'syncing' : 'synced', node, delayed, answered, ...syncFailureOf(schedule) });
   }
 
-  /** Any request may move the device to another node. Only a whole pull there tells that the two show the same. */
+  /** Any request may move the device to another node. Only a complete pull there tells that the two show the same. */
   function detectNodeChange(): boolean {
     if (node === nodes.url) return false;
     node = nodes.url;

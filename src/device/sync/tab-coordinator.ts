@@ -1,9 +1,10 @@
 /**
- * The tabs of one device. One tab has the turn to sync a replica, and tells the others how it stands. The turn only saves work and
- * connections: two tabs that sync at once are as safe.
+ * Elects the browser tab that syncs an offline replica (the holder), for `OpenDeviceDatabase`, and passes writes,
+ * sign-ins and the sync status between the tabs. The election only saves work and connections: two tabs that sync at
+ * once are as safe.
  *
- * The turn goes with a lock, which a visible tab takes from a holder that does not answer. Pages without TLS have no locks. There a tab
- * claims the turn when it opens, and when the holder leaves or does not answer. Of two claims, the older one stays.
+ * The holder has a lock, which a visible tab takes from it when it does not answer. Pages without TLS have no locks. There a tab
+ * claims the role when it opens, and when the holder leaves or does not answer. Of two claims, the older one stays.
  */
 
 import { onAbort } from '../../client/waiting.ts';
@@ -11,6 +12,7 @@ import { browserGlobals, onWindowEvents } from '../ports/browser.ts';
 import { ChangeEmitter } from '../ports/change-emitter.ts';
 import type { SyncLoopStatus } from './sync-loop.ts';
 
+/** Tabs of other releases read these keys. `question` asks the holder for its status, and `standing` answers. */
 type Message =
   | { readonly kind: 'session'; readonly user: string | undefined; readonly space?: undefined }
   | { readonly kind: 'written' | 'question' | 'farewell'; readonly space: string }
@@ -25,7 +27,7 @@ interface SingleTabTask {
   readonly space: string;
   readonly signal: AbortSignal;
   readonly onStatus: (loopStatus: SyncLoopStatus) => void;
-  /** A tab that has lost its storage falls silent, so that another one takes the turn. */
+  /** A tab that has lost its storage falls silent, so that another one becomes the holder. */
   readonly isAble: () => boolean;
   /** Syncs until its signal aborts. */
   readonly work: (signal: AbortSignal, show: SingleTabTask['onStatus']) => void;
@@ -103,7 +105,7 @@ export class BrowserTabCoordinator extends ChangeEmitter<Message> {
     }
   }
 
-  /** @param giveWay for a turn that is only claimed */
+  /** @param giveWay for a holder that has only a claim, and no lock */
   #hold({ isAble, onStatus, signal, space, work }: SingleTabTask, giveWay?: () => void): void {
     const sinceMs = Date.now() + Math.random();
     let loopStatus: SyncLoopStatus = { state: 'connecting' };
@@ -142,7 +144,7 @@ export class BrowserTabCoordinator extends ChangeEmitter<Message> {
       if (message.kind === 'farewell') onSilence();
       if (message.kind !== 'standing') return;
       onStatus(message.standing);
-      // The tab that asks first spares the others their questions.
+      // The tab that asks first spares the others their probes.
       next(probe, probeIntervalMs * (0.5 + Math.random() / 2));
     });
     onWindowEvents(['visibilitychange'], signal, probe);

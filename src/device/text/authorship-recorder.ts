@@ -1,6 +1,7 @@
 /**
- * Writes the history of a text on a device. A person types in stretches, and the first edit of a stretch makes a version of the
- * text before it. So the end of a stretch needs no write, and a closed tab loses no part of the history.
+ * Records versions and authors in the history of a Yjs text that a person edits in the browser, for `SharedText`. A
+ * person types in spans, and the first edit of a span makes a version of the text before it. So the end of a span needs
+ * no write, and a closed tab loses no part of the history.
  */
 
 import { type Doc, getState, type Snapshot, type Transaction } from 'yjs';
@@ -16,7 +17,7 @@ import { addTextHistoryVersion, listTextVersions, textAtVersion } from '../../do
 import { writeAsDeterministicClient } from '../../document/text/yjs-snapshots.ts';
 
 const typingSpanMs = 60_000;
-/** A longer deletion begins a stretch, so that the history has the deleted words even when they were just typed. */
+/** A longer deletion begins a typing span, so that the history has the deleted words even when they were just typed. */
 const correctionLengthMax = 20;
 
 /** The origin of a transaction that brings a version back. */

@@ -1,9 +1,10 @@
 /**
- * `tercet/text`: the text of a draft as a document of Yjs, for editors such as CodeMirror.
+ * The entry `tercet/text`: apps bind an editor such as CodeMirror to a text in the browser's offline replica, as a Yjs
+ * document with a version history.
  *
  *     editor ◄──► Yjs ◄──► draft {"text": "Hello", "yjs": "AAEC…"} ◄──► replica
  *
- * Each revision has the true edits, so no merge has to guess them, and the cursor stays at its word when others type.
+ * Each revision has the true edits, so no merge has to infer them, and the cursor stays at its word when others type.
  *
  * 1. An edit of this person is in the draft when its transaction ends.
  * 2. Reading a text writes nothing. Nor do edits that a provider brings: their author stores them.
@@ -76,7 +77,7 @@ export class SharedText {
   /** Bind the editor to this. */
   readonly shared = this.doc.getText(yjsTextKey);
   readonly #draft: TextDraft;
-  /** The members that the draft had last, and the edits of `doc` that stand for them. */
+  /** The fields that the draft had last, and the edits of `doc` that stand for them. */
   #stored = { body: {} as JsonObject, state: snapshot(this.doc) };
 
   constructor(draft: TextDraft, { author, onVersion }: TextOptions) {
@@ -103,7 +104,7 @@ export class SharedText {
   }
 
   /**
-   * Whether the text was written without its edits, as PouchDB does it. A node may guess other edits than this device. So connect
+   * Whether the text was written without its edits, as PouchDB does it. A node may infer other edits than this device. So connect
    * `doc` to live editing only when this is false and the draft has been sent.
    */
   get isGuessed(): boolean {
@@ -111,7 +112,7 @@ export class SharedText {
     return plainTextOfYjsDoc(decodeStoredYjsState(body) ?? createEmptyYjsDoc()) !== plainTextOfBody(body);
   }
 
-  /** Notes of lines that two people changed apart. `doc.getMap('clashes').delete(key)` removes one. */
+  /** Records of the lines that two people changed apart. `doc.getMap('clashes').delete(key)` removes one. */
   get clashes(): ReadonlyMap<string, ConcurrentLineEdit> {
     return listConcurrentLineEdits(this.doc);
   }
@@ -141,7 +142,7 @@ export class SharedText {
     this.doc.transact(() => this.replace(text), new TextRestoreOrigin(timeMs));
   }
 
-  /** Changes only the words that differ, so the cursors and edits of others keep their places. */
+  /** Changes only the words that differ, so the cursors and edits of others keep their positions. */
   replace(text: string): void {
     const changes = diffYjsText(this.doc, text.replace(/\r\n/g, '\n'));
     this.doc.transact(() => applyDiffToYjsText(this.doc, changes));
