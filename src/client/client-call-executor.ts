@@ -187,11 +187,8 @@ export class ClientCallExecutor {
     this.#hadResponse = true;
     if (request.headers?.authorization === undefined) this.onToken?.(options.login?.authorization);
     // A session may come from a cookie, which can hold anything.
-    if (
-      after &&
-      response.status === 400 &&
-      (await errorFromResponse(response.clone())).subcode === 'session_unreadable'
-    ) {
+    const refusal = after && response.status === 400 ? await errorFromResponse(response.clone()) : undefined;
+    if (refusal?.subcode === 'session_unreadable') {
       this.session.forget(database);
       return this.#send(address, path, request, options);
     }

@@ -24,7 +24,8 @@ export interface ClientReplicaSetOptions {
 export class ClientReplicaSet {
   readonly #replicas: ReadonlyMap<string, ReplicaHttpClient>;
   readonly #options: ClientReplicaSetOptions;
-  readonly #latencies = new ReplicaLatencies();
+  /** The quickest replica is asked first, and when one is late, the next one is asked too. */
+  readonly #usualMs = new Map<string, number>();
   readonly #background = new Set<Promise<void>>();
 
   constructor(options: ClientReplicaSetOptions) {
@@ -40,36 +41,36 @@ export class ClientReplicaSet {
     return this.#replicas.get(name)!;
   }
 
-  /**
-   * The document in a form that can be sent on. A read shows attachments without their contents, so the revision is
-   * read again.
-   */
+  /** The document with the contents of its attachments, which a read of leaves lacks, so that it can be sent on. */
   whole({ document, from }: ReplicaLeafDocument): Promise<DocumentWithHistory> | DocumentWithHistory {
     if (document._attachments === undefined) return document;
     return this.replica(from).revision(document._id, document._rev);
   }
 
-  /** The replicas, the quickest first. */
+  /** The quickest first. Replicas that were never asked come before them, so that their time becomes known. */
   inOrder(): readonly ReplicaHttpClient[] {
-    return this.#latencies.inOrder(this.names).map((name) => this.replica(name));
+    const usual = ({ name }: ReplicaHttpClient) => this.#usualMs.get(name) ?? 0;
+    return [...this.#replicas.values()].sort((a, b) => usual(a) - usual(b));
   }
 
+  /** The time after which the answer of this replica is late. */
   patienceMs(name: string): number {
-    return this.#latencies.hedgeDelayMs(name);
+    const usual = this.#usualMs.get(name) ?? hedgeDelay.msMax;
+    return Math.min(hedgeDelay.msMax, Math.max(hedgeDelay.msMin, usual * lateFactor));
   }
 
-  /** Measures how long the replica takes to answer. An answer that reports a failure counts as a failure. */
+  /** Measures how long the replica takes to answer. After a failure it is asked last, until others take as long. */
   async timed<Answer>(name: string, answering: Promise<Answer>): Promise<Answer> {
     const startedAt = performance.now();
-    const hasFailed = (kind: unknown) => kind === 'refused' || kind === 'unknown';
     try {
       const answer = await answering;
-      if (hasFailed((answer as { kind?: unknown } | undefined)?.kind))
-        this.#latencies.failed(name, this.#options.timeoutMs);
-      else this.#latencies.answered(name, performance.now() - startedAt);
+      const elapsedMs = performance.now() - startedAt;
+      const usualMs = (this.#usualMs.get(name) ?? elapsedMs) * smoothingFactor + elapsedMs * (1 - smoothingFactor);
+      const { kind } = (answer ?? {}) as { kind?: unknown };
+      this.#usualMs.set(name, kind === 'refused' || kind === 'unknown' ? this.#options.timeoutMs : usualMs);
       return answer;
     } catch (error) {
-      this.#latencies.failed(name, this.#options.timeoutMs);
+      this.#usualMs.set(name, this.#options.timeoutMs);
       throw error;
     }
   }
@@ -87,31 +88,5 @@ export class ClientReplicaSet {
   /** Resolves when no work is running. */
   async settled(): Promise<void> {
     while (this.#background.size > 0) await Promise.all(this.#background);
-  }
-}
-
-/** How quickly replicas answer. The quickest is asked first, and when one is late, the next one is asked too. */
-class ReplicaLatencies {
-  readonly #usualMs = new Map<string, number>();
-
-  answered(name: string, elapsedMs: number): void {
-    const before = this.#usualMs.get(name) ?? elapsedMs;
-    this.#usualMs.set(name, before * smoothingFactor + elapsedMs * (1 - smoothingFactor));
-  }
-
-  /** After a failure the replica is asked last, until others take as long. */
-  failed(name: string, timeoutMs: number): void {
-    this.#usualMs.set(name, timeoutMs);
-  }
-
-  /** The quickest first. Replicas that were never asked come before them, so that their time becomes known. */
-  inOrder(names: readonly string[]): readonly string[] {
-    const usual = (name: string) => this.#usualMs.get(name) ?? 0;
-    return names.toSorted((a, b) => usual(a) - usual(b));
-  }
-
-  hedgeDelayMs(name: string): number {
-    const usual = this.#usualMs.get(name) ?? hedgeDelay.msMax;
-    return Math.min(hedgeDelay.msMax, Math.max(hedgeDelay.msMin, usual * lateFactor));
   }
 }

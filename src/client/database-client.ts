@@ -99,18 +99,16 @@ export class DatabaseClient<Body extends object> {
     if (row?.doc && isLinearizable(response!)) return row.doc;
     const requested = { r: query.r, linearizable: query.consistency === 'linearizable' || undefined };
     const { if_strategy, ...call } = await this.#requireStrategy(requested, left ?? options);
-    const reading = this.#json<Doc<Body>>(
-      {
-        ...call,
-        login,
-        path,
-        query: { ...query, if_strategy },
-        mayBeOld: query.consistency === 'eventual',
-      },
-      (_, response) => {
-        this.#readsLinearizably = isLinearizable(response);
-      },
-    );
+    const request = {
+      ...call,
+      login,
+      path,
+      query: { ...query, if_strategy },
+      mayBeOld: query.consistency === 'eventual',
+    };
+    const reading = this.#json<Doc<Body>>(request, (_, response) => {
+      this.#readsLinearizably = isLinearizable(response);
+    });
     return undefinedIfNotFound(reading, calls.options.strict);
   }
 
@@ -260,12 +258,8 @@ export class DatabaseClient<Body extends object> {
     query: TypeCheckedQuery<Query<Body>, Body, Asked>,
     options: Call = {},
   ): AsyncIterable<readonly Doc<DocumentMatchingQuery<Body, Asked>>[]> {
-    return followRemoteQuery(
-      this.#target,
-      this.#target.watcher,
-      query as Query<object>,
-      options,
-    ) as AsyncIterable<never>;
+    const target = this.#target;
+    return followRemoteQuery(target, target.watcher, query as Query<object>, options) as AsyncIterable<never>;
   }
 
   /**
@@ -418,12 +412,8 @@ export class DatabaseClient<Body extends object> {
   async leave(options: Call = {}): Promise<void> {
     checkCallOptions(options);
     const [request, left] = [createJsonRequester(this.#target.calls), this.#target.calls.startDeadline(options)];
-    await requestRightChange(
-      request,
-      this.name,
-      { person: await fetchOwnUserName(request, left()), right: 'none' },
-      left(),
-    );
+    const person = await fetchOwnUserName(request, left());
+    await requestRightChange(request, this.name, { person, right: 'none' }, left());
   }
 
   #json<Answer>(request: ClientRequest, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {

@@ -82,12 +82,8 @@ async function* listedRows<Body>(
   };
   let lastId: string | undefined;
   const request = { database, path: '/_all_docs', query, deadlineMs, signal };
-  const rows = streamResponseRows<{ id?: string; doc: Doc<Body>; error?: string }>(
-    calls,
-    request,
-    ({ id }) => id !== lastId,
-  );
-  for await (const [{ doc, error, id }] of rows) {
+  type Row = { id?: string; doc: Doc<Body>; error?: string };
+  for await (const [{ doc, error, id }] of streamResponseRows<Row>(calls, request, ({ id }) => id !== lastId)) {
     if (id === undefined) continue;
     lastId = id;
     // The next attempt begins with this row again. `skip=1` would miss a row if this one was deleted meanwhile.

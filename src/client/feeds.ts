@@ -84,13 +84,8 @@ export async function* followRemoteQuery<Body>(
       };
       if (revisions !== lastRevisions) yield documents;
       lastRevisions = revisions;
-      for await (const { id } of liveRows(target, watch, {
-        ...call,
-        since,
-        selector: touching,
-        includeDocuments: false,
-      }))
-        if (id !== undefined) break;
+      const later = { ...call, since, selector: touching, includeDocuments: false };
+      for await (const { id } of liveRows(target, watch, later)) if (id !== undefined) break;
     }
   } catch (error) {
     if (!call.signal?.aborted) throw error;

@@ -26,7 +26,8 @@ export class QuorumError extends TercetError {
   constructor(facts: Pick<QuorumError, 'outcome' | 'reached' | 'needed' | 'rev' | 'errors'>) {
     const { errors, needed, outcome, reached, rev } = facts;
     const who = reached.length === 0 ? 'none' : reached.join(', ');
-    super(`${outcome}: ${who} of ${needed} needed replicas${formatErrors(errors)}`);
+    const causes = [...errors].map(([name, error]) => `; ${name}: ${String(error)}`).join('');
+    super(`${outcome}: ${who} of ${needed} needed replicas${causes}`);
     this.name = 'QuorumError';
     this.outcome = outcome;
     this.reached = reached;
@@ -35,8 +36,4 @@ export class QuorumError extends TercetError {
     this.errors = errors;
     this.writeOutcome = outcome === 'failed' || outcome === 'unreached' ? 'did_not_happen' : 'unknown';
   }
-}
-
-function formatErrors(errors: ReadonlyMap<string, unknown>): string {
-  return [...errors].map(([name, error]) => `; ${name}: ${String(error)}`).join('');
 }

@@ -6,8 +6,8 @@
 import type { RevisionPath } from '../document/document.ts';
 import { parseRevision, type Revision } from '../document/graph/revision.ts';
 import type { RevisionWithPath } from '../leaderless/core/replica-leaves.ts';
-import { isDefinitelyNotWritten, RequestError } from './client-errors.ts';
-import type { JsonHttpClient } from './json-http-client.ts';
+import { hasHttpStatus, isDefinitelyNotWritten, RequestError } from './client-errors.ts';
+import type { HttpRequestOptions, JsonHttpClient } from './json-http-client.ts';
 import { databaseUrlPath, documentUrlPath } from './url-paths.ts';
 
 export interface DocumentInput {
@@ -33,10 +33,7 @@ export interface ReplicaLeafDocument extends RevisionWithPath {
   readonly from: string;
 }
 
-/**
- * All leaves of a document, tombstones included. For a document that the replica has forgotten: its tombstones in
- * `grave`.
- */
+/** All leaves of a document, tombstones included. `grave` has the tombstones of one that the replica has forgotten. */
 export interface ReplicaLeavesResponse {
   readonly held: readonly ReplicaLeafDocument[];
   readonly grave: readonly Revision[];
@@ -90,8 +87,6 @@ export interface ReplicaHttpClientOptions {
   readonly timeoutMs: number;
 }
 
-const clientCoordinates = { coordinator: 'client' } as const;
-
 export class ReplicaHttpClient {
   readonly name: string;
   readonly #requests: JsonHttpClient;
@@ -109,17 +104,17 @@ export class ReplicaHttpClient {
   async edit(document: DocumentInput): Promise<ReplicaEditResponse> {
     const by = this.name;
     try {
-      const { rev, stamp } = await this.#json<Written>('PUT', document._id, {}, document);
+      const { rev, stamp } = await this.#json<Written>('PUT', documentUrlPath(document._id), { body: document });
       return { kind: 'made', by, revision: rev, stamp };
     } catch (error) {
-      if (!isConflict(error)) return { kind: isDefinitelyNotWritten(error) ? 'refused' : 'unknown', by, error };
+      if (!hasHttpStatus(error, 409)) return { kind: isDefinitelyNotWritten(error) ? 'refused' : 'unknown', by, error };
       return { kind: await this.#whyConflict(document), by, error };
     }
   }
 
   /** Joins a revision that another replica made. */
   async insert(document: DocumentWithHistory): Promise<void> {
-    await this.#json('PUT', document._id, { new_edits: false }, document);
+    await this.#json('PUT', documentUrlPath(document._id), { query: { new_edits: false }, body: document });
   }
 
   /**
@@ -129,12 +124,8 @@ export class ReplicaHttpClient {
   async insertTogether(documents: readonly DocumentWithHistory[]): Promise<void> {
     if (documents.length === 1) return this.insert(documents[0]!);
     const body = { new_edits: false, docs: documents };
-    const request = this.#send<readonly FailedRow[]>('POST', `${this.#path}/_bulk_docs`, {
-      query: clientCoordinates,
-      body,
-    });
-    const failed = await request.catch((error: unknown) => {
-      if (error instanceof RequestError && error.status === 413) return undefined;
+    const failed = await this.#json<readonly FailedRow[]>('POST', '_bulk_docs', { body }).catch((error: unknown) => {
+      if (hasHttpStatus(error, 413)) return undefined;
       throw error;
     });
     if (failed === undefined) for (const document of documents) await this.insert(document);
@@ -145,14 +136,14 @@ export class ReplicaHttpClient {
 
   /** One revision with its history and the contents of its attachments. */
   async revision(id: string, revision: string): Promise<DocumentWithHistory> {
-    return this.#json('GET', id, { rev: revision, revs: true, attachments: true });
+    return this.#json('GET', documentUrlPath(id), { query: { rev: revision, revs: true, attachments: true } });
   }
 
   /** The leaves that the replica has of a document; none when it does not know the document. */
   async holding(id: string): Promise<ReplicaLeavesResponse> {
     try {
       const query = { open_revs: 'all', revs: true };
-      const rows = await this.#json<readonly LeafRow[]>('GET', id, query);
+      const rows = await this.#json<readonly LeafRow[]>('GET', documentUrlPath(id), { query });
       return {
         held: rows.flatMap(({ ok }) => (ok === undefined ? [] : [toLeafDocument(ok, this.name)])),
         grave: rows.flatMap(({ grave = [] }) => grave.flatMap((text) => parseRevision(text) ?? [])),
@@ -169,48 +160,24 @@ export class ReplicaHttpClient {
    * @throws Error when no other replica reported that it has forgotten the document
    */
   async hearGraves(id: string): Promise<void> {
-    const { ok } = await this.#send<{ ok: boolean }>('POST', `${this.#path}/_graves`, {
-      query: clientCoordinates,
-      body: { id },
-    });
+    const { ok } = await this.#json<{ ok: boolean }>('POST', '_graves', { body: { id } });
     if (!ok) throw new Error(`${this.name} found no replica that has forgotten ${JSON.stringify(id)}.`);
   }
 
   async #whyConflict({ _id, _rev }: DocumentInput): Promise<'superseded' | 'lacks_base'> {
     if (_rev === undefined) return 'superseded';
-    const difference = await this.#send<Record<string, unknown>>('POST', `${this.#path}/_revs_diff`, {
-      query: clientCoordinates,
-      body: { [_id]: [_rev] },
-    }).catch(() => ({})); // When this fails, nothing says that the base is missing, so the edit counts as superseded.
+    // When this fails, nothing says that the base is missing, so the edit counts as superseded.
+    const difference = await this.#json<object>('POST', '_revs_diff', { body: { [_id]: [_rev] } }).catch(() => ({}));
     return _id in difference ? 'lacks_base' : 'superseded';
   }
 
-  #json<Answer>(
-    method: string,
-    id: string,
-    query: Readonly<Record<string, string | boolean>>,
-    body?: object,
-  ): Promise<Answer> {
-    return this.#send(method, `${this.#path}/${documentUrlPath(id)}`, {
-      query: { ...query, ...clientCoordinates },
-      ...(body !== undefined && { body }),
-    });
-  }
-
-  #send<Answer>(
-    method: string,
-    path: string,
-    options: Parameters<JsonHttpClient['json']>[2] & object,
-  ): Promise<Answer> {
-    return this.#requests.json(method, path, { ...options, signal: AbortSignal.timeout(this.#timeoutMs) });
+  #json<Answer>(method: string, path: string, { body, query }: HttpRequestOptions): Promise<Answer> {
+    const options = { body, query: { ...query, coordinator: 'client' }, signal: AbortSignal.timeout(this.#timeoutMs) };
+    return this.#requests.json(method, `${this.#path}/${path}`, options);
   }
 }
 
 function toLeafDocument(document: DocumentWithHistory, from: string): ReplicaLeafDocument {
   const revision = parseRevision(document._rev) as Revision;
   return { revision, deleted: document._deleted === true, path: document._revisions, document, from };
-}
-
-function isConflict(error: unknown): boolean {
-  return error instanceof RequestError && error.status === 409;
 }

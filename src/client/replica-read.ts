@@ -15,7 +15,6 @@ import {
   decideQuorumRead,
   onReplicaReadLate,
   planReadRepairs,
-  type QuorumReadOutcome,
   type QuorumReadPlan,
   type QuorumReadState,
   type QuorumReadStep,
@@ -45,7 +44,7 @@ export function readFromReplicas(
   id: string,
   options: ClientQuorumReadOptions,
 ): Promise<QuorumReadLeaves> {
-  return new Promise((resolve, reject) => new ReadRound(replicaSet, { ...options, id }, { resolve, reject }).start());
+  return new Promise((resolve, reject) => new ReadRound(replicaSet, id, options, { resolve, reject }).start());
 }
 
 interface Caller {
@@ -68,11 +67,7 @@ class ReadRound {
   /** The number of requests and repairs that are under way. */
   #inFlight = 0;
 
-  constructor(
-    replicaSet: ClientReplicaSet,
-    { id, ...options }: ClientQuorumReadOptions & { readonly id: string },
-    caller: Caller,
-  ) {
+  constructor(replicaSet: ClientReplicaSet, id: string, options: ClientQuorumReadOptions, caller: Caller) {
     this.#replicaSet = replicaSet;
     this.#id = id;
     this.#r = options.r;
@@ -103,16 +98,18 @@ class ReadRound {
     try {
       const leaves = await this.#replicaSet.timed(to, this.#replicaSet.replica(to).holding(this.#id));
       // The client asks only for full answers, so no digest is needed to compare them.
-      this.#applyStep(
-        runWithoutPausing(addQuorumReadReply(this.#state, { kind: 'full', from: to, digest: undefined, ...leaves })),
-      );
+      this.#addReply({ kind: 'full', from: to, digest: undefined, ...leaves });
     } catch (error) {
       this.#errors.set(to, error);
       this.#replicaSet.tellFault({ replica: to, during: 'read', error });
-      this.#applyStep(runWithoutPausing(addQuorumReadReply(this.#state, { kind: 'refused', from: to })));
+      this.#addReply({ kind: 'refused', from: to });
     } finally {
       clearTimeout(late);
     }
+  }
+
+  #addReply(reply: Parameters<typeof addQuorumReadReply<ReplicaLeafDocument>>[1]): void {
+    this.#applyStep(runWithoutPausing(addQuorumReadReply(this.#state, reply)));
   }
 
   #applyStep({ requests, state }: QuorumReadStep<ReplicaLeafDocument>): void {
@@ -126,18 +123,11 @@ class ReadRound {
     const outcome = runWithoutPausing(decideQuorumRead(this.#state));
     if (outcome.kind === 'open' || this.#isDecided) return;
     this.#isDecided = true;
-    if (outcome.kind === 'unreached') return this.#caller.reject(this.#unreached(outcome));
-    this.#caller.resolve({ leaves: outcome.leaves, from: outcome.from, repaired: [...this.#repaired] });
-  }
-
-  #unreached({ from }: Extract<QuorumReadOutcome<ReplicaLeafDocument>, { kind: 'unreached' }>): QuorumError {
-    return new QuorumError({
-      outcome: 'unreached',
-      needed: this.#r,
-      reached: from,
-      rev: undefined,
-      errors: this.#errors,
-    });
+    const { from } = outcome;
+    if (outcome.kind !== 'unreached')
+      return this.#caller.resolve({ leaves: outcome.leaves, from, repaired: [...this.#repaired] });
+    const facts = { needed: this.#r, reached: from, rev: undefined, errors: this.#errors };
+    this.#caller.reject(new QuorumError({ outcome: 'unreached', ...facts }));
   }
 
   #repair({ grave, revisions, to }: ReadRepair<ReplicaLeafDocument>): void {
@@ -156,9 +146,7 @@ class ReadRound {
       const documents = await Promise.all(revisions.map((held) => this.#replicaSet.whole(held)));
       if (documents.length > 0) await replica.insertTogether(documents);
       if (grave.length > 0) await replica.hearGraves(this.#id);
-      this.#applyStep(
-        runWithoutPausing(addQuorumReadReply(this.#state, { kind: 'repaired', from: to, revisions, grave })),
-      );
+      this.#addReply({ kind: 'repaired', from: to, revisions, grave });
     } catch (error) {
       this.#errors.set(to, error);
       // A reader may not repair, and the replica is not at fault for that.

@@ -24,7 +24,7 @@ import {
   type ReplicaWriteReply,
   startQuorumWrite,
 } from '../leaderless/core/write-coordinator.ts';
-import { isDefinitelyNotWritten, RequestError } from './client-errors.ts';
+import { hasHttpStatus, isDefinitelyNotWritten, RequestError } from './client-errors.ts';
 import type { ClientReplicaSet } from './client-replica-set.ts';
 import { QuorumError } from './quorum-error.ts';
 import type {
@@ -122,26 +122,19 @@ class WriteRound {
 
   async #errorOfAllAttempts(): Promise<unknown> {
     const answers = await Promise.all(this.#attempts.values());
-    for (const { by, kind } of answers) {
-      this.#reply({ from: by, kind: kind === 'unknown' ? 'unknown' : 'refused' });
-    }
+    for (const { by, kind } of answers) this.#reply({ from: by, kind: kind === 'unknown' ? 'unknown' : 'refused' });
     const [first, ...others] = [...this.#errors.values()];
     const areSameFailure =
       first instanceof RequestError &&
-      others.every((error) => error instanceof RequestError && isSameFailure(error, first));
+      others.every((error) => hasHttpStatus(error, first.status) && error.writeOutcome === first.writeOutcome);
     return areSameFailure ? first : this.#quorumError(undefined);
   }
 
   #quorumError(rev: string | undefined): QuorumError {
     const outcome = decideQuorumWrite(this.#state);
     assert(outcome.kind !== 'open' && outcome.kind !== 'met', 'a write that failed is decided');
-    return new QuorumError({
-      outcome: outcome.kind,
-      needed: this.#w,
-      rev,
-      errors: this.#errors,
-      reached: outcome.receipt.owners,
-    });
+    const { kind, receipt } = outcome;
+    return new QuorumError({ outcome: kind, needed: this.#w, rev, errors: this.#errors, reached: receipt.owners });
   }
 
   #attempt(replica: ReplicaHttpClient): Promise<ReplicaEditResponse> {
@@ -213,10 +206,6 @@ class WriteRound {
   }
 }
 
-function isSameFailure(a: RequestError, b: RequestError): boolean {
-  return a.status === b.status && a.writeOutcome === b.writeOutcome;
-}
-
 /**
  * The first answer that decides an edit: the edit was made, or it is superseded. Undefined when no such answer comes
  * in time. Answers that have come are removed from `open`.
@@ -226,18 +215,13 @@ async function firstDecisiveResponse(
   hedgeDelayMs?: number,
 ): Promise<ReplicaEditResponse | undefined> {
   let timer: ReturnType<typeof setTimeout> | undefined;
-  const late =
-    hedgeDelayMs === undefined
-      ? []
-      : [
-          new Promise<undefined>((resolve) => {
-            timer = setTimeout(() => resolve(undefined), hedgeDelayMs);
-          }),
-        ];
+  const late = new Promise<undefined>((resolve) => {
+    if (hedgeDelayMs !== undefined) timer = setTimeout(() => resolve(undefined), hedgeDelayMs);
+  });
   try {
     while (open.size > 0) {
       const answers = [...open].map((promise) => promise.then((answer) => ({ promise, answer })));
-      const next = await Promise.race([...answers, ...late]);
+      const next = await Promise.race([...answers, late]);
       if (next === undefined) return undefined;
       open.delete(next.promise);
       if (next.answer.kind === 'made' || next.answer.kind === 'superseded') return next.answer;

@@ -22,12 +22,7 @@ import type { ClientOptions, Stored, Written } from './client-types.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
 import { JsonHttpClient } from './json-http-client.ts';
 import { checkOptionNames, extractUrlCredentials } from './options.ts';
-import {
-  type DocumentInput,
-  type DocumentWithHistory,
-  ReplicaHttpClient,
-  type ReplicaLeafDocument,
-} from './replica-http-client.ts';
+import { type DocumentInput, ReplicaHttpClient, type ReplicaLeafDocument } from './replica-http-client.ts';
 import { readFromReplicas } from './replica-read.ts';
 import { type ClientQuorumWriteResult, writeToReplicas } from './replica-write.ts';
 import { timerMsMax } from './waiting.ts';
@@ -141,11 +136,8 @@ class ReplicatedDatabase<Body extends object> {
    * @example await carts.remove(sibling);
    */
   remove(document: Stored | Written, options: { readonly w?: number } = {}): Promise<ClientQuorumWriteResult> {
-    return writeToReplicas(
-      this.#replicaSet,
-      { ...idAndRevisionOf(document), _deleted: true },
-      this.#requestedQuorum('w', options),
-    );
+    const deletion = { ...idAndRevisionOf(document), _deleted: true };
+    return writeToReplicas(this.#replicaSet, deletion, this.#requestedQuorum('w', options));
   }
 
   /**
@@ -185,7 +177,7 @@ class ReplicatedDatabase<Body extends object> {
   }
 
   #toPublicDocument({ document }: ReplicaLeafDocument): Body & Stored {
-    const { _revisions, _stamp, ...fields } = document satisfies DocumentWithHistory;
+    const { _revisions, _stamp, ...fields } = document;
     return (this.#exactNumbers ? fields : exactNumbersToDoubles(fields)) as Body & Stored;
   }
 }

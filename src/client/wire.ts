@@ -18,24 +18,19 @@ export function normalizeBaseUrl(url: string): string {
 }
 
 export async function errorFromResponse(response: Response): Promise<RequestError> {
+  const { headers, status } = response;
   const text = await response.text();
   // This throws for a node's 404 that was cut short, which must not pass for a proxy's.
-  if (response.status === 404 && text[0] === '{') JSON.parse(text);
+  if (status === 404 && text[0] === '{') JSON.parse(text);
   const { error, reason } = parseErrorBody(text);
   // CouchDB does not send `tercet-write`. A 4xx status shows that nothing was done; after any other error the outcome
   // is unknown.
-  const refused = response.status >= 400 && response.status < 500;
-  const said = response.headers.get('tercet-write');
+  const refused = status >= 400 && status < 500;
+  const said = headers.get('tercet-write');
   const outcome = said === 'did_not_happen' || (said === null && refused) ? 'did_not_happen' : 'unknown';
-  const Refusal = response.status === 409 && outcome === 'did_not_happen' ? ConflictError : RequestError;
-  const subcode = response.headers.get('tercet-subcode') as ErrorSubcode | null;
-  return new Refusal(
-    response.status,
-    error,
-    reason,
-    outcome,
-    subcode ?? errorSubcodeFromReason(response.status, reason),
-  );
+  const Refusal = status === 409 && outcome === 'did_not_happen' ? ConflictError : RequestError;
+  const subcode = headers.get('tercet-subcode') as ErrorSubcode | null;
+  return new Refusal(status, error, reason, outcome, subcode ?? errorSubcodeFromReason(status, reason));
 }
 
 /** A proxy in between may answer something other than CouchDB's JSON: a page, or nothing at all. */

@@ -8,26 +8,18 @@ export interface DocumentChangeListener {
   readonly onEnd: (error: unknown) => void;
 }
 
-export function watchDocumentChanges(database: Database, listener: DocumentChangeListener): () => void {
+/** Reports the changes from now on, until the returned function is called. */
+export function watchDocumentChanges(database: Database, { onChange, onEnd }: DocumentChangeListener): () => void {
   const stop = new AbortController();
-  const query = {
-    since: database.currentSequence(),
-    style: 'main_only',
-    live: true,
-    signal: stop.signal,
-  } as const;
-  void follow(database.changes(query), listener, stop.signal);
+  const { signal } = stop;
+  const changes = database.changes({ since: database.currentSequence(), style: 'main_only', live: true, signal });
+  const follow = async () => {
+    try {
+      for await (const { rows } of changes) for (const { id } of rows) onChange(id);
+    } catch (error) {
+      if (!signal.aborted) onEnd(error);
+    }
+  };
+  void follow();
   return () => stop.abort();
-}
-
-async function follow(
-  changes: ReturnType<Database['changes']>,
-  { onChange, onEnd }: DocumentChangeListener,
-  signal: AbortSignal,
-): Promise<void> {
-  try {
-    for await (const { rows } of changes) for (const { id } of rows) onChange(id);
-  } catch (error) {
-    if (!signal.aborted) onEnd(error);
-  }
 }

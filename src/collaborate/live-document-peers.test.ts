@@ -33,7 +33,7 @@ it('counts a node as open whose join overtakes its answer that the live document
   });
   const joining = others.join();
   await others.serve('n2', { ...key, kind: 0, onBehalfOf: '', bytes: encodeStateVector(doc) });
-  response(documentNotOpenResponse());
+  response(documentNotOpenResponse);
   await joining;
   expect(others.open).toEqual(['n2']);
   doc.destroy();

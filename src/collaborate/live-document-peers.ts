@@ -37,7 +37,7 @@ export const storeEditsFrameKind = 4;
 /** With more frames on their way, edits wait until an answer comes. */
 const framesMax = 8;
 
-const closedResponse = Uint8Array.of(0);
+export const documentNotOpenResponse = Uint8Array.of(0);
 const acceptedResponse = Uint8Array.of(1);
 
 export interface LiveDocumentKey {
@@ -183,7 +183,7 @@ export class LiveDocumentPeers {
 
   /** The answer to a node that joins. @param known its state vector */
   #respondToJoin(node: LiveDocumentPeer, known: Uint8Array): Uint8Array {
-    if (this.#isClosed) return closedResponse;
+    if (this.#isClosed) return documentNotOpenResponse;
     const { author, doc, onDefect, loadedRevisions: loaded } = this.#context;
     const { revisions, state } = loaded();
     const response = createEncoder();
@@ -200,9 +200,7 @@ export class LiveDocumentPeers {
   }
 
   #node(name: string): LiveDocumentPeer {
-    const known = this.#nodes.get(name);
-    if (known !== undefined) return known;
-    const node = new LiveDocumentPeer(name);
+    const node = this.#nodes.get(name) ?? new LiveDocumentPeer(name);
     this.#nodes.set(name, node);
     return node;
   }
@@ -295,10 +293,6 @@ function updatesIn(frame: Uint8Array): readonly Uint8Array[] {
   const updates: Uint8Array[] = [];
   while (hasContent(decoder)) updates.push(readVarUint8Array(decoder));
   return updates;
-}
-
-export function documentNotOpenResponse(): Uint8Array {
-  return closedResponse;
 }
 
 function encodeFrame({ bytes, database, id, onBehalfOf, kind }: LiveEditingPeerFrame): Uint8Array {

@@ -137,7 +137,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
     const frame = decodeLiveEditingFrame(bytes);
     if (frame.kind === storeEditsFrameKind && this.#context.databases.has(frame.database))
       return this.#storeFor(from, frame);
-    return this.#open.get(frame.database)?.liveDocuments.get(frame.id)?.serve(from, frame) ?? documentNotOpenResponse();
+    return this.#open.get(frame.database)?.liveDocuments.get(frame.id)?.serve(from, frame) ?? documentNotOpenResponse;
   }
 
   /** Stores a document for a node that cannot do it. The document is opened here, if nobody has. */
@@ -146,7 +146,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
     await liveDocument.loaded;
     const response = await liveDocument.serve(from, frame);
     if (await liveDocument.saveNow()) return response;
-    if (liveDocument.doc.isDestroyed) return documentNotOpenResponse();
+    if (liveDocument.doc.isDestroyed) return documentNotOpenResponse;
     throw failure('service_unavailable', 'This node could not store the text.');
   }
 

@@ -10,11 +10,10 @@ import { decodeSnapshot, encodeSnapshot, encodeStateAsUpdate, type Snapshot, sna
 import { mergeBudgetError, scheduleMergeJob, textMergeWeightPerByte } from '../database/conflicts/merge-queue.ts';
 import { mergeContentBytesMax } from '../database/conflicts/merge-sides.ts';
 import type { Database } from '../database/database.ts';
-import type { AttachmentEdit, DocumentEdit } from '../database/model.ts';
+import type { DocumentEdit } from '../database/model.ts';
 import type { RevisionBodyRecord } from '../database/storage/records.ts';
 import type { LiveDocumentLoadInput, LiveDocumentLoadResult } from '../database/text/live-document-jobs.ts';
 import { readRevisionBodyInBatch } from '../database/writing/edited-revision.ts';
-import type { AttachmentStub } from '../document/document.ts';
 import { commonAncestor } from '../document/graph/ancestors.ts';
 import { encodeRevisionGraph } from '../document/graph/graph-codec.ts';
 import type { Revision } from '../document/graph/revision.ts';
@@ -188,7 +187,7 @@ export class LiveDocumentStorage {
       base: visibleLeaves[0],
       deleted: false,
       body,
-      attachments: (input.sides[0]?.attachments ?? []).map(keepAttachment),
+      attachments: (input.sides[0]?.attachments ?? []).map(({ digest, name }) => ({ kind: 'keep', name, digest })),
       ...(areMergeable && { sides: visibleLeaves }),
     };
   }
@@ -252,8 +251,4 @@ export class LiveDocumentStorage {
     const from = indexOfRevision(nodes, revisions[0]!) + 1;
     return [...revisions, ...nodes.slice(from, from + count).map(({ revision }) => revision)];
   }
-}
-
-function keepAttachment({ digest, name }: AttachmentStub): AttachmentEdit {
-  return { kind: 'keep', name, digest };
 }

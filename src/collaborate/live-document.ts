@@ -30,7 +30,6 @@ import type { SplitYjsUpdate } from '../document/text/split-updates.ts';
 import { hasInferredEditSince } from '../document/text/text-provenance.ts';
 import { yjsClientIdsPerKind } from '../document/text/yjs-snapshots.ts';
 import { failure, TercetError } from '../errors/errors.ts';
-import type { Clock } from '../runtime/ports.ts';
 import { sleepOnClock } from '../runtime/sleep.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 import { awaitWithTimeout } from '../runtime/timeouts.ts';
@@ -39,10 +38,19 @@ import { AutosaveScheduler } from './autosave-scheduler.ts';
 import { EditorBroadcaster } from './editor-broadcaster.ts';
 import { EditorConnection } from './editor-connection.ts';
 import { encodeEditRefusalMessage, type PresenceChange } from './editor-messages.ts';
-import { type LiveEditingLimits, liveEditingLimitError, tooManyTextPiecesError } from './limits.ts';
+import { liveEditingLimitError, tooManyTextPiecesError } from './limits.ts';
 import type { LiveDocumentMemoryAccount } from './live-document-memory.ts';
-import { LiveDocumentPeer, LiveDocumentPeers, type LiveEditingPeerFrame } from './live-document-peers.ts';
-import { LiveDocumentStorage, yjsOriginOfStoredEdits } from './live-document-storage.ts';
+import {
+  LiveDocumentPeer,
+  LiveDocumentPeers,
+  type LiveDocumentPeersContext,
+  type LiveEditingPeerFrame,
+} from './live-document-peers.ts';
+import {
+  LiveDocumentStorage,
+  type LiveDocumentStorageContext,
+  yjsOriginOfStoredEdits,
+} from './live-document-storage.ts';
 import { type AppliedTextChange, splitYjsUpdatesAsJob, TimeSlicedYjsDoc } from './time-sliced-yjs-doc.ts';
 
 /** How often one attempt to store the live document begins again because somebody else has written the stored document. */
@@ -53,23 +61,17 @@ const nameLengthMax = 200;
 /** The leader has another state than this node, or it has too much to do. */
 const transientStatuses: ReadonlySet<number> = new Set([404, 409, 429]);
 
-export interface LiveDocumentContext {
-  readonly database: () => Database;
-  readonly id: string;
+export interface LiveDocumentContext
+  extends LiveDocumentStorageContext,
+    Pick<LiveDocumentPeersContext, 'clock' | 'onDefect' | 'peers' | 'request'> {
   readonly node: string;
-  readonly clock: Clock;
-  readonly limits: LiveEditingLimits;
-  readonly documentBytesMax: number;
   /** The user who has opened the live document. Undefined when another node has asked for it. */
   readonly opener: Tenant | undefined;
   readonly memory: LiveDocumentMemoryAccount;
   /** The error for a user whose live documents may not grow. */
   readonly memoryQuotaError: (user: Tenant | undefined) => TercetError | undefined;
-  readonly peers: () => readonly string[];
-  readonly request: (peer: string, bytes: Uint8Array, timeoutMs: number) => Promise<Uint8Array>;
   /** The name of the node that leads a database, if it has a leader that is known. */
   readonly leader: (database: string) => string | undefined;
-  readonly onDefect: (error: unknown) => void;
   readonly onFailure: (error: unknown, liveDocument: LiveDocument) => void;
   /** Called when the live document can be dropped. */
   readonly onIdle: (liveDocument: LiveDocument) => void;

@@ -226,11 +226,8 @@ export class BrowserDevice extends ChangeEmitter implements Device {
 
   /** A draft that cannot be saved is in the journal. */
   #flush(): Promise<unknown> {
-    return Promise.all(
-      [...this.#opened.keys()].flatMap(({ flushes }) =>
-        [...flushes].map((flush) => flush().catch(this.#components.onFault)),
-      ),
-    );
+    const flushing = [...this.#opened.keys()].flatMap((database) => database.flush());
+    return Promise.all(flushing.map((each) => each.catch(this.#components.onFault)));
   }
 
   #endSession(): void {

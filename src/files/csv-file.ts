@@ -26,7 +26,7 @@ import {
   type ImportFileOptions,
   type ImportRowDiagnostic,
   importWarning,
-  type ParsedImportValue,
+  type ParsedImportRow,
   quoteForMessage,
   rejectedImportRow,
 } from './rows.ts';
@@ -51,7 +51,7 @@ export async function readCsvFile(
   head: string,
   text: AsyncIterable<string>,
   options: ImportFileOptions,
-): Promise<{ readonly layout: CsvLayout; readonly values: AsyncGenerator<ParsedImportValue | ImportRowDiagnostic> }> {
+): Promise<{ readonly layout: CsvLayout; readonly values: AsyncGenerator<ParsedImportRow> }> {
   const dialect = await dialectOf(head, options);
   let rows = 0;
   let length = 0;
@@ -76,7 +76,7 @@ export async function readCsvFile(
   const columns = names.map((name, at) => ({ name, type: inferCsvColumnType(cells[at]!, decimal) }));
   const layout = { delimiter: dialect.delimiter, decimal, header: header?.line, columns };
   const above = records.filter(({ line }) => line < (header?.line ?? 0) && options.header === undefined);
-  async function* values(): AsyncGenerator<ParsedImportValue | ImportRowDiagnostic> {
+  async function* values(): AsyncGenerator<ParsedImportRow> {
     if (above.length > 0)
       yield importWarning(
         above[0]!.line,
@@ -100,7 +100,7 @@ function recordReader(layout: CsvLayout, options: ImportFileOptions, knownDecima
   const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
   const warned = new Set<string | RegExp>();
   const lostZeros = columns.map(() => createTrailingZeroDetector(decimal));
-  return function* ({ cells, line }: CsvRecord): Generator<ParsedImportValue | ImportRowDiagnostic> {
+  return function* ({ cells, line }: CsvRecord): Generator<ParsedImportRow> {
     if (!fits(cells, columns.length, options)) {
       const text = `The row has ${cells.length} ${cells.length === 1 ? 'cell' : 'cells'}, and the table has ${columns.length} columns.`;
       return yield rejectedImportRow(line, text, cells.length < columns.length ? 'shortRows' : undefined);

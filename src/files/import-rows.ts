@@ -63,10 +63,8 @@ export async function* importRows(
   for await (const { documents, remarks } of batchesOf(rows, batchRowsMax)) {
     const revisions = documents.filter(hasHistory);
     const edits = documents.filter((row) => !hasHistory(row));
-    for (const outcome of [
-      ...(await writeAsRevisions(post, revisions)),
-      ...(await writeAsEdits(post, edits, overwrite)),
-    ]) {
+    const outcomes = [...(await writeAsRevisions(post, revisions)), ...(await writeAsEdits(post, edits, overwrite))];
+    for (const outcome of outcomes) {
       if (typeof outcome === 'string') counts[outcome] += 1;
       else remarks.push(outcome);
     }

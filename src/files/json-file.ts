@@ -2,10 +2,10 @@
 
 import { isJsonObject } from '../document/json/json-values.ts';
 import { importRowTooLongError, parseJsonImportRow, streamJsonItems } from './json-items.ts';
-import { type ImportRowDiagnostic, importRowBytesMax, type ParsedImportValue, rejectedImportRow } from './rows.ts';
+import { importRowBytesMax, type ParsedImportRow, rejectedImportRow } from './rows.ts';
 
 export type JsonImportFormat = 'json' | 'json-lines' | 'all-docs' | 'couchbackup';
-type Values = AsyncGenerator<ParsedImportValue | ImportRowDiagnostic>;
+type Values = AsyncGenerator<ParsedImportRow>;
 
 /** The answers of `_all_docs` and `_find`, and the body of `_bulk_docs`. */
 const wrapped =

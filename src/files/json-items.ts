@@ -11,9 +11,8 @@ import { JsonParseError } from '../document/json/lossless-json-parser.ts';
 import { concatByteChunks } from './byte-streams.ts';
 import {
   ImportExportError,
-  type ImportRowDiagnostic,
   importRowBytesMax,
-  type ParsedImportValue,
+  type ParsedImportRow,
   quoteForMessage,
   rejectedImportRow,
 } from './rows.ts';
@@ -23,7 +22,7 @@ const depthMax = 1_000;
 const lineFeed = 0x0a;
 
 /** @param line the line of the file in which the bytes begin */
-export function parseJsonImportRow(bytes: Uint8Array, line: number): ParsedImportValue | ImportRowDiagnostic {
+export function parseJsonImportRow(bytes: Uint8Array, line: number): ParsedImportRow {
   const place = (index: number) => {
     const inRow = formatLineAndColumn(new TextDecoder().decode(bytes), index);
     return inRow.replace(/\d+/, (own) => String(line + Number(own) - 1));
@@ -47,7 +46,7 @@ export function importRowTooLongError(line: number): ImportExportError {
 export async function* streamJsonItems(
   source: AsyncIterable<Uint8Array>,
   list?: string,
-): AsyncGenerator<ParsedImportValue | ImportRowDiagnostic> {
+): AsyncGenerator<ParsedImportRow> {
   const splitter = new JsonItemSplitter(list);
   for await (const chunk of source) yield* splitter.take(chunk);
   yield* splitter.take(undefined);
@@ -68,7 +67,7 @@ class JsonItemSplitter {
   #openDepth: number | undefined;
   #lastValue: unknown;
   #hasList = false;
-  #found: (ParsedImportValue | ImportRowDiagnostic)[] = [];
+  #found: ParsedImportRow[] = [];
 
   constructor(list: string | undefined) {
     this.#list = list;
@@ -76,7 +75,7 @@ class JsonItemSplitter {
   }
 
   /** @param chunk undefined at the end */
-  *take(chunk: Uint8Array | undefined): Generator<ParsedImportValue | ImportRowDiagnostic> {
+  *take(chunk: Uint8Array | undefined): Generator<ParsedImportRow> {
     let fault: ImportExportError | undefined;
     try {
       if (chunk === undefined) this.#end();

@@ -19,6 +19,7 @@ import {
   type ImportRow,
   type ImportRowDiagnostic,
   importWarning,
+  type ParsedImportRow,
   type ParsedImportValue,
   quoteForMessage,
   rejectedImportRow,
@@ -35,7 +36,7 @@ const sourceOnlyFields = ['_rev', '_revisions', '_deleted', ...ignoredUnderscore
 const encoder = new TextEncoder();
 
 export async function* toImportDocuments(
-  values: AsyncIterable<ParsedImportValue | ImportRowDiagnostic>,
+  values: AsyncIterable<ParsedImportRow>,
   options: ImportFileOptions,
   digestOf: DigestFunction,
 ): AsyncGenerator<ImportRow> {

@@ -50,6 +50,8 @@ export interface ParsedImportValue {
   readonly over?: ((stored: JsonObject) => JsonObject) | undefined;
 }
 
+export type ParsedImportRow = ParsedImportValue | ImportRowDiagnostic;
+
 export interface ImportDocumentRow {
   readonly kind: 'document';
   readonly line: number;

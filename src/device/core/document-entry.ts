@@ -79,6 +79,8 @@ export interface DeviceWriteContext {
   readonly upgradedBodyOf?: ((id: string, version: SyncedRevision) => string) | undefined;
 }
 
+export type DeviceEntryChange = (entry: DeviceDocumentEntry, context: DeviceWriteContext) => DeviceDocumentEntry;
+
 /** As on a node that has the default setting. */
 const revisionsLimit = 1_000;
 /** A device tells no other replica which branches have ended, so it remembers fewer of them than a node. */

@@ -112,11 +112,9 @@ function mergedInto(
   { digest, merger, rule = 'merge' }: DeviceWriteContext,
 ): string | undefined {
   if (side.body === saving.seen) return saving.wanted;
-  const [seen, wanted, present] = [saving.seen, saving.wanted, side.body].map(parseStoredJson) as [
-    JsonObject,
-    JsonObject,
-    JsonObject,
-  ];
+  const seen = parseStoredJson(saving.seen);
+  const wanted = parseStoredJson(saving.wanted);
+  const present = parseStoredJson(side.body);
   // Only the changed fields take part. So a text that was typed without a state of Yjs is merged as a plain one.
   const names = Object.keys({ ...seen, ...wanted }).filter(
     (name) =>

@@ -53,12 +53,8 @@ export function replicaChangeFromPull(
     const before = changed.get(document.id) ?? pages.entry(document.id);
     // A node that lags cannot tell that a version is lost, so the entry stays stale.
     if (lag && at < asked && !document.history) continue;
-    const entry = (at < asked && !lag ? applyRequestedDocument : applyFeedDocument)(
-      before,
-      document,
-      comparison,
-      context,
-    );
+    const apply = at < asked && !lag ? applyRequestedDocument : applyFeedDocument;
+    const entry = apply(before, document, comparison, context);
     const isChanged = refillsFrom !== undefined || JSON.stringify(entry) !== JSON.stringify(before);
     if (isChanged && (entry.history || entry.isStale || before.history || before.isStale)) changed.set(entry.id, entry);
   }

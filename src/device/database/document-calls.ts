@@ -79,12 +79,8 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenDev
           }
         }),
       );
-      const outcomes = await store((replica) =>
-        writeDeviceDocuments(
-          replica,
-          rows.filter((row) => 'body' in row),
-        ),
-      );
+      const valid = rows.filter((row) => 'body' in row);
+      const outcomes = await store((replica) => writeDeviceDocuments(replica, valid));
       let next = 0;
       return rows.map((row) => {
         const each = 'body' in row ? outcomes[next++]! : row;
@@ -101,11 +97,8 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenDev
           const next = await change(now);
           if (next === undefined) return now;
           try {
-            const { rev } = await put(
-              { _attachments: now?._attachments, ...next, _id: id, _rev: now?._rev },
-              options,
-              store,
-            );
+            const document = { _attachments: now?._attachments, ...next, _id: id, _rev: now?._rev };
+            const { rev } = await put(document, options, store);
             // `get` would reject if the database was closed during the write.
             const version = findDocumentVersion(database.link.replica.pages.entry(id), rev);
             return version && database.documentOf(id, version);
@@ -141,12 +134,8 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenDev
       const incoming = parseDocumentWrite({ ...document, _id: id, _rev: sides[0]?.rev });
       // The stored text of a side has its long numbers unrounded.
       const { body } = ('keep' in choice && findDocumentVersion(await entryOf(id), choice.keep)) || incoming;
-      return write(
-        { ...incoming, body },
-        options,
-        store,
-        sides.map(({ rev }) => rev),
-      );
+      const seen = sides.map(({ rev }) => rev);
+      return write({ ...incoming, body }, options, store, seen);
     },
 
     async attach(document, name, content, options = {}) {
@@ -155,20 +144,14 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenDev
       checkDeviceCallOptions(options, 'type onProgress');
       attachmentUrlPath(id, name);
       return database.writer()(async (replica) => {
-        const stub = await replica.files.add(
-          name,
-          content instanceof Blob ? content : new Blob([content.slice()]),
-          options.type,
-        );
+        const blob = content instanceof Blob ? content : new Blob([content.slice()]);
+        const stub = await replica.files.add(name, blob, options.type);
         const { rev } = await replica.changeEntry(id, (entry, context) => {
           const parents = parentRevisionsForEdit(entry, base);
           if (!parents) throw updateConflictError();
           const { attachments = [], body = '{}' } = findDocumentVersion(entry, base) ?? {};
-          return applyDeviceEdit(
-            entry,
-            { parents, body, attachments: [...attachments.filter((each) => each.name !== name), stub] },
-            context,
-          );
+          const others = attachments.filter((each) => each.name !== name);
+          return applyDeviceEdit(entry, { parents, body, attachments: [...others, stub] }, context);
         });
         options.onProgress?.(stub.length, stub.length);
         return { id, rev };
@@ -179,14 +162,9 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenDev
       checkDeviceCallOptions(options, 'range onProgress');
       attachmentUrlPath(id, name);
       const stub = liveLeafVersionsOf(await entryOf(id))[0]?.attachments?.find((each) => each.name === name);
-      return (
-        stub &&
-        (await loadAttachmentContent(database.link, id, stub, options)).slice(
-          options.range?.start,
-          options.range?.end,
-          stub.contentType,
-        )
-      );
+      if (!stub) return;
+      const content = await loadAttachmentContent(database.link, id, stub, options);
+      return content.slice(options.range?.start, options.range?.end, stub.contentType);
     },
   };
 }

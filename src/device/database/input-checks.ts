@@ -45,8 +45,8 @@ export function unsupportedOnDeviceError(callName: string): RequestError {
   return invalidCallError(`"${callName}" needs a node: use tercet/client.`);
 }
 
-export function updateConflictError(): RequestError {
-  return new ConflictError(409, 'conflict', 'Document update conflict.', 'did_not_happen');
+export function updateConflictError(reason = 'Document update conflict.'): RequestError {
+  return new ConflictError(409, 'conflict', reason, 'did_not_happen');
 }
 
 /** The cores throw the errors of a node. A program expects those of the client. */

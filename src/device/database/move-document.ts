@@ -1,6 +1,6 @@
 /** A browser device's `move`: copies a document to another database, and deletes it once a node has the copy. */
 
-import { ConflictError, invalidCallError, RequestError } from '../../client/client-errors.ts';
+import { invalidCallError, RequestError } from '../../client/client-errors.ts';
 import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions } from '../../client/options.ts';
 import type { Revision } from '../../document/graph/revision.ts';
@@ -9,7 +9,7 @@ import type { SyncedRevision } from '../../document/synced-document.ts';
 import { liveLeafVersionsOf } from '../core/document-entry.ts';
 import { canonicalBodyOf } from '../core/edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
-import { checkDeviceDocumentId } from './input-checks.ts';
+import { checkDeviceDocumentId, updateConflictError } from './input-checks.ts';
 import type { DeviceComponents, OpenDeviceDatabase } from './open-device-database.ts';
 import { type IncomingDocumentWrite, writeDeviceDocuments } from './writes.ts';
 
@@ -32,10 +32,10 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
   await calls.synced(call);
   // The original goes only when a node has taken the copy, so no failure loses both.
   for (let copied: Revision | undefined; ; ) {
-    await Promise.all([...from.flushes].map((flush) => flush()));
+    await Promise.all(from.flush());
     const [original, ...others] = liveLeafVersionsOf(source.pages.entry(id));
     if (!original) throw new RequestError(404, 'not_found', `There is no "${id}".`, 'did_not_happen');
-    if (others.length > 0) throw conflict(`Resolve the conflict of "${id}" first.`);
+    if (others.length > 0) throw updateConflictError(`Resolve the conflict of "${id}" first.`);
     const [present] = liveLeafVersionsOf(replica.pages.entry(id));
     // An equal document is the copy of a move that broke off.
     if (present && contentFingerprint(present) === contentFingerprint(original)) copied = present.rev;
@@ -50,7 +50,7 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
       const [written] = await storeCopy(() =>
         writeDeviceDocuments(replica, [{ id, base: copied, body, deleted: false, attachments }]),
       );
-      if ('failure' in written!) throw conflict(`The target has another "${id}".`);
+      if ('failure' in written!) throw updateConflictError(`The target has another "${id}".`);
       copied = written!.rev as Revision;
     }
     await calls.sent(call);
@@ -61,8 +61,8 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
     }
     // A sign-out or a removal may have emptied the target meanwhile.
     if (to.link.replica !== replica || replica.pages.entry(id).sides === 0)
-      throw conflict(`The target has lost the copy of "${id}".`);
-    await Promise.all([...from.flushes].map((flush) => flush()));
+      throw updateConflictError(`The target has lost the copy of "${id}".`);
+    await Promise.all(from.flush());
     const deletion = { id, base: original.rev, body: '{}', deleted: true, attachments: [] };
     // It fails if the original has changed meanwhile, and the next round copies that change.
     if ('rev' in (await storeDeletion(() => writeDeviceDocuments(source, [deletion])))[0]!) return;
@@ -78,8 +78,4 @@ function presentBody({ body }: SyncedRevision): string {
 function contentFingerprint(version: SyncedRevision): string {
   const files = version.attachments?.map(({ blob, name }) => `${blob} ${name}`) ?? [];
   return JSON.stringify([presentBody(version), files.sort()]);
-}
-
-function conflict(reason: string): ConflictError {
-  return new ConflictError(409, 'conflict', reason, 'did_not_happen');
 }

@@ -138,6 +138,11 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
     this.close();
   }
 
+  /** Calls each of {@link flushes}. */
+  flush(): Promise<unknown>[] {
+    return [...this.flushes].map((flush) => flush());
+  }
+
   /** @throws RequestError 400 `closed` */
   checkUsable(): void {
     if (this.#isDisposed) throw invalidCallError('The database is closed.', 'closed');
@@ -149,7 +154,7 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
     const { notes } = this.#components.storage;
     this.dispose();
     // A later write would bring its document back. Loading writes too, when it takes up edits.
-    await Promise.allSettled([this.#loading, ...[...this.flushes].map((flush) => flush())]);
+    await Promise.allSettled([this.#loading, ...this.flush()]);
     await clearDeviceReplica(replica, () => false);
     for (const key of [...notes.keys()]) if (key.includes(replica.space)) notes.set(key, undefined);
   }
@@ -210,22 +215,15 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
 
   /** The reason why the sync has not come to its end. */
   syncError(): Error {
-    const {
-      delayed: [edit],
-      reason,
-      state,
-    } = this.status();
+    const { delayed, reason, state } = this.status();
+    const [edit] = delayed;
     const { error, status } = this.#loopStatus;
     if (this.link.replica.lost) return this.link.replica.lost;
     if (status) return new RequestError(status, error!, reason!, 'unknown');
     if (state === 'full') return new StorageFullError();
     if (!edit || state === 'offline') return new NoAnswerError(reason, 'unknown');
-    return new RequestError(
-      edit.error === 'quota_exceeded' ? 507 : 500,
-      edit.error,
-      `"${edit.id}": ${edit.reason}`,
-      'unknown',
-    );
+    const editStatus = edit.error === 'quota_exceeded' ? 507 : 500;
+    return new RequestError(editStatus, edit.error, `"${edit.id}": ${edit.reason}`, 'unknown');
   }
 
   status(): SyncStatus<Body> {

@@ -137,7 +137,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
   async clearDatabase(name: string, kept: Kept): Promise<boolean> {
     const replica = this.#replicaOf(name);
     // A draft that cannot be saved is in the journal.
-    await Promise.allSettled([...(this.#opened(name)?.flushes ?? [])].map((flush) => flush()));
+    await Promise.allSettled(this.#opened(name)?.flush() ?? []);
     await replayJournaledDraftSaves(replica);
     let hasCleared = false;
     await replica.change(({ entries, facts }) => {

@@ -33,13 +33,7 @@ export async function clearDeviceReplica(replica: DeviceReplica, isKept = hasOnl
 }
 
 /** Gives a person the edits that were made while nobody was signed in. After an interruption it can run again. */
-export async function transferAnonymousEdits({
-  from,
-  to,
-}: {
-  readonly from: DeviceReplica;
-  readonly to: DeviceReplica;
-}): Promise<void> {
+export async function transferAnonymousEdits({ from, to }: Record<'from' | 'to', DeviceReplica>): Promise<void> {
   await from.catchUp();
   const entries = from.pending().filter(hasOnlyCopyOfEdit);
   for (const hash of new Set(entries.flatMap(attachmentHashesOf))) {

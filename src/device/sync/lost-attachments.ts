@@ -6,7 +6,7 @@
  */
 
 import { undefinedIfNotFound } from '../../client/client-errors.ts';
-import type { DeviceDocumentEntry, DeviceWriteContext } from '../core/document-entry.ts';
+import type { DeviceDocumentEntry, DeviceEntryChange } from '../core/document-entry.ts';
 import { applyPushRefusal, type PushOffer, type PushRefusal } from '../core/push-offers.ts';
 import { retryRefusedVersion } from '../core/retry-refused.ts';
 import { loadAttachmentContent } from './attachment-contents.ts';
@@ -18,7 +18,7 @@ export async function recoverFromLostAttachments(
   url: string,
   offer: PushOffer,
   refusal: PushRefusal,
-): Promise<(entry: DeviceDocumentEntry, context: DeviceWriteContext) => DeviceDocumentEntry> {
+): Promise<DeviceEntryChange> {
   const { nodes, path, replica, signal } = link;
   const { id, revisions, unsent } = offer;
   const lost = new Set<string>();
@@ -41,12 +41,8 @@ export async function recoverFromLostAttachments(
         ? { ...version, attachments: version.attachments?.filter(({ blob }) => !lost.has(blob)) }
         : version,
     );
-    return (isGone ? offered : []).reduce<DeviceDocumentEntry>(
-      (next, { rev }) => retryRefusedVersion(next, rev, context),
-      {
-        ...entry,
-        refused,
-      },
-    );
+    let next: DeviceDocumentEntry = { ...entry, refused };
+    for (const { rev } of isGone ? offered : []) next = retryRefusedVersion(next, rev, context);
+    return next;
   };
 }

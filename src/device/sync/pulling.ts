@@ -73,12 +73,8 @@ async function store(
     const { instance, isTimed, rule } = opening!;
     const pulled = { ...opening!, ...checkpoint!, ...progress, asked, documents: arrived.splice(0, checkpointedCount) };
     let fits = false;
-    [opening, checkpoint, asked, length] = [
-      { instance, isTimed, rule, anew: false },
-      undefined,
-      asked - checkpointedCount,
-      0,
-    ];
+    opening = { instance, isTimed, rule, anew: false };
+    [checkpoint, asked, length] = [undefined, asked - checkpointedCount, 0];
     await replica.change((pages) => {
       fits = pages.facts.position === position && !signal.aborted;
       return fits

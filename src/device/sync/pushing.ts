@@ -3,6 +3,7 @@
 import { hasHttpStatus, isTransientError, RequestError } from '../../client/client-errors.ts';
 import {
   type DeviceDocumentEntry,
+  type DeviceEntryChange,
   type DeviceWriteContext,
   neverAcknowledgedRevisions,
 } from '../core/document-entry.ts';
@@ -140,10 +141,7 @@ export class UnsentEditPusher {
     const { onDemand, replica } = this.#link;
     const failed = new Map(rows.map((row) => [row.id, row]));
     const anonymousRefusal = replica.options.user === undefined && rows.find(({ error }) => error === 'unauthorized');
-    const steps = new Map<
-      PushOffer,
-      (entry: DeviceDocumentEntry, context: DeviceWriteContext) => DeviceDocumentEntry
-    >();
+    const steps = new Map<PushOffer, DeviceEntryChange>();
     for (const offer of offers) {
       const row = failed.get(offer.id);
       outbox.delays.delete(offer.id);
@@ -155,10 +153,8 @@ export class UnsentEditPusher {
       else if (!anonymousRefusal || row.error !== 'unauthorized')
         steps.set(offer, (entry) => applyPushRefusal(entry, offer, row));
     }
-    receipts.add(
-      offers.filter(({ id }) => !failed.has(id)),
-      Date.now(),
-    );
+    const acknowledged = offers.filter(({ id }) => !failed.has(id));
+    receipts.add(acknowledged, Date.now());
     const answer: Decide = (pages, context) => ({
       entries: [...steps].map(([{ id }, step]) => step(pages.entry(id), context)),
       facts: syncMetadataAfterPush(pages),
@@ -190,23 +186,12 @@ async function send(
   } catch (error) {
     if (!hasHttpStatus(error, 400, 413)) throw error;
     if (offers.length === 1)
-      return [
-        {
-          id: offers[0]!.id,
-          error: error.status === 413 ? 'too_large' : 'bad_request',
-          reason: error.reason,
-        },
-      ];
+      return [{ id: offers[0]!.id, error: error.status === 413 ? 'too_large' : 'bad_request', reason: error.reason }];
     for (const offer of offers) failed.push(...(await send(link, url, [offer], withAllContents)));
     return failed;
   }
   const missingStubIds = new Set(failed.filter(({ error }) => error === 'missing_stub').map(({ id }) => id));
   if (withAllContents || missingStubIds.size === 0) return failed;
-  const again = await send(
-    link,
-    url,
-    offers.filter(({ id }) => missingStubIds.has(id)),
-    true,
-  );
-  return [...failed.filter(({ id }) => !missingStubIds.has(id)), ...again];
+  const again = offers.filter(({ id }) => missingStubIds.has(id));
+  return [...failed.filter(({ id }) => !missingStubIds.has(id)), ...(await send(link, url, again, true))];
 }
