@@ -110,13 +110,7 @@ export class ClientCallExecutor {
   }
 
   async strategyOf(database: string, call: Call): Promise<string> {
-    const request = {
-      ...call,
-      database,
-      path: '/_replication',
-      query: { consistency: 'eventual' },
-      mayBeOld: true,
-    };
+    const request = { ...call, database, path: '/_replication', query: { consistency: 'eventual' }, mayBeOld: true };
     return (await this.json<{ strategy: string }>(request)).strategy;
   }
 

@@ -147,14 +147,7 @@ export class TercetClient {
     const { deadlineMs, ifAbsent, signal, ...settings } = options;
     const body = databaseCreationBody(settings);
     try {
-      await this.#calls.json({
-        method: 'PUT',
-        database: name,
-        body,
-        deadlineMs,
-        signal,
-        write: 'idempotent',
-      });
+      await this.#calls.json({ method: 'PUT', database: name, body, deadlineMs, signal, write: 'idempotent' });
     } catch (error) {
       if (!ifAbsent || !hasHttpStatus(error, 412)) throw error;
     }

@@ -341,9 +341,7 @@ export class DatabaseClient<Body extends object> {
     checkCallOptions(options, 'range onProgress');
     const { calls, database } = this.#target;
     const { range } = options;
-    const headers = range && {
-      range: `bytes=${range.start}-${range.end === undefined ? '' : range.end - 1}`,
-    };
+    const headers = range && { range: `bytes=${range.start}-${range.end === undefined ? '' : range.end - 1}` };
     const request = { ...options, database, path: `/${attachmentUrlPath(id, name)}`, headers, isLong: true };
     const reading = calls.readFull(request, async (chunks, response) => {
       const blob = await readAttachmentDownload(chunks, response, options);

@@ -13,14 +13,7 @@ const unconfirmedMs = 2_000;
 
 export function createJsonRequester(calls: ClientCallExecutor): JsonRequester {
   return (method, path, { deadlineMs, signal }, body) =>
-    calls.json({
-      deadlineMs,
-      signal,
-      method,
-      path,
-      body,
-      write: method === 'GET' ? undefined : 'idempotent',
-    });
+    calls.json({ deadlineMs, signal, method, path, body, write: method === 'GET' ? undefined : 'idempotent' });
 }
 
 export async function* followSharedDatabases(

@@ -30,9 +30,6 @@ export async function waitForStrategySwitch(
     unknownAnswers = present?.id === id ? 0 : unknownAnswers + 1;
     if (present?.id === id) onProgress?.(present);
     if (unknownAnswers > unknownAnswersMax)
-      return {
-        kind: 'unknown',
-        reason: `The node knows nothing of the switch. The database is ${strategy}.`,
-      };
+      return { kind: 'unknown', reason: `The node knows nothing of the switch. The database is ${strategy}.` };
   }
 }

@@ -420,11 +420,7 @@ export class LiveDocument {
     if (clock.monotonic() - this.#versionAtMs < limits.versionMs && !this.#lacksVersion) return;
     this.#versionAtMs = clock.monotonic();
     const user = parseOnBehalfOfHeader(this.#author)?.name;
-    const version = {
-      client: this.#versionAuthor,
-      timeMs: clock.now(),
-      by: user === undefined ? [] : [user],
-    };
+    const version = { client: this.#versionAuthor, timeMs: clock.now(), by: user === undefined ? [] : [user] };
     let named = this.#edits;
     const own = await this.#applyJobEdits('computeHistoryVersionEdits', (liveState) => {
       named = this.#edits;

@@ -73,10 +73,7 @@ export function replicaChangeFromPull(
     position === facts.position && rule === facts.rule && isTimed === facts.isTimed && facts.takenFrom === undefined;
   if (changed.size === 0 && isSame) return undefined;
   const progress = end === 'all' ? { isFilled: true, refillsFrom: undefined, takenFrom: undefined } : { refillsFrom };
-  return {
-    entries: [...changed.values()],
-    facts: { instance, isTimed, position, rule, comparison, ...progress },
-  };
+  return { entries: [...changed.values()], facts: { instance, isTimed, position, rule, comparison, ...progress } };
 }
 
 export function syncMetadataAfterPush({ facts }: PagedReplicaState): Partial<DeviceSyncMetadata> {

@@ -47,11 +47,7 @@ export interface SyncScheduleStep {
   readonly wakeAfterMs?: number | undefined;
 }
 
-export const initialSyncSchedule: SyncSchedule = {
-  pull: { isDue: true },
-  push: { isDue: true },
-  failures: 0,
-};
+export const initialSyncSchedule: SyncSchedule = { pull: { isDue: true }, push: { isDue: true }, failures: 0 };
 
 const pauseMsMin = 25;
 const pauseMsMax = 5_000;

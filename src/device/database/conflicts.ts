@@ -31,11 +31,7 @@ function conflictOf<Body>(database: OpenDeviceDatabase<Body>, entry: DeviceDocum
     id,
     sides: sides.map((side) => {
       const { ms, node, rev, user } = side;
-      const origin = {
-        ...(node && { node }),
-        ...(user && { user }),
-        ...(ms && { time: new Date(ms).toISOString() }),
-      };
+      const origin = { ...(node && { node }), ...(user && { user }), ...(ms && { time: new Date(ms).toISOString() }) };
       return { rev, document: database.documentOf(id, side), ...origin };
     }),
     ancestor: base && database.documentOf(id, base),

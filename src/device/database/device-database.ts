@@ -159,12 +159,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenDeviceDa
         .filter(hasUnsentRevisions)
         .map((entry) => {
           const { deleted, revision: rev } = parseRevisionHistory(entry.history).leaves[0]!;
-          return database.editOf(entry.id, {
-            rev,
-            body: '{}',
-            ...findDocumentVersion(entry, rev),
-            deleted,
-          });
+          return database.editOf(entry.id, { rev, body: '{}', ...findDocumentVersion(entry, rev), deleted });
         });
     },
 
@@ -201,10 +196,7 @@ async function fetchWritePermission({ nodes, path, replica }: DeviceSyncLink, do
   let reason = storage.notes.get(key);
   try {
     const body = { user, doc: { ...doc, _attachments: undefined } };
-    ({ reason } = await nodes.json<{ reason?: string }>(`${path}/_may_write`, {
-      body,
-      silenceMs: permissionMs,
-    }));
+    ({ reason } = await nodes.json<{ reason?: string }>(`${path}/_may_write`, { body, silenceMs: permissionMs }));
   } catch (error) {
     if (hasHttpStatus(error, 403)) ({ reason } = error);
     // Edits can wait for a network, for a sign-in, and for the database.

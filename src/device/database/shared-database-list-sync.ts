@@ -31,10 +31,7 @@ import type { DeviceComponents, OpenDeviceDatabase } from './open-device-databas
 import { claimAnonymousDatabase, createDatabaseIfPending } from './pending-databases.ts';
 
 const removal = { error: 'forbidden', reason: 'You were removed from this database, or it was deleted.' };
-const loss = {
-  error: 'lost',
-  reason: 'The nodes went back to a time at which you did not have this database.',
-};
+const loss = { error: 'lost', reason: 'The nodes went back to a time at which you did not have this database.' };
 
 /** The part of a database that stays among the refused versions. */
 type Kept = 'nothing' | 'edits' | 'documents';

@@ -27,13 +27,7 @@ export function createBrowserStorage(name: string): DeviceStorage {
         for (const number of removed) store.delete([space, number]);
         for (const page of added) store.put(page, [space, page.number]);
       };
-      await run({
-        store: 'pages',
-        access,
-        limit,
-        range: ranges.bound([space, from], [space, afterAll]),
-        write,
-      });
+      await run({ store: 'pages', access, limit, range: ranges.bound([space, from], [space, afterAll]), write });
     },
     async files(space, hash) {
       const range = ranges.bound([space, hash ?? ''], [space, hash ?? afterAll]);

@@ -120,9 +120,7 @@ function transact<Value>(
     const begin = (connection: IndexedDbConnection) => {
       if (frozen || ticksLeft <= 0) return resolve(undefined);
       const durability = access === 'durable' ? 'strict' : 'relaxed';
-      transaction = connection.transaction(store, access === 'read' ? 'readonly' : 'readwrite', {
-        durability,
-      });
+      transaction = connection.transaction(store, access === 'read' ? 'readonly' : 'readwrite', { durability });
       running.set(transaction, fail);
       const records = transaction.objectStore(store);
       const request = records.getAll<Value>(range, limit);

@@ -38,10 +38,7 @@ export async function readOrUpdateSharedListing(
     changed = decide?.(listing);
     if (!changed) return;
     listing = { ...listing, ...more, turn: listing.turn + 1, rights: { ...listing.rights, ...changed } };
-    return {
-      added: [{ number: 0, epoch: '', facts: { sequence: 0 }, text: JSON.stringify(listing) }],
-      removed: [0],
-    };
+    return { added: [{ number: 0, epoch: '', facts: { sequence: 0 }, text: JSON.stringify(listing) }], removed: [0] };
   });
   if (changed) onWritten(space);
   return listing;
