@@ -9,8 +9,8 @@
 import type { RequestError } from './client-errors.ts';
 
 export interface AccountTransport {
-  /** The `authorization` for a name and password. */
-  basicAuthorization(name: string, password: string): string;
+  /** The `authorization` of Basic authentication. */
+  basic(name: string, password: string): string;
   /** The credentials with which the caller signs its requests. They get a new password. */
   readonly credentials?: { readonly name: string; password: string } | undefined;
   /** Reads a document of `_users`, or writes `body` there. `authorization` replaces the caller's credentials and cookie. */
@@ -54,8 +54,7 @@ async function updateUserDocument(
   change: (user: { _rev: string }) => object,
   isDone: () => Promise<boolean>,
 ): Promise<void> {
-  const request = (body?: object) =>
-    transport.request(userDocumentPath(name), transport.basicAuthorization(name, password), body);
+  const request = (body?: object) => transport.request(userDocumentPath(name), transport.basic(name, password), body);
   const body = change(await request());
   try {
     // Only a node that demands `old_password` gets it, because CouchDB would store it.
@@ -70,7 +69,7 @@ async function updateUserDocument(
 /** Whether the password opens the account. It is asked after a write with an unknown outcome, which a failure leaves unknown. */
 async function isPasswordValid(transport: AccountTransport, name: string, password: string): Promise<boolean> {
   try {
-    return Boolean(await transport.request(userDocumentPath(name), transport.basicAuthorization(name, password)));
+    return Boolean(await transport.request(userDocumentPath(name), transport.basic(name, password)));
   } catch (error) {
     if (isRefusal(error) && error.status === 401) return false;
     throw Object.assign(error as Error, { writeOutcome: 'unknown' });

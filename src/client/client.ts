@@ -283,7 +283,7 @@ export class TercetClient {
     checkCallOptions(call);
     const left = this.#calls.startDeadline(call);
     return {
-      basicAuthorization,
+      basic: basicAuthorization,
       credentials: this.#calls.options.credentials,
       request: (path, authorization, body) =>
         this.#calls.json({

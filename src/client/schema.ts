@@ -8,9 +8,9 @@ import type { Schema, SchemaResult } from './client-types.ts';
  * that a newer app has written. Only an asynchronous schema gives a promise.
  * @throws SchemaError
  */
-export function checkBySchema(schema: Schema<unknown> | undefined, document: object): Promise<void> | void {
+export function checkBySchema(schema: Schema<unknown>, document: object): Promise<void> | void {
   const { _deleted, _id } = document as { _deleted?: boolean; _id?: string };
-  if (!schema || _deleted || /^_(design|local)\//.test(_id!)) return;
+  if (_deleted || /^_(design|local)\//.test(_id!)) return;
   const body = Object.entries(document).filter(([name]) => name[0] !== '_');
   const result = schema['~standard'].validate(Object.fromEntries(body));
   return result instanceof Promise ? result.then(throwIfIssues) : throwIfIssues(result);

@@ -16,19 +16,14 @@ const lengthBytes = 8;
 export const portableDigest128: DigestFunction = (bytes, behind) => sha256Hex(bytes, behind).slice(0, 32);
 
 export function sha256Hex(bytes: Uint8Array, behind: Uint8Array = new Uint8Array()): string {
-  return sha256Words(withPadding(bytes, behind))
-    .map((word) => (word >>> 0).toString(16).padStart(8, '0'))
-    .join('');
-}
-
-function sha256Words(padded: DataView): number[] {
+  const padded = withPadding(bytes, behind);
   const schedule = new Int32Array(64);
   let state = initialState;
   for (let start = 0; start < padded.byteLength; start += blockBytes) {
     for (let t = 0; t < 16; t++) schedule[t] = padded.getInt32(start + 4 * t);
     state = afterBlock(state, schedule);
   }
-  return state;
+  return state.map((word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
 }
 
 /** A one bit, zeros, and the length in bits, up to whole blocks (§5.1.1). */
@@ -76,7 +71,7 @@ function rotated(word: number, bits: number): number {
 }
 
 function fractionalBits(value: number): number {
-  return Math.floor((value - Math.floor(value)) * 2 ** 32) | 0;
+  return ((value % 1) * 2 ** 32) | 0;
 }
 
 function primes(count: number): number[] {

@@ -13,12 +13,12 @@ import { recoverFromLostAttachments } from './sync/lost-attachments.ts';
 // biome-ignore lint/performance/noBarrelFile: see above.
 export { openDevice } from './device.ts';
 
-export const lazyDeviceCode: LazyDeviceCode = {
+export const onDemand: LazyDeviceCode = {
   adopt: importForeignRevisions,
   changes: followDeviceChanges,
   conflicts: followDeviceConflicts,
   query: compileDeviceQuery,
   retry: retryRefusedVersion,
   Sharing: DeviceDatabaseSharing,
-  missingStub: recoverFromLostAttachments,
+  missing_stub: recoverFromLostAttachments,
 };

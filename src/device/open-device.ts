@@ -33,7 +33,7 @@ const pendingSignOutKey = 'leaving';
 const sessionMs = 3_000;
 /** These calls are rare and need a network, so a page loads them on demand. */
 const accounts = () => import('../client/accounts.ts');
-const onDemand = async () => (await import('./on-demand.ts')).lazyDeviceCode;
+const onDemand = async () => (await import('./on-demand.ts')).onDemand;
 
 export class BrowserDevice extends ChangeEmitter implements Device {
   readonly key = randomHex();
@@ -67,7 +67,7 @@ export class BrowserDevice extends ChangeEmitter implements Device {
     const opened = this.#opened;
     this.#components = { ...options, storage, nodes, tabs, opened, onFault, onWritten, onDemand, sharing };
     this.#accountTransport = {
-      basicAuthorization,
+      basic: basicAuthorization,
       credentials: options.credentials,
       request: (path, authorization, body) =>
         nodes.json(`/_users${path}`, { authorization, ...(body && { method: 'PUT', body }) }),
@@ -226,8 +226,8 @@ export class BrowserDevice extends ChangeEmitter implements Device {
 
   /** A draft that cannot be saved is in the journal. */
   #flush(): Promise<unknown> {
-    const flushing = [...this.#opened.keys()].flatMap((database) => database.flush());
-    return Promise.all(flushing.map((each) => each.catch(this.#components.onFault)));
+    const flushes = [...this.#opened.keys()].flatMap(({ flushes }) => [...flushes]);
+    return Promise.all(flushes.map((flush) => flush().catch(this.#components.onFault)));
   }
 
   #endSession(): void {

@@ -87,7 +87,7 @@ function applyEvent(schedule: SyncSchedule, event: SyncScheduleEvent): SyncSched
       const lane = failure ? { isDue: true, isResting: true, failure } : { isDue: schedule[last].isDue };
       const next = { ...schedule, running: undefined, last, [last]: lane };
       const earlier = event.hasProgressed || !syncFailureOf(next) ? 0 : schedule.failures;
-      return { ...next, failures: earlier + Number(Boolean(failure)) };
+      return { ...next, failures: failure ? earlier + 1 : earlier };
     }
   }
 }

@@ -32,7 +32,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenDeviceDa
     browserGlobals.navigator?.storage?.persist?.().catch(database.link.replica.options.onFault);
   });
 
-  const flush = () => Promise.all(database.flush());
+  const flush = () => Promise.all([...database.flushes].map((flush) => flush()));
 
   /** The replica, with the saves of open drafts and the writes of other tabs. */
   async function upToDate() {

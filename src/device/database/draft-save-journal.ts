@@ -13,9 +13,10 @@ export function journalDraftSaves({ options, space }: DeviceReplica, draft: stri
 
 /** The saves of each draft, with a function that removes them from the journal unless they have changed. */
 export function* readJournaledDraftSaves(replica: DeviceReplica): Iterable<readonly [DraftSave[], () => void]> {
-  const { notes } = replica.options.storage;
+  const { options, space } = replica;
+  const { notes } = options.storage;
   for (const key of [...notes.keys()]) {
-    const text = key.startsWith(`saves ${replica.space}`) && notes.get(key);
+    const text = key.startsWith(`saves ${space}`) && notes.get(key);
     if (text) yield [JSON.parse(text), () => notes.get(key) === text && notes.set(key, undefined)];
   }
 }

@@ -138,11 +138,6 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
     this.close();
   }
 
-  /** Calls each of {@link flushes}. */
-  flush(): Promise<unknown>[] {
-    return [...this.flushes].map((flush) => flush());
-  }
-
   /** @throws RequestError 400 `closed` */
   checkUsable(): void {
     if (this.#isDisposed) throw invalidCallError('The database is closed.', 'closed');
@@ -154,7 +149,7 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
     const { notes } = this.#components.storage;
     this.dispose();
     // A later write would bring its document back. Loading writes too, when it takes up edits.
-    await Promise.allSettled([this.#loading, ...this.flush()]);
+    await Promise.allSettled([this.#loading, ...[...this.flushes].map((flush) => flush())]);
     await clearDeviceReplica(replica, () => false);
     for (const key of [...notes.keys()]) if (key.includes(replica.space)) notes.set(key, undefined);
   }
@@ -272,7 +267,7 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
     // The nodes get such a database only at a sign-in, and under another name.
     if (parseSharedDatabaseName(this.name)?.creator === anonymousCreatorHash)
       return this.#setLoopStatus(notSignedInFailure);
-    const syncing = tabs.runInOneTab({
+    const syncing = tabs.elect({
       space: replica.space,
       signal: link.signal,
       isAble: () => !replica.lost,

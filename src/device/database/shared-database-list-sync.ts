@@ -71,7 +71,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
       this.requestRefresh();
     };
     tabs
-      .runInOneTab({ space: sharedListingStorageKey(this.user), signal, isAble: () => true, onStatus() {}, work })
+      .elect({ space: sharedListingStorageKey(this.user), signal, isAble: () => true, onStatus() {}, work })
       .catch(onFault);
     void this.#follow();
   }
@@ -134,7 +134,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
   async clearDatabase(name: string, kept: Kept): Promise<boolean> {
     const replica = this.#replicaOf(name);
     // A draft that cannot be saved is in the journal.
-    await Promise.allSettled(this.#opened(name)?.flush() ?? []);
+    await Promise.allSettled([...(this.#opened(name)?.flushes ?? [])].map((flush) => flush()));
     await replayJournaledDraftSaves(replica);
     let hasCleared = false;
     await replica.change(({ entries, facts }) => {

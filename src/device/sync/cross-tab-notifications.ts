@@ -6,7 +6,7 @@ import { CrossTabConnection } from '../../client/cross-tab-connection.ts';
 const connectionsByStream = new WeakMap<ChangeNotificationStream, Map<string, CrossTabConnection>>();
 
 /** The connection of this name. It waits through `notifications` while this tab holds it. */
-export function getCrossTabConnection(notifications: ChangeNotificationStream, name: string): CrossTabConnection {
+export function tabConnectionOf(notifications: ChangeNotificationStream, name: string): CrossTabConnection {
   const connections = connectionsByStream.get(notifications) ?? new Map<string, CrossTabConnection>();
   const connection = connections.get(name) ?? new CrossTabConnection(name, notifications);
   connectionsByStream.set(notifications, connections.set(name, connection));

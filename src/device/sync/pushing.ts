@@ -149,7 +149,7 @@ export class UnsentEditPusher {
       const code = row?.error === 'missing_stub' && (await onDemand().catch(replica.options.onFault));
       if (!row) steps.set(offer, (entry) => applyPushAcknowledgement(entry, offer));
       else if (!permanentErrors.test(row.error)) outbox.failed([offer], row, false);
-      else if (code) steps.set(offer, await code.missingStub(this.#link, url, offer, row));
+      else if (code) steps.set(offer, await code.missing_stub(this.#link, url, offer, row));
       else if (!anonymousRefusal || row.error !== 'unauthorized')
         steps.set(offer, (entry) => applyPushRefusal(entry, offer, row));
     }
@@ -192,6 +192,7 @@ async function send(
   }
   const missingStubIds = new Set(failed.filter(({ error }) => error === 'missing_stub').map(({ id }) => id));
   if (withAllContents || missingStubIds.size === 0) return failed;
-  const again = offers.filter(({ id }) => missingStubIds.has(id));
-  return [...failed.filter(({ id }) => !missingStubIds.has(id)), ...(await send(link, url, again, true))];
+  const incomplete = offers.filter(({ id }) => missingStubIds.has(id));
+  const again = await send(link, url, incomplete, true);
+  return [...failed.filter(({ id }) => !missingStubIds.has(id)), ...again];
 }

@@ -16,6 +16,7 @@ export interface DeviceSyncLink extends Pick<DatabaseOptions<unknown>, 'attachme
   readonly onDemand: () => Promise<LazySyncCode>;
 }
 
+/** The key is the error of a node that calls for the code. */
 export interface LazySyncCode {
-  readonly missingStub: typeof recoverFromLostAttachments;
+  readonly missing_stub: typeof recoverFromLostAttachments;
 }

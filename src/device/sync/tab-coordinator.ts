@@ -60,7 +60,7 @@ export class BrowserTabCoordinator extends ChangeEmitter<Message> {
     this.#channel = undefined;
   }
 
-  async runInOneTab(task: SingleTabTask): Promise<void> {
+  async elect(task: SingleTabTask): Promise<void> {
     if (!this.#channel) return task.work(task.signal, task.onStatus);
     const locks = browserGlobals.navigator?.locks;
     let away: Promise<void> | undefined;
