@@ -1,4 +1,7 @@
-/** The parts that a database is built from, and its callbacks. */
+/**
+ * The dependencies and callbacks of one open database: store, key layout, clock, validation, quota, write routing.
+ * databases.ts fills them in when it opens a database, and `Database` hands them to its parts.
+ */
 
 import type { DigestFunction } from '../document/graph/revision.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
@@ -26,7 +29,7 @@ export interface DatabaseContext {
   readonly node: string;
   /** Present for a leaderless database. */
   readonly leaderless?: LeaderlessReplicaOptions | undefined;
-  /** Returns the way of writes when the database does not write directly into its store. */
+  /** Returns the write path when the database does not write directly into its store. */
   readonly routeWrites?: ((database: Database, local: DatabaseWritePath) => DatabaseWritePath) | undefined;
   /** Asks functions that decide on writes. When it is absent, writes that need a decision fail with `not_implemented`. */
   readonly runValidation?: ValidationFunctionRunner | undefined;
@@ -35,14 +38,13 @@ export interface DatabaseContext {
   readonly isBootstrapping?: (database: string) => boolean;
   /** Absent: the database may have any size. */
   readonly sizes?: StorageQuotaRules | undefined;
-  /** See BlobStoreContext. */
+  /** Whether writes come from a replicated log. */
   readonly isLogged?: boolean;
-  /** Whether the log is that of a region: other regions write, too, so revisions have stamps and conflicts are settled. */
+  /** Whether the log is that of a region: other regions write, too, so revisions have stamps and conflicts are resolved. */
   readonly isOfRegion?: boolean;
   /** The records are a copy that another part writes, so no work in the background may change them. */
   readonly isCopy?: boolean;
   /** Called after every commit, with whether it added to the changes feed. */
   readonly onCommit: (hasChanges: boolean) => void;
-  /** Called with the cause when background work fails. */
   readonly onBackgroundFailure: (work: string, cause: unknown) => void;
 }

@@ -1,6 +1,7 @@
 /**
- * One replica of one database, as HTTP, the strategies and the indexes use it. It holds the committed counters and settings, joins the
- * parts that do the work, and tells them of each batch that is stored. open-database.ts makes it.
+ * `Database`: one node's replica of one document database, through which the HTTP endpoints, the replication strategies
+ * and the indexes read and write. It holds the committed counters and settings, joins the parts that do the work, and
+ * notifies them of each batch that is stored. open-database.ts makes it.
  */
 
 import { limits } from '../config/config.ts';
@@ -92,9 +93,8 @@ import type { DatabaseWriteOptions, DatabaseWritePath } from './writing/write-pa
 export class Database {
   readonly name: string;
   readonly incarnation: string;
-  /** The parts that writes within a turn need; for strategies. */
+  /** The parts that writes within a batch need; for strategies. */
   readonly batchContext: BatchStorageContext;
-  /** The parts that only leaderless databases have. */
   readonly leaderless: LeaderlessReplicaState | undefined;
   readonly gate: StrategySwitchWriteGate;
   readonly feed: ReplicaChangesFeed;
@@ -157,7 +157,7 @@ export class Database {
     return readDocument(this.#records, id, options);
   }
 
-  /** The marks of a revision, for other replicas; see {@link keepsFieldVersions}. */
+  /** The field versions of a revision, for other replicas; see {@link keepsFieldVersions}. */
   fieldVersionsOf({ id, revision }: Pick<DocumentRevision, 'id' | 'revision'>): string | undefined {
     return fieldVersionsOfRevision(this.#context, id, revision);
   }
@@ -251,7 +251,6 @@ export class Database {
     return { purged, purgeSequence: this.#purgeToken() };
   }
 
-  /** The recorded purges, oldest first. */
   purgeRecords(): AsyncIterable<readonly PurgeRecord[]> {
     return readPurgeRecords(this.#records);
   }
@@ -359,7 +358,7 @@ export class Database {
     return this.#context.sizes?.bytesMax(this.name);
   }
 
-  // --- settings and upkeep
+  // --- settings and maintenance
 
   async info(): Promise<DatabaseInfo> {
     const fileBytes = await this.#records.store.approximateBytes(this.#context.range);
@@ -406,8 +405,7 @@ export class Database {
   }
 
   /**
-   * The number of documents with several leaves that are not deleted; undefined while a database of an earlier build is
-   * being counted.
+   * The number of documents with several live leaves. Undefined while a database of an earlier build is being counted.
    */
   openConflicts(): number | undefined {
     const { areConflictsCounted, openConflicts } = this.#counters;
@@ -454,12 +452,12 @@ export class Database {
     await this.#changeSettings({ security });
   }
 
-  /** Whether the database went on without its earlier documents, because all copies were lost. A switch copies this note too. */
+  /** Whether the database went on without its earlier documents, because all copies were lost. A switch copies this marker too. */
   get hasLostData(): boolean {
     return this.#hasLostData;
   }
 
-  /** Resolves once the note is durable. It stays until the database is deleted. */
+  /** Resolves once the marker is durable. It stays until the database is deleted. */
   async recordLostData(): Promise<void> {
     const key = this.#context.keys.single(databaseKeyKinds.lostData);
     await this.submit((batch) => batch.add({ kind: 'put', key, value: new Uint8Array(0) }));
@@ -491,7 +489,7 @@ export class Database {
     return conflictResolverOfSettings(this.#applySettings);
   }
 
-  /** Whether a rule merges the conflicts, so that revisions have marks; see storage/stored-field-versions.ts. */
+  /** Whether a rule merges the conflicts, so that revisions have field versions; see storage/stored-field-versions.ts. */
   get keepsFieldVersions(): boolean {
     return this.#policySelector.needsFieldVersions || this.#counters.hasMarks === true;
   }
@@ -571,7 +569,7 @@ export class Database {
 
   // --- for strategies
 
-  /** Runs work in one of the next turns. Resolves with its result once that is durable. */
+  /** Runs work in one of the next batches. Resolves with its result once that is durable. */
   submit<Result>(work: (batch: WriteBatch) => Result, options?: StoreCommitOptions): Promise<Result> {
     if (!this.gate.isFrozen) return this.submitPastGate(work, options);
     return this.gate.opened().then(() => this.submit(work, options));
@@ -583,7 +581,7 @@ export class Database {
     return this.#writer.submit(work, options);
   }
 
-  /** Runs work in a turn that is thrown away, to find out what these writes would do now. */
+  /** Runs work in a batch that is thrown away, to find out what these writes would do now. */
   preview<Result>(work: (batch: WriteBatch) => Result): Result {
     this.mustExist();
     return work(this.#begin());
@@ -612,7 +610,6 @@ export class Database {
     return this.#compactor;
   }
 
-  /** Repairs data that the disk lost. */
   get repairer(): ReplicaRepairer {
     this.#repairer ??= new ReplicaRepairer(this.#context, this);
     return this.#repairer;
@@ -666,9 +663,9 @@ export class Database {
   }
 
   /**
-   * The replicas of a region get settings by the log of the cluster, and writes by their own. With another length of histories one
-   * replica would know a revision that is news to another, and they would count apart. So a write in the region's log names any other
-   * limit than the default.
+   * The replicas of a region get settings by the log of the cluster, and writes by their own. With another length of
+   * histories one replica would know a revision that is new to another, and their sequences would differ. So a write in
+   * the region's log names any other limit than the default.
    */
   #adoptSettings(settings: DatabaseSettings): void {
     const { digest, isOfRegion } = this.#context;

@@ -1,4 +1,8 @@
-/** All databases of a node: their catalog, creation, deletion, and listeners for changes. */
+/**
+ * The catalog of all databases on one node. It opens, creates, replaces and deletes them, and notifies listeners of
+ * their changes. The node makes one, and HTTP, the cluster's log and the replication strategies get each `Database`
+ * from it.
+ */
 
 import { limits } from '../config/config.ts';
 import { isLogReplicated } from '../config/strategies.ts';
@@ -75,7 +79,7 @@ interface Replacement {
   readonly refusal?: TercetError;
 }
 
-/** Returns a database's way of writes. `local` writes directly into the store. */
+/** Returns a database's write path. `local` writes directly into the store. */
 export type WritePathFactory = (
   database: Database,
   replication: DatabaseReplicationConfig,
@@ -186,7 +190,7 @@ export class Databases {
     return this.#isExchanging;
   }
 
-  /** The names of the databases that have to be fetched whole; see Database.needsBootstrap. */
+  /** The names of the databases that have to be fetched in full; see Database.needsBootstrap. */
   get namesNeedingBootstrap(): ReadonlySet<string> {
     return this.#needingBootstrap;
   }
@@ -227,7 +231,8 @@ export class Databases {
 
   /**
    * Deletes a database that only this node has. The name is free at once, and the space is freed in the background. The
-   * check for the group's databases runs in turn, because the group may be creating one with this name now.
+   * check for the group's databases runs after earlier creations, because the group may be creating one with this name
+   * now.
    * @throws TercetError not_found, also for a database of the group, which {@link drop} deletes
    */
   delete(name: string): Promise<void> {
@@ -389,7 +394,7 @@ export class Databases {
   async load(name: string, { number, incarnation, replication }: CatalogRecord): Promise<Database> {
     const { clock, digest, runValidation, node, onBackgroundFailure, random, store } = this.#context;
     const routeWrites = this.#routeWrites;
-    // Every member is spelled out, because V8 gives an object with spread members a description of its own in memory.
+    // Every field is spelled out, because V8 gives an object with spread fields a description of its own in memory.
     const database = await openDatabase({
       store,
       holds: this.#holds,

@@ -1,3 +1,8 @@
+/**
+ * Derives CouchDB's `instance_start_time` from the identity of a database, so that clients and nodes notice a database
+ * that was created anew. The HTTP layer, live editing and the cutover of a strategy switch call it.
+ */
+
 import type { DigestFunction } from '../document/graph/revision.ts';
 import type { StrategySwitchHistory } from './model.ts';
 

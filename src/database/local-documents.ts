@@ -1,6 +1,6 @@
 /**
- * Local documents (`_local/…`). They have no history and are never replicated. Replications keep their checkpoints in
- * them.
+ * Reads, writes and lists local documents (`_local/…`), for `Database` and the write paths. They have no history, and
+ * CouchDB's replication does not copy them. Replicators keep their checkpoints in them.
  */
 
 import { failure } from '../errors/errors.ts';
@@ -46,7 +46,7 @@ export function readLocalDocument({ store, keys }: LocalContext, id: string): Lo
 }
 
 /**
- * Writes a local document within a turn, or deletes it when there is no body. Returns the new revision.
+ * Writes a local document within a batch, or deletes it when there is no body. Returns the new revision.
  *
  * @throws TercetError `conflict` when `base` is not the current revision, or is impossible; `not_found` when there is
  * nothing to delete
@@ -98,7 +98,7 @@ export function previousLocalRevision(revision: string): string {
 
 const noBytes = new Uint8Array(0);
 
-/** The document with the changes of earlier work in this turn. */
+/** The document with the changes of earlier work in this batch. */
 function readInBatch(batch: WriteBatch, { keys, store }: LocalContext, id: string): LocalDocument | undefined {
   const key = keys.ofText(databaseKeyKinds.local, id);
   const pending = batch.added(key);

@@ -1,4 +1,7 @@
-/** The types with which other parts (HTTP, the replicator) call the database. */
+/**
+ * The types of the storage layer's interface: revisions, edits, queries, rows of the changes feed, replication settings
+ * and rights. HTTP, the replicator and the replication strategies use them to call `Database`.
+ */
 
 import type { ReplicationStrategyName } from '../config/strategies.ts';
 import type { AttachmentStub, RevisionPath } from '../document/document.ts';
@@ -16,7 +19,7 @@ export interface DocumentRevision {
   readonly id: string;
   readonly revision: Revision;
   readonly deleted: boolean;
-  /** A canonical JSON object without underscore members, in UTF-8. It must not be modified. */
+  /** A canonical JSON object without underscore fields, in UTF-8. It must not be modified. */
   readonly body: Uint8Array;
   readonly attachments: readonly AttachmentStub[];
   /** Present when `path` was requested (`revs`). */
@@ -104,7 +107,7 @@ export interface WriteAuthor {
 
 /** A write that functions of design documents may refuse; see write-validator.ts. */
 export interface ValidatableWrite {
-  /** Undefined when the node itself brings the write: it was judged where it was first written. */
+  /** Undefined when the node itself brings the write: it was validated where it was first written. */
   readonly author?: WriteAuthor | undefined;
   /** The functions that passed the write. Undefined when no function had to. */
   readonly passed?: ValidationFunctions | undefined;
@@ -133,16 +136,15 @@ export interface DocumentEdit extends ValidatableWrite {
   /** The name of the user who writes. */
   readonly user?: string | undefined;
   /**
-   * Settles a conflict: all live leaves that the writer has seen, of which `base` is the best. The edit replaces them
+   * Resolves a conflict: all live leaves that the writer has seen, of which `base` is the best. The edit replaces them
    * all. It is refused as a conflict when there is another live leaf.
    */
   readonly sides?: readonly Revision[] | undefined;
   /**
-   * A key from a client that may send the edit again. Equal edits with the same key are done once; see
-   * edited-revision.ts.
+   * A key from a client that may send the edit again. Equal edits with one key are done once; see edited-revision.ts.
    */
   readonly idempotencyKey?: string | undefined;
-  /** Set by the database, which writes the edit again when its turn has left the state of its text to a thread. */
+  /** Set by the database, which writes the edit again when its batch has left the state of its text to a thread. */
   readonly states?: CrdtStatePreparer | undefined;
 }
 
@@ -150,10 +152,7 @@ export type EditOutcome =
   | { readonly kind: 'written'; readonly id: string; readonly revision: Revision }
   | { readonly kind: 'failed'; readonly id: string; readonly error: TercetError };
 
-/**
- * A revision that was made elsewhere (`new_edits: false`). It is joined into the graph unchanged, and is never a
- * conflict.
- */
+/** A revision that was made elsewhere (`new_edits: false`). It joins the graph unchanged, and is never a conflict. */
 export interface ReplicatedRevision extends ValidatableWrite {
   readonly id: string;
   readonly revision: Revision;
@@ -166,7 +165,7 @@ export interface ReplicatedRevision extends ValidatableWrite {
   readonly parents?: readonly Revision[] | undefined;
   /** The time and the author of the revision, if known. When two stamps of one revision meet, the lower one is kept. */
   readonly stamp?: HlcStamp | undefined;
-  /** See storage/stored-field-versions.ts. */
+  /** The field versions (storage/stored-field-versions.ts). The key is part of stored and sent formats. */
   readonly marks?: string | undefined;
   /**
    * Present when a client brings the revision, because its clock may be wrong. Without a stamp, the revision then counts
@@ -280,8 +279,8 @@ export interface AckSettings {
   /** For semi-sync: the number of followers that must have a write on disk, not counting the leader. */
   readonly followers: number | 'majority';
   /**
-   * The reaction when the policy is not met in time: continue to wait, acknowledge with a note (202), or return an error
-   * with an unknown outcome.
+   * The reaction when the policy is not met in time: continue to wait, acknowledge with a warning (202), or return an
+   * error with an unknown outcome.
    */
   readonly onTimeout: 'block' | 'degrade' | 'fail';
   readonly timeoutMs: number;
@@ -315,7 +314,7 @@ type StrategyChoice =
       readonly owners?: readonly LeaderlessReplicaOwner[];
     };
 
-/** The members that the commands of a switch add to a replication. No client requests them. */
+/** The fields that the commands of a switch add to a replication. No client requests them. */
 export interface StrategySwitchHistory {
   readonly switching?: ActiveStrategySwitch | undefined;
   readonly lastSwitch?: EndedStrategySwitch | undefined;
@@ -357,7 +356,7 @@ export interface LeaderlessReplicaOwner {
    */
   readonly disk: string;
   /**
-   * Identifies the moment at which the node replaced another owner. Until it has been filled after that moment, it does
+   * Identifies the time at which the node replaced another owner. Until it has bootstrapped after that time, it does
    * not know all documents.
    */
   readonly joined?: string;
@@ -365,7 +364,7 @@ export interface LeaderlessReplicaOwner {
   readonly replaced?: readonly string[];
 }
 
-/** The additional member of a database that the group created. */
+/** The additional field of a database that the group created. */
 export interface DatabaseCreationLogIndex {
   /** The index of the log entry that created the database. It identifies the database in the group's log. */
   readonly reference: number;
@@ -380,13 +379,12 @@ export interface ClusterDatabaseIdentity {
   readonly identity: string;
 }
 
-/** The additional member of a multi-leader database on a node whose region has a log. */
+/** The additional field of a multi-leader database on a node whose region has a log. */
 export interface RegionLogReference {
   /** Identifies the region's group, whose log carries the content here. Absent: this node writes by itself. */
   readonly region?: string;
 }
 
-/** The replication of a database. */
 export type DatabaseReplicationConfig =
   /** Only this node knows the database. A database with the same name on another node becomes a replica of it. */
   | (Extract<ReplicationStrategyChoice, { strategy: 'multi-leader' }> & {
@@ -416,7 +414,7 @@ export interface SecurityGroup {
   readonly roles: readonly string[];
 }
 
-/** Other members have no meaning for a node, but are stored. */
+/** Other fields have no meaning for a node, but are stored. */
 export interface SecurityObject {
   readonly admins: SecurityGroup;
   readonly members: SecurityGroup;

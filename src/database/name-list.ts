@@ -1,4 +1,4 @@
-/** Keeps a message readable that is about very many databases. */
+/** Shortens a long list of database names for the messages of the leaderless strategy and of a node's removal. */
 
 const namedMax = 5;
 

@@ -1,4 +1,7 @@
-/** Tells the store of a database that grows, so that it expects reads of ids that it does not have. The database calls this after each batch. */
+/**
+ * Tells the key-value store when a database gets many new documents, so that the store can prepare for lookups of ids
+ * that it does not have. `Database` calls it after each write batch.
+ */
 
 import { databaseKeyKinds } from '../store/keys.ts';
 import type { DatabaseContext } from './context.ts';

@@ -1,6 +1,7 @@
 /**
- * Opens a replica for databases.ts. It reads the parts that a database keeps in memory (settings, counters, the pending index, and the
- * sums of a leaderless database), and resumes the work that was interrupted.
+ * Opens one database from the key-value store, for the node's catalog (databases.ts). It reads the parts that stay in
+ * memory (settings, counters, validation functions, change counts, the Merkle tree), and resumes interrupted compaction
+ * and conflict resolution.
  */
 
 import { failure } from '../errors/errors.ts';

@@ -1,4 +1,7 @@
-/** The replication of a database for which the client requests none. */
+/**
+ * The replication strategy and acknowledgement policy that a database of a cluster gets when the client names none. The
+ * HTTP layer and the replicator use them when they create a database.
+ */
 
 import type { AckSettings, ReplicationStrategyChoice } from './model.ts';
 

@@ -1,7 +1,7 @@
 /**
- * The local document of `_users` with the settings that admins write over HTTP (access/dynamic-settings.ts). It outlasts its
- * database: otherwise deleting `_users` would remove admins, and bring back a password that was replaced. The batch that deletes
- * `_users` moves the document to a key of the node, and the batch that creates `_users` moves it back.
+ * Keeps the server settings that admins write over HTTP (access/dynamic-settings.ts) when their database `_users` is
+ * deleted. Otherwise the deletion would remove admins, and bring back a password that was replaced. databases.ts moves
+ * their local document to a key of the node in the batch that deletes `_users`, and back in the batch that creates it.
  */
 
 import { readUnlessDamaged } from '../store/damaged-values.ts';

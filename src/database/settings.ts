@@ -1,4 +1,7 @@
-/** Per-database settings, kept as one small JSON record. */
+/**
+ * The settings of one database (security object, revision limit, conflict rule), with their defaults and their stored
+ * JSON record. `Database` reads the record, and the write paths change it.
+ */
 
 import { limits } from '../config/config.ts';
 import { parseLosslessJson, stringifyLosslessJson } from '../document/json/lossless-json.ts';
@@ -22,7 +25,7 @@ export interface DatabaseSettings {
   readonly mergesText?: boolean | undefined;
 }
 
-/** `keep` leaves conflicts to people; the others are rules that settle them. */
+/** `keep` leaves conflicts to people; the others are rules that resolve them. */
 export type ConflictResolverSetting = 'keep' | ConflictResolverName;
 
 /** The rule for conflicts that these settings name. */

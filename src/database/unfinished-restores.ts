@@ -1,7 +1,8 @@
 /**
- * Before `tercet restore` changes anything, it writes a local document of `_users` for each of its databases, and removes it when that
- * database is complete. So status and backups know of an interrupted restore, also of a database that is in use or is missing.
- * The note of a database that is being replaced has its rights, which the deletion would lose:
+ * Tells node health, backups and access control which databases an interrupted `tercet restore` has left incomplete.
+ * Before a restore changes anything, it writes a journal entry (a local document of `_users`) for each of its
+ * databases, and removes it when that database is complete. So the entry is there also for a database that is in use or
+ * is missing. The entry of a database that is being replaced has its rights, which the deletion would lose:
  *
  *     { "_id": "_local/tercet-restoring/calendar", "security": { "members": … } }
  *
@@ -16,7 +17,7 @@ export const restoreJournalIdPrefix = '_local/tercet-restoring/';
 /** The character "0" follows "/". */
 export const restoreJournalIdRange = { startKey: restoreJournalIdPrefix, endKey: '_local/tercet-restoring0' } as const;
 
-/** The names of the databases that have a note. @throws TercetError */
+/** The names of the databases that have a journal entry. @throws TercetError */
 export async function listUnfinishedRestores(databases: Databases): Promise<ReadonlySet<string>> {
   const names = new Set<string>();
   if (!databases.has('_users')) return names;
@@ -25,7 +26,7 @@ export async function listUnfinishedRestores(databases: Databases): Promise<Read
   return names;
 }
 
-/** A restore shuts users out of a database that it creates, by a mark in `_security`. */
+/** A restore shuts users out of a database that it creates, by a flag in `_security`. */
 export function isLockedByRestore(security: SecurityObject): boolean {
   return security.tercet_restoring === true;
 }

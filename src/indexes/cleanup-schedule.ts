@@ -1,4 +1,7 @@
-/** Knows which databases may have indexes that no design document names, so that a database that nobody uses is not read. */
+/**
+ * Tells index-manager.ts which databases are due for the removal of indexes that no design document names any more. So
+ * the periodic cleanup does not read a database that nobody uses.
+ */
 
 import type { Databases } from '../database/databases.ts';
 

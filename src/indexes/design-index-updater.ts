@@ -1,6 +1,6 @@
 /**
- * Updates all indexes of a design document when a query updates one of them. CouchDB has one index for a design document, so
- * deployments ask for one view and expect the others to be ready.
+ * Updates all view indexes of a design document when a query updates one of them; index-manager.ts calls it. CouchDB
+ * has one index for a design document, so deployments ask for one view and expect the others to be ready.
  *
  * A design document has one round of updates at a time, which takes its indexes one after the other. All queries that come during
  * a round share the next one.
@@ -50,7 +50,7 @@ export class DesignDocumentIndexUpdater {
       } catch (error) {
         const code = error instanceof TercetError ? error.code : undefined;
         if (code === 'compilation_error') rounds.definitions.delete(definition);
-        // A function that failed needs changed documents first. Other trouble may pass, so the next query tries again.
+        // A function that failed needs changed documents first. Other failures may pass, so the next query tries again.
         else if (code !== 'function_failed') rounds.wanted = undefined;
       }
     }

@@ -1,5 +1,6 @@
 /**
- * Brings indexes up to date for index-manager.ts. It reads the changes of a database, and sends them to the index thread in batches.
+ * Brings view and Mango indexes up to date for index-manager.ts. It reads the changes feed of a database, and sends the
+ * changed documents to the index worker thread in batches.
  *
  *     query ─► open ─► changes since then ─► take ─► take ─► … ─► rows
  *                       (200 documents or 1 MB at a time, three under way)
@@ -80,8 +81,7 @@ export class IndexBuilder {
   }
 
   /**
-   * Resolves when the index has everything up to `wanted`. Each index is updated by one caller at a time; others wait, and
-   * check again.
+   * Resolves when the index has reached `wanted`. One caller at a time updates an index; others wait and check again.
    */
   async #catchUp(database: Database, { definition, reduce, wanted }: IndexTarget): Promise<IndexBuildState> {
     const name = nameOf(database, definition);
@@ -129,9 +129,9 @@ export class IndexBuilder {
     const feed = database.feed.indexFeed(state.at);
     const inFlight: Promise<IndexBuildState>[] = [];
     const send = (take: () => Promise<IndexBuildState>) => {
-      // A batch may need several turns, and the next one begins where it ends.
+      // A batch may need several time slices, and the next one begins where it ends.
       const taking = inFlight.at(-1)?.then(take) ?? take();
-      // A batch may fail while the next documents are read. The error is reported when the batch's turn comes.
+      // A batch may fail while the next documents are read. The error is reported when the batch is awaited.
       taking.catch(() => undefined);
       inFlight.push(taking);
     };

@@ -1,11 +1,12 @@
 /**
- * The indexes of a node, as views and Mango queries use them (services/indexes.ts). The files of this folder run on the main
- * thread and read the changes. Those of thread/ run in a separate thread, which turns changes into rows and answers queries.
+ * The secondary indexes of a node, as views and Mango queries use them (services/indexes.ts): it opens, updates,
+ * queries and removes them. The files of this folder run on the main thread and read the changes feed. Those of thread/
+ * run in a worker thread, which turns changes into rows and answers queries.
  *
  * 1. An index has the changes committed on this node, in the order of the changes feed, and knows its place in the feed.
  * 2. A query for the present state waits until the index has every write from before the query.
  * 3. The thread may end at any moment. A new thread continues from the last batch on its disk.
- * 4. Databases take turns in the thread. A long batch is taken in several turns.
+ * 4. Databases share the thread fairly. A long batch is indexed in several time slices.
  */
 
 import type { Database } from '../database/database.ts';
@@ -124,7 +125,7 @@ export class IndexManager implements IndexService {
     await this.#ask(database, { kind: 'keep', ...kept, nowMs: this.#options.clock.now(), unusedMsMax: 0 });
   }
 
-  /** @param options.reclaims removes indexes that no design document names, and frees the room of replaced rows */
+  /** @param options.reclaims removes indexes that no design document names, and frees the space of replaced rows */
   async bytesOf(database: Database, { reclaims }: { readonly reclaims: boolean }): Promise<number> {
     const known = this.#bytes.get(database);
     if (known === 0 || (typeof known === 'number' && !reclaims)) return known;

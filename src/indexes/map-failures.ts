@@ -1,4 +1,7 @@
-/** The documents for which the map function of an index failed. Both threads check whether the index has to stop for them. */
+/**
+ * Stops a view index whose map function has exceeded its time or memory for too many documents. The index builder and
+ * the index worker thread both check this limit.
+ */
 
 import { failure } from '../errors/errors.ts';
 

@@ -1,6 +1,7 @@
 /**
- * Sends the requests of index-manager.ts and index-builder.ts to the index thread, which the databases share fairly. The thread may end
- * at any time, so callers repeat their work through `withRetries`.
+ * Sends the requests of index-manager.ts and index-builder.ts to the worker thread that keeps view and Mango indexes,
+ * and shares that thread fairly among databases. The thread may end at any time, so callers repeat their work through
+ * `withRetries`.
  */
 
 import type { Database } from '../database/database.ts';
@@ -18,8 +19,7 @@ import {
 } from './thread-messages.ts';
 
 /**
- * A function stops itself at its limit. If it does not, the thread is ended after this extra time, which also allows for a slow
- * disk.
+ * A function that does not stop at its limit has its thread ended after this extra time, which allows for a slow disk.
  */
 const graceMs = 2_000;
 const heapMegabytesMax = 512;
@@ -27,7 +27,7 @@ const heapMegabytesMax = 512;
 const attemptsMax = 25;
 
 export class IndexThreadClient {
-  /** The user who has queried a database last. Its builds count as his. */
+  /** The user who has queried a database last. Its builds count as that user's. */
   readonly requesters = new WeakMap<Database, string | undefined>();
   readonly #thread: WorkerThread<IndexThreadRequest>;
   readonly #queue = new FairThreadQueue();
@@ -94,7 +94,7 @@ export class IndexThreadClient {
     while (!(await this.ask<boolean>(database, { kind: 'reduce', index, reduce })));
   }
 
-  /** Only `first` may try again: after its page the client has a part of the answer, which a new thread cannot continue. */
+  /** Only `first` may try again: after its page the client has a part of the response, which a new thread cannot continue. */
   async *pages<Item>(
     database: Database,
     first: () => Promise<IndexResultPage<Item>>,

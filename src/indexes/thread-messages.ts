@@ -1,11 +1,14 @@
-/** The requests that the main thread (thread-client.ts) sends to the index thread (thread/index-request-handler.ts), and their answers. */
+/**
+ * The messages between the main thread (thread-client.ts) and the worker thread that builds and queries view and Mango
+ * indexes (thread/index-request-handler.ts).
+ */
 
 import type { IndexFeedPosition } from '../database/feed/index-feed.ts';
 import type { ErrorCode } from '../errors/errors.ts';
 import type { IndexDefinition, IndexRowQuery, ReduceFunctionSource } from '../services/indexes.ts';
 import type { MapFunctionFailures } from './map-failures.ts';
 
-/** After this time a question ends at its next chance, so that other databases have their turn. */
+/** After this time a request ends at its next chance, so that other databases get the thread. */
 export const indexTimeSliceMs = 150;
 
 /** Tells the main thread that the thread is alive, and what it works on. */
@@ -18,7 +21,7 @@ export interface IndexedReplicaIdentity {
 }
 
 export interface IndexBuildState extends MapFunctionFailures {
-  /** Identifies the index in later questions. */
+  /** Identifies the index in later requests. */
   readonly index: number;
   /** Undefined: the index is still empty. */
   readonly at: IndexFeedPosition | undefined;
@@ -39,9 +42,9 @@ export function parseDocumentRevision({ text }: DocumentToIndex): string {
 export type IndexThreadRequest =
   /** Answered once the thread is ready. */
   | { readonly kind: 'begin' }
-  /** Opens an index, or creates it. Answers {@link IndexState}. */
+  /** Opens an index, or creates it. Answers {@link IndexBuildState}. */
   | { readonly kind: 'open'; readonly database: IndexedReplicaIdentity; readonly definition: IndexDefinition }
-  /** Adds changes to an index. Answers {@link IndexState}; undefined: the batch is not finished, go on with `takeOn`. */
+  /** Adds changes to an index. Answers {@link IndexBuildState}; undefined: the batch is not finished, go on with `resume`. */
   | {
       readonly kind: 'take';
       readonly index: number;
@@ -59,19 +62,19 @@ export type IndexThreadRequest =
       readonly through: IndexFeedPosition;
       /** Documents that were over a limit and have changed since, so they no longer count. */
       readonly changed: readonly string[];
-      /** The number of the database, and the room for all its indexes if it has a size. */
+      /** The number of the database, and the space for all its indexes if it has a size. */
       readonly size: { readonly database: number; readonly bytesMax: number } | undefined;
     }
   /** Answers the bytes of all indexes of a database. */
   | { readonly kind: 'bytes'; readonly database: number; readonly reclaims: boolean }
   | { readonly kind: 'resume'; readonly index: number }
-  /** Empties an index. Answers {@link IndexState}. */
+  /** Empties an index. Answers {@link IndexBuildState}. */
   | { readonly kind: 'clear'; readonly index: number }
   /** Computes some of the reductions that a query needs. Answers whether all of them are ready. */
   | { readonly kind: 'reduce'; readonly index: number; readonly reduce: ReduceFunctionSource | undefined }
   /** Answers the number of rows before the first one of the query; undefined: a part of the rows is counted, ask again. */
   | { readonly kind: 'offset'; readonly index: number; readonly query: IndexRowQuery }
-  /** Answers {@link Page}. */
+  /** Answers {@link IndexResultPage}. */
   | { readonly kind: 'rows'; readonly index: number; readonly query: IndexRowQuery }
   | {
       readonly kind: 'groups';
@@ -92,7 +95,7 @@ export type IndexThreadRequest =
     }
   /** Removes the indexes of all databases except these, which are named by their numbers. */
   | { readonly kind: 'keepDatabases'; readonly numbers: readonly number[] }
-  /** Answers IndexFigures for each definition; undefined where there is no such index. */
+  /** Answers IndexStats for each definition; undefined where there is no such index. */
   | {
       readonly kind: 'describe';
       readonly database: IndexedReplicaIdentity;
@@ -106,10 +109,10 @@ export function isCustomReduceFunction(reduce: ReduceFunctionSource | undefined)
   return reduce?.source.startsWith('_') === false;
 }
 
-/** The index has to be opened before this question: the thread is new, or the index was removed. */
+/** The index has to be opened before this request: the thread is new, or the index was removed. */
 export class IndexNotOpenError extends Error {}
 
-/** Some items of an answer. A cursor asks for more. */
+/** Some items of a result. A cursor asks for more. */
 export interface IndexResultPage<Item> {
   readonly items: readonly Item[];
   readonly cursor: number | undefined;

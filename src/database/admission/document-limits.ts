@@ -1,8 +1,9 @@
 /**
- * Bounds the size to which users can make a document grow. Every write reads and stores the whole graph of its document and
- * the list of its attachments in one step, on every replica. A much larger document would hold up all other work there.
+ * Limits the number of revisions and attachments that users can give a document. The HTTP layer checks a document as it
+ * arrives, and apply-writes.ts checks it as it would be stored. Every write reads and stores the whole revision graph
+ * and attachment list in one step, on every replica. A much larger document would hold up all other work there.
  *
- * Only the node that takes a write from a client judges it. Copies between nodes have no author and are never refused.
+ * Only the node that takes a write from a client checks it. Copies between nodes have no author and are never refused.
  */
 
 import { limits } from '../../config/config.ts';

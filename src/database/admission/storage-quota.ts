@@ -1,15 +1,17 @@
 /**
- * Keeps a database within a size. Every write and content of a user asks here first, at the node that decides on it.
+ * Enforces the storage quota of a database. write-admission.ts asks here before a user's write or attachment content is
+ * stored, at the node that decides on the write.
  *
- *     used = the last weighing + bytes stored since + bytes on their way + indexes
+ *     used = the last measurement + bytes stored since + bytes on their way + indexes
  *
- * This sum is never too low. When a write does not fit, the database is compacted and weighed again, which makes the sum exact.
+ * This sum is never too low. When a write does not fit, the database is compacted and measured again, which makes the
+ * sum exact.
  *
  * 1. Server admins and other nodes are never refused: their writes may have been acknowledged elsewhere.
- * 2. Bytes count before they are stored, so writes that arrive together cannot share the same room.
- * 3. A write that makes a document smaller passes, so that a user can make room. So does a revision that is here already.
- * 4. Contents without a name have to stay for an hour or two (blobs.ts). They count only as far as they exceed the size. So a
- *    deletion gives its room back at once, and the database with these contents stays within twice the size.
+ * 2. Bytes count before they are stored, so writes that arrive together cannot share the same space.
+ * 3. A write that makes a document smaller passes, so that a user can free space. So does a revision that is here already.
+ * 4. Contents that no revision names stay for an hour or two (blobs.ts). They count only as far as they exceed the size. So a
+ *    deletion gives its space back at once, and the database with these contents stays within twice the size.
  */
 
 import { contentTypeLengthMax } from '../../document/attachment-input.ts';
@@ -26,15 +28,15 @@ import { type DatabaseStorageUsage, measureStorageUsage } from '../storage/stora
 export interface StorageQuotaRules {
   /** Undefined: the database may have any size. */
   bytesMax(name: string): number | undefined;
-  /** The bytes of the database's indexes on this node. @param options.reclaims frees the room of unused indexes and rows first */
+  /** The bytes of the database's indexes on this node. @param options.reclaims frees the space of unused indexes and rows first */
   indexBytes(database: Database, options: { readonly reclaims: boolean }): Promise<number>;
 }
 
-/** The room that one request takes for its contents. */
+/** The space that one request takes for its contents. */
 export interface StorageQuotaReservation extends BlobQuotaReservation {
-  /** Sets room aside for a whole document, so that none of its contents is stored in vain. @throws TercetError `quota_exceeded` */
+  /** Sets space aside for a whole document, so that none of its contents is stored in vain. @throws TercetError `quota_exceeded` */
   reserve(document: Measurable, contentBytes: number): Promise<void>;
-  /** Gives the rest of the reserved room back, because the documents now ask for it themselves. */
+  /** Gives the rest of the reserved space back, because the documents now ask for it themselves. */
   unreserve(): void;
   /** Call this when the request is over. */
   release(): void;
@@ -51,7 +53,7 @@ interface Measurable {
 
 interface StorageQuotaHost {
   readonly database: Database;
-  /** See Writes.settled. */
+  /** See DatabaseWritePath.whenCommitted. */
   readonly whenCommitted: (ids: readonly string[]) => Promise<void> | undefined;
   /** Resolves when the compaction is over, or has to wait for a backup. */
   readonly compact: () => Promise<void> | undefined;
@@ -65,7 +67,7 @@ interface LocalChange {
 
 type Write = DocumentEdit | ReplicatedRevision;
 
-/** The writes of one call that fit, and the end of their claim to the room. */
+/** The writes of one call that fit, and the end of their claim to the space. */
 interface Admission {
   readonly fits: readonly boolean[];
   readonly release: () => void;
@@ -105,7 +107,7 @@ export class StorageQuota {
   readonly #committing = new Set<Promise<void>>();
   /** Bytes that went to the disk since the last reclaim. The store keeps even the deleted ones until then. */
   #written = 0;
-  /** Whether a reclaim may find room that the last one did not find. */
+  /** Whether a reclaim may find space that the last one did not find. */
   #isChanged = true;
   #firstMeasurement: Promise<void> | undefined;
   #reclaiming: Promise<void> | undefined;
@@ -139,7 +141,7 @@ export class StorageQuota {
     return (fits.includes(false) ? Promise.reject(this.#refusal()) : write()).finally(release);
   }
 
-  /** @param writeLocalIfFits has no body for a deletion @throws TercetError `quota_exceeded`, `forbidden` */
+  /** A change without a body is a deletion. @throws TercetError `quota_exceeded`, `forbidden` */
   async writeLocalIfFits<Result>({ body, id, isOfReader }: LocalChange, write: () => Promise<Result>): Promise<Result> {
     const before = localBytes(id, this.#host.database.readLocal(id)?.body);
     const bytes = Math.max(localBytes(id, body) - before, 0);
@@ -147,7 +149,7 @@ export class StorageQuota {
     const isFree = () => staysWithin(localBytesFree);
     const share = isOfReader ? Math.floor(this.#bytesMax() * readersPart) : Number.POSITIVE_INFINITY;
     await this.#measuredOnce();
-    // Only a weighing sees that local documents were deleted.
+    // Only a measurement sees that local documents were deleted.
     if (!staysWithin(share) && this.#mayReclaim()) await this.#reclaim({ reclaims: false });
     if (isFree()) this.#inFlightBytes += bytes;
     else await this.#reserve(bytes, isFree);
@@ -204,7 +206,7 @@ export class StorageQuota {
     return this.#withSpaceFor(isAnew ? grace : 0, left);
   }
 
-  /** Call this for everything that the database stores. A replica that only gets copies refuses nothing, but has to free its room too. */
+  /** Call this for everything that the database stores. A replica that only gets copies refuses nothing, but has to free its space too. */
   recordStored(bytes: number): void {
     const { clock, onBackgroundFailure } = this.#context;
     this.#grown += bytes;
@@ -258,7 +260,10 @@ export class StorageQuota {
     return { fits, release };
   }
 
-  /** A device sends its latest edits to each next node, which may have them by copying. Only their marks and history can be new. */
+  /**
+   * A device sends its latest edits to each next node, which may have them by copying. Only their field versions and
+   * history can be new.
+   */
   #isRepeated(write: Write): boolean {
     if (!('path' in write)) return false;
     const { id, revision } = write;
@@ -287,7 +292,7 @@ export class StorageQuota {
     return false;
   }
 
-  /** Whether a write adds more than its own revision to the graph, which may take far more room than it frees. */
+  /** Whether a write adds more than its own revision to the graph, which may take far more space than it frees. */
   #bringsHistory(write: Write): boolean {
     if (!('path' in write)) return false;
     const { id, parents = [], path } = write;
@@ -304,8 +309,8 @@ export class StorageQuota {
   }
 
   /**
-   * Brings the figures up to date, and frees room if these bytes do not fit.
-   * @param decide runs right after the last look at the room, before another request can take it
+   * Brings the measurements up to date, and frees space if these bytes do not fit.
+   * @param decide runs right after the last check of the space, before another request can take it
    */
   async #withSpaceFor<Result>(bytes: number, decide: () => Result | Promise<Result>): Promise<Result> {
     await this.#measuredOnce();
@@ -320,14 +325,14 @@ export class StorageQuota {
     return decide();
   }
 
-  /** A reclaim reads the whole database. A user pays for it with bytes that he has written, or with his share of the time. */
+  /** A reclaim reads the whole database. A user pays for it with written bytes, or with a share of the time. */
   #mayReclaim(): boolean {
     const now = this.#context.clock.monotonic();
     const mayHelp = this.#isChanged || now - this.#reclaimedAtMs >= checkIntervalMs;
     return this.#written >= this.#bytesMax() / (mayHelp ? 10 : 1) || (mayHelp && now >= this.#restsUntilMs);
   }
 
-  /** @param ofIndexes whether the room of indexes is freed too */
+  /** @param ofIndexes whether the space of indexes is freed too */
   #reclaim(ofIndexes: { readonly reclaims: boolean }): Promise<void> {
     const { clock, range, store } = this.#context;
     const reclaim = async () => {

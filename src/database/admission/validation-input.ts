@@ -1,6 +1,6 @@
 /**
- * The two documents that functions get when they decide on a write: the document after the write, and the one that it
- * replaces.
+ * Builds the two documents that a `validate_doc_update` function gets: the document after the write, and the one that
+ * it replaces. write-admission.ts hands these builders to the validator, which calls them before a write is stored.
  *
  *     PUT {"_rev": 2-b, "n": 3}          {"_id": …, "_rev": 2-b, "_revisions": {"start": 2, "ids": [b]}, "n": 3}  and 2-b
  *     PUT {"n": 1}                       {"_id": …, "n": 1}                                                       and null

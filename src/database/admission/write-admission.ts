@@ -1,6 +1,7 @@
 /**
- * Leads the writes of a database through its checks, and hands those that pass to the strategy (writing/write-path.ts). The database calls
- * it behind its gate. A text gets its CRDT state first, then validation functions judge the write, and then it has to fit into the size.
+ * Admission control for the writes of one database. `Database` sends each write through here on its way to the write
+ * path (writing/write-path.ts). A shared text gets its CRDT state first, then the `validate_doc_update` functions check
+ * the write, and then it has to fit into the storage quota.
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
@@ -38,7 +39,7 @@ export class WriteAdmissionControl {
 
   edit(edits: readonly DocumentEdit[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     if (edits.length !== 1 || this.#database.hasValidation) return this.#editValidated(edits, options);
-    // Nearly every single edit needs neither a function nor a thread, and its turn tells if it does.
+    // Nearly every single edit needs neither a function nor a thread, and its batch tells if it does.
     return this.#withinQuota(edits, options, (fitting) => this.#writePath.edit(fitting, options)).then((outcomes) =>
       isValidationPending(outcomes[0]!) ? this.#editValidated(edits, options) : outcomes,
     );
@@ -111,7 +112,7 @@ export class WriteAdmissionControl {
   readonly #buildValidationInput = (batch: WriteBatch, edit: DocumentEdit) =>
     validationInputForEdit(batch, edit, this.#database.applySettings());
 
-  /** Room for the contents of a user's request. Undefined: there is no size, or another node decides on writes. */
+  /** Reserves quota for the attachment contents of a user's request. Undefined: there is no size, or another node decides on writes. */
   openQuotaReservation(): StorageQuotaReservation | undefined {
     return this.#writePath.decidesHere?.() === false ? undefined : this.#quotaIfLimited()?.openReservation();
   }
@@ -135,7 +136,7 @@ export class WriteAdmissionControl {
     return author === undefined || author.isAdmin ? undefined : this.#quotaIfLimited();
   }
 
-  /** A size that was taken away may come back, so its count goes on. */
+  /** A quota that was removed may come back, so its count goes on. */
   recordStoredBytes(bytes: () => number): void {
     if (!this.#database.isRetired) (this.#quota ?? this.#quotaIfLimited())?.recordStored(bytes());
   }

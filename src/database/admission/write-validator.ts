@@ -1,24 +1,25 @@
 /**
- * Checks that every write passes the functions of design documents that decide on writes (`validate_doc_update`).
+ * Checks that every client write passes the `validate_doc_update` functions of the database's design documents.
+ * write-admission.ts calls it before it hands a write to the write path.
  *
- *     write ──► current functions judge it ──► its turn: are these functions still current? ──► written
+ *     write ──► current functions check it ──► its batch: are these functions still current? ──► written
  *                  ▲                                                      │ no
  *                  └──────────────────────────────────────────────────────┘
  *
  * Functions run in a thread of their own. They take time, and other writes go on meanwhile, because nothing is locked.
- * So a write carries the functions that passed it to the place where it becomes a revision: the turn of a replica that
+ * So a write carries the functions that passed it to the place where it becomes a revision: the batch of a replica that
  * takes writes, or the check of a leader.
  *
  * 1. A client's write becomes a revision only when all functions in force at that moment have passed it. A function is
  *    in force once its design document is committed on this node. A leader lets writes wait while a design document is
- *    being committed. So after a node has acknowledged a design document, the node judges every later write by it.
- * 2. Functions judge the step from one revision to the next. An edit names the revision that it replaces, and is a
+ *    being committed. So after a node has acknowledged a design document, the node validates every later write by it.
+ * 2. Functions validate the step from one revision to the next. An edit names the revision that it replaces, and is a
  *    conflict when another edit came first. So no edit replaces a state that its functions did not see.
- * 3. A revision is judged once, where it enters the system. The log, other replicas and recovery bring it without an
- *    author, and it is not judged again.
+ * 3. A revision is validated once, where it enters the system. The log, other replicas and recovery bring it without an
+ *    author, and it is not validated again.
  *
- * Replicas of multi-leader and leaderless databases judge by the design documents that they know. A design document that
- * was written on another node a moment ago may be missing.
+ * Replicas of multi-leader and leaderless databases validate by the design documents that they know. A design document
+ * that was written on another node a moment ago may be missing.
  */
 
 import { type DocumentRenderOptions, renderDocument } from '../../document/document.ts';
@@ -41,7 +42,6 @@ import { isDesignDocId, type WriteBatch } from '../writing/write-batch.ts';
 import { writeBatchCostMax } from '../writing/write-batch-cost.ts';
 import type { WriteValidationInput } from './validation-input.ts';
 
-/** The greatest number of writes that functions judge in one call. */
 const writesPerCallMax = 200;
 const textLengthPerCallMax = 1_000_000;
 const recentDesignsMax = 16;
@@ -62,7 +62,7 @@ export type ValidationFunctionRunner = (
   author?: WriteAuthor,
 ) => Promise<readonly (TercetError | undefined)[]>;
 
-/** Shorter lists of writes reach their turn without a pause, and so in the order in which they came. */
+/** Shorter lists of writes reach their batch without a pause, and so in the order in which they came. */
 const sortedAtOnce = 4_096;
 
 /** The function that a database has from its template. `missing`: there may be one, and this node cannot read it. */
@@ -82,7 +82,7 @@ interface AnyWrite extends ValidatableWrite {
 export interface ValidatedWritePath<Write> {
   readonly buildInput: (batch: WriteBatch, write: Write) => WriteValidationInput | undefined;
   readonly write: (writes: readonly Write[]) => Promise<EditOutcome[]>;
-  /** See Writes.settled. */
+  /** See DatabaseWritePath.whenCommitted. */
   readonly whenCommitted: (ids: readonly string[]) => Promise<void> | undefined;
 }
 
@@ -120,7 +120,6 @@ export class WriteValidator {
     return [...this.#designs.keys()];
   }
 
-  /** Updates the functions after a commit that changed design documents. */
   designsChanged(ids: readonly string[]): void {
     if (ids.length === 0) return;
     for (const id of ids) {
@@ -143,7 +142,7 @@ export class WriteValidator {
     writes: Iterable<Write>,
     path: ValidatedWritePath<Write>,
   ): Promise<EditOutcome[]> {
-    // As in CouchDB, the functions that were in force when the request came judge its documents. Design documents in the
+    // As in CouchDB, the functions that were in force when the request came validate its documents. Design documents in the
     // same request do not count yet, so they are written last.
     const designs: Indexed<Write>[] = [];
     const others: Indexed<Write>[] = [];
@@ -155,7 +154,7 @@ export class WriteValidator {
     }
     const outcomes: EditOutcome[] = new Array(count);
     let isBegun = false;
-    // No function judges copies from other nodes. Their functions come first, or this replica would merge what those keep apart.
+    // No function validates copies from other nodes. Their functions come first, or this replica would merge what those keep apart.
     const areCopies = designs.length > 0 && others.every(({ write }) => write.author === undefined);
     try {
       for (let left of areCopies ? [designs, others] : [others, designs]) {
@@ -189,8 +188,8 @@ export class WriteValidator {
   }
 
   /**
-   * Returns the writes that pass, each with the functions that passed it. Records an error as the outcome of each other
-   * write.
+   * Returns the writes that pass, each with the functions that passed it. Each other write gets an error as its
+   * outcome.
    */
   async #validate<Write extends AnyWrite>(
     writes: readonly Indexed<Write>[],
@@ -213,7 +212,7 @@ export class WriteValidator {
           const { author } = one.write;
           const input = author === undefined || isOfDesign(one) ? undefined : buildInput(batch, one.write);
           if (author === undefined || input === undefined) {
-            // No function has passed this write. If it is written after all, it is judged then.
+            // No function has passed this write. If it is written after all, it is validated then.
             passed.push(one);
             continue;
           }
@@ -257,7 +256,10 @@ export class WriteValidator {
   }
 }
 
-/** The unjudged writes, and the later writes of their documents that lack an attachment: an unjudged write may bring it. */
+/**
+ * The writes whose validation is pending, and the later writes of their documents that lack an attachment: a pending
+ * write may bring it.
+ */
 function toRepeat<Write extends AnyWrite>(
   writes: readonly Indexed<Write>[],
   outcomes: readonly EditOutcome[],

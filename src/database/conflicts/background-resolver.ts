@@ -1,7 +1,8 @@
 /**
- * Resolves the conflicts of one replica in the background, under every strategy: those that no write has resolved, and all stored ones
- * when another policy comes into force (conflict-policy.ts). The database tells it of each commit. A strategy supplies only the way
- * in which a resolving revision is written, and whether this node may write (`rework` and `decidesHere` in writing/write-path.ts).
+ * Resolves the document conflicts of one replica in the background, under every replication strategy: those that no
+ * write has resolved, and all stored ones when another policy comes into force (conflict-policy.ts). `Database`
+ * notifies it of each commit. A strategy supplies only how a resolving revision is written, and whether this node may
+ * write (`rework` and `decidesHere` in writing/write-path.ts).
  *
  * Every replica does this without asking the others. document/merge/conflict-resolution.ts explains why all reach the same result, and why that
  * ends. A conflict that the rule cannot resolve stays until the document changes. A document that changes during its resolution is

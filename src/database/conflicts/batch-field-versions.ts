@@ -1,6 +1,8 @@
 /**
- * Gives revisions their marks (document/merge/field-versions.ts) within a turn. A revision that is too large for this goes without them. A
- * merge then finds them by its ancestors, in a thread.
+ * Computes the field versions (a version vector for each field; document/merge/field-versions.ts) of new revisions
+ * within a write batch, so that conflicts can be merged field by field. apply-writes.ts, compaction and the conflict
+ * resolvers call it. A revision that is too large goes without them. A merge then derives them from its ancestors, in a
+ * thread.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -61,7 +63,7 @@ export function fieldVersionsForNewEdit(batch: WriteBatch, grown: Grown, digest:
   );
 }
 
-/** The marks of a revision that a client has brought without any. */
+/** The field versions of a revision that a client has brought without any. */
 export function fieldVersionsForIncomingRevision(
   batch: WriteBatch,
   grown: Grown,
@@ -72,8 +74,9 @@ export function fieldVersionsForIncomingRevision(
 }
 
 /**
- * The side that merges have made of a revision, while they only gave it the changes of other sides. CouchDB's way to settle a conflict
- * is to write the winner and then to delete the other revisions that were read, which must still work after the first step.
+ * The side that merges have made of a revision, while they only gave it the changes of other sides. CouchDB's way to
+ * resolve a conflict is to write the winner and then to delete the other revisions that were read, which must still
+ * work after the first step.
  */
 export function findSideContinuingRevision(
   batch: WriteBatch,
@@ -113,7 +116,7 @@ export function hlcStampOfDeviceMerge(
   return undefined;
 }
 
-/** Whether a compaction keeps the marks of a revision. */
+/** Whether a compaction keeps the field versions of a revision. */
 export function compactionKeepsFieldVersions(graph: RevisionGraph, revision: Revision): boolean {
   const index = indexOfRevision(graph.nodes, revision);
   return index >= 0 && (index < outlinesMax || isLeafRevision(graph, revision));
@@ -140,7 +143,7 @@ export function keepCompactedFieldVersions(
   }
 }
 
-/** Work that would read too much has no result, because marks from a part of the history would tell less than none. */
+/** Work that would read too much has no result, because field versions from a part of the history would be worse than none. */
 function withinBudget(
   batch: WriteBatch,
   { graph, head, record, revision }: Grown,
@@ -166,7 +169,7 @@ function withinBudget(
   return cost > versioningCostMax ? undefined : fieldVersions;
 }
 
-/** Each member has a colon. Counting stops when the cost is too high anyway. */
+/** Each field has a colon. Counting stops when the cost is too high anyway. */
 function costOfVersioning({ attachments, body }: RevisionBodyAndAttachments): number {
   let cost = body.length * writeCostWeights.versionedByte + attachments.length * writeCostWeights.versionedField;
   for (let at = body.indexOf(colon); at >= 0 && cost <= versioningCostMax; at = body.indexOf(colon, at + 1))

@@ -1,4 +1,7 @@
-/** Compares the sides of a conflict, and shortens the differences to the size of an answer. */
+/**
+ * Lists the fields and attachments in which the conflicting revisions of a document differ, cut to the size of an HTTP
+ * response. conflict-explanation.ts calls it, directly or as a job of a merge thread.
+ */
 
 import { formatFieldPath } from '../../document/json/field-paths.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
@@ -46,7 +49,7 @@ export function diffConflictSides({ ancestor, sides }: ConflictSideContents): Co
   return { fields: compare(fieldsOf), attachments: compare(digestsOf), isCut };
 }
 
-/** The members `diffDocumentFields`, `attachments` and `more_differences` of an explanation, as the text of a JSON object. */
+/** The fields `differences`, `attachments` and `more_differences` of an explanation, as the text of a JSON object. */
 export function formatConflictDifferences(compared: ConflictSideContents): string {
   const found = diffConflictSides(compared);
   const fields = formatList(found.fields, (path) => ({ field: formatFieldPath(path) }));
@@ -78,7 +81,7 @@ function formatList(all: Iterable<FieldDifference>, named: (path: readonly strin
   return { items, isCut: false };
 }
 
-/** The result has no members if the field is missing. */
+/** The result is an empty object if the field is missing. */
 function formatValue(field: FieldValueOrMissing): object {
   if (field.kind === 'missing') return {};
   const { length } = stringifyLosslessJson(field.value);

@@ -1,4 +1,7 @@
-/** Explains a conflict: the common ancestor of its sides, their authors, and the differences between them. */
+/**
+ * Explains the conflict of one document: the common ancestor of its conflicting revisions (the sides), their authors,
+ * and their differences. `Database` calls it for the HTTP endpoint that shows a conflict.
+ */
 
 import { commonAncestor } from '../../document/graph/ancestors.ts';
 import type { Revision } from '../../document/graph/revision.ts';
@@ -51,7 +54,7 @@ export function explainConflict(context: DocumentReadContext, id: string): Confl
   return found && { ...found.conflict, ...diffConflictSides(found.compared) };
 }
 
-/** As {@link explainConflict}, for an answer to a client: large sides are compared in a thread. */
+/** As {@link explainConflict}, for a response to a client: large sides are compared in a thread. */
 export async function explainConflictForClient(
   context: DocumentReadContext,
   id: string,

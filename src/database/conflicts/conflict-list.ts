@@ -1,6 +1,7 @@
 /**
- * Lists the documents in conflict. Each has one key, at the sequence of its latest change, which the turn that changes
- * the document updates. So a page costs only as much as it shows, even when most documents have no conflict.
+ * The stored index of the documents in conflict, which `GET /{db}/_conflicts` and the background resolver read. Each
+ * document has one key, at the sequence of its latest change, and the write batch that changes the document updates it.
+ * So a page costs only as much as it shows, even when most documents have no conflict.
  *
  *     o 812     plan      two live leaves            GET /notes/_conflicts?limit=1      plan, and a token for what is before 812
  *     o 40      memo      three
@@ -96,7 +97,7 @@ export async function listConflicts(
   return { rows, next: isMore ? formatFeedPosition({ incarnation, place: last! }) : undefined };
 }
 
-/** Undefined when the document has changed since the scan began. It is then at a later place of the list, or settled. */
+/** Undefined when the document has changed since the scan began. It is then at a later place of the list, or resolved. */
 function rowAt({ keys, store }: ListContext, sequence: number): ConflictListRow | undefined {
   const change = store.get(keys.ofNumber(databaseKeyKinds.sequence, sequence));
   if (change === undefined) return undefined;

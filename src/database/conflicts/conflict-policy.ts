@@ -1,7 +1,8 @@
 /**
- * Decides whether, where and by which rule a replica resolves conflicts, under every strategy. The database asks here for each batch
- * of writes, and both places that resolve follow the answer: the write that makes the conflict (in-batch-resolution.ts), and the work in the
- * background (background-resolver.ts). Their budgets then decide whether a merge is made in place or in a thread.
+ * Decides whether, where and by which rule a replica resolves document conflicts, under every replication strategy.
+ * `Database` asks here for each write batch. Both resolvers follow the decision: the one within the write that makes
+ * the conflict (in-batch-resolution.ts), and the one in the background (background-resolver.ts). Their budgets then
+ * decide whether a merge is made in place or in a thread.
  */
 
 import type { ReplicationStrategyName } from '../../config/strategies.ts';
@@ -40,7 +41,6 @@ const policies: Readonly<Record<ReplicationStrategyName, readonly ConflictResolu
   ],
 };
 
-/** Reads the policy of one replica from its present settings. */
 export class ConflictPolicySelector {
   readonly #context: DatabaseContext;
   readonly #database: Database;
@@ -73,11 +73,12 @@ export class ConflictPolicySelector {
   }
 
   /**
-   * The policy at this moment. Undefined: conflicts stay.
+   * The policy that applies now. Undefined: conflicts stay.
    *
-   * A merge says what no side said, and has no author whom a validation function could judge. `{a:1, b:0}` and `{a:0, b:1}` may each
-   * pass a function that forbids `{a:1, b:1}`. So the conflict stays wherever a function decides on writes, or may do so: a replica
-   * that bootstraps may still lack it. Last-write-wins only chooses a side, and that side has passed.
+   * A merge makes a content that no side had, and has no author whom a validation function could check. `{a:1, b:0}`
+   * and `{a:0, b:1}` may each pass a function that forbids `{a:1, b:1}`. So the conflict stays wherever a function
+   * decides on writes, or may do so: a replica that bootstraps may still lack it. Last-write-wins only chooses a side,
+   * and that side has passed.
    * @param areFunctionsKnown false while a design document is on its way to the disk
    */
   inForce(areFunctionsKnown = true): ConflictResolutionPolicy | undefined {

@@ -1,6 +1,7 @@
 /**
- * Chooses the leaves of a document that a rule resolves together, and reads them. Replicas that have the same leaves choose the same
- * ones, and so make the same revision. in-batch-resolution.ts and background-resolver.ts call this.
+ * Chooses and reads the leaf revisions of a conflicted document that a conflict rule resolves together. Replicas that
+ * have the same leaves choose the same ones, and so make the same revision. in-batch-resolution.ts and
+ * background-resolver.ts call it.
  */
 
 import { generationOf, type Revision, revisionGenerationMax } from '../../document/graph/revision.ts';
@@ -104,7 +105,7 @@ function deletionsOf({ graph }: DocumentHead): readonly RevisionNode[] {
   return graph.leaves.filter(isExplicitDeletion).slice(0, deletionsMax);
 }
 
-/** A tombstone that does not say so may be the end of a side that lost, beside a document that people have used ever since. */
+/** A tombstone without this flag may only end a losing side, beside a document that people have used ever since. */
 function deletesDocument({ stamp }: ResolvableLeaf): boolean {
   return stamp !== undefined && parseStampAuthor(stamp).deletes === 'document';
 }

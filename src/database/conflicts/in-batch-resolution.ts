@@ -1,6 +1,7 @@
 /**
- * Resolves a conflict in the batch of writes that makes it, where the policy says so (conflict-policy.ts). The code that applies
- * edits and arriving revisions calls this. A conflict that costs more than a batch can afford is left to background-resolver.ts.
+ * Resolves a document conflict within the write batch that makes it, where the policy says so (conflict-policy.ts).
+ * apply-writes.ts and the write paths of the strategies call it. A conflict that costs more than a batch can afford is
+ * left to background-resolver.ts.
  */
 
 import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
@@ -21,14 +22,14 @@ import { chooseLeavesToResolve, readResolvableLeaf } from './conflict-sides.ts';
 import { revisionContentBytes } from './merge-sides.ts';
 import { storeConflictResolution } from './store-resolution.ts';
 
-/** A turn that is full may go on up to this cost, to finish its documents. */
+/** A batch that is full may go on up to this cost, to finish its documents. */
 const finishingCostMax = 4 * writeBatchCostMax;
 /** A merge passes over a value once for each object around it. */
 const [plainDepthMax, deepFactor] = [8, 32];
 
 /**
- * Runs work that joins revisions which belong together, and settles siblings after it. Otherwise, after the first of two
- * revisions, the rule would merge in a branch that the second one ends, and removed content would return to the
+ * Runs work that joins revisions which belong together, and resolves siblings after it. Otherwise, after the first of
+ * two revisions, the rule would merge in a branch that the second one ends, and removed content would return to the
  * document.
  */
 export function withDeferredSiblingResolution<Result>(
@@ -44,8 +45,8 @@ export function withDeferredSiblingResolution<Result>(
 }
 
 /**
- * The first of the revisions that fit into a turn. Where a rule settles siblings, those of one document stay together; see
- * {@link withDeferredSiblingResolution}.
+ * The first of the revisions that fit into a batch. Where a rule resolves siblings, those of one document stay
+ * together; see {@link withDeferredSiblingResolution}.
  */
 export function takeDocumentsUntilBatchFull<Item>(
   batch: WriteBatch,
@@ -88,7 +89,7 @@ export function idsToMergeAfterReplication(batch: WriteBatch, outcomes: readonly
   return new Set(outcomes.flatMap(({ id, kind }) => (kind === 'written' && !batch.isDamaged(id) ? id : [])));
 }
 
-/** Undefined when the turn cannot afford it. */
+/** Undefined when the batch cannot afford it. */
 function resolveInBatch(
   batch: WriteBatch,
   head: DocumentHead,
@@ -123,7 +124,7 @@ function resolveInBatch(
   return cost > costLeft ? undefined : merge();
 }
 
-/** Counts no further than beyond `costMax`. A merge looks for each member of each content in all the other ones. */
+/** Counts no further than beyond `costMax`. A merge looks for each field of each content in all the other ones. */
 function costOfMerge(contents: readonly RevisionBodyRecord[], costMax: number): number {
   let cost = 0;
   for (const content of contents) {

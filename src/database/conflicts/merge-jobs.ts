@@ -1,4 +1,7 @@
-/** Work on the contents of documents that can take long. Each job takes and gives plain data, so it runs alike in any thread. */
+/**
+ * The table of CPU-heavy jobs on document contents: merging conflicts, comparing revisions, and work on Yjs texts. Each
+ * job takes and returns plain data, so merge-queue.ts can run it on the main thread or in a worker (merge-thread.ts).
+ */
 
 import { attachCrdtState } from '../../document/text/shared-text.ts';
 import { splitYjsUpdates } from '../../document/text/split-updates.ts';

@@ -1,7 +1,8 @@
 /**
- * Runs merges and comparisons without holding up the main thread. A tiny job runs in place. All others run in one of two threads,
- * so that a job with a short text never waits for one with megabytes. Tenants take turns at each thread, and a job that exceeds
- * its time or memory is ended.
+ * Schedules merges and comparisons of documents so that they do not hold up the main thread, for the conflict resolver,
+ * live editing and writes of shared texts. A tiny job runs in place. All others run in one of two worker threads, so
+ * that a job with a short text never waits for one with megabytes. Tenants share each thread fairly, and a job that
+ * exceeds its time or memory is ended.
  *
  * The state belongs to the module, because the nodes of a process share its processors and its memory.
  */
@@ -30,7 +31,7 @@ const idleMs = 30_000;
 export interface MergeJobRequest<Name extends MergeJobName> {
   readonly tenant: Tenant;
   readonly name: Name;
-  /** A job that has to wait for a thread keeps no documents in memory, and reads them again in its turn. */
+  /** A job that has to wait for a thread keeps no documents in memory, and reads them again when it starts. */
   readonly read: () => { readonly input: MergeJobInput<Name>; readonly weight: number };
   readonly signal?: AbortSignal | undefined;
 }

@@ -1,6 +1,7 @@
 /**
- * The sides of a conflict as plain data, which another thread can merge. Only the merge finds out which ancestors it needs. So it
- * first answers with their names, and is then asked again with their contents.
+ * Packs the conflicting revisions of a document as plain data, and merges them, so that background-resolver.ts can have
+ * a worker thread do the merge. Only the merge finds out which ancestors it needs. So it first returns their ids, and
+ * is then called again with their contents.
  */
 
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
@@ -17,7 +18,7 @@ export const mergeContentBytesMax = 64_000_000;
 
 /** Each of them is a read of the store. */
 const versionReadsMax = 4_000;
-/** Marks are mostly long strings, which cost little. */
+/** Field versions are mostly long strings, which cost little. */
 const versionCharactersPerByte = 8;
 
 export interface ConflictMergeRequest {
@@ -35,7 +36,7 @@ export interface ConflictMergeInput extends Omit<ConflictMergeRequest, 'needed'>
   /** Undefined for an ancestor that is not stored. */
   readonly ancestors: ReadonlyMap<Revision, RevisionBodyAndAttachments | undefined>;
   readonly fieldVersions: ReadonlyMap<Revision, string>;
-  /** The size of the contents and marks, and of the walks through the history. */
+  /** The size of the contents and field versions, and of the walks through the history. */
   readonly bytes: number;
   readonly steps: number;
 }
@@ -73,7 +74,7 @@ export function buildConflictMergeInput(
     if (bytes > mergeContentBytesMax) return undefined;
     ancestors.set(revision, content && { attachments: content.attachments, body: content.body });
   }
-  // Leaves with marks need no search for their ancestors.
+  // Leaves with field versions need no search for their ancestors.
   const isSearched = request.rule === 'text' || leaves.some(({ revision }) => !fieldVersions.has(revision));
   const steps = graph.nodes.length * (isSearched ? leaves.length : 1);
   return { ...request, ancestors, fieldVersions, bytes, steps, graph: encodeRevisionGraph(graph) };

@@ -1,4 +1,6 @@
-/** A thread for the jobs of merge-queue.ts. It keeps nothing, so the node may end it at any moment. */
+/**
+ * Entry of the worker threads in which merge-queue.ts merges documents. They keep no state, and may end at any time.
+ */
 
 import { serveThreadRequests } from '../../runtime/thread-server.ts';
 import { executeMergeJob, type MergeJob } from './merge-jobs.ts';

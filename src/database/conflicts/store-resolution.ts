@@ -1,4 +1,7 @@
-/** Adds the revisions that a rule has made of a conflict to a batch of writes, for in-batch-resolution.ts and background-resolver.ts. */
+/**
+ * Adds the result of a conflict resolution (merge revisions, or tombstones for the losing sides) to a write batch.
+ * in-batch-resolution.ts and background-resolver.ts call it.
+ */
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { addRevision, findRevisionNode, isLeafRevision } from '../../document/graph/revision-graph.ts';

@@ -1,4 +1,7 @@
-/** Asks the store which changes readers can see, for the position of an answer. */
+/**
+ * Asks the store whether readers can already see a change whose commit is still in flight. The changes feed
+ * (replica-feed.ts) uses this for the session position of a response, which must cover everything that was read.
+ */
 
 import { TercetError } from '../../errors/errors.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
@@ -29,7 +32,7 @@ function mayHold(
     const record = store.get(key);
     return record !== undefined && holds(record);
   } catch (error) {
-    // The answer that reports a failing disk needs a position, too. A position may say too much, but never too little.
+    // The response that reports a failing disk needs a position, too. A position may be too high, but never too low.
     if (error instanceof TercetError) return true;
     throw error;
   }

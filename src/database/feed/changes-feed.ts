@@ -1,5 +1,6 @@
 /**
- * The changes feed. It reads the by-sequence index in order. A live feed then continues with every new commit.
+ * Reads the rows of a database's changes feed (`_changes`) for replica-feed.ts. It scans the by-sequence index in order
+ * and applies filters and limits. A live feed then continues with every new commit.
  *
  * Each row shows a document's latest change at one moment, and no document of that moment is missing. The document may change again
  * before its content is read. A live feed then leaves the row out, because the document comes again at its new place. A feed that
@@ -63,7 +64,6 @@ export interface InFlightCommit {
   readonly stored: Promise<void>;
 }
 
-/** The start of a feed for a reader that gives `since`. */
 export interface ChangesFeedStart {
   readonly place: number;
   /** The places that the reader has reached in the feeds of other replicas, as its token says. */
@@ -96,7 +96,6 @@ export function resolveChangesFeedStart(
   }
 }
 
-/** Reads the feed from `start` on; see {@link ChangesQuery}. */
 export async function* readChangesFeed(
   context: ChangesFeedContext,
   query: ChangesQuery,
@@ -122,7 +121,7 @@ async function release(chunks: Chunks): Promise<void> {
   if (Symbol.asyncIterator in chunks) await closeUnreadStoreScan(chunks);
 }
 
-/** A row whose leaves the filter function has not judged yet. */
+/** A row whose leaves the filter function has not checked yet. */
 interface Candidate {
   readonly place: number;
   readonly record: ChangesFeedRecord;
@@ -152,13 +151,13 @@ class FeedReader {
     const descending = this.#query.descending === true;
     if (this.#left > 0 && this.place < end) {
       let chunks = this.#chunksUpTo(end);
-      // An uncounted commit has moved its documents behind `end`. The next one cannot begin before this step ends, so a second look is exact.
+      // An uncounted commit has moved its documents behind `end`. The next one cannot begin before this step ends, so a second scan is exact.
       const commit = this.#context.uncounted();
       if (commit !== undefined) {
         const released = release(chunks);
         end = commit.place;
         chunks = this.#chunksUpTo(end);
-        // Only counted places have tokens. The writer hears of a failed commit, and the second look meets the faults of the first.
+        // Only counted places have tokens. The writer gets the error of a failed commit, and the second scan meets the faults of the first.
         await Promise.allSettled([commit.stored, released]);
         if (this.#context.position().place < end) {
           await release(chunks);

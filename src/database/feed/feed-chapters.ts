@@ -1,6 +1,7 @@
 /**
- * The chapters of one replica's feed (replication/feed-chapters.ts). Each run of the node begins a new one, in the batch with
- * its first change.
+ * Stores the chapters of one replica's changes feed (replication/feed-chapters.ts). A chapter is a randomly named range
+ * of sequences, by which replica-feed.ts notices a token from before the disk was put back to an older copy. Each run
+ * of the node begins a new one, in the batch with its first change.
  *
  * The tokens of a database that is written by a log name other chapters (log-chapters.ts), because its replicas count alike and begin
  * their runs at different places. The visits of devices name none there. But each chapter also has the time at which its run began.

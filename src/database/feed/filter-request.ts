@@ -1,4 +1,7 @@
-/** The description of a changes request that filter functions get: CouchDB's `req`. */
+/**
+ * Builds CouchDB's `req` argument for the filter functions of a changes feed. The HTTP `_changes` endpoint and the
+ * replicator's local endpoint call it.
+ */
 
 import { toCouchUserContext } from '../admission/write-validator.ts';
 import type { Database } from '../database.ts';

@@ -1,6 +1,6 @@
 /**
- * The changes that an index lacks: every document that changed since the index was last updated, with its content as of
- * one moment.
+ * Gives the builder of view and Mango indexes (indexes/index-builder.ts) the changes that an index lacks: every
+ * document that changed or was purged since the index was last updated, with its content as of one moment.
  *
  *     index: place 40, 2 purged ─► feed ─► purged since: b │ changed since: c, d, … ─► index: place 90, 3 purged
  *

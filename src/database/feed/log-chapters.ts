@@ -1,7 +1,8 @@
 /**
- * The chapters of a feed that a log writes (replication/feed-chapters.ts). All replicas of such a feed give the same tokens, so the chapters
- * come by the log: each term of a leader has a random name, and a replica begins a chapter at the first entry with a new name
- * (log/writes/chapter-tagger.ts).
+ * Stores the chapters (randomly named ranges of sequences; replication/feed-chapters.ts) of a changes feed that a Raft
+ * log writes. Write batches begin them, and replica-feed.ts uses them to notice a token whose sequence was given again.
+ * All replicas of such a feed give the same tokens, so each term of a leader has a random name, and a replica begins a
+ * chapter at the first entry with a new name (log/writes/chapter-tagger.ts).
  *
  * Releases before 0.5.0 pass over these names, and give tokens without them. So a replica refuses a place only if it knows better:
  *

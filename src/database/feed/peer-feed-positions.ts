@@ -1,28 +1,29 @@
 /**
- * Records how far a reader of this replica's feed is in the feeds of the other replicas.
+ * Maps the sequences of this replica's changes feed to those of the other replicas. replica-feed.ts puts them into its
+ * tokens, so that a reader can continue on another node without starting again.
  *
- * When everything up to a place of another replica's feed is durable here, that place is noted beside the place that the
- * own feed has at this moment:
+ * When everything up to a place of another replica's feed is durable here, that place is recorded beside the place that
+ * the own feed has at this moment:
  *
  *     here    5     9          14         20
  *     n2      3     8          11                    a reader at 12 here has seen the first 8 changes of n2
  *     n3                2             6              … and the first 2 of n3
  *
  * A change that arrives here later has a later place in the other feed too, or arrives there even later. So a reader
- * that continues in the other feed from the noted place may see a change again, but skips none.
+ * that continues in the other feed from the recorded place may see a change again, but skips none.
  *
- * The notes are in memory only. Without one, a reader begins another replica's feed at the beginning. When it returns to
- * a feed, it continues from its earlier place, because tokens keep the places that they once named.
+ * The mappings are in memory only. Without one, a reader begins another replica's feed at the beginning. When it
+ * returns to a feed, it continues from its earlier place, because tokens keep the places that they once named.
  */
 
 import { type FeedPosition, positionsPerTokenMax } from '../../replication/feed-position.ts';
 
 /**
- * The number of notes for one replica. When there are more, only every second one is kept, so a reader that is far
+ * The number of mappings for one replica. When there are more, only every second one is kept, so a reader that is far
  * behind repeats a little more.
  */
 const mappingsMax = 400;
-/** A short feed has fewer notes, because a node may have very many small databases. */
+/** A short feed has fewer mappings, because a node may have very many small databases. */
 const mappingsMin = 8;
 const changesPerMapping = 16;
 /** A few runs of each replica. */
@@ -31,25 +32,25 @@ const chaptersMax = 32;
 interface Mapping {
   readonly here: number;
   readonly there: FeedPosition;
-  /** The number of this note among all notes about the replica. */
+  /** The number of this mapping among all mappings of the replica. */
   readonly number: number;
 }
 
 interface Mappings {
-  /** The notes whose number is a multiple of `distance`, and the newest one. */
+  /** The mappings whose number is a multiple of `distance`, and the newest one. */
   readonly kept: readonly Mapping[];
   readonly distance: number;
 }
 
 export class PeerFeedPositionTracker {
-  /** Notes by incarnation. Both places grow from note to note. */
+  /** By incarnation. Both places grow from one mapping to the next. */
   readonly #mappings = new Map<string, Mappings>();
-  /** The furthest place of each chapter, the latest first. A feed that was put back gives lower places, which make no note. */
+  /** The furthest place of each chapter, the latest first. A feed that was put back gives lower places, which make no mapping. */
   #furthest: readonly FeedPosition[] = [];
   /** Counts the changes, so that readers know when to look again. */
   version = 0;
 
-  /** Notes that everything up to `there` is durable here, while the own feed is at `here`. */
+  /** Records that everything up to `there` is durable here, while the own feed is at `here`. */
   record(here: number, there: FeedPosition): void {
     const { incarnation } = there;
     if (!this.includes(there))

@@ -1,4 +1,8 @@
-/** The record of a replica's former feeds (replication/pre-switch-feeds.ts). It is true of the records beside it, and is copied with them. */
+/**
+ * Stores which changes feeds a database had before it switched its replication strategy
+ * (replication/pre-switch-feeds.ts). The cutover of a switch writes the record, and replica-feed.ts reads it so that
+ * old tokens stay valid. It describes the records beside it, and is copied with them.
+ */
 
 import type { PreSwitchFeed } from '../../replication/pre-switch-feeds.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';

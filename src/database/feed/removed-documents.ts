@@ -1,6 +1,6 @@
 /**
- * Documents that left the changes feed without a change: purged ones, and deleted ones that were forgotten. Indexes
- * follow the feed, so they learn of these documents from this record.
+ * Records the documents that left the changes feed without a row: purged ones, and deleted ones that were forgotten.
+ * Write batches add to the record. Indexes follow the feed, so index-feed.ts tells them of these documents from here.
  *
  * The record has the ids of the last thousand purged documents. An index must be built again when it is further behind,
  * or when it has not seen a deletion that was forgotten since.

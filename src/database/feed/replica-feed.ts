@@ -1,7 +1,7 @@
 /**
- * The changes feed of one replica, as `database.feed`. It names the places of the feed in tokens, and finds out what a token, a device's
- * visit, a session or an index has seen of this replica. The database stores each batch through it, so that no place is named before
- * it is durable.
+ * The changes feed of one replica, which HTTP, replication and indexes use as `database.feed`. It formats the sequence
+ * tokens of the feed, and finds out how much of this replica a token, an offline device, a client session or an index
+ * has seen. `Database` stores each batch through it, so that no sequence is named before it is durable.
  */
 
 import type { DeviceReplicaVisit } from '../../replication/device-visits.ts';
@@ -203,7 +203,7 @@ export class ReplicaChangesFeed {
 
   /**
    * Records that everything up to this sequence of another replica's feed is durable here. The own place is read within
-   * a turn, because writes can be read a moment before they are counted.
+   * a batch, because writes can be read a moment before they are counted.
    * @param entry the entry of the other region's log that the sequence includes
    */
   async hasCaughtUpWith(sequence: string, entry = 0): Promise<void> {
@@ -220,7 +220,7 @@ export class ReplicaChangesFeed {
     });
   }
 
-  /** Whether the data of a mark is known to be here. In a region, only the leader knows that of other feeds. */
+  /** Whether the data of a session position is known to be here. In a region, only the leader knows that of other feeds. */
   hasReached({ chapter, feed, kind, through }: SessionFeedPosition): boolean {
     const isFormer = feed !== this.#incarnation && kind === 'place';
     if (isFormer && findPreSwitchFeed(this.#preSwitchHistory.feeds, { incarnation: feed, place: through, chapter }))
@@ -237,7 +237,7 @@ export class ReplicaChangesFeed {
     return through <= (tracked ?? this.#copied?.get(feed)?.[kind] ?? 0);
   }
 
-  /** The mark of everything that can be read now. Writes can be read a moment before they are counted. */
+  /** The session position of everything that can be read now. Writes can be read a moment before they are counted. */
   visiblePosition(): SessionFeedPosition {
     const through = this.#uncounted()?.place ?? this.#database.place;
     return { kind: 'place', feed: this.#incarnation, through };

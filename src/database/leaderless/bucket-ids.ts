@@ -1,13 +1,16 @@
 /**
- * Lists the documents in each bucket of the hash tree, so that a comparison does not have to read the whole database.
+ * Stores which document ids belong to each bucket of a leaderless database's Merkle tree, so that anti-entropy can
+ * compare a bucket without reading the whole database. merkle-tree.ts writes and reads the lists, and compaction trims
+ * them.
  *
- * An id arrives in the delta of the batch that brought its document (merkle-tree.ts). Once {@link pendingBucketedIdsMax} ids wait in
- * deltas, a batch gathers them into records of 32 buckets each, and the deltas start empty again:
+ * An id arrives in the delta of the batch that brought its document (merkle-tree.ts). Once {@link
+ * pendingBucketedIdsMax} ids wait in deltas, a batch flushes them into records of 32 buckets each, and the deltas start
+ * empty again:
  *
  *     delta 7   … a, b     delta 8   … c          waiting; in memory in the same encoding
- *     stretch 0   record 5   a, x · record 8   b  gathered; read only for comparisons
+ *     span 0    record 5   a, x · record 8   b    flushed; read only for comparisons
  *
- * A record for each id would cost a new document a third of what its hash tree costs. Ids of deleted documents stay
+ * A record for each id would cost a new document a third of what its Merkle tree costs. Ids of deleted documents stay
  * until a compaction, so callers must check whether the document exists.
  */
 
@@ -32,7 +35,7 @@ interface BucketIdsContext {
   readonly keys: DatabaseKeyBuilder;
 }
 
-/** Opening a database reads up to this many ids. Gathering them delays writes for the same time. */
+/** Opening a database reads up to this many ids. Flushing them delays writes for the same time. */
 export const pendingBucketedIdsMax = 32_768;
 /** The number of buckets in one record. */
 const spanBuckets = 32;
@@ -45,7 +48,7 @@ const decoder = new TextDecoder();
 
 export class MerkleBucketIdIndex {
   readonly #context: BucketIdsContext;
-  /** Holds the waiting ids one after the other, and has room for more. */
+  /** Holds the waiting ids one after the other, and has capacity for more. */
   #buffer = emptyBuffer;
   #waitingBytes = 0;
   #waitingCount = 0;
@@ -56,7 +59,7 @@ export class MerkleBucketIdIndex {
     for (const ids of waiting) this.#wait(ids);
   }
 
-  /** The ids that are not gathered yet, as the deltas encode them. */
+  /** The ids that are not flushed yet, as the deltas encode them. */
   get waiting(): EncodedBucketedIds {
     return { bytes: this.#buffer.subarray(0, this.#waitingBytes), count: this.#waitingCount };
   }
@@ -78,7 +81,7 @@ export class MerkleBucketIdIndex {
     return [...ids].sort();
   }
 
-  /** Takes over the ids of a turn that is durable now. */
+  /** Takes over the ids of a batch that is durable now. */
   adopt(added: EncodedBucketedIds, areFlushed: boolean): void {
     if (!areFlushed) return this.#wait(added);
     this.#buffer = emptyBuffer;
@@ -137,13 +140,12 @@ function bucketAt(bytes: Uint8Array, at: number): number {
   return (bytes[at]! << 8) | bytes[at + 1]!;
 }
 
-/** All records and ids of one stretch. */
 interface SpanRecords {
   readonly keys: readonly Uint8Array[];
   readonly ids: readonly BucketedDocumentId[];
 }
 
-/** All records of ids, one stretch after the other. */
+/** All records of ids, one span after the other. */
 export async function* scanBucketIdRecords({ keys, store }: BucketIdsContext): AsyncGenerator<SpanRecords> {
   let [first, found, ids]: [number, Uint8Array[], BucketedDocumentId[]] = [0, [], []];
   for await (const entries of store.scan(keys.range(databaseKeyKinds.bucketIds))) {
@@ -161,7 +163,7 @@ export async function* scanBucketIdRecords({ keys, store }: BucketIdsContext): A
   if (found.length > 0) yield { keys: found, ids };
 }
 
-/** Replaces the records of a stretch by one without repetitions, if that removes ids of deleted documents. */
+/** Replaces the records of a span by one without repetitions, if that removes ids of deleted documents. */
 export function compactBucketIdRecords(
   { ids, keys: found }: SpanRecords,
   keys: DatabaseKeyBuilder,
@@ -170,7 +172,7 @@ export function compactBucketIdRecords(
   const existing = new Map(ids.filter(({ id }) => exists(id)).map((bucketed) => [bucketed.id, bucketed]));
   if (existing.size === ids.length) return [];
   const operations: StoreOperation[] = found.map((key) => ({ kind: 'delete', key }));
-  // Number 0 is free: a record with it is among those deleted here, because gathering batches always use new numbers.
+  // Number 0 is free: a record with it is among those deleted here, because flushing batches always use new numbers.
   const kept = [...existing.values()];
   writeBucketIdRecords([{ bytes: encodeBucketedIds(kept, 0), count: kept.length }], { keys, number: 0 }, operations);
   return operations;

@@ -1,6 +1,7 @@
 /**
- * Forgets deleted documents within a turn of a leaderless database, and handles revisions of them that arrive later. The
- * rules for such revisions are in leaderless/core/graves.ts.
+ * Garbage-collects the deleted documents of a leaderless database within a write batch: it replaces their tombstones by
+ * a small record (a grave), and brings them back when a revision arrives later. leaderless-replica.ts, apply-writes.ts
+ * and the repair of disk damage call it. The rules for late revisions are in leaderless/core/graves.ts.
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
@@ -127,7 +128,7 @@ function joinGraveIntoDocument(batch: WriteBatch, head: DocumentHead, joined: Re
   storeWinnerInHead(batch, head, graph, undefined);
 }
 
-/** Marks the bodies of all leaves as stored. Those of forgotten tombstones are empty. */
+/** Flags the bodies of all leaves as stored. Those of forgotten tombstones are empty. */
 function withStoredLeaves(graph: RevisionGraph): RevisionGraph {
   const isLeafOf = new Set(graph.leaves);
   const stored = (node: RevisionNode) => (node.stored || !isLeafOf.has(node) ? node : { ...node, stored: true });

@@ -1,6 +1,7 @@
 /**
- * The record of a grave: the facts that a leaderless database keeps about a document that was deleted everywhere and
- * then forgotten. Its key has only a digest of the id. leaderless/core/graves.ts explains its use.
+ * Reads and writes graves for write batches and the Merkle tree. A grave is the small record that a leaderless database
+ * keeps of a document whose tombstones were garbage-collected on all replicas. Its key has only a digest of the id.
+ * leaderless/core/graves.ts explains its use.
  *
  * Graves stay when the database gets another strategy. It then makes no new ones, and has no quarantine: any revision of a
  * forgotten document brings its tombstones back into the feed, and joins them.
@@ -35,11 +36,11 @@ interface GraveChange {
   graph: RevisionGraph | undefined;
 }
 
-/** The graves of a database as one turn sees them. */
+/** The graves of a database as one batch sees them. */
 export class WriteBatchGraves {
-  /** The graves that the turn has read or changed, by the digest of the id. */
+  /** The graves that the batch has read or changed, by the digest of the id. */
   readonly changes = new Map<string, GraveChange>();
-  /** The number of changes; see Turn.mutations. */
+  /** The number of changes; see WriteBatch.mutations. */
   mutations = 0;
   readonly #context: GravesContext;
   readonly #count: number;
@@ -71,7 +72,7 @@ export class WriteBatchGraves {
     this.#change(idDigest).graph = graph;
   }
 
-  /** Whether the turn has made a document of its grave again. */
+  /** Whether the batch has made a document of its grave again. */
   hasOpened(id: string): boolean {
     const change = this.changes.get(this.idDigest(id));
     return change?.committed !== undefined && change.graph === undefined;

@@ -1,4 +1,8 @@
-/** The part of a database that only leaderless ones have: a hash tree, stamps, graves, quarantine. */
+/**
+ * The state that only the replica of a leaderless (quorum) database has: its Merkle tree, the records of
+ * garbage-collected tombstones (graves), and quarantined revisions. Anti-entropy, quorum reads and the quarantine
+ * endpoint use it as `database.leaderless`.
+ */
 
 import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
@@ -41,7 +45,6 @@ interface LeaderlessContext {
   readonly clock: Clock;
 }
 
-/** Names a revision of a document. */
 export interface QuarantinedRevisionKey {
   readonly id: string;
   readonly revision: Revision;
@@ -52,11 +55,10 @@ export const merkleTreeNotReadyMessage = 'The Merkle tree of the replica is stil
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** The number of documents that are changed in one turn, so that large tasks do not delay other writes. */
+/** The number of documents that are changed in one batch, so that large tasks do not delay other writes. */
 const documentsPerTask = 250;
 
 export class LeaderlessReplicaState {
-  /** The hash tree, for comparing replicas. */
   readonly tree: MerkleTree;
   readonly #context: LeaderlessContext;
   readonly #database: Database;
@@ -76,12 +78,11 @@ export class LeaderlessReplicaState {
     return this.#context;
   }
 
-  /** Whether the hash tree is still being built, because the database had another strategy. */
+  /** Whether the Merkle tree is still being built, because the database had another strategy. */
   get isTreeStale(): boolean {
     return this.#database.counters.leaderless?.isTreeStale === true;
   }
 
-  /** This part of a turn, for the database. */
   begin(counters: LeaderlessCounters | undefined): LeaderlessWriteBatch {
     return new LeaderlessWriteBatch(this.#batchContext, counters);
   }
@@ -102,15 +103,14 @@ export class LeaderlessReplicaState {
   }
 
   /**
-   * Records that this replica has everything that the others have. `since` names the event after which it was filled: an
-   * empty text for a lost disk, otherwise the moment at which it became an owner. Resolves once that is durable.
+   * Records that this replica has everything that the others have. `since` names the event after which it bootstrapped:
+   * an empty text for a lost disk, otherwise the time at which it became an owner. Resolves once that is durable.
    */
   noteWhole(since: string): Promise<void> {
     const key = this.#context.keys.single(databaseKeyKinds.caughtUp);
     return this.#database.submit((batch) => batch.add({ kind: 'put', key, value: encoder.encode(since) }));
   }
 
-  /** The number of graves, and the number and size of revisions in quarantine. */
   counts(): Pick<LeaderlessCounters, 'graves' | 'quarantined' | 'quarantinedBytes'> {
     return this.#database.counters.leaderless ?? { graves: 0, quarantined: 0, quarantinedBytes: 0 };
   }
@@ -121,7 +121,7 @@ export class LeaderlessReplicaState {
   }
 
   /**
-   * Forgets deleted documents that have no other leaves than the given ones, and leaves graves, so that the hash tree
+   * Forgets deleted documents that have no other leaves than the given ones, and leaves graves, so that the Merkle tree
    * stays the same. The caller must know that every replica has these tombstones. Returns the ids of the forgotten
    * documents.
    */

@@ -1,6 +1,7 @@
 /**
- * The part of a turn that only leaderless databases have: sums of the hash tree, graves, and the clock of stamps. All of
- * it becomes durable in the turn's batch.
+ * The part of a write batch that only leaderless databases have: changes to the Merkle tree, to graves
+ * (garbage-collected tombstones) and to quarantine, and the hybrid logical clock. `WriteBatch` holds one, and commits
+ * all of it atomically with the documents.
  */
 
 import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
@@ -30,10 +31,9 @@ export interface LeaderlessCounters {
    * restarts.
    */
   readonly seen: HlcTime;
-  /** The deltas of the hash tree. */
   readonly deltas: MerkleDeltaRange;
   /**
-   * The number of documents that were removed since the last compaction. The hash tree's index may still name them.
+   * The number of documents that were removed since the last compaction. The Merkle tree's index may still name them.
    * Absent: none.
    */
   readonly strays?: number;
@@ -41,7 +41,7 @@ export interface LeaderlessCounters {
   readonly quarantined: number;
   /** The bytes of the records in quarantine. */
   readonly quarantinedBytes: number;
-  /** Documents were written under another strategy, so the hash tree is wrong until they are counted; see recount.ts. */
+  /** Documents were written under another strategy, so the Merkle tree is wrong until they are counted; see recount.ts. */
   readonly isTreeStale?: true | undefined;
 }
 
@@ -78,12 +78,12 @@ export interface LeaderlessBatchResult {
   readonly counters: LeaderlessCounters;
   /** The changes for {@link MerkleTree.adopt}. */
   readonly sums: MerkleTreeChange;
-  /** Whether the clock or the number of strays has changed. The turn must then be stored even if nothing else changes. */
+  /** Whether the clock or the number of strays has changed. The batch must then be stored even if nothing else changes. */
   readonly mustBeStored: boolean;
 }
 
 export class LeaderlessWriteBatch {
-  /** Ids of documents whose siblings were too much for this turn. */
+  /** Ids of documents whose siblings were too much for this batch. */
   readonly putOff = new Set<string>();
   readonly graves: WriteBatchGraves;
   readonly #context: LeaderlessBatchContext;
@@ -91,7 +91,7 @@ export class LeaderlessWriteBatch {
   readonly #sums: MerkleTreeBatchUpdate;
   /** Digests of ids whose new leaves are already in the sums. */
   readonly #accounted = new Set<string>();
-  /** Ids of documents whose siblings are settled later; undefined when they are settled at once. */
+  /** Ids of documents whose siblings are resolved later; undefined when they are resolved at once. */
   #unresolved: Set<string> | undefined;
   #seen: HlcTime;
   #strays: number;
@@ -116,7 +116,7 @@ export class LeaderlessWriteBatch {
     return this.#context.resolver();
   }
 
-  /** Runs work without settling siblings. Returns the ids of the documents that have to be settled afterwards. */
+  /** Runs work without resolving siblings. Returns the ids of the documents that have to be resolved afterwards. */
   withResolutionDeferred<Result>(work: () => Result): {
     readonly result: Result;
     readonly unresolved: ReadonlySet<string>;
@@ -130,7 +130,7 @@ export class LeaderlessWriteBatch {
     }
   }
 
-  /** Whether the siblings of a document are settled later. If so, its id is recorded. */
+  /** Whether the siblings of a document are resolved later. If so, its id is recorded. */
   defersResolution(id: string): boolean {
     this.#unresolved?.add(id);
     return this.#unresolved !== undefined;
@@ -141,13 +141,13 @@ export class LeaderlessWriteBatch {
     return this.#quarantine;
   }
 
-  /** The time of the turn, which stays the same until its end. */
+  /** The time of the batch, which stays the same until its end. */
   nowMs(): number {
     this.#nowMs ??= this.#context.nowMs();
     return this.#nowMs;
   }
 
-  /** The number of changes; see Turn.mutations. */
+  /** The number of changes; see WriteBatch.mutations. */
   get mutations(): number {
     return this.#mutations + this.graves.mutations + (this.#quarantine?.mutations ?? 0);
   }
@@ -163,7 +163,7 @@ export class LeaderlessWriteBatch {
     this.#seen = laterHlcTime(this.#seen, stamp);
   }
 
-  /** Updates sums and counters for a document that changed, came or went. Must be called before the turn ends. */
+  /** Updates sums and counters for a document that changed, came or went. Must be called before the batch ends. */
   replaced(id: string, before: DocumentHead | undefined, now: DocumentHead | undefined): void {
     const idDigest = this.graves.idDigest(id);
     const grave = this.graves.changes.get(idDigest);
@@ -184,7 +184,7 @@ export class LeaderlessWriteBatch {
     for (const [bucket, by] of sums) this.#sums.correct(bucket, by);
   }
 
-  /** Records ids again that the hash tree's index may have lost. */
+  /** Records ids again that the Merkle tree's index may have lost. */
   reindexIds(ids: readonly string[]): void {
     this.#mutations += 1;
     for (const id of ids) this.#sums.reindexId(this.graves.idDigest(id), id);

@@ -1,5 +1,6 @@
 /**
- * The hash tree over the documents of a leaderless database. Two replicas compare their trees to find their differences.
+ * Stores the Merkle tree over the documents of a leaderless database. Write batches update it, and anti-entropy
+ * compares the trees of two replicas to find their differences.
  *
  * The sums of its buckets are in memory (up to 1 MB) and on disk. The batch that changes documents also writes the changed
  * sums, all in one record, a delta, together with the ids of new documents. A record for each sum would cost as much as
@@ -49,14 +50,13 @@ export interface MerkleTreeContext {
   readonly digest: DigestFunction;
 }
 
-/** The number of buckets in one part. */
 const partBuckets = 256;
 const deltaEntryBytes = 2 + merkleSumBytes;
 /** The bytes before the sums of a delta, which hold their number. */
 const countBytes = 4;
 /** After this many deltas they are folded, because opening reads them all. */
 const deltasMax = 4_096;
-/** The initial room for changed sums, which is enough for most turns. */
+/** The initial capacity for changed sums, which is enough for most batches. */
 const initialSlots = 32;
 /** Up to this many deltas are read faster by their keys than by a scan. */
 const fewDeltasMax = 64;
@@ -131,7 +131,7 @@ export class MerkleTree {
     return revisionTreeLeavesOf(graph, this.#context.digest).map((leaf) => leaf.revision);
   }
 
-  /** The committed sums, for a turn. */
+  /** The committed sums, for a batch. */
   get committed(): Pick<MerkleBucketSums, 'copyTo'> {
     return this.#sums;
   }
@@ -141,22 +141,22 @@ export class MerkleTree {
     return this.#sums.all();
   }
 
-  /** Parts that differ from their records on disk, for a turn. */
+  /** Parts that differ from their records on disk, for a batch. */
   get stale(): Parts {
     return this.#stale;
   }
 
-  /** The ids in the deltas, for a turn. */
+  /** The ids in the deltas, for a batch. */
   get ids(): Pick<MerkleBucketIdIndex, 'waiting' | 'waitingCount'> {
     return this.#ids;
   }
 
-  /** Keys of deltas of earlier builds, for a turn. The next folding deletes them. */
+  /** Keys of deltas of earlier builds, for a batch. The next folding deletes them. */
   get earlierDeltas(): readonly Uint8Array[] {
     return this.#earlierDeltas;
   }
 
-  /** Takes over the changes of a turn that is durable now. */
+  /** Takes over the changes of a batch that is durable now. */
   adopt({ areIdsFlushed, addedIds, isFolded, slots, sums }: MerkleTreeChange): void {
     if (slots.size === 0) return;
     this.#ids.adopt(addedIds, areIdsFlushed);
@@ -249,7 +249,6 @@ class OpenedSums {
   }
 }
 
-/** The changes of a turn to the sums. */
 export interface MerkleTreeChange {
   /** Bucket → the index of its new sum in `sums`. */
   readonly slots: ReadonlyMap<number, number>;
@@ -268,13 +267,13 @@ export interface MerkleDeltaRange {
   readonly next: number;
 }
 
-/** The sums that one turn changes. */
+/** The sums that one batch changes. */
 export class MerkleTreeBatchUpdate {
   readonly #tree: MerkleTree;
   readonly #digest: DigestFunction;
   readonly #slots = new Map<number, number>();
   readonly #addedIds: BucketedDocumentId[] = [];
-  /** Allocated on first use, because most turns only find out what a write would do. */
+  /** Allocated on first use, because most batches only find out what a write would do. */
   #sums = noSums;
   #capacity = 0;
 
@@ -283,10 +282,7 @@ export class MerkleTreeBatchUpdate {
     this.#digest = digest;
   }
 
-  /**
-   * Replaces the contribution of an id's old leaves by that of its new ones. Undefined: there were none, or there are
-   * none now.
-   */
+  /** Replaces the contribution of an id's old leaves by that of its new ones. Undefined: there were or are none. */
   replace(idDigest: string, before: readonly Revision[] | undefined, now: readonly Revision[] | undefined): void {
     if (before === undefined && now === undefined) return;
     const slot = this.#slotOf(merkleBucketOf(idDigest));
@@ -311,10 +307,7 @@ export class MerkleTreeBatchUpdate {
     this.#sums.add(slot, by);
   }
 
-  /**
-   * Adds the operations to the batch. Returns the change for {@link MerkleTree.adopt}, which needs it once the batch is
-   * durable.
-   */
+  /** Adds the operations to the batch. {@link MerkleTree.adopt} needs the returned change once the batch is durable. */
   finish(
     keys: DatabaseKeyBuilder,
     { first, next }: MerkleDeltaRange,

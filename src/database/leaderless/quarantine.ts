@@ -1,6 +1,6 @@
 /**
- * Quarantine: revisions that would revive a forgotten document (leaderless/core/graves.ts). They are kept aside until a
- * person decides.
+ * Stores the quarantine of a leaderless database: revisions that would revive a deleted and garbage-collected document
+ * (leaderless/core/graves.ts). Write batches put them here, and an operator accepts or discards them over HTTP.
  *
  * They belong to no document and are not replicated. Accepting one merges it with the tombstone, so that every replica
  * treats it as made from that. The quarantine is bounded: revisions that do not fit are refused and not kept.
@@ -81,7 +81,6 @@ interface Change {
   record: Uint8Array | undefined;
 }
 
-/** The changes of one turn to quarantine. */
 export class WriteBatchQuarantine {
   readonly #context: QuarantineStoreContext;
   readonly #changes = new Map<string, Change>();
@@ -114,7 +113,7 @@ export class WriteBatchQuarantine {
     return record === undefined ? undefined : decodeQuarantinedRevision(key, record);
   }
 
-  /** Adds a revision unless it is there already. False when there is no room. */
+  /** Adds a revision unless it is there already. False when the quarantine is full. */
   add(revision: QuarantinedRevision): boolean {
     const change = this.#change(revision.id, revision.revision);
     if (change.record !== undefined) return true;

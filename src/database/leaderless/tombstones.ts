@@ -1,4 +1,7 @@
-/** Deleted documents in the order of the changes feed. The caller decides which of them may be forgotten. */
+/**
+ * Lists the deleted documents of a leaderless database in the order of the changes feed, with the time of each
+ * deletion. The tombstone collector of anti-entropy then decides which of them may be garbage-collected.
+ */
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';

@@ -1,4 +1,6 @@
-/** `_all_docs`: documents in the byte order of their ids, from one snapshot, in chunks. */
+/**
+ * Reads the rows of `_all_docs` for `Database`: documents in the byte order of their ids, in chunks from one snapshot.
+ */
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { damagedValueError, isDamagedDataError } from '../../store/damaged-values.ts';
@@ -13,7 +15,7 @@ import { decodeWinnerWithConflicts, decodeWinningRevision } from './reads.ts';
 /** Stands for a head that the disk lost. */
 const unknownHead = { winner: '' as Revision, deleted: false };
 
-/** The members of a query that select a range of ids. */
+/** The fields of a query that select a range of ids. */
 type IdRange = Pick<AllDocumentsQuery, 'startKey' | 'endKey' | 'inclusiveEnd' | 'descending'>;
 
 export async function* readAllDocuments(

@@ -1,7 +1,7 @@
 /**
- * Everything that a replica has of a document, in the form for other replicas: its leaves with their histories, bodies
- * and attachments. The leaves are those of the tree that CouchDB's clients see, so that a merge arrives as one even
- * without its other parents.
+ * Reads a document in the form in which leaderless and multi-leader replication send it to other replicas: its leaf
+ * revisions with their histories, bodies and attachment digests. The leaves are those of the tree that CouchDB's
+ * clients see, so that a merge arrives as one even without its other parents.
  */
 
 import type { AttachmentStub } from '../../document/document.ts';
@@ -34,7 +34,7 @@ import {
 
 /**
  * A complete revision, except for the contents of its attachments, which it names by their digests. Code that makes one
- * should write all members in one literal: objects that are built from parts cost several times as much, and so does
+ * should write all fields in one literal: objects that are built from parts cost several times as much, and so does
  * every access to them.
  */
 export interface FullRevision extends Omit<ReplicatedRevision, 'parents' | 'stamp'> {
@@ -79,9 +79,9 @@ export function readFullLeafRevisions(
 }
 
 /**
- * The revision that a turn has just made, after the derived tombstones of recent merges before it. A replica that does
+ * The revision that a batch has just made, after the derived tombstones of recent merges before it. A replica that does
  * not know such a merge would show the merged branches as live siblings of the new revision, or merge them with it if a
- * rule settles siblings. Empty when the body of an ordinary revision is not stored.
+ * rule resolves siblings. Empty when the body of an ordinary revision is not stored.
  */
 export function readFullRevisionsInBatch(
   batch: WriteBatch,
@@ -99,7 +99,7 @@ export function readFullRevisionsInBatch(
     return merged === undefined ? [] : [branchTombstone(graph, id, merged, digest)];
   }
   if (graph.nodes.length === 1) return [made];
-  // Nodes are in falling order, so a short look at the first ones is enough for most histories.
+  // Nodes are in falling order, so the first ones are enough for most histories.
   const hasMerge = graph.nodes.slice(0, recentNodes).some(({ parents }) => parents.length > 1);
   return hasMerge ? [...mergedBranchTombstones(graph, made, digest), made] : [made];
 }

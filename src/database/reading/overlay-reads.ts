@@ -1,6 +1,6 @@
 /**
- * Reads a document as if some revisions had been joined into it. It answers reads that found more revisions on other
- * replicas than this one has, before they are stored here or without storing them.
+ * Reads a document as if revisions of other replicas had been joined into it, without storing them. A leaderless quorum
+ * read (quorum-reads.ts) uses it when other replicas returned revisions that this one lacks.
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
@@ -68,7 +68,7 @@ export function createReaderOverLeaves(
   return buildReader(database, leaves, (batch) => batch.setHead(id, undefined));
 }
 
-/** Joins revisions of one document in a turn that is never stored. Siblings are settled at the end, as in `applyReplicatedRevisions`. */
+/** Joins revisions of one document in a batch that is never stored. Siblings are resolved at the end, as in `applyReplicatedRevisions`. */
 function* buildReader(
   database: Database,
   revisions: readonly ReplicatedRevision[],
@@ -105,7 +105,7 @@ function* buildReader(
   };
 }
 
-/** Hides revisions that are alive here and forgotten elsewhere, even when quarantine has no room for them. */
+/** Hides revisions that are alive here and forgotten elsewhere, even when the quarantine is full. */
 function buryInBatch(batch: WriteBatch, { grave, id }: PeerGrave): void {
   if (batch.leaderless === undefined || grave.length === 0 || batch.head(id) === undefined) return;
   const buried = { id, idDigest: batch.leaderless.graves.idDigest(id), graph: graphFromTombstones(grave) };

@@ -1,4 +1,7 @@
-/** Reads documents. Reads are synchronous, and each answer shows one moment of the committed state. */
+/**
+ * Reads single documents and revisions from the key-value store, for `Database`, the changes feed and replication: a
+ * GET, `open_revs` and `_revs_diff`. Reads are synchronous, and each result shows one moment of the committed state.
+ */
 
 import { oldBranchCutoffGeneration } from '../../document/graph/old-branches.ts';
 import { type DigestFunction, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
@@ -53,7 +56,7 @@ export interface DocumentReadContext {
   readonly store: Pick<KeyValueStore, 'get'>;
   readonly keys: DatabaseKeyBuilder;
   readonly digest: DigestFunction;
-  /** See Database.keepsFieldVersions. Absent: revisions are read without marks. */
+  /** See Database.keepsFieldVersions. Absent: revisions are read without field versions. */
   readonly keepsFieldVersions?: () => boolean;
   /** Among how many revisions merged branches are remembered; see old-branches.ts. Undefined: they are never forgotten. */
   readonly branchesLimit?: () => number | undefined;
@@ -124,7 +127,7 @@ export function decodeWinnerWithConflicts(
 export interface OpenRevisionsOptions {
   readonly latest?: boolean;
   readonly path?: boolean;
-  /** The path ends at the first of these revisions, whose own way back the reader gets with another leaf. */
+  /** The path ends at the first of these revisions, whose own ancestry the reader gets with another leaf. */
   readonly pathUntil?: ReadonlySet<Revision> | undefined;
   /**
    * Keeps the last head between calls, for a caller that asks for many revisions of one document. The caller must drop it
@@ -151,7 +154,7 @@ export function* iterateOpenRevisions(
   for (const revision of revisions) yield openNext(context, source, revision, options);
 }
 
-/** The requested revisions, in the order of the answer. */
+/** The requested revisions, in the order of the response. */
 function revisionsToOpen(
   context: DocumentReadContext,
   { graph }: DocumentHead,
@@ -187,7 +190,7 @@ export function readDocumentHead(context: DocumentReadContext, id: string): Docu
   return record === undefined ? undefined : decodeDocumentHead(id, record);
 }
 
-/** Reads nothing in a database that keeps no marks, and nothing for a first revision, whose marks follow from its id. */
+/** Reads nothing in a database that keeps no field versions, and nothing for a first revision, whose field versions follow from its id. */
 export function fieldVersionsOfRevision(
   context: DocumentReadContext,
   id: string,

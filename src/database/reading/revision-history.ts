@@ -1,4 +1,7 @@
-/** The revisions of one document with their parents and authors, for people who want to see how it came about. */
+/**
+ * Reads the revision graph of one document with parents, authors and times, for the HTTP endpoint that shows its
+ * history.
+ */
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { isLeafRevision, type RevisionNode } from '../../document/graph/revision-graph.ts';

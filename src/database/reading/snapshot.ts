@@ -1,9 +1,10 @@
 /**
- * All documents of a database as they are at one moment, for a backup: each leaf with its history.
+ * Reads a consistent snapshot of a database for the backup endpoint: each leaf revision with its history, and the local
+ * documents.
  *
- * The call takes a snapshot of the heads. Snapshots of several databases show one moment when they are taken in one turn
- * of the event loop. The bodies are read later. That is safe because revisions never change, and because compaction is
- * held back, so no leaf is forgotten.
+ * The call takes a snapshot of the heads. Snapshots of several databases show one moment when they are taken in one
+ * tick of the event loop. The bodies are read later. That is safe because revisions never change, and because
+ * compaction is held back, so no leaf is forgotten.
  */
 
 import { formatRevisionId, type Revision } from '../../document/graph/revision.ts';
@@ -20,13 +21,13 @@ import { closeUnreadStoreScan, type DatabaseScanContext, iterateOpenRevisions, o
 export interface DatabaseSnapshot {
   /** The leaves of each document come one after the other. Design documents come first, so a restore has their rules early. */
   readonly documents: AsyncIterable<DocumentRevision>;
-  /** They are read when their turn comes. */
+  /** They are read only when the caller iterates over them. */
   readonly localDocuments: AsyncIterable<readonly LocalDocument[]>;
   /** Must be called at the end, even when nothing was read. */
   close(): Promise<void>;
 }
 
-/** @param onLost hears of each document that the disk has damaged, which is then left out. Without it, reading throws. */
+/** @param onLost is called for each document that the disk has damaged, which is then left out. Without it, reading throws. */
 export function takeDatabaseSnapshot(
   context: DatabaseScanContext,
   release: () => void,

@@ -1,4 +1,7 @@
-/** Reads a document in the form for devices. */
+/**
+ * Reads a document with its conflicting revisions and history in the form that offline-first client devices store. The
+ * HTTP sync endpoint calls it through `Database`.
+ */
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { parseStampAuthor } from '../../document/hlc-stamp.ts';

@@ -1,8 +1,8 @@
 /**
- * Restores documents that this node's disk damaged, one by one, from the other replicas. Single-leader databases are
- * restored as a whole; see log/damaged-replica-refetcher.ts.
+ * A background task of each node that restores documents which its disk damaged, one by one, from the other replicas.
+ * Single-leader databases are restored as a whole; see log/damaged-replica-refetcher.ts.
  *
- *     a document of which the head or a leaf is lost ─► copies from all nodes that answer ─► one of four ends:
+ *     a document of which the head or a leaf is lost ─► copies from all nodes that answer ─► one of four decisions:
  *
  *     mend      the copies replace it; revisions that only this node had are joined if their bytes are readable, or named in the log
  *     wait      a node that may have more does not answer: reading the document stays an error, and all are asked again
@@ -40,7 +40,7 @@ export interface DocumentRepairOptions {
 }
 
 const checkIntervalMs = 1_000;
-/** After this many looks, documents that were given up are tried again, because another node may have them now. */
+/** After this many checks, documents that were given up are tried again, because another node may have them now. */
 const checksPerRetry = 60;
 /** The number of documents that are fetched, and held in memory, together. */
 const documentsTogether = 20;
@@ -57,7 +57,6 @@ export class DocumentRepairTask extends BackgroundTask {
     this.#options = options;
   }
 
-  /** Checks once every database with damage. */
   async #repair(): Promise<void> {
     const { databases, store } = this.#options;
     this.#checks += 1;
@@ -153,7 +152,7 @@ export interface DocumentRepairDecision {
   readonly kind: 'mend' | 'wait' | 'forget' | 'give_up';
 }
 
-/** The end for a damaged document; the header of this file explains them. */
+/** The first comment of this file explains the decisions. */
 export function decideDocumentRepair(
   { id, isWhole, leaves }: Pick<DamagedDocument, 'id' | 'isWhole' | 'leaves'>,
   { forgotten, revisions, silent }: PeerDocumentCopies,

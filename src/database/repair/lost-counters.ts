@@ -1,6 +1,7 @@
 /**
- * Makes new counters for a database of which the disk lost them. Numbers of documents are corrected right after opening
- * (replica-repairer.ts). This file restores those that must never be used twice: sequences and numbers of records.
+ * Rebuilds the counters record of a database when the disk has damaged it; open-database.ts calls it. It restores the
+ * numbers that must never be used twice: sequences and numbers of records. The counts of documents are corrected right
+ * after opening (replica-repairer.ts).
  */
 
 import { earliestHlcTime } from '../../document/hlc-stamp.ts';

@@ -1,12 +1,13 @@
 /**
- * Recomputes the records that a database derives from its documents, because the disk lost some of them: the counters,
- * the pending index, the list of conflicts, and the hash tree of a leaderless database.
+ * Recomputes the records that a database derives from its documents: the counters, the change counts, the list of
+ * conflicts, and the Merkle tree of a leaderless database. replica-repairer.ts calls it when the disk has lost some of
+ * them, or when they were never made.
  *
  * A document whose head is lost does not count, and has no place in the changes feed: its replacement arrives as a new
- * document. The count reads all heads as of one moment while writes go on. It gives differences, which a later turn
+ * document. The count reads all heads as of one moment while writes go on. It gives differences, which a later batch
  * adds:
  *
- *     counted 7 documents │ noted 8 at that moment │ two are written meanwhile: 10 │ the turn makes it 9
+ *     counted 7 documents │ recorded 8 at that moment │ two are written meanwhile: 10 │ the batch makes it 9
  */
 
 import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
@@ -41,7 +42,7 @@ import { type DatabaseCounters, sequencesPerCountBucket } from '../writing/write
 export interface RecountBaseline {
   readonly counters: DatabaseCounters;
   readonly buckets: ReadonlyMap<number, number>;
-  /** The sums of the hash tree, if there is one. */
+  /** The sums of the Merkle tree, if there is one. */
   readonly sums: MerkleSumArray | undefined;
   /** The entries to count; see {@link scanRecordsForRecount}. */
   readonly scan: AsyncIterable<readonly StoreEntry[]>;
@@ -63,7 +64,7 @@ export interface LeaderlessCounterCorrection {
   readonly graves: number;
   readonly quarantined: number;
   readonly quarantinedBytes: number;
-  /** Bucket of the hash tree → the difference to add to its sum, as 32 hex digits. */
+  /** Bucket of the Merkle tree → the difference to add to its sum, as 32 hex digits. */
   readonly sums: ReadonlyMap<number, string>;
 }
 

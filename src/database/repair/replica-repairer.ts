@@ -1,5 +1,6 @@
 /**
- * Repairs values that the disk of this node lost, in databases that no log and no leader restores as a whole.
+ * Repairs the values of one database that the disk of this node lost, where no leader restores the database as a whole.
+ * The background task in document-repair.ts drives it, as `database.repairer`.
  *
  *     look   recomputes counters, indexes and places in the feed (recount.ts); returns the documents that only other replicas have
  *     mend   replaces a lost document by a copy, in one batch; reading the document is an error until then
@@ -86,7 +87,7 @@ export const emptyRepairCopyFetcher: RepairCopyFetcher = async () => ({
   silent: [],
 });
 
-/** The fate of leaves that no copy had. */
+/** The leaves that no copy had: those that were readable here, and those that are lost. */
 export interface RevisionSalvageResult {
   readonly salvaged: readonly Revision[];
   readonly missing: readonly Revision[];
@@ -97,10 +98,7 @@ interface DamagedDocumentEntry extends DamagedDocumentState, DamagedDocument {
   readonly salvaged: readonly ReplicatedRevision[];
 }
 
-/**
- * Kinds of records that can be deleted when their bytes are lost. They are recomputed, or come back when replicas are
- * compared.
- */
+/** These records can be deleted when their bytes are lost. They are recomputed, or come back by anti-entropy. */
 const dispensable: ReadonlySet<number | undefined> = new Set([
   databaseKeyKinds.counters,
   databaseKeyKinds.bucket,
@@ -147,7 +145,7 @@ export class ReplicaRepairer {
     this.#database = database;
   }
 
-  /** The damaged documents, for turns. */
+  /** The damaged documents, for batches. */
   get lost(): ReadonlyMap<string, DamagedDocumentState> {
     return this.#lost;
   }
@@ -187,8 +185,8 @@ export class ReplicaRepairer {
   }
 
   /**
-   * Makes the list of conflicts or the hash tree of a database whose records lack it, while the database is in use. After a
-   * loss on the disk, this happens when the loss is repaired, or when the database is fetched again.
+   * Makes the list of conflicts or the Merkle tree of a database whose records lack it, while the database is in use.
+   * After a loss on the disk, this happens when the loss is repaired, or when the database is fetched again.
    */
   async countMissing(): Promise<void> {
     await this.#recounting;
@@ -310,11 +308,11 @@ export class ReplicaRepairer {
     }
   }
 
-  /** Reads the counters and starts the scan within a turn. No write is unfinished then, so both show the same moment. */
+  /** Reads the counters and starts the scan within a batch. No write is unfinished then, so both show the same moment. */
   async #readBaseline(): Promise<RecountBaseline> {
     let baseline: RecountBaseline | undefined;
     await this.#database.submit(() => {
-      // A turn may run again. The scan of the first run must then end.
+      // A batch may run again. The scan of the first run must then end.
       if (baseline !== undefined) void closeUnreadStoreScan(baseline.scan);
       const lost: StoreEntry[] = [];
       const { counters, feed, leaderless } = this.#database;
@@ -348,8 +346,7 @@ export class ReplicaRepairer {
   }
 
   /**
-   * Recovers the winner from a damaged head. If the damage is only in the history, the winner's id still proves its
-   * content.
+   * Recovers the winner from a damaged head. If only the history is damaged, the winner's id still proves its content.
    */
   #salvagedWinner(id: string, bytes: Uint8Array): readonly ReplicatedRevision[] {
     for (const end of [bytes.length, bytes.length - checksumBytes]) {
@@ -388,7 +385,7 @@ export class ReplicaRepairer {
     return found;
   }
 
-  /** Whether the revision is a leaf that needs its body. Otherwise the body is marked as forgotten, as by a compaction. */
+  /** Whether the revision is a leaf that needs its body. Otherwise the body is flagged as forgotten, as by a compaction. */
   #needsBody(id: string, revision: Revision): Promise<boolean> {
     return this.#database.submit((batch) => {
       const head = batch.head(id);

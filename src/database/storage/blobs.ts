@@ -1,5 +1,6 @@
 /**
- * Stores the contents of attachments: each once per database, in chunks, under its SHA-256.
+ * Stores the contents of attachments (blobs) in the key-value store: each once per database, in chunks, under its
+ * SHA-256. The write paths stream uploads in, `Database` streams them out, and compaction sweeps unused ones.
  *
  * A content streams in under a chunk set with a random name, because its digest is known only at the end. Then one
  * record links the digest and the chunk set. If the content is already here, that is noticed now, and the new chunks are
@@ -44,7 +45,7 @@ interface BlobRecord {
 /** A stream, or a content that {@link AttachmentBlobStore.arriving} has taken already. */
 export type BlobContent = AsyncIterable<Uint8Array> | IncomingBlob;
 
-/** The size of a database, as contents meet it. */
+/** The part of the storage quota that the contents of one request use. */
 export interface BlobQuotaReservation {
   /** Counts bytes before they are written. @throws TercetError `quota_exceeded` */
   take(bytes: number): Promise<void>;
@@ -104,7 +105,7 @@ export class AttachmentBlobStore {
     }
   }
 
-  /** Takes a content before it is known whether it will be used. The caller must settle it in the end. */
+  /** Takes a content before it is known whether it will be used. The caller must close it in the end. */
   arriving(bytesMax: number, quota?: BlobQuotaReservation): IncomingBlob {
     const chunkSet = this.#context.random.hex(8);
     this.#uploads.add(chunkSet);
@@ -146,7 +147,7 @@ export class AttachmentBlobStore {
     return !this.#lost.has(blob) && this.willBeNamed(blob);
   }
 
-  /** Marks contents as lost. Storing one of them again replaces the remains. */
+  /** Records contents as lost. Storing one of them again replaces the remains. */
   noteLost(blobs: ReadonlySet<string>): void {
     this.#lost = blobs;
   }
@@ -323,7 +324,7 @@ export class AttachmentBlobStore {
     }
   }
 
-  /** Equal contents take turns. Otherwise each would keep its chunks, and only the last would have a record. */
+  /** Equal contents finish one after the other. Otherwise each would keep its chunks, and only the last would have a record. */
   async #finishExclusively(uploaded: Uploaded): Promise<BlobReference> {
     const finish = () => this.#finish(uploaded);
     const finishing = this.#finishing.get(uploaded.blob)?.then(finish, finish) ?? finish();

@@ -1,6 +1,8 @@
 /**
- * Keeps compactions and deletions away from records that somebody still reads. A hold belongs to the number under which the records are
- * stored. So it lasts when a switch gives the records to a successor, and when their database is replaced or deleted.
+ * Keeps compaction and deletion away from the records of a database while a long reader, such as a backup, needs them.
+ * The node's catalog (databases.ts) has one for all databases. A hold belongs to the number under which the records are
+ * stored. So it lasts when a strategy switch gives the records to a successor, and when their database is replaced or
+ * deleted.
  */
 
 export class CompactionHolds {

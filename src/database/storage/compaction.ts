@@ -1,13 +1,14 @@
 /**
- * Compaction frees space. It forgets the bodies of revisions that are no longer leaves, ancestors beyond `_revs_limit`,
- * attachments that no revision names any more, marks that nothing needs, and ids of deleted documents in the hash tree.
- * Then it asks the store to free the space. It runs beside reads and writes, a few documents at a time.
+ * Compacts one database in the background, when `Database` or its storage quota asks for it. It deletes the bodies of
+ * revisions that are no longer leaves, ancestors beyond `_revs_limit`, attachments that no revision names, field
+ * versions that nothing needs, and ids of deleted documents in the Merkle tree. Then it asks the store to free the
+ * space. It runs beside reads and writes, a few documents at a time.
  *
  * Ancestors decide whether a revision that arrives again is a conflict. Replicas that apply one log must decide alike,
  * but each compacts at its own time. So in a single-leader database only writes forget ancestors.
  *
- * A compaction starts when superseded bodies take more room than the current ones, and on request. A request changes the
- * database's settings. So it reaches all replicas, and on each it comes after all earlier writes:
+ * A compaction starts when superseded bodies take more space than the current ones, and on request. A request changes
+ * the database's settings. So it reaches all replicas, and on each it comes after all earlier writes:
  *
  *     settings   compactions 3        three requests so far
  *     z          compactions 2        this replica was away, or was killed during the third: it compacts when it is opened
@@ -150,7 +151,10 @@ async function compactDocuments(context: CompactionContext, ids: ReadonlySet<str
   );
 }
 
-/** Deletes the marks of old revisions and of those that have left their graph, and all marks under a rule that needs none. */
+/**
+ * Deletes the field versions of old revisions and of those that have left their graph, and all field versions under a
+ * rule that needs none.
+ */
 async function forgetStrayFieldVersions({ keys, stopped, store, writer }: CompactionContext): Promise<void> {
   const forget = (batch: WriteBatch, { key }: StoreEntry) => {
     const { id, revision } = parseRevisionKey(key) as { readonly id: string; readonly revision: Revision };
@@ -167,8 +171,8 @@ async function forgetStrayFieldVersions({ keys, stopped, store, writer }: Compac
 }
 
 /**
- * Removes ids of deleted documents from the hash tree. It keeps the ids of committed documents; a document that a turn
- * adds brings its own id.
+ * Removes ids of deleted documents from the Merkle tree. It keeps the ids of committed documents; a document that a
+ * batch adds brings its own id.
  */
 async function forgetStrayIds(context: CompactionContext): Promise<void> {
   const { keys, store, writer } = context;

@@ -1,4 +1,7 @@
-/** Records of the last purges: which revisions of which documents they removed. */
+/**
+ * Records which revisions of which documents the latest `_purge` requests removed. The write path adds the records, and
+ * the HTTP endpoints read them for `_purged_infos` and for devices that sync.
+ */
 
 import type { Revision } from '../../document/graph/revision.ts';
 import type { DatabaseKeyBuilder } from '../../store/keys.ts';

@@ -1,5 +1,6 @@
 /**
- * Records of a database as bytes.
+ * The binary formats in which documents lie in the key-value store: a document's head, the body of a revision, and a
+ * row of the changes feed. Write batches encode them, and reads, compaction and state transfer decode them.
  *
  * Head (`h`): what a document is now. The fixed part comes first so that lists can skip tombstones and read the
  * winner's id without decoding the graph.

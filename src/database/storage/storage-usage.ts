@@ -1,4 +1,4 @@
-/** Adds up what a database has in the store, before compression: all keys and values, and the contents of attachments. */
+/** Measures the bytes that a database has in the store before compression, with attachments, for its storage quota. */
 
 import { blobDigestOfKey, databaseKeyKindOf, databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
@@ -7,14 +7,14 @@ import { storedBlobBytes } from './blobs.ts';
 import { attachmentStubsOfStoreEntry } from './compaction.ts';
 
 export interface DatabaseStorageUsage {
-  /** Everything but the contents without a name. */
+  /** Everything but the attachment contents that no revision names. */
   readonly kept: number;
   readonly unnamed: number;
   /** The part of `kept` that local documents have. */
   readonly writeLocalIfFits: number;
 }
 
-/** At most what a batch adds to the weight. */
+/** At most what a batch adds to the usage. */
 export function bytesWrittenByOperations(operations: readonly StoreOperation[]): number {
   let bytes = 0;
   for (const each of operations)

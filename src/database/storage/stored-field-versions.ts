@@ -1,9 +1,10 @@
 /**
- * The marks of a revision tell the rules `merge` and `text` which edits it has seen. Here they are only a text.
+ * Reads the stored field versions of a revision, for document reads and write batches. These version vectors tell the
+ * conflict rules `merge` and `text` which edits the revision has seen. Here they are an opaque text.
  *
- * Each revision's marks are a record of their own, so that nodes which know nothing of marks read all other records. The
- * record outlives the revision's body, and goes when the revision leaves the graph. A merge can do without marks, so a
- * record that the disk lost counts as absent, and a compaction deletes records that were left behind.
+ * They are a record of their own, so that releases which do not know them can read all other records. The record
+ * outlives the revision's body, and goes when the revision leaves the graph. A merge can do without them, so a record
+ * that the disk lost counts as absent, and a compaction deletes records that were left behind.
  */
 
 import type { Revision } from '../../document/graph/revision.ts';

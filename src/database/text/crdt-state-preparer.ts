@@ -1,8 +1,10 @@
 /**
- * Gives the edits of texts their state for Yjs (document/text/shared-text.ts). That can take seconds, and a turn cannot wait. So a turn
- * does only a little of it. It sends the other edits back like writes that must be judged again, and they return with their states:
+ * Computes the Yjs CRDT state that is stored with an edit of a shared text (document/text/shared-text.ts), for
+ * write-admission.ts and edited-revision.ts. That can take seconds, and a write batch cannot wait. So a batch does only
+ * a little of it. It sends the other edits back like writes that must be validated again, and they return with their
+ * states:
  *
- *     edit ──► turn: too much ──► a thread makes the state ──► turn: written
+ *     edit ──► batch: too much ──► a thread makes the state ──► batch: written
  */
 
 import { mayNeedCrdtState } from '../../document/text/shared-text.ts';
@@ -18,7 +20,7 @@ import type { DocumentEdit } from '../model.ts';
 import { validationPendingError } from '../writing/validation-pending.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 
-/** The weight of the texts that each turn has worked on. */
+/** The weight of the texts that each batch has worked on. */
 const spent = new WeakMap<WriteBatch, number>();
 /** The replaced bodies of the edits that wait are in memory. Beyond this size, further edits wait for the next round. */
 const waitingBytesMax = 16_000_000;
@@ -44,7 +46,7 @@ export class CrdtStatePreparer {
     return this.#wanted.length > 0;
   }
 
-  /** The body with its state, or the error with which the edit leaves the turn. */
+  /** The body with its state, or the error with which the edit leaves the batch. */
   bodyOf(batch: WriteBatch, { base, id }: Pick<DocumentEdit, 'base' | 'id'>, edit: TextEditJobInput): BodyOrError {
     const key = `${base} ${edit.before !== undefined} ${edit.writer}`;
     const made = this.#made?.get(id)?.get(edit.edited)?.get(key);
@@ -86,7 +88,7 @@ export class CrdtStatePreparer {
   }
 }
 
-/** Undefined when the turn cannot afford the state. */
+/** Undefined when the batch cannot afford the state. */
 export function tryAttachCrdtStateInline(batch: WriteBatch, edit: TextEditJobInput): Uint8Array | undefined {
   const weight = (spent.get(batch) ?? 0) + weightOf(edit);
   if (weight > inlineMergeWeightMax) return undefined;
@@ -99,7 +101,7 @@ export function* attachCrdtPreparerToEdits(
   edits: readonly DocumentEdit[],
   states: CrdtStatePreparer,
 ): Iterable<DocumentEdit> {
-  // A spread that adds a member would give each copy a hidden class of its own, and make every reader of edits slow.
+  // A spread that adds a field would give each copy a hidden class of its own, and make every reader of edits slow.
   for (const { attachments, author, base, body, deleted, id, idempotencyKey, passed, sides, user } of edits) {
     const own = { id, base, deleted, body, attachments, user, idempotencyKey, author, passed, sides, states };
     yield own satisfies Record<keyof DocumentEdit, unknown>;

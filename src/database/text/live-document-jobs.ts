@@ -1,8 +1,10 @@
 /**
- * The long work of a page, which is a document that is open for live editing (collaborate/live-document-storage.ts). It takes and gives plain
- * data, so that a thread can do it.
+ * The CPU-heavy Yjs work of a live document, which is a document that is open for collaborative editing: loading stored
+ * revisions into it, repairing it after an editor reconnects, and building the body to save. The code in collaborate/
+ * runs these functions through merge-queue.ts. They take and return plain data, so that a worker thread can run them.
  *
- * A page shows the merge of all sides of a conflict. If no merge is certain, it shows and continues one side, and the conflict stays.
+ * A live document shows the merge of all sides of a conflict. If no merge is certain, it shows and continues one side,
+ * and the conflict stays.
  */
 
 import {
@@ -63,12 +65,12 @@ import type { MergeNeedsAncestors } from '../conflicts/merge-sides.ts';
 import type { RevisionBodyRecord } from '../storage/records.ts';
 
 export interface LiveDocumentLoadInput {
-  /** All edits of the page. */
+  /** All edits of the live document. */
   readonly liveState: Uint8Array;
-  /** The leaves that the page has taken in, and the snapshot of the edits that stand for them. */
+  /** The leaves that the live document has taken in, and the snapshot of the edits that stand for them. */
   readonly loadedLeaves: readonly Revision[];
   readonly loadedSnapshot: Uint8Array | undefined;
-  /** The last revision that the page has shown alone. Its editors are on that side of a conflict. */
+  /** The last revision that the live document has shown alone. Its editors are on that side of a conflict. */
   readonly own: Revision | undefined;
   /** Undefined for a document that was never written. */
   readonly graph: Uint8Array | undefined;
@@ -79,17 +81,17 @@ export interface LiveDocumentLoadInput {
 
 export interface LiveDocumentLoadResult {
   readonly kind: 'edits';
-  /** The edits that the page lacks. Undefined when their values are nested too deeply. */
+  /** The edits that the live document lacks. Undefined when their values are nested too deeply. */
   readonly edits: SplitYjsUpdate | undefined;
   /** The snapshot of the edits that stand for the document. */
   readonly state: Uint8Array;
   /** The leaves that are not deleted, the winner first. */
   readonly sides: readonly Revision[];
-  /** The leaves whose text the page has with these edits. */
+  /** The leaves whose text the live document has with these edits. */
   readonly visibleLeaves: readonly Revision[];
 }
 
-/** Turns what is stored into further edits of the page. */
+/** Turns what is stored into further edits of the live document. */
 export function computeEditsFromStorage(input: LiveDocumentLoadInput): LiveDocumentLoadResult | MergeNeedsAncestors {
   try {
     return new StoredEditsReader(input).edits();
@@ -129,7 +131,7 @@ class StoredEditsReader {
     // A deletion takes away the text that there was. What others type at the same time stays.
     const leaves = live.length > 0 ? live : this.#stored(revisionTreeLeavesOf(this.#graph, digest));
     const stored = this.#relayedText(leaves) ?? this.#textOf(leaves, merged, isApart);
-    // A text that comes from the editors of this page has the line ends that they want.
+    // A text that comes from the editors of this live document has the line ends that they want.
     if (!yjsDocIncludes(this.#liveDoc, stored)) normalizeLineEndings(stored);
     return {
       kind: 'edits',
@@ -140,13 +142,13 @@ class StoredEditsReader {
     };
   }
 
-  /** A reading that ends early does not need the page. */
+  /** A reading that ends early does not need the live document. */
   get #liveDoc(): Doc {
     this.#openedLiveDoc ??= openYjsDoc(this.#input.liveState);
     return this.#openedLiveDoc;
   }
 
-  /** The text of these leaves as further edits of the page, with notes of the edits that had to be guessed. */
+  /** The text of these leaves as further edits of the live document, with records of the edits that had to be inferred. */
   #textOf(leaves: readonly RevisionWithJsonBody[], merged: Doc | undefined, isApart: boolean): Doc {
     const state = this.#state;
     const revisions = leaves.map(({ revision }) => revision);
@@ -158,7 +160,7 @@ class StoredEditsReader {
     const inferredEdits = new Set(origins.flatMap((each) => [...inferredEditKeysOf(each)]));
     const stored = former === undefined ? text : reconcileEditorText(former, { text, states }, digest);
     const edits = subtractYjsSnapshot(snapshot(stored), known);
-    // A merge has noted its own guess.
+    // A merge has recorded its own inferred edit.
     recordInferredEdit(stored, merged === undefined ? known : unionYjsSnapshots([known, snapshot(merged)]), digest);
     const newKeys = [...inferredEditKeysOf(stored)].filter((key) => !inferredEdits.has(key)).sort();
     if (edits !== undefined && newKeys.length > 0)
@@ -168,7 +170,7 @@ class StoredEditsReader {
     return stored;
   }
 
-  /** The stored text as it was, if editors have brought the guess of another node for these leaves. A second guess would double it. */
+  /** The stored text as it was, if editors have brought another node's inferred edit for these leaves. A second one would double it. */
   #relayedText(leaves: readonly RevisionWithJsonBody[]): Doc | undefined {
     const state = this.#state;
     if (state === undefined) return undefined;
@@ -179,7 +181,7 @@ class StoredEditsReader {
     return newLeaves.length > 0 && newLeaves.every(isRelayed) ? cloneYjsDoc(this.#liveDoc, state) : undefined;
   }
 
-  /** The side on which the editors are; the winner for a page that has just opened. */
+  /** The side on which the editors are; the winner for a live document that has just opened. */
   #ownSide(sides: readonly RevisionWithJsonBody[]): RevisionWithJsonBody {
     const { own } = this.#input;
     const text = this.#state && textAtYjsSnapshot(this.#liveDoc, this.#state);
@@ -196,7 +198,7 @@ class StoredEditsReader {
     return tryMergeSharedTexts(bodies, findTextMergeAncestry(this.#graph, live, bodyOf), live, digest);
   }
 
-  /** The text of one side, or of tombstones. Every revision is an edit of its own, so it enters the page once. */
+  /** The text of one side, or of tombstones. Every revision is an edit of its own, so it enters the live document once. */
   #united(leaves: readonly RevisionWithJsonBody[]): Doc {
     const all = createEmptyYjsDoc();
     const sources = { digest, parentOf: (revision: Revision) => this.#parentOf(revision) };
@@ -205,8 +207,8 @@ class StoredEditsReader {
   }
 
   /**
-   * Whether these leaves were made of the revisions that the page has taken in. The leaves of an old replica were not. Nor is a
-   * merge by last-write-wins, which drops words that nobody has deleted.
+   * Whether these leaves were made of the revisions that the live document has taken in. The leaves of an old replica
+   * were not. Nor is a merge by last-write-wins, which drops words that nobody has deleted.
    */
   #isContinuedBy(leaves: readonly RevisionWithJsonBody[]): boolean {
     const [graph, { isLastWriteWins, loadedLeaves }] = [this.#graph, this.#input];
@@ -243,18 +245,18 @@ class StoredEditsReader {
 }
 
 interface ReconnectInput {
-  /** All edits of the page, and snapshots of it before and after it took the edits that were made apart. */
+  /** All edits of the live document, and snapshots of it before and after it took the edits that were made apart. */
   readonly liveState: Uint8Array;
   readonly before: Uint8Array;
   readonly after: Uint8Array;
   /** The state vector that the sender has told, and the snapshot of the edits that it has sent then. */
   readonly known: Uint8Array;
   readonly sentSnapshot: Uint8Array;
-  /** Whether the sender has guesses for revisions that the page has, too. */
+  /** Whether the sender has inferred edits for revisions that the live document has, too. */
   readonly isOutdated: boolean;
 }
 
-/** The edits that take back an editor's outdated guesses, or mend the places where the edits of both sides meet. */
+/** The edits that take back an editor's outdated inferred edits, or repair the places where the edits of both sides meet. */
 export function computeReconnectRepairEdits({
   after,
   isOutdated,
@@ -274,7 +276,7 @@ export function computeReconnectRepairEdits({
 
 interface NewVersion {
   readonly liveState: Uint8Array;
-  /** The number under which the page writes its versions. */
+  /** The number under which the live document writes its versions. */
   readonly client: number;
   readonly timeMs: number;
   readonly by: readonly string[];
@@ -298,7 +300,7 @@ function editsOf(doc: Doc, change: (doc: Doc) => void): SplitYjsUpdate {
   return steps;
 }
 
-/** Whether the state in a body has every edit of the page. */
+/** Whether the state in a body has every edit of the live document. */
 export function bodyIncludesLiveEdits({
   body,
   liveState,
@@ -307,7 +309,7 @@ export function bodyIncludesLiveEdits({
   return stored !== undefined && yjsDocIncludes(stored, openYjsDoc(liveState));
 }
 
-/** The first side with the text of the page, and whether there are several sides, which differ in their texts alone. */
+/** The first side with the text of the live document, and whether there are several sides, which differ in their texts alone. */
 export function buildLiveDocumentBody({
   sides,
   text,

@@ -1,4 +1,7 @@
-/** The history of a document's text, as `GET /{db}/_collaborate/{id}` shows it. */
+/**
+ * Renders the versions of a collaboratively edited text from its Yjs state, as the response of `GET
+ * /{db}/_collaborate/{id}`. It runs as a job of merge-queue.ts.
+ */
 
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { parseLosslessJson } from '../../document/json/lossless-json.ts';

@@ -1,5 +1,6 @@
 /**
- * Turns writes into revisions, by the rules of CouchDB's `new_edits` true and false, within one turn.
+ * Applies client edits and replicated revisions to their documents within a write batch, by the rules of CouchDB's
+ * `new_edits` true and false. The write paths of all replication strategies call it.
  *
  * An edit must name the leaf that it replaces, and adds one revision to it. A replicated revision is joined into the
  * graph unchanged. In both cases the graph only grows. Then this code decides which revision wins, and where bodies are
@@ -52,20 +53,19 @@ import { writeCostWeights } from './write-batch-cost.ts';
 
 export interface WriteApplySettings extends DocumentEditSettings {
   readonly revisionsLimit: number;
-  /** What an entry of a log says in place of Turn.forgetsBranches. */
+  /** What an entry of a log says in place of WriteBatch.forgetsBranches. */
   readonly forgetsBranches?: boolean;
   /** Whether an entry of a log is applied. Its leader has given each revision a sequence, so every replica must. */
   readonly isEntry?: boolean;
 }
 
-/** An edit that is in order, and what it makes. */
 interface ValidEdit {
   readonly kind: 'orderly';
   readonly head: DocumentHead | undefined;
   readonly made: Extract<EditedRevisionOutcome, { readonly kind: 'made' }>;
 }
 
-/** What becomes of an edit, as far as that is certain before anything is written. */
+/** The outcome of an edit, as far as it is certain before anything is written. */
 export function prepareDocumentEdit(
   batch: WriteBatch,
   edit: DocumentEdit,
@@ -127,7 +127,7 @@ function deleterOf(batch: WriteBatch, { user }: DocumentEdit, { leaves }: Revisi
   return { user, deletes: leaves[0]!.deleted ? 'document' : 'side' } as const;
 }
 
-/** Applies edits one after the other. Each sees the revisions of those before it, and how siblings were settled. */
+/** Applies edits one after the other. Each sees the revisions of those before it, and how siblings were resolved. */
 export function applyDocumentEdits(
   batch: WriteBatch,
   edits: Iterable<DocumentEdit>,
@@ -165,7 +165,7 @@ export function applyReplicatedRevision(
   const find = createAncestorAttachmentFinder(batch, head, arrival);
   const attachments = resolveAttachmentStubs(batch, arrival.attachments, generationOf(revision), find);
   if (attachments.kind === 'missing') return failed(id, missingAttachmentStubError(attachments.stub));
-  // No function can judge a revision that lacks an attachment. As `validationPendingOutcome`, such a revision would be repeated without end.
+  // This check comes second: no function can validate a revision that lacks an attachment, so it would stay pending for ever.
   if (!batch.isValidated(arrival)) return validationPendingOutcome(id);
   const isBuried = head !== undefined && batch.head(id) === undefined;
   // Replicas that have not forgotten the document yet show merged branches with derived tombstones. A grave does not
@@ -231,7 +231,7 @@ function arrivalStamp(batch: WriteBatch, { from }: ReplicatedRevision): HlcStamp
     : batch.newStamp({ user: from.user, isArrivalTime: true });
 }
 
-/** Joins revisions that arrived together, in their order. Siblings are settled after all of them are joined. */
+/** Joins revisions that arrived together, in their order. Siblings are resolved after all of them are joined. */
 export function applyReplicatedRevisions(
   batch: WriteBatch,
   arrivals: Iterable<ReplicatedRevision>,
@@ -296,9 +296,7 @@ export function purgeDocumentRevisions(
   return purged;
 }
 
-/**
- * Forgets the bodies of revisions that are no longer leaves, and the ancestors beyond the limit.
- */
+/** Forgets the bodies of revisions that are no longer leaves, and the ancestors beyond the limit. */
 export function compactDocument(batch: WriteBatch, id: string, { digest, revisionsLimit }: WriteApplySettings): void {
   const head = batch.head(id);
   if (head === undefined) return;
@@ -321,7 +319,7 @@ function baseOf(head: DocumentHead | undefined, edit: DocumentEdit): Revision | 
   return isLeafRevision(head.graph, edit.base) ? edit.base : 'conflict';
 }
 
-/** Whether the edit names all present sides of the conflict, so that its author knew what it settles. */
+/** Whether the edit names all present sides of the conflict, so that its author knew what it resolves. */
 function hasSeenAllSides(head: DocumentHead | undefined, { sides }: DocumentEdit): boolean {
   if (sides === undefined) return true;
   const live = head?.graph.leaves.filter((leaf) => !leaf.deleted) ?? [];
@@ -387,7 +385,10 @@ function restoreBody(batch: WriteBatch, head: DocumentHead, arrival: ReplicatedR
   return true;
 }
 
-/** Records new facts about a known revision: unknown parents of a merge, the way back of a merged branch, an earlier stamp, or marks. */
+/**
+ * Records new facts about a known revision: unknown parents of a merge, the ancestry of a merged branch, an earlier
+ * stamp, or field versions.
+ */
 function completeKnown(
   batch: WriteBatch,
   head: DocumentHead,
@@ -420,7 +421,7 @@ function takeMissingFieldVersions(
   graph: RevisionGraph,
   { from, id, marks: fieldVersions, revision }: ReplicatedRevision,
 ): void {
-  // No function judges a known revision, so a client cannot add to it.
+  // No function validates a known revision, so a client cannot add to it.
   if (
     fieldVersions !== undefined &&
     from === undefined &&

@@ -1,8 +1,9 @@
 /**
- * The only writer of a database. It gathers waiting writes into turns, and stores one turn at a time.
+ * Group commit for one database: the only writer of its documents. It collects the work that `Database` and compaction
+ * submit into write batches, and stores one batch at a time.
  *
- * While one turn's batch becomes durable, the next writes gather. They are checked after that, against the committed
- * state. So a write is never checked against data that a crash could remove, and one fsync stores many writes.
+ * While one batch becomes durable, the next writes wait. They are checked after that, against the committed state. So a
+ * write is never checked against data that a crash could remove, and one fsync stores many writes.
  */
 
 import { runAtEndOfTick } from '../../runtime/tick-end.ts';
@@ -11,16 +12,13 @@ import type { StoreCommitOptions } from '../../store/store.ts';
 import type { FinishedWriteBatch, WriteBatch } from './write-batch.ts';
 import { writeBatchCostMax } from './write-batch-cost.ts';
 
-/** A turn ends when its batch has this many bytes, so that no batch blocks the event loop or the disk for long. */
+/** A batch ends when it has this many bytes, so that no batch blocks the event loop or the disk for long. */
 const batchBytesMax = 4_000_000;
 
 type Work = (batch: WriteBatch) => void;
 
 interface Task {
-  /**
-   * Runs within a turn. When it throws, only this task fails. It may run again on another turn, before either is
-   * committed.
-   */
+  /** When it throws, only this task fails. It may run again on another batch, before either is committed. */
   readonly run: Work;
   readonly resolve: () => void;
   readonly reject: (cause: unknown) => void;
@@ -30,7 +28,7 @@ interface Task {
 export interface BatchWriterContext {
   readonly tenant: () => Tenant;
   readonly begin: () => WriteBatch;
-  /** Makes the turn durable and then visible. */
+  /** Makes the batch durable and then visible. */
   readonly commit: (result: FinishedWriteBatch, options: StoreCommitOptions) => Promise<void>;
 }
 
@@ -48,7 +46,7 @@ export class DatabaseBatchWriter {
     this.#context = context;
   }
 
-  /** Runs `work` in one of the next turns. Resolves with its result when the turn is durable. */
+  /** Runs `work` in one of the next batches. Resolves with its result when the batch is durable. */
   submit<Result>(work: (batch: WriteBatch) => Result, options: StoreCommitOptions = {}): Promise<Result> {
     return new Promise<Result>((resolve, reject) => {
       let result: Result;
@@ -60,7 +58,7 @@ export class DatabaseBatchWriter {
         reject,
         options,
       });
-      // A turn starts after the current batch of socket events, so that requests that arrive together are written together.
+      // A batch starts after the socket events of this tick, so that requests that arrive together are written together.
       this.#running ??= new Promise((done) => runAtEndOfTick(() => void this.#drain().finally(done)));
     });
   }
@@ -73,7 +71,7 @@ export class DatabaseBatchWriter {
   async #drain(): Promise<void> {
     try {
       while (this.#waiting.length > 0) {
-        // A turn that stores nothing does not wait for the disk, and the disk lets the turns of many databases go on at once.
+        // A batch that stores nothing does not wait for the disk, and the disk lets the batches of many databases go on at once.
         const pause = this.#wasFull ? yieldIfTimeSliceOver(this.#context.tenant()) : undefined;
         if (pause !== undefined) await pause;
         await this.#writeNextBatch();
@@ -86,7 +84,7 @@ export class DatabaseBatchWriter {
   async #writeNextBatch(): Promise<void> {
     const { tasks, batch } = this.#buildBatch();
     this.#wasFull = isFull(batch);
-    // A task that failed may have moved the clock of stamps. That alone is not worth a commit, whose patience would have no end.
+    // A task that failed may have moved the clock of stamps. That alone is not worth a commit, whose delay would have no limit.
     if (tasks.length === 0) return;
     try {
       const delayMsMax = Math.min(...tasks.map(({ options }) => options.delayMsMax ?? 0));
@@ -98,7 +96,7 @@ export class DatabaseBatchWriter {
     for (const task of tasks) task.resolve();
   }
 
-  /** Runs waiting tasks until the turn is full. A task that fails leaves no changes in the turn. */
+  /** Runs waiting tasks until the batch is full. A task that fails leaves no changes in the batch. */
   #buildBatch(): { readonly batch: WriteBatch; readonly tasks: readonly Task[] } {
     let batch = this.#context.begin();
     let tasks: Task[] = [];
@@ -114,7 +112,7 @@ export class DatabaseBatchWriter {
         task.reject(cause);
         this.#waiting.splice(taken, 1);
         if (batch.mutations === before) continue;
-        // The task failed after changing something. The others run again without it, on a new turn.
+        // The task failed after changing something. The others run again without it, on a new batch.
         batch = this.#context.begin();
         tasks = [];
         taken = 0;

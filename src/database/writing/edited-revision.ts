@@ -1,5 +1,6 @@
 /**
- * Makes the revision of an edit, and finds out whether the same edit was made before.
+ * Builds the new revision for a client's edit (its id, parents, body and attachments), and recognises an edit that is
+ * retried. apply-writes.ts and transactions call it within a write batch.
  *
  * A client whose answer was lost may send the same edit again with the same `Idempotency-Key`. A revision's id covers
  * the key. So the edit makes the same revision at any time and on any node, and an equal edit with another key makes
@@ -9,8 +10,7 @@
  *     the same again                     →  2-b      it is there: 201, also when 3-c was made from it meanwhile
  *     the same, key L                    →  2-d      1-a is no leaf any more: 409
  *
- * What this cannot tell: an edit whose revision was stemmed or purged looks new. If it names its base, it is refused as
- * a conflict.
+ * One limit: an edit whose revision was stemmed or purged looks new. If it names its base, it is refused as a conflict.
  */
 
 import type { AttachmentStub } from '../../document/document.ts';
@@ -119,7 +119,7 @@ function stubFinder(
   };
 }
 
-/** The answer for an edit that was done before. Undefined when it was not, or when it has no key. */
+/** The outcome of an edit that was done before. Undefined when it was not, or when it has no key. */
 export function findIdempotentEditOutcome(
   batch: WriteBatch,
   head: DocumentHead,

@@ -1,5 +1,6 @@
 /**
- * Joins a revision that was acknowledged long ago and arrives only now, from the end of a deposed leader's log.
+ * Joins a revision that a deposed leader acknowledged, and that is recovered from the end of its log only after a
+ * failover. The write path of single-leader databases (log/writes/raft-log-write-path.ts) calls it.
  *
  * If nobody has written since, the revision continues from the leaf that it was made from, and the document has its
  * write again. Otherwise the revision was overtaken, and the document must continue to show the write that was

@@ -1,4 +1,7 @@
-/** Writes directly into this node's store, one turn after the other. */
+/**
+ * The write path that commits edits, purges and settings directly to this node's store, without a replicated log.
+ * `Database` uses it unless a replication strategy supplies another path.
+ */
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { parseRevision } from '../../document/graph/revision.ts';
@@ -24,7 +27,7 @@ import type { WriteBatch } from './write-batch.ts';
 import { processInWriteBatches, writeCostWeights } from './write-batch-cost.ts';
 import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from './write-path.ts';
 
-/** The parts of the database that writes within a turn need. */
+/** The parts of the database that writes within a batch need. */
 export interface BatchStorageContext {
   readonly keys: DatabaseKeyBuilder;
   readonly store: KeyValueStore;
@@ -75,7 +78,7 @@ export class LocalStoreWritePath implements DatabaseWritePath {
     return this.#database.submitPastGate(() => undefined);
   }
 
-  /** When the disk refuses only some turns, their writes fail one by one, because a single error could not report both. */
+  /** When the disk refuses only some batches, their writes fail one by one, because a single error could not report both. */
   async #writeInBatches<Write extends AnyWrite>(
     writes: readonly Write[],
     apply: (batch: WriteBatch, part: Iterable<Write>) => EditOutcome[],
@@ -108,7 +111,7 @@ export class LocalStoreWritePath implements DatabaseWritePath {
 
 type AnyWrite = Pick<DocumentEdit, 'body' | 'id'>;
 
-/** No entry of a log and no frame bounds the bytes of these writes, so the turn has to. */
+/** No entry of a log and no frame bounds the bytes of these writes, so the batch has to. */
 function* chargingForBytes<Write extends AnyWrite>(batch: WriteBatch, writes: readonly Write[]): Generator<Write> {
   for (const write of writes) {
     yield write;

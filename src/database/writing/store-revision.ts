@@ -1,6 +1,7 @@
 /**
- * Puts bodies into their places: the winner's into the head, so that one read answers a GET, and every other stored
- * revision's into a record of its own. When a graph grows or shrinks, another revision may win, and bodies then move.
+ * Stores a document's changed revision graph in a write batch, for apply-writes.ts and conflict resolution. The
+ * winner's body goes into the document's head record, so that one read answers a GET, and every other body into a
+ * record of its own. When a graph grows or shrinks, another revision may win, and bodies then move.
  */
 
 import { stemRevisionGraph } from '../../document/graph/graph-trimming.ts';
@@ -22,14 +23,12 @@ import { removeGraveOfRevivedDocument } from '../leaderless/forgetting.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import type { WriteBatch } from './write-batch.ts';
 
-/** A new revision, with its body, attachments, stamp and marks. */
 interface NewRevision {
   readonly revision: Revision;
   readonly record: RevisionBodyRecord;
   readonly marks?: string | undefined;
 }
 
-/** Stores a document's grown graph. */
 export function storeNewRevision(
   batch: WriteBatch,
   id: string,
@@ -82,10 +81,7 @@ function forgetOldBranches(batch: WriteBatch, head: DocumentHead, revisionsLimit
   batch.keepSequence(id, { ...head, graph });
 }
 
-/**
- * Deletes the bodies and marks of revisions that are no longer in the graph. The winner's body is in the head, so it goes
- * with that.
- */
+/** Deletes the bodies and field versions of revisions that left the graph. The winner's body goes with the head. */
 export function deleteRemovedRevisionBodies(
   batch: WriteBatch,
   head: DocumentHead,

@@ -1,4 +1,8 @@
-/** Tries a transaction on the documents of a turn. replication/transaction.ts decides, and this file gives it the facts. */
+/**
+ * Tries a multi-document transaction in a write batch, for the leader of a single-leader database
+ * (raft-log-write-path.ts). It reads the facts by which replication/transaction.ts decides between commit, conflict and
+ * retry, and applies the edits.
+ */
 
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
 import { findRevisionNode } from '../../document/graph/revision-graph.ts';
@@ -25,7 +29,7 @@ export type TransactionOutcome =
   /** The transaction is in order, but the functions that are in force have not passed all its edits. */
   | { readonly kind: 'unjudged' };
 
-/** The caller throws the turn away, because it may hold a part of the edits. */
+/** The caller throws the batch away, because it may hold a part of the edits. */
 export function tryTransactionInBatch(
   batch: WriteBatch,
   { edits, reads }: MultiDocumentTransaction,

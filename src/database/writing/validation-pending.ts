@@ -1,6 +1,7 @@
 /**
- * The outcome of a write that must be judged first, or again, or whose text needs its state first (text-states.ts).
- * {@link WriteValidator} writes it again, so clients do not see this outcome.
+ * The internal outcome of a write that cannot be stored yet: `validate_doc_update` must check it first, or again, or
+ * its text needs a CRDT state. A write batch returns it, and write-validator.ts then repeats the write, so clients
+ * never see it.
  */
 
 import { failure } from '../../errors/errors.ts';

@@ -1,6 +1,7 @@
 /**
- * Cuts lists of writes by what they cost. Their number says little: a write takes time for each revision and attachment that
- * its document has, and only the turn that reads the document finds that out.
+ * Splits long lists of writes into write batches by their CPU cost, so that the write paths, compaction and conflict
+ * resolution never block the event loop for long. The number of writes says little: a write takes time for each
+ * revision and attachment that its document has, and only the batch that reads the document finds that out.
  *
  * The unit is the time to read and store one revision of a graph, about a microsecond. It is counted, not measured, so the same
  * writes are always cut alike.
@@ -9,7 +10,7 @@
 import { toUnknownOutcomeError } from '../../errors/errors.ts';
 import type { WriteBatch } from './write-batch.ts';
 
-/** A turn takes no further task after this cost, and a task no further write. */
+/** A batch takes no further task after this cost, and a task no further write. */
 export const writeBatchCostMax = 16_000;
 
 export const writeCostWeights = {
@@ -19,7 +20,7 @@ export const writeCostWeights = {
   byte: 1 / 400,
   /** A byte of one side of a merge, for each side. */
   mergedByte: 1 / 6,
-  /** A byte and a member of a revision that is compared with another one for its marks. */
+  /** A byte and a field of a revision that is compared with another one for its field versions. */
   versionedByte: 1 / 16,
   versionedField: 12,
   /** An id is a part of several keys. */
@@ -33,8 +34,9 @@ export const writeCostWeights = {
 } as const;
 
 /**
- * Gives items until the work on them has filled a turn, and at least one. The caller works on each before it takes the next.
- * @param belongsTo whether an item must be in the same turn as the one before it
+ * Gives items until the work on them has filled a batch, and at least one. The caller works on each before it takes the
+ * next.
+ * @param belongsTo whether an item must be in the same batch as the one before it
  */
 export function* takeUntilBatchFull<Item>(
   batch: WriteBatch,
@@ -51,7 +53,7 @@ export function* takeUntilBatchFull<Item>(
 }
 
 /**
- * Works through items in as many turns as they need, in their order.
+ * Works through items in as many batches as they need, in their order.
  * @param takeSome works on the first items of the rest, and resolves with one result for each of these
  */
 export async function processInWriteBatches<Item, Result>(

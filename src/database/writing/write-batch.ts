@@ -1,10 +1,12 @@
 /**
- * A turn: several waiting writes of one database, which are stored together as one atomic batch.
+ * `WriteBatch`: the uncommitted changes of several writes to one database, which become one atomic commit of the
+ * key-value store. batch-writer.ts begins and commits it, and the code that applies writes reads and changes documents
+ * through it.
  *
- * Writes are checked one after the other against the committed state plus the changes that the turn already has. So two
- * edits of one document in one turn see each other. Only at the end do the changed documents get their sequences and
- * become operations. A document that is edited twice in a turn is stored once, in its latest state. Readers see nothing
- * of a turn before its batch is durable.
+ * Writes are checked one after the other against the committed state plus the changes that the batch already has. So
+ * two edits of one document in one batch see each other. Only at the end do the changed documents get their sequences
+ * and become operations. A document that is edited twice in a batch is stored once, in its latest state. Readers see
+ * nothing of a batch before it is durable.
  */
 
 import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
@@ -63,7 +65,7 @@ export interface DatabaseCounters {
   readonly supersededBytes: number;
   /** The number of documents with more than one live leaf. It is right only when {@link areConflictsCounted} is true. */
   readonly openConflicts?: number | undefined;
-  /** Absent in data of builds that did not count conflicts, until they are counted; see Mending.countMissing. */
+  /** Absent in data of builds that did not count conflicts, until they are counted; see ReplicaRepairer.countMissing. */
   readonly areConflictsCounted?: boolean | undefined;
   /** Absent after a build has written that did not list conflicts, until they are listed again; see conflict-list.ts. */
   readonly areConflictsListed?: boolean | undefined;
@@ -75,7 +77,7 @@ export interface DatabaseCounters {
   readonly leaderless?: LeaderlessCounters | undefined;
   /** The time of the highest stamp made or seen, for a database that is neither leaderless nor written by a log. */
   readonly seen?: HlcTime | undefined;
-  /** Marks have arrived although the database has no rule that needs them: its devices merge by a rule of their own. */
+  /** Field versions have arrived from devices, although no rule of the database needs them. The key is a stored one. */
   readonly hasMarks?: boolean | undefined;
 }
 
@@ -94,15 +96,15 @@ export const emptyDatabaseCounters: DatabaseCounters = {
 export interface FinishedWriteBatch {
   readonly operations: readonly StoreOperation[];
   readonly counters: DatabaseCounters;
-  /** The number of entries in each bucket that the turn changed. */
+  /** The number of entries in each bucket that the batch changed. */
   readonly buckets: ReadonlyMap<number, number>;
-  /** The settings record, when the turn writes it. */
+  /** The settings record, when the batch writes it. */
   readonly settings: Uint8Array | undefined;
-  /** Design documents that the turn changes. */
+  /** Design documents that the batch changes. */
   readonly designs: readonly string[];
-  /** The changed sums of the hash tree, in a leaderless database. */
+  /** The changed sums of the Merkle tree, in a leaderless database. */
   readonly sums?: LeaderlessBatchResult['sums'] | undefined;
-  /** See LeaderlessWriteBatch. */
+  /** Ids of documents whose conflicts the batch has left to the background resolver. */
   readonly putOff?: ReadonlySet<string> | undefined;
   /** Whether a document has got an entry in one of the lists of conflict-list.ts. */
   readonly hasListedConflict?: boolean | undefined;
@@ -114,21 +116,18 @@ export interface WriteBatchContext {
   readonly digest: DigestFunction;
   readonly counters: DatabaseCounters;
   readonly bucketCount: (bucket: number) => number;
-  /** See Blobs.willBeNamed. */
+  /** See AttachmentBlobStore.willBeNamed. */
   readonly willNameBlob: (blob: string) => boolean;
-  /** Present in turns of leaderless databases. */
+  /** Present in batches of leaderless databases. */
   readonly leaderless?: LeaderlessWriteBatch | undefined;
   /** The node and the clock for new stamps. Absent in a database that makes none. */
   readonly stamping?: { readonly node: string; readonly nowMs: () => number } | undefined;
-  /** See {@link WriteBatch.keepsFieldVersions}. */
   readonly keepsFieldVersions?: boolean;
-  /** See {@link WriteBatch.forgetsBranches}. */
   readonly forgetsBranches?: boolean;
   /** Documents of which the disk lost the head or a leaf, by id. */
   readonly lost?: ReadonlyMap<string, DamagedDocumentState> | undefined;
   /** The functions of the committed design documents. Undefined when there are none. */
   readonly validation?: ValidationFunctions | undefined;
-  /** See {@link WriteBatch.policy}. */
   readonly policySelector?: ConflictPolicySelector;
 }
 
@@ -141,14 +140,13 @@ export interface DamagedDocumentState {
 }
 
 export class WriteBatch {
-  /** The part of the turn that only leaderless databases have. */
   readonly leaderless: LeaderlessWriteBatch | undefined;
   /** Present in a database that is leaderless, or has graves from such a time. */
   readonly graves: WriteBatchGraves | undefined;
   readonly #context: WriteBatchContext;
   /** The changed documents, in the order of their latest change; undefined for a purged one. */
   readonly #heads = new Map<string, DocumentHead | undefined>();
-  /** The committed state of the documents that the turn has read. */
+  /** The committed state of the documents that the batch has read. */
   readonly #committed = new Map<string, DocumentHead | undefined>();
   readonly #rewritten = new Set<string>();
   readonly #bodies = new Map<string, { key: Uint8Array; record: RevisionBodyRecord | undefined }>();
@@ -164,7 +162,7 @@ export class WriteBatch {
   #supersededBytes: number;
   #lastEntry: number | undefined;
   #logChapter: string | undefined;
-  /** Undefined unless this turn has begun a chapter. */
+  /** Undefined unless this batch has begun a chapter. */
   #logChapters: LeaderTermFeedChapters | undefined;
   #seen: HlcTime | undefined;
   #bytes = 0;
@@ -186,14 +184,14 @@ export class WriteBatch {
     this.#seen = context.counters.seen;
   }
 
-  /** The approximate size of the batch. The writer ends the turn when it grows too big. */
+  /** The approximate size of the batch. The writer ends the batch when it grows too big. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * The work so far, with that of storing it; see write-batch-cost.ts. The largest graph is left out. Otherwise it would fill the turn,
-   * and each write of a large document would read and store it again.
+   * The work so far, with that of storing it; see write-batch-cost.ts. The largest graph is left out. Otherwise it
+   * would fill the batch, and each write of a large document would read and store it again.
    */
   get cost(): number {
     return this.#cost - this.#largestReadCost;
@@ -286,14 +284,13 @@ export class WriteBatch {
     }
   }
 
-  /** Corrects the counters and indexes. */
   correct(correction: CounterCorrection): void {
     this.#mutations += 1;
     this.#correction = correction;
     if (correction.leaderless !== undefined) this.leaderless?.correct(correction.leaderless);
   }
 
-  /** Whether the content of an attachment is here. If so, no compaction deletes it before this turn is stored. */
+  /** Whether the content of an attachment is here. If so, no compaction deletes it before this batch is stored. */
   willNameBlob(blob: string): boolean {
     return this.#context.willNameBlob(blob);
   }
@@ -309,7 +306,7 @@ export class WriteBatch {
     return passed === this.#context.validation && this.#areFunctionsKnown;
   }
 
-  /** How this turn may resolve conflicts from now on. Undefined: they stay. */
+  /** How this batch may resolve conflicts from now on. Undefined: they stay. */
   get policy(): ConflictResolutionPolicy | undefined {
     return this.#context.policySelector?.inForce(this.#areFunctionsKnown);
   }
@@ -337,7 +334,7 @@ export class WriteBatch {
     this.#bytes += 64 + (record?.body.length ?? 0);
   }
 
-  /** Whether the rule of the database merges, so that its revisions have marks; see stored-field-versions.ts. */
+  /** Whether the rule of the database merges, so that its revisions have field versions; see stored-field-versions.ts. */
   get keepsFieldVersions(): boolean {
     return this.#context.keepsFieldVersions === true || this.#hasFieldVersions === true;
   }
@@ -363,8 +360,8 @@ export class WriteBatch {
   }
 
   /**
-   * Replaces a document's head, or removes the document (`undefined`). Each call uses a new sequence, even when the same
-   * document changes again later in the turn. So replicas that apply one log in different batches count alike.
+   * Replaces a document's head, or removes the document (`undefined`). Each call uses a new sequence, even when the
+   * same document changes again later in the batch. So replicas that apply one log in different batches count alike.
    */
   setHead(id: string, head: DocumentHead | undefined): void {
     this.#mutations += 1;
@@ -396,15 +393,15 @@ export class WriteBatch {
     this.#bytes += 128 + head.body.length;
   }
 
-  /** Restores the row of the changes feed for a document that the turn does not change. */
+  /** Restores the row of the changes feed for a document that the batch does not change. */
   restoreChangeEntry(id: string): void {
     const head = this.head(id);
     if (head !== undefined && !this.#heads.has(id)) this.add(this.#changeOf(head));
   }
 
   /**
-   * Restores the document's entry in the list of conflicts, if it is in conflict. A document that the turn changes gets
-   * its entry at the end.
+   * Restores the document's entry in the list of conflicts, if it is in conflict. A document that the batch changes
+   * gets its entry at the end.
    */
   restoreConflictEntry(id: string): void {
     const head = this.head(id);
@@ -423,13 +420,13 @@ export class WriteBatch {
     this.#bytes += operation.key.length + (operation.kind === 'put' ? operation.value.length : 0);
   }
 
-  /** The operation that this turn has already added for a key. */
+  /** The operation that this batch has already added for a key. */
   added(key: Uint8Array): StoreOperation | undefined {
     return this.#added.get(storeKeyToString(key));
   }
 
   /**
-   * Records the log entry from which the turn's changes come.
+   * Records the log entry from which the batch's changes come.
    * @returns false when that entry, or a later one, has changed this database already
    */
   beginEntry(index: number): boolean {
@@ -453,7 +450,6 @@ export class WriteBatch {
     this.#supersededBytes = 0;
   }
 
-  /** The last purge sequence that was used. */
   get purgeSequence(): number {
     return this.#purgeSequence;
   }
@@ -622,7 +618,6 @@ class CounterUpdater {
     for (const [bucket, by] of buckets) this.buckets.set(bucket, this.#bucketCount(bucket) + by);
   }
 
-  /** Counts a document's new head instead of the old one. */
   replace(before: DocumentHead | undefined, now: DocumentHead | undefined): void {
     if (before !== undefined) this.#count(before, -1);
     if (now !== undefined) this.#count(now, 1);

@@ -1,6 +1,7 @@
 /**
- * The way of a database's writes: directly into the local store (local-store-write-path.ts), or first into a replicated log. The
- * database and all code above it work the same with both.
+ * The interface through which `Database` hands a write to its replication strategy, with the options of a request. The
+ * write goes directly into the local store (local-store-write-path.ts), through a replicated log, or to a quorum of
+ * replicas. The database and all code above it work the same with each.
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
@@ -18,21 +19,17 @@ import type { BlobContent } from '../storage/blobs.ts';
 import type { MultiDocumentTransaction, TransactionOutcome } from './transaction.ts';
 import type { WriteBatch } from './write-batch.ts';
 
-/**
- * The wishes of a request for its own write, and its callbacks. Most of them apply only to replicated logs or leaderless
- * databases.
- */
+/** The options and callbacks of one write. Most apply only to replicated logs or leaderless databases. */
 export interface DatabaseWriteOptions {
   readonly ack?: RequestedAck | undefined;
   /** The author of a local document, whom the size of the database may limit. Edits name their own. */
   readonly author?: WriteAuthor | undefined;
   /** Whether that author may write nothing but local documents. */
   readonly isOfReader?: boolean | undefined;
-  /** The room in which the contents of the request count. Undefined: they may have any size. */
+  /** The reservation in which the contents of the request count. Undefined: they may have any size. */
   readonly quota?: StorageQuotaReservation | undefined;
   /**
-   * The user who writes, in the form that nodes send to each other. Only edits that have it may be forwarded to the
-   * leader.
+   * The user who writes, in the form that nodes send to each other. Only edits with it may be forwarded to the leader.
    */
   readonly onBehalfOf?: string | undefined;
   /**
@@ -43,7 +40,7 @@ export interface DatabaseWriteOptions {
   /** Called before the write resolves, if there is a receipt. */
   readonly onReceipt?: ((receipt: WriteAckReceipt) => void) | undefined;
   /**
-   * Marks the inserted revisions as late (late-revision.ts). Called before the write resolves, for each revision that
+   * Flags the inserted revisions as late (late-revision.ts). Called before the write resolves, for each revision that
    * was overtaken, with the tombstone that keeps its content.
    */
   readonly onOvertaken?: (overtaken: OvertakenLateRevision) => void;
@@ -134,8 +131,8 @@ export interface DatabaseWritePath {
    */
   readable?(id: string): Promise<void> | undefined;
   /**
-   * Runs work that adds revisions to a document by itself, as settling a conflict does. Absent or undefined when a turn can
-   * do that directly.
+   * Runs work that adds revisions to a document by itself, as resolving a conflict does. Absent or undefined when a
+   * batch can do that directly.
    */
   rework?(id: string, work: (batch: WriteBatch) => void): Promise<void> | undefined;
   /** False when another node decides on edits, and this node forwards them. */

@@ -1,4 +1,7 @@
-/** Loads the table of Unicode's root collation, which scripts/make-collation.mjs generates at build time. */
+/**
+ * Loads the table of Unicode's root collation, by which the index worker thread sorts the keys of views.
+ * scripts/make-collation.mjs generates the table at build time.
+ */
 
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';

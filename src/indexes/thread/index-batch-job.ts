@@ -1,6 +1,7 @@
 /**
- * Adds one batch of changed documents to an index, for index-request-handler.ts. A batch may need several time slices, so that other
- * databases get the thread in between. The header of the index records the documents for which the map function failed.
+ * Maps one batch of changed documents to rows and writes them to a view or Mango index, for index-request-handler.ts in
+ * the index worker thread. A batch may need several time slices, so that other databases get the thread in between. The
+ * header of the index records the documents for which the map function failed.
  */
 
 import type { IndexFeedPosition } from '../../database/feed/index-feed.ts';

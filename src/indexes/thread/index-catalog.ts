@@ -1,5 +1,6 @@
 /**
- * The list of a node's indexes. It gives index-request-handler.ts the number of an index, and removes the indexes that nobody uses.
+ * The stored list of a node's view and Mango indexes, in the index worker thread. It gives index-request-handler.ts the
+ * number under which an index is stored, and removes the indexes that nobody uses.
  *
  *     store: 0 0 0 0 │ database, incarnation, digest of the definition   → number of the index
  *            number  │ its rows: row-keys.ts

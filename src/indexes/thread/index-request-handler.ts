@@ -1,4 +1,7 @@
-/** Answers the requests (questions.ts) that index-thread.ts receives, and keeps the indexes open that they have used lately. */
+/**
+ * Handles the requests (thread-messages.ts) that the index worker thread receives: it opens, updates, queries and
+ * removes view and Mango indexes. index-thread.ts calls it. It keeps the recently used indexes open.
+ */
 
 import { failure } from '../../errors/errors.ts';
 import { loadQuickJsEngine, type QuickJsEngine } from '../../functions/quickjs-engine.ts';
@@ -28,9 +31,9 @@ import { indexKeyRange } from './row-keys.ts';
 import { IndexRowStore } from './row-store.ts';
 import { type CompiledSandboxFunction, createCustomReducer } from './user-reducer.ts';
 
-/** Rows that are reduced at once. After that other questions get their answers. */
+/** Rows that are reduced at once. After that other requests are handled. */
 const reducedAtOnce = 20_000;
-/** Limits memory: open indexes keep functions and a list of their stretches. */
+/** Limits memory: open indexes keep functions and a list of their spans. */
 const openIndexesMax = 100;
 
 interface OpenedIndex {
@@ -188,7 +191,7 @@ export class IndexRequestHandler {
     return { place, failures, lastFailure, fileBytes: await this.#level.approximateSize(gte, lt) };
   }
 
-  /** Undefined: the batch needs another turn. */
+  /** Undefined: the batch needs another time slice. */
   async #continueBatch(index: number, reportProgress: ReportIndexProgress): Promise<IndexBuildState | undefined> {
     const opened = this.#indexOf(index);
     const { batchJob } = opened;

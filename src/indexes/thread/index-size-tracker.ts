@@ -1,5 +1,6 @@
 /**
- * The room that the indexes of a database take together, for databases with a size.
+ * Measures the disk space that the indexes of a database take together, and refuses rows beyond its storage quota.
+ * index-batch-job.ts asks it before it writes a batch.
  *
  * LevelDB tells only the size of its files, and new rows reach them late. So rows count as written until their range is compacted.
  */
@@ -24,7 +25,7 @@ export class IndexSizeTracker {
     this.#catalog = catalog;
   }
 
-  /** @param options.reclaims frees the room of replaced rows first, which makes the figure exact */
+  /** @param options.reclaims frees the space of replaced rows first, which makes the result exact */
   async bytes(database: number, { reclaims }: { readonly reclaims: boolean }): Promise<number> {
     let bytes = 0;
     for (const index of await this.#catalog.indexesOf(database)) {

@@ -1,4 +1,7 @@
-/** The thread that keeps the indexes of a node. It runs users' functions, so the node may end it in the middle of a question. */
+/**
+ * Entry of the worker thread that builds and queries the view and Mango indexes of a node; thread-client.ts starts it.
+ * It runs users' functions, so the node may end it in the middle of a request.
+ */
 
 import { workerData } from 'node:worker_threads';
 import { TercetError } from '../../errors/errors.ts';

@@ -1,4 +1,6 @@
-/** Turns documents into rows for index-batch-job.ts: by the map function of a view, or by the fields of a Mango index. */
+/**
+ * Turns documents into index rows for index-batch-job.ts: by a view's map function, or by the fields of a Mango index.
+ */
 
 import { parseFieldPath, valueAtFieldPath } from '../../document/json/field-paths.ts';
 import { SandboxFault } from '../../functions/sandbox.ts';

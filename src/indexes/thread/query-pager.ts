@@ -1,4 +1,7 @@
-/** Reads the rows or groups of a query in pages, for index-request-handler.ts. A cursor keeps the rest until the next page is requested. */
+/**
+ * Reads the rows or reduced groups of a view or Mango query in pages, for index-request-handler.ts in the index worker
+ * thread. A cursor keeps the rest until the main thread requests the next page.
+ */
 
 import { randomInt } from 'node:crypto';
 import { isJsonObject } from '../../document/json/json-values.ts';

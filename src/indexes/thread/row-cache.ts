@@ -1,8 +1,10 @@
 /**
- * The rows of stretches that queries have read lately, for all indexes of a node. A read from LevelDB goes to another thread and
- * back, which costs more than the rest of a short query.
+ * An LRU cache of the index rows that queries have read lately, one entry for each span (run of neighbouring rows).
+ * row-store.ts uses one for all indexes of a node. A read from LevelDB goes to another thread and back, which costs
+ * more than the rest of a short query.
  *
- * The key is the stretch itself. A change of its rows replaces that object (row-store.ts), so an entry is never out of date.
+ * The key is the span itself. A change of its rows replaces that object (row-store.ts), so an entry is never out of
+ * date.
  */
 
 import { findPartitionPoint } from './row-spans.ts';
@@ -10,7 +12,7 @@ import { findPartitionPoint } from './row-spans.ts';
 /** About the memory of a row beside the characters of its key and text. */
 const rowOverheadBytes = 64;
 
-/** The rows of one stretch, in order. */
+/** The rows of one span, in order. */
 export class CachedIndexRows {
   /** Each key has one character for each byte, so it sorts as its bytes do, in a fraction of a Buffer's memory. */
   readonly #keys: string[] = [];
@@ -36,7 +38,7 @@ export class CachedIndexRows {
 
 export class IndexRowCache {
   readonly #bytesMax: number;
-  /** The least recently used stretch comes first. */
+  /** The least recently used span comes first. */
   readonly #kept = new Map<object, CachedIndexRows>();
   #bytes = 0;
 

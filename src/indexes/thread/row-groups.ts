@@ -1,4 +1,7 @@
-/** Reduces the rows of a range to groups, for row-store.ts. A stretch that lies within one group gives its stored reduction. */
+/**
+ * Reduces the rows of a view query to groups (`group`, `group_level`), for row-store.ts. A span (run of neighbouring
+ * rows) that lies within one group gives its stored reduction, so its rows are not read.
+ */
 
 import type { ReduceInputRow, ViewReducer } from '../../query/built-in-reduces.ts';
 import { type IndexKeyLayout, type IndexRowKeyRange, intersectKeyRanges, keyRangeContains } from './row-keys.ts';

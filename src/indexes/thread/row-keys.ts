@@ -1,10 +1,11 @@
 /**
- * The keys under which one index is stored, and ranges of them. row-store.ts reads and writes the entries.
+ * The layout of the LevelDB keys under which one view or Mango index is stored, and the key ranges for queries.
+ * row-store.ts reads and writes the entries.
  *
  *     index 7 │ h                 header: the place in the changes feed that the index has reached
  *             │ d id              keys of the rows that a document has
  *             │ r key id* place   one row, as it is sent: {"id":…,"key":…,"value":…}
- *             │ s key             a stretch of rows from that key on: their number and their reductions
+ *             │ s key             a span of rows from that key on: their number and their reductions
  */
 
 import { type SortKeyEncoder, sortKeyGroupPrefixEnd } from '../../query/sort-key.ts';
@@ -68,7 +69,7 @@ export class IndexKeyLayout {
   /** The start of a key's rows or, with `behind`, of the rows after them. With an id, only that document's rows count. */
   boundOf({ id, isPrefix, key }: IndexRowBound, { behind }: { readonly behind: boolean }): Buffer {
     const whole = this.#sortKeys.encode(key);
-    // Without its end mark an array is a prefix of all arrays with the same beginning.
+    // Without its terminator an array is a prefix of all arrays with the same beginning.
     const sortKey = isPrefix ? whole.subarray(0, -1) : whole;
     const tail = id === undefined ? Buffer.alloc(0) : escapedId(id);
     return Buffer.concat([this.rows.from, sortKey, tail, behind ? Buffer.of(0xff) : Buffer.alloc(0)]);
@@ -107,7 +108,7 @@ export function keyRangeContains(outer: IndexRowKeyRange, inner: IndexRowKeyRang
   return Buffer.compare(inner.from, outer.from) >= 0 && Buffer.compare(inner.to, outer.to) <= 0;
 }
 
-/** A stretch is stored under the key of its first row, with another kind. */
+/** A span is stored under the key of its first row, with another kind. */
 export function replaceIndexKeyKind(key: Buffer, kind: 'row' | 'span'): Buffer {
   const other = Buffer.from(key);
   other[kindAt] = kinds[kind];

@@ -1,15 +1,15 @@
 /**
- * Divides the rows of an index into stretches, which are runs of neighbouring rows. A stretch has a summary: the number of its
- * rows, and their reductions. So a query over a million rows reads about fifteen thousand summaries, and single rows only at its
- * ends. row-store.ts stores the summaries, and has them computed here when a query needs them.
+ * Divides the rows of a view index into spans, which are runs of neighbouring rows. A span has a summary: the number of
+ * its rows, and their reductions. So a reduce query over a million rows reads about fifteen thousand summaries, and
+ * single rows only at its ends. row-store.ts stores the summaries, and has them computed here when a query needs them.
  */
 
 import type { ReduceInputRow, ViewReducer } from '../../query/built-in-reduces.ts';
 import type { IndexRowKeyRange } from './row-keys.ts';
 
-/** Rows in a stretch. More rows make the ends of a query slower, and fewer make more stretches. */
+/** Rows in a span. More rows make the ends of a query slower, and fewer make more spans. */
 export const indexSpanRowsMax = 64;
-/** Stretches of rows with large values are shorter, because their rows are reduced together. */
+/** Spans of rows with large values are shorter, because their rows are reduced together. */
 export const indexSpanBytesMax = 262_144;
 
 /** Stored rows with their keys. {@link parseIndexRow} reads a text. */
@@ -27,7 +27,7 @@ interface Summary {
   readonly reductions: Readonly<Record<string, unknown>>;
 }
 
-/** The stretches of an index, in order. A list never changes, so a reader can keep it while the index goes on. */
+/** The spans of an index, in order. A list never changes, so a reader can keep it while the index goes on. */
 export class IndexRowSpanList {
   readonly all: readonly IndexRowSpan[];
   readonly #end: Buffer;
@@ -38,7 +38,7 @@ export class IndexRowSpanList {
     this.#end = rows.to;
   }
 
-  /** The position of a row's stretch: the last one that does not begin after the row. */
+  /** The position of a row's span: the last one that does not begin after the row. */
   positionOf(key: Buffer): number {
     return Math.max(0, findPartitionPoint(this.all, ({ from }) => Buffer.compare(from, key) <= 0) - 1);
   }
@@ -47,7 +47,7 @@ export class IndexRowSpanList {
     return { from: this.all[position]!.from, to: this.all[position + 1]?.from ?? this.#end };
   }
 
-  /** The stretches that may have rows of the range, in the order of reading. */
+  /** The spans that may have rows of the range, in the order of reading. */
   *overlapping(
     { from, to }: IndexRowKeyRange,
     descending: boolean,
@@ -61,9 +61,9 @@ export class IndexRowSpanList {
 }
 
 /**
- * Summarises neighbouring stretches in one read of their rows. It splits stale ones into stretches of limited length. One that
+ * Summarises neighbouring spans in one read of their rows. It splits stale ones into spans of limited length. One that
  * only lacks a reduction keeps its rows and its other reductions.
- * @returns each stretch with the place in `run` from which it comes
+ * @returns each span with the place in `run` from which it comes
  */
 export async function* summarizeRowSpans(
   run: readonly IndexRowSpan[],
@@ -74,7 +74,7 @@ export async function* summarizeRowSpans(
   let { from } = run[0]!;
   let texts: string[] = [];
   let bytes = 0;
-  /** Ends the stretch that is being read, and begins the next one at this key. */
+  /** Ends the span that is being read, and begins the next one at this key. */
   const endAt = (next: Buffer) => {
     const own = reducer && texts.length > 0 && { [reducer.name]: reducer.reduce(texts.map(parseIndexRow)) };
     const reductions = { ...run[place]!.summary?.reductions, ...own };

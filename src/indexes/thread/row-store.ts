@@ -1,13 +1,14 @@
 /**
- * The stored rows of one index, in the order of their keys. index-batch-job.ts writes them, and query-pager.ts reads them.
+ * Stores the rows of one view or Mango index in LevelDB, in the order of their keys. In the index worker thread,
+ * index-batch-job.ts writes them and query-pager.ts reads them.
  *
- * Stretches (row-spans.ts) are a cache over the rows. A change of a row makes its stretch stale, and the next query that
- * needs a reduction or a number of rows refreshes it.
+ * Spans (row-spans.ts) are a cache over the rows. A change of a row makes its span stale, and the next query that needs
+ * a reduction or a number of rows refreshes it.
  *
- * 1. A batch changes rows, the lists of their documents, stale stretches and the header together, so a crash leaves a
+ * 1. A batch changes rows, the lists of their documents, stale spans and the header together, so a crash leaves a
  *    consistent index.
  * 2. An index has one caller at a time, because the thread answers one request at a time.
- * 3. A reader that goes on in a later request keeps the snapshot and the list of stretches with which it began.
+ * 3. A reader that goes on in a later request keeps the snapshot and the list of spans with which it began.
  */
 
 import type { ViewReducer } from '../../query/built-in-reduces.ts';
@@ -37,7 +38,7 @@ import {
 const entriesAtFirst = 125;
 const entriesAtOnceMax = 2_000;
 const bytesAtOnceMax = 131_072;
-/** A longer page is read in one scan, which is quicker than many reads of stretches. */
+/** A longer page is read in one scan, which is quicker than many reads of spans. */
 const shortPageSpansMax = 6;
 
 export interface EmittedViewRow {
@@ -156,8 +157,8 @@ export class IndexRowStore<Header> {
   }
 
   /**
-   * The texts of the first rows of a range, through the cache. Undefined: they are many, large or in stale stretches, so that
-   * {@link rows} has to read them.
+   * The texts of the first rows of a range, through the cache. Undefined: they are many, large or in stale spans, so
+   * that {@link rows} has to read them.
    */
   async shortPage(
     range: IndexRowKeyRange,
@@ -178,7 +179,7 @@ export class IndexRowStore<Header> {
     return page.slice(0, limit);
   }
 
-  /** The rows of a stretch that is not stale. */
+  /** The rows of a span that is not stale. */
   async #rowsOf(span: IndexRowSpan, bounds: IndexRowKeyRange): Promise<CachedIndexRows> {
     const known = this.#cache.get(span);
     if (known !== undefined) return known;
@@ -188,7 +189,7 @@ export class IndexRowStore<Header> {
     return rows;
   }
 
-  /** The part of a range behind its first rows. Stretches whose rows are counted are passed over as a whole. */
+  /** The part of a range behind its first rows. Spans whose rows are counted are passed over as a whole. */
   async #rangeAfterSkip(
     range: IndexRowKeyRange,
     { descending, skip }: { readonly descending: boolean; readonly skip: number },
@@ -214,7 +215,7 @@ export class IndexRowStore<Header> {
     const spans = this.#spans;
     const [first, last] = [spans.positionOf(range.from), spans.positionOf(range.to)];
     let sum = 0;
-    // Only the rows of stretches that are not within the range as a whole are counted one by one.
+    // Only the rows of spans that are not within the range as a whole are counted one by one.
     for (let at = first; at <= last; at++) {
       const span = spans.all[at]!;
       if ((at > first && at < last) || keyRangeContains(range, spans.boundsAt(at))) sum += span.summary!.count;
@@ -236,10 +237,10 @@ export class IndexRowStore<Header> {
   }
 
   /**
-   * Refreshes stale stretches, and those that lack this reducer's reduction. Long ones are split, and empty ones removed.
+   * Refreshes stale spans, and those that lack this reducer's reduction. Long ones are split, and empty ones removed.
    * @param rowsMax stops after about this many rows, and leaves the rest stale
-   * @param endsAt stops likewise after this moment of `performance.now()`
-   * @returns whether all stretches are fresh
+   * @param endsAt stops likewise after this time of `performance.now()`
+   * @returns whether all spans are fresh
    */
   async refresh(
     reducer: ViewReducer | undefined,
@@ -268,7 +269,7 @@ export class IndexRowStore<Header> {
       for await (const { from, place, summary } of summarizeRowSpans(run, stored, reducer)) {
         const before = run[place]!;
         if (isEnough()) {
-          // A later call refreshes the rest, which may begin in the middle of a long stretch.
+          // A later call refreshes the rest, which may begin in the middle of a long span.
           const isBegun = from !== before.from;
           if (isBegun) batch.put(replaceIndexKeyKind(from, 'span'), Buffer.alloc(0));
           refreshed.push(isBegun ? { from, summary: undefined } : before, ...run.slice(place + 1));

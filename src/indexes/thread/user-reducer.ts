@@ -1,4 +1,7 @@
-/** A user's reduce function, with the interface of a built-in one. */
+/**
+ * Runs a user's JavaScript reduce function of a view in its sandbox, behind the interface of the built-in reducers.
+ * index-request-handler.ts creates one for a reduce query.
+ */
 
 import { failure } from '../../errors/errors.ts';
 import { type JavaScriptSandbox, SandboxFault } from '../../functions/sandbox.ts';
@@ -45,7 +48,7 @@ export function createCustomReducer(
   };
 }
 
-/** Whether this is the mark that is stored in place of a reduction that grew too much. */
+/** Whether this is the placeholder that is stored in place of a reduction that grew too much. */
 export function isReduceOverflow(reduction: unknown): reduction is { readonly reduce_overflow_error: string } {
   return typeof reduction === 'object' && reduction !== null && 'reduce_overflow_error' in reduction;
 }
