@@ -116,7 +116,7 @@ describe('Edits', () => {
     });
   });
 
-  it('compacts by itself once superseded bodies take more room than current ones', async () => {
+  it('compacts by itself once superseded bodies take more space than current ones', async () => {
     const database = await openTestDatabase();
     const first = await writeDocument(database, 'x', { n: 0, filler: 'f'.repeat(4_000_000) });
     let base = first;

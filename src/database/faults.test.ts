@@ -174,7 +174,7 @@ describe('The last sequence of a feed read backwards', () => {
   });
 });
 
-it('writes nothing for a turn in which all work failed', async () => {
+it('writes nothing for a batch in which all work failed', async () => {
   const store = createMemoryStore();
   const database = await openLeaderlessDatabase({ store });
   const commits = vi.spyOn(store, 'commit');

@@ -63,7 +63,7 @@ function boundsOf({ files, idLength, nameLength, text }: Upload) {
   return { least, most: least + 3 * idLength + (1 + files.length) * recordBytes };
 }
 
-test('what a user stores is counted before it is stored, and what is refused or deleted gives its room back', async () => {
+test('what a user stores is counted before it is stored, and what is refused or deleted gives its space back', async () => {
   const seen = { taken: 0, refused: 0, owed: 0 };
   const law = fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 30 }), async (steps) => {
     const { database, storedBytes, time } = await openSized();

@@ -94,7 +94,7 @@ const never = Number.NEGATIVE_INFINITY;
 export class StorageQuota {
   readonly #context: DatabaseContext;
   readonly #host: StorageQuotaHost;
-  #usage: DatabaseStorageUsage = { kept: 0, unnamed: 0, writeLocalIfFits: 0 };
+  #usage: DatabaseStorageUsage = { kept: 0, unnamed: 0, local: 0 };
   #grown = 0;
   #localGrown = 0;
   #inFlightBytes = 0;
@@ -145,7 +145,7 @@ export class StorageQuota {
   async writeLocalIfFits<Result>({ body, id, isOfReader }: LocalChange, write: () => Promise<Result>): Promise<Result> {
     const before = localBytes(id, this.#host.database.readLocal(id)?.body);
     const bytes = Math.max(localBytes(id, body) - before, 0);
-    const staysWithin = (max: number) => bytes === 0 || this.#usage.writeLocalIfFits + this.#localGrown + bytes <= max;
+    const staysWithin = (max: number) => bytes === 0 || this.#usage.local + this.#localGrown + bytes <= max;
     const isFree = () => staysWithin(localBytesFree);
     const share = isOfReader ? Math.floor(this.#bytesMax() * readersPart) : Number.POSITIVE_INFINITY;
     await this.#measuredOnce();

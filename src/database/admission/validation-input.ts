@@ -35,7 +35,7 @@ export function validationInputForEdit(
   settings: WriteApplySettings,
 ): WriteValidationInput | undefined {
   const prepared = prepareDocumentEdit(batch, edit, settings);
-  if (prepared.kind !== 'orderly') return undefined;
+  if (prepared.kind !== 'valid') return undefined;
   const { head, made } = prepared;
   const { base: revision, deleted, id } = edit;
   const path = revision && { start: generationOf(revision), ids: [revisionDigestOf(revision)] };

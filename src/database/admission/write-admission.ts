@@ -75,7 +75,7 @@ export class WriteAdmissionControl {
         continue;
       }
       if (outcome.kind === 'failed') throw outcome.error;
-      if (outcome.kind !== 'unjudged') return outcome.revisions;
+      if (outcome.kind !== 'validation_pending') return outcome.revisions;
       // A conflict goes before a refusal, because the client may write something else once it has read again.
       if (refusal !== undefined) throw refusal;
     }

@@ -91,7 +91,7 @@ it('shows no side that wins without the last write of this node, not even for a 
 const names = ['n1', 'n2', 'n3'];
 
 describe.each(['last-write-wins', 'merge', 'text'] as const)(
-  'nodes that settle by %s at the same moment',
+  'nodes that resolve by %s at the same moment',
   (resolver) => {
     const change = fc.record({
       node: fc.nat(2),
@@ -210,7 +210,7 @@ describe('a deletion that meets an edit under last-write-wins', () => {
   });
 });
 
-describe('nodes that settle texts', () => {
+describe('nodes that resolve texts', () => {
   const place = fc.constantFrom('first', 'last');
   const story = fc.array(
     fc.oneof(
@@ -309,7 +309,7 @@ describe('two people who make the same change of a text apart', () => {
 });
 
 describe('a rule that is chosen later', () => {
-  it('settles what is there, and another rule what the first one could not', async () => {
+  it('resolves what is there, and another rule what the first one could not', async () => {
     const database = await openNode('n1', 'keep');
     await database.insert([root]);
     const clash = [1, 2].map((a) =>
@@ -340,7 +340,7 @@ describe('a rule that is chosen later', () => {
     expect(database.openConflicts()).toBe(0);
   });
 
-  it('settles ten thousand sides of one document, some at a time', async () => {
+  it('resolves ten thousand sides of one document, some at a time', async () => {
     const database = await openNode('n1', 'keep');
     await database.insert([root]);
     const tips = Array.from({ length: 10_000 }, (_, n) =>

@@ -27,7 +27,7 @@ async function listedIds(database: Database, limit = 100): Promise<string[]> {
   return ids;
 }
 
-test('conflicts are listed by their latest change, in pages, until they are settled', async () => {
+test('conflicts are listed by their latest change, in pages, until they are resolved', async () => {
   const database = await (await openTestDatabases()).create('notes');
   await writeDocument(database, 'alone', {});
   for (const id of ['a', 'b', 'c', 'd', 'e']) await addConflict(database, id);
@@ -57,7 +57,7 @@ test('a page reads as many documents as it shows', async () => {
   expect(reads).toBeLessThan(5);
 });
 
-test('a document that is changed in one turn with others keeps one place', async () => {
+test('a document that is changed in one batch with others keeps one place', async () => {
   const database = await (await openTestDatabases()).create('notes');
   await Promise.all([
     addConflict(database, 'a'),

@@ -44,7 +44,7 @@ describe('last-write-wins', () => {
   const early = { ...replicatedRevision('x', 2, [b, a], { by: 'early' }), stamp: at(5) };
   const late = { ...replicatedRevision('x', 2, [c, a], { by: 'late' }), stamp: at(7) };
 
-  it('settles what an arrival makes a conflict, in the same turn, and after a crash it is there', async () => {
+  it('resolves the conflict that an arrival makes, in the same batch, and after a crash it is there', async () => {
     const store = createMemoryStore();
     const database = await openLeaderlessDatabase({ store, resolver: 'last-write-wins' });
     await database.insert([late]);
@@ -146,7 +146,7 @@ describe('siblings', () => {
   });
 });
 
-describe('siblings that are too much for a turn', () => {
+describe('siblings that are too much for a batch', () => {
   const many = Object.fromEntries(Array.from({ length: 10_000 }, (_, index) => [`f${index}`, index]));
 
   it('are merged afterwards, into the revision that the rule makes of them', async () => {

@@ -52,7 +52,7 @@ function exceedBudget() {
   return vi.spyOn(WorkerThread.prototype, 'ask').mockRejectedValue(new ThreadEnded(true, {}));
 }
 
-it('lets tenants take turns', async () => {
+it('alternates between tenants', async () => {
   const order: string[] = [];
   const run = async (tenant: Tenant) => {
     const read = () => ({ input: { ancestor: undefined, sides: [] }, weight: 100_000 });
@@ -136,7 +136,7 @@ it('writes a batch of many texts in its order', async () => {
   expect(kinds).toEqual([...Array(599).fill('written'), 'failed']);
 });
 
-it('lets functions judge a long text', async () => {
+it('lets functions validate a long text', async () => {
   const { notes } = await openNotes();
   await notes.edit([documentEdit('_design/rules', { validate_doc_update: 'function () { throw "no"; }' })]);
   const signed = { ...documentEdit('plan', { text: long }), author: { name: 'ann', roles: [], isAdmin: false } };

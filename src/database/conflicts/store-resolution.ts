@@ -42,7 +42,7 @@ function addResolvingRevision(batch: WriteBatch, id: string, made: MergeRevision
   const head = batch.head(id)!;
   const { graph } = addRevision(head.graph, { revision, parents, deleted, stored: true });
   const record = { attachments, body, ...(stamp && { stamp }) };
-  storeNewRevision(batch, id, head, graph, { revision, record, marks: fieldVersions }, settings);
+  storeNewRevision(batch, id, head, graph, { revision, record, fieldVersions }, settings);
 }
 
 /**

@@ -216,7 +216,7 @@ describe('The changes feed', () => {
 });
 
 describe('The list of all documents', () => {
-  it('is in the order of ids, in the stretch and direction asked for', async () => {
+  it('is in the order of ids, in the range and direction asked for', async () => {
     const database = await filled(10);
     const ids = async (query: Parameters<Database['allDocuments']>[0]) =>
       (await collectBatches(database.allDocuments(query))).map((row) => Number(row.id.slice(4)));

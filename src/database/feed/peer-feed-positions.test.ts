@@ -27,7 +27,7 @@ test('a place of a feed that was put back is not the same place of its earlier r
   expect(asked.map((position) => feeds.includes(position))).toEqual([true, false, true, false]);
 });
 
-test('notes of one moment and notes that say less than earlier ones are not kept', () => {
+test('mappings of one place and mappings that say less than earlier ones are not kept', () => {
   const feeds = new PeerFeedPositionTracker();
   feeds.record(5, { incarnation: n2, place: 3 });
   feeds.record(5, { incarnation: n2, place: 6 });
@@ -35,7 +35,7 @@ test('notes of one moment and notes that say less than earlier ones are not kept
   expect(feeds.seenAt(7)).toEqual([{ incarnation: n2, place: 6 }]);
 });
 
-test('ten thousand notes take little room, and claim no more than was noted', () => {
+test('ten thousand mappings take little memory, and claim no more than was recorded', () => {
   const feeds = new PeerFeedPositionTracker();
   for (let place = 1; place <= 10_000; place += 1) feeds.record(place * 2, { incarnation: n2, place });
   for (let here = 1_000; here <= 20_000; here += 999) {

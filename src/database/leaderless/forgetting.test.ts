@@ -56,7 +56,7 @@ function toldBy(database: Database, id: string): ReplicatedRevision[] {
 }
 
 describe('a tombstone that is forgotten', () => {
-  it('leaves no document and no row, but its place in the hash tree', async () => {
+  it('leaves no document and no row, but its place in the Merkle tree', async () => {
     const store = createMemoryStore();
     const database = await openLeaderlessDatabase({ store });
     const [, tombstone] = await died(database, 'x');

@@ -29,7 +29,7 @@ function pathOf(choices: readonly number[]): readonly string[] {
 }
 
 function treeOf(database: Database): MerkleTree {
-  if (database.leaderless === undefined) throw new Error('the database has no hash tree');
+  if (database.leaderless === undefined) throw new Error('the database has no Merkle tree');
   return database.leaderless.tree;
 }
 
@@ -38,7 +38,7 @@ async function rootOf(database: Database): Promise<string> {
   return root!;
 }
 
-/** The root computed from the documents alone, without the records of the hash tree. */
+/** The root computed from the documents alone, without the records of the Merkle tree. */
 async function rootFromScratch(database: Database): Promise<string> {
   const sums = new MerkleSumArray(1);
   const feed = database.changes({ since: '0', style: 'all_docs' });
@@ -132,7 +132,7 @@ class History {
   }
 }
 
-describe('the hash tree of a leaderless database', () => {
+describe('the Merkle tree of a leaderless database', () => {
   it('is that of its documents after any history, and after a crash', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 25 }), fc.boolean(), async (steps, isWatched) => {

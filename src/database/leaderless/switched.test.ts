@@ -56,7 +56,7 @@ async function expectTrueTree(database: Database): Promise<void> {
 }
 
 describe('a database that becomes leaderless', () => {
-  it('gets the hash tree of its documents and graves while it is written, however often it has switched', async () => {
+  it('gets the Merkle tree of its documents and graves while it is written, however often it has switched', async () => {
     const strategies = fc.constantFrom('leaderless', 'multi-leader');
     await fc.assert(
       fc.asyncProperty(

@@ -40,7 +40,7 @@ function shownLeaves(database: Database): readonly string[] {
     .map((leaf) => (leaf.kind === 'found' ? leaf.document.revision : leaf.revision));
 }
 
-describe('What a turn has made, on its way to another replica', () => {
+describe('The revisions of a batch, on their way to another replica', () => {
   it('ends what a merge before it has taken in, where nobody has heard of the merge', async () => {
     const source = await openLeaderlessDatabase();
     await source.insert([ours, theirs, merged]);

@@ -21,18 +21,18 @@ const revisions = new Map([['one', [replicatedRevision('one', 2, [b, a])]]]);
 const silent = ['n2'];
 
 test('a copy that knows all leaves takes the place at once, whoever is silent', () => {
-  expect(decideDocumentRepair(damaged([`2-${b}`]), copies({ revisions, silent })).kind).toBe('mend');
-  expect(decideDocumentRepair(damaged([`1-${a}`]), copies({ revisions, silent })).kind).toBe('mend');
+  expect(decideDocumentRepair(damaged([`2-${b}`]), copies({ revisions, silent })).kind).toBe('repair');
+  expect(decideDocumentRepair(damaged([`1-${a}`]), copies({ revisions, silent })).kind).toBe('repair');
 });
 
 test('a leaf that no copy knows may be at whoever is silent', () => {
   expect(decideDocumentRepair(damaged([`2-${c}`]), copies({ revisions, silent })).kind).toBe('wait');
-  expect(decideDocumentRepair(damaged([`2-${c}`]), copies({ revisions })).kind).toBe('mend');
+  expect(decideDocumentRepair(damaged([`2-${c}`]), copies({ revisions })).kind).toBe('repair');
 });
 
 test('where nobody knows what the leaves were, everybody is heard first', () => {
   expect(decideDocumentRepair(damaged(undefined), copies({ revisions, silent })).kind).toBe('wait');
-  expect(decideDocumentRepair(damaged(undefined), copies({ revisions })).kind).toBe('mend');
+  expect(decideDocumentRepair(damaged(undefined), copies({ revisions })).kind).toBe('repair');
 });
 
 test('a document that nobody has is given up, but not while somebody is silent', () => {

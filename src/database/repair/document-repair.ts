@@ -4,7 +4,7 @@
  *
  *     a document of which the head or a leaf is lost ─► copies from all nodes that answer ─► one of four decisions:
  *
- *     mend      the copies replace it; revisions that only this node had are joined if their bytes are readable, or named in the log
+ *     repair    the copies replace it; revisions that only this node had are joined if their bytes are readable, or named in the log
  *     wait      a node that may have more does not answer: reading the document stays an error, and all are asked again
  *     forget    all others have forgotten the document as deleted
  *     give up   no node has it: reading it stays an error until somebody writes or purges it
@@ -96,7 +96,7 @@ export class DocumentRepairTask extends BackgroundTask {
     const fields = { database: database.name, document: id };
     const decision = decideDocumentRepair(damaged, copies);
     switch (decision.kind) {
-      case 'mend': {
+      case 'repair': {
         const { missing, salvaged } = await database.repairer.mend(id, copies.revisions.get(id) ?? []);
         this.#options.log.warn(fields, 'a document that the disk damaged was fetched from another node');
         if (salvaged.length > 0)
@@ -149,7 +149,7 @@ interface LogFields extends Readonly<Record<string, unknown>> {
 }
 
 export interface DocumentRepairDecision {
-  readonly kind: 'mend' | 'wait' | 'forget' | 'give_up';
+  readonly kind: 'repair' | 'wait' | 'forget' | 'give_up';
 }
 
 /** The first comment of this file explains the decisions. */
@@ -160,9 +160,9 @@ export function decideDocumentRepair(
   const copies = revisions.get(id) ?? [];
   const known = revisionIdsWithAncestors(copies);
   const hasAll = leaves?.every((leaf) => known.has(leaf)) === true;
-  if (copies.length > 0 && hasAll) return { kind: 'mend' };
+  if (copies.length > 0 && hasAll) return { kind: 'repair' };
   // A node that does not answer may have the missing revisions.
   if (silent.length > 0) return { kind: 'wait' };
-  if (copies.length > 0 && isWhole) return { kind: 'mend' };
+  if (copies.length > 0 && isWhole) return { kind: 'repair' };
   return { kind: isWhole && forgotten.has(id) ? 'forget' : 'give_up' };
 }

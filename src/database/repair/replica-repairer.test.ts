@@ -114,7 +114,7 @@ async function repair(database: Database, other: Database): Promise<void> {
 }
 
 describe.each(strategies)('a %s database', (strategy) => {
-  test('is whole again whichever of its values the disk loses', async () => {
+  test('is complete again whichever of its values the disk loses', async () => {
     const store = createMemoryStore();
     const healthy = await open(strategy, store);
     await fill(healthy);

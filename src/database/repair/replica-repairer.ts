@@ -118,7 +118,7 @@ const dispensable: ReadonlySet<number | undefined> = new Set([
   databaseKeyKinds.caughtUp,
   databaseKeyKinds.fieldVersions,
 ]);
-const naming: ReadonlySet<number | undefined> = new Set([
+const listingIds: ReadonlySet<number | undefined> = new Set([
   databaseKeyKinds.bucketIds,
   databaseKeyKinds.merkleDelta,
   databaseKeyKinds.legacyMerkleDelta,
@@ -269,7 +269,7 @@ export class ReplicaRepairer {
     const baseline = await this.#readBaseline();
     const isStale = baseline.counters.leaderless?.isTreeStale === true;
     const areIdsLost =
-      baseline.sums !== undefined && (isStale || lostKeys.some((key) => naming.has(databaseKeyKindOf(key))));
+      baseline.sums !== undefined && (isStale || lostKeys.some((key) => listingIds.has(databaseKeyKindOf(key))));
     const onIds = async (ids: readonly string[]) => {
       if (ids.length > 0) await this.#database.submit((batch) => batch.leaderless?.reindexIds(ids));
     };

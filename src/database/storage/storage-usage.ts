@@ -11,7 +11,7 @@ export interface DatabaseStorageUsage {
   readonly kept: number;
   readonly unnamed: number;
   /** The part of `kept` that local documents have. */
-  readonly writeLocalIfFits: number;
+  readonly local: number;
 }
 
 /** At most what a batch adds to the usage. */
@@ -28,7 +28,7 @@ export async function measureStorageUsage(
   held: ReadonlySet<string>,
 ): Promise<DatabaseStorageUsage> {
   const unnamed = new Map<string, number>();
-  let [all, writeLocalIfFits] = [0, 0];
+  let [all, local] = [0, 0];
   // Only chunks lie before the records of contents. A value that the disk lost must not stop all writes.
   const records = { from: keys.range(databaseKeyKinds.blob).from, to: range.to };
   for await (const entries of store.scan(records, { onLost: () => {} })) {
@@ -37,12 +37,12 @@ export async function measureStorageUsage(
       const kind = databaseKeyKindOf(key);
       const bytes = kind === databaseKeyKinds.blob ? storedBlobBytes(value) : key.length + value.length;
       all += bytes;
-      if (kind === databaseKeyKinds.local) writeLocalIfFits += bytes;
+      if (kind === databaseKeyKinds.local) local += bytes;
       else if (kind === databaseKeyKinds.blob && !held.has(blobDigestOfKey(key)))
         unnamed.set(blobDigestOfKey(key), bytes);
       else if (unnamed.size > 0) for (const { blob } of attachmentStubsOfStoreEntry(entry)) unnamed.delete(blob);
     }
   }
   const unnamedBytes = [...unnamed.values()].reduce((sum, bytes) => sum + bytes, 0);
-  return { kept: all - unnamedBytes, unnamed: unnamedBytes, writeLocalIfFits };
+  return { kept: all - unnamedBytes, unnamed: unnamedBytes, local };
 }

@@ -33,7 +33,7 @@ async function compact(database: Database): Promise<void> {
   (await database.holdCompaction())();
 }
 
-describe('stored marks', () => {
+describe('stored field versions', () => {
   it('are kept under the rules that merge', async () => {
     const database = await openTestDatabase();
     const kept = [database.keepsFieldVersions];

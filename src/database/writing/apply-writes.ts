@@ -60,7 +60,7 @@ export interface WriteApplySettings extends DocumentEditSettings {
 }
 
 interface ValidEdit {
-  readonly kind: 'orderly';
+  readonly kind: 'valid';
   readonly head: DocumentHead | undefined;
   readonly made: Extract<EditedRevisionOutcome, { readonly kind: 'made' }>;
 }
@@ -89,12 +89,12 @@ export function prepareDocumentEdit(
   const base = (isOvertaken && findSideContinuingRevision(batch, head, edit.base, settings.digest)) || named;
   if (base === 'conflict' || !hasSeenAllSides(head, edit)) return failed(edit.id, failure('conflict'));
   const made = buildRevisionFromEdit(batch, head, { edit, base }, settings);
-  return made.kind === 'failed' ? failed(edit.id, made.error) : { kind: 'orderly', head, made };
+  return made.kind === 'failed' ? failed(edit.id, made.error) : { kind: 'valid', head, made };
 }
 
 export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, settings: WriteApplySettings): EditOutcome {
   const prepared = prepareDocumentEdit(batch, edit, settings);
-  if (prepared.kind !== 'orderly') return prepared;
+  if (prepared.kind !== 'valid') return prepared;
   if (!batch.isValidated(edit)) return validationPendingOutcome(edit.id);
   const { head, made } = prepared;
   const { body, parents, revision, stubs } = made;
@@ -116,7 +116,7 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
   const stamp = batch.newStamp(edit.deleted ? deleterOf(batch, edit, grown.graph, settings) : edit);
   const record = { attachments: stubs, body, stamp };
   const fieldVersions = fieldVersionsForNewEdit(batch, { head, graph: grown.graph, revision, record }, settings.digest);
-  storeNewRevision(batch, edit.id, head, grown.graph, { revision, record, marks: fieldVersions }, settings);
+  storeNewRevision(batch, edit.id, head, grown.graph, { revision, record, fieldVersions }, settings);
   resolveSiblingsInBatch(batch, edit.id, settings);
   return { kind: 'written', id: edit.id, revision };
 }
@@ -351,7 +351,7 @@ function joinIntoGraph(
   }
   const fieldVersions =
     arrival.marks ?? fieldVersionsForIncomingRevision(batch, { head, graph, revision, record }, settings.digest);
-  storeNewRevision(batch, id, head, graph, { revision, record, marks: fieldVersions }, settings);
+  storeNewRevision(batch, id, head, graph, { revision, record, fieldVersions }, settings);
   return undefined;
 }
 

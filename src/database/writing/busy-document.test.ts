@@ -109,7 +109,7 @@ describe('a busy document', () => {
     expect(readBodyValue(nodes[0]!, 'one')).toEqual({ of0: 95, of1: 95, of2: 95 });
   });
 
-  it('keeps all branches where no rule would settle a side that comes back', async () => {
+  it('keeps all branches where no rule would resolve a side that comes back', async () => {
     const database = await openNode('n1', 'keep');
     await database.insert(busyHistory(200).revisions);
     expect(leavesOf(database)).toHaveLength(200);

@@ -176,7 +176,7 @@ export function readRevisionBodyInBatch(
 }
 
 export type ResolvedAttachmentStubs =
-  | { readonly kind: 'settled'; readonly stubs: readonly AttachmentStub[] }
+  | { readonly kind: 'resolved'; readonly stubs: readonly AttachmentStub[] }
   | { readonly kind: 'missing'; readonly stub: Pick<KeptAttachment, 'name' | 'revpos'> };
 
 /** @param find returns an attachment of an earlier revision */
@@ -194,7 +194,7 @@ export function resolveAttachmentStubs(
   }
   // The revision's digest covers the attachments, so their order must not depend on the writer.
   stubs.sort((a, b) => (a.name < b.name ? -1 : 1));
-  return { kind: 'settled', stubs };
+  return { kind: 'resolved', stubs };
 }
 
 function storedStub(edit: Extract<AttachmentEdit, { kind: 'stored' }>, generation: number): AttachmentStub {

@@ -26,7 +26,7 @@ import type { WriteBatch } from './write-batch.ts';
 interface NewRevision {
   readonly revision: Revision;
   readonly record: RevisionBodyRecord;
-  readonly marks?: string | undefined;
+  readonly fieldVersions?: string | undefined;
 }
 
 export function storeNewRevision(
@@ -40,7 +40,7 @@ export function storeNewRevision(
   // A path can be longer than the limit only when the graph has more nodes than the limit.
   const graph =
     grown.nodes.length > settings.revisionsLimit ? stemRevisionGraph(grown, settings.revisionsLimit) : grown;
-  if (added.marks !== undefined) batch.setFieldVersions(id, added.revision, added.marks);
+  if (added.fieldVersions !== undefined) batch.setFieldVersions(id, added.revision, added.fieldVersions);
   if (head === undefined) {
     const winner = winningLeafOf(graph);
     assert(winner?.revision === added.revision, 'the first revision of a document wins');

@@ -27,7 +27,7 @@ export type TransactionOutcome =
   | { readonly kind: 'written' | 'repeated'; readonly revisions: readonly Revision[] }
   | { readonly kind: 'failed'; readonly error: TercetError }
   /** The transaction is in order, but the functions that are in force have not passed all its edits. */
-  | { readonly kind: 'unjudged' };
+  | { readonly kind: 'validation_pending' };
 
 /** The caller throws the batch away, because it may hold a part of the edits. */
 export function tryTransactionInBatch(
@@ -60,7 +60,7 @@ function applyAll(batch: WriteBatch, edits: readonly DocumentEdit[], settings: W
     else if (outcome.error.code === 'conflict') return conflictAt(outcome.id);
     else if (!isValidationPending(outcome)) return outcome;
   }
-  return revisions.length < edits.length ? { kind: 'unjudged' } : { kind: 'written', revisions };
+  return revisions.length < edits.length ? { kind: 'validation_pending' } : { kind: 'written', revisions };
 }
 
 function retryStatusOf(batch: WriteBatch, edit: DocumentEdit, settings: WriteApplySettings): RetriedWriteStatus {

@@ -66,12 +66,12 @@ describe('Writes of many documents with long histories', () => {
     expect(limitsOf((await Promise.all(singles)).flat())).toEqual(allWritten);
   }
 
-  it('are cut into turns by their cost', async () => {
+  it('are cut into batches by their cost', async () => {
     const database = await openTestDatabase();
     expect(await revisionsOfLargestBatch(() => writeAll(database))).toBeLessThan(40_000);
   });
 
-  it('are checked by a leader, and applied by a follower, in turns of a bounded cost', async () => {
+  it('are checked by a leader, and applied by a follower, in batches of a bounded cost', async () => {
     const log = new ScriptedRaftLog();
     const leader = await log.openLeader();
     await leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack });
@@ -87,7 +87,7 @@ describe('Writes of many documents with long histories', () => {
     expect(follower.catalog.appliedIndex()).toBe(log.entries.at(-1)!.index);
   });
 
-  it('stay in one turn if they are of one document whose siblings a rule settles', async () => {
+  it('stay in one batch if they are of one document whose siblings a rule resolves', async () => {
     const database = await openLeaderlessDatabase({ resolver: 'merge' });
     const sides = times(20, (at) => branch('x', `b${at}`, 1_000));
     const before = database.place;

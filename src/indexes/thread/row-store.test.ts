@@ -151,7 +151,7 @@ it('keeps the last rows of a document that a batch has twice', async () => {
   expect(index.rowCount).toBe(1);
 });
 
-it('gives the same short pages and counts through its cache, also after changes and with little room', async () => {
+it('gives the same short pages and counts through its cache, also after changes and with little capacity', async () => {
   const level = await openLevel();
   let [number, pages] = [0, 0];
   const query = fc.record({ key, descending: fc.boolean(), limit: fc.nat(150) });
