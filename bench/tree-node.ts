@@ -7,8 +7,7 @@ import { join } from 'node:path';
 import { buildLeaderlessSettings } from '../simulation/leaderless/settings.ts';
 import { createAccessControl } from '../src/access/access-control.ts';
 import { limits } from '../src/config/config.ts';
-import type { CreateDatabaseOptions, Databases } from '../src/database/databases.ts';
-import { openDatabases } from '../src/database/databases.ts';
+import { type CreateDatabaseOptions, Databases } from '../src/database/databases.ts';
 import { LeaderlessWriteBatch } from '../src/database/leaderless/leaderless-write-batch.ts';
 import { createHttpApp } from '../src/http/app.ts';
 import { sha256Digest128 } from '../src/runtime/digest.ts';
@@ -28,12 +27,12 @@ export const leaderless: CreateDatabaseOptions = {
 
 export async function openStore(directory: string): Promise<{ readonly databases: Databases; close(): Promise<void> }> {
   const store = await openLevelDbStore(directory, { createdBy: 'bench' });
-  const databases = await openDatabases({
+  const databases = await new Databases({
     ...{ store, digest: sha256Digest128, clock: systemClock, random: systemRandom, node: 'n1' },
     onBackgroundFailure: (work, cause) => {
       throw new Error(`${work} failed`, { cause });
     },
-  });
+  }).open();
   const close = async () => {
     await databases.close();
     await store.close();

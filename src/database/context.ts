@@ -4,15 +4,18 @@
  */
 
 import type { DigestFunction } from '../document/graph/revision.ts';
+import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { DatabaseKeyBuilder } from '../store/keys.ts';
 import type { KeyValueStore, StoreKeyRange } from '../store/store.ts';
 import type { StorageQuotaRules } from './admission/storage-quota.ts';
-import type { ValidationFunctionRunner, WriteValidatorContext } from './admission/write-validator.ts';
+import type { TemplateValidationFunction, ValidationFunctionRunner } from './admission/write-validator.ts';
 import type { Database } from './database.ts';
-import type { LeaderlessReplicaOptions } from './leaderless/leaderless-replica.ts';
 import type { CompactionHolds } from './storage/compaction-holds.ts';
 import type { DatabaseWritePath } from './writing/write-path.ts';
+
+/** Where the records of a database lie. */
+export type DatabaseStorage = Pick<DatabaseContext, 'keys' | 'store'>;
 
 export interface DatabaseContext {
   readonly name: string;
@@ -28,17 +31,18 @@ export interface DatabaseContext {
   /** The name of this node, for the stamps that it makes: at most 255 ASCII characters. */
   readonly node: string;
   /** Present for a leaderless database. */
-  readonly leaderless?: LeaderlessReplicaOptions | undefined;
+  readonly leaderless?: { readonly resolver: () => LeaderlessSettings['resolver'] } | undefined;
   /** Returns the write path when the database does not write directly into its store. */
   readonly routeWrites?: ((database: Database, local: DatabaseWritePath) => DatabaseWritePath) | undefined;
   /** Asks functions that decide on writes. When it is absent, writes that need a decision fail with `not_implemented`. */
   readonly runValidation?: ValidationFunctionRunner | undefined;
-  readonly inherited?: WriteValidatorContext['inherited'];
+  /** The function of the database's template. Must return the same object until the template changes. */
+  readonly inherited?: ((database: string) => TemplateValidationFunction) | undefined;
   /** Whether the replica is getting the documents of the others, so that it may lack a design document that they all have. */
   readonly isBootstrapping?: (database: string) => boolean;
   /** Absent: the database may have any size. */
   readonly sizes?: StorageQuotaRules | undefined;
-  /** Whether writes come from a replicated log. */
+  /** Whether writes come from a replicated log. Its entries may name contents that no revision here names yet. */
   readonly isLogged?: boolean;
   /** Whether the log is that of a region: other regions write, too, so revisions have stamps and conflicts are resolved. */
   readonly isOfRegion?: boolean;

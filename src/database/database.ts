@@ -59,20 +59,27 @@ import type {
 } from './model.ts';
 import { hintStoreOfNewDocuments } from './new-documents.ts';
 import { readAllDocsRowsByIds, readAllDocuments } from './reading/all-documents.ts';
-import type { DocumentReadContext, OpenRevisionsOptions, RevsDiffOptions } from './reading/reads.ts';
 import {
   computeRevsDiff,
   countRevisions,
+  type DocumentReadContext,
   fieldVersionsOfRevision,
   iterateOpenRevisions,
+  type OpenRevisionsOptions,
+  type RevsDiffOptions,
   readDocument,
 } from './reading/reads.ts';
 import { type DocumentRevisionHistory, readRevisionHistory } from './reading/revision-history.ts';
 import { type DatabaseSnapshot, takeDatabaseSnapshot } from './reading/snapshot.ts';
 import { readDocumentForDeviceSync } from './reading/synced-reads.ts';
 import { ReplicaRepairer } from './repair/replica-repairer.ts';
-import type { ConflictResolverSetting, DatabaseSettings } from './settings.ts';
-import { conflictResolverOfSettings, decodeDatabaseSettings, settingsForConflictResolver } from './settings.ts';
+import {
+  type ConflictResolverSetting,
+  conflictResolverOfSettings,
+  type DatabaseSettings,
+  decodeDatabaseSettings,
+  settingsForConflictResolver,
+} from './settings.ts';
 import { AttachmentBlobStore, type BlobContent } from './storage/blobs.ts';
 import { DatabaseCompactor, isCompactionDue } from './storage/compaction.ts';
 import { type PurgeRecord, readPurgeRecords } from './storage/purge-records.ts';
@@ -145,7 +152,7 @@ export class Database {
       commit: (batch, options) => this.#commit(batch, options),
     });
     this.batchContext = { keys, store, settings: () => this.#effectiveSettings };
-    this.leaderless = leaderless && tree && new LeaderlessReplicaState(this.#context, leaderless, tree, this);
+    this.leaderless = leaderless && tree && new LeaderlessReplicaState(this.#context, leaderless.resolver, tree, this);
     const local = new LocalStoreWritePath(this);
     this.#writePath = context.routeWrites?.(this, local) ?? local;
     this.admission = new WriteAdmissionControl(this.#context, this, this.#writePath, designs);

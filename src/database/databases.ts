@@ -6,10 +6,8 @@
 
 import { limits } from '../config/config.ts';
 import { isLogReplicated } from '../config/strategies.ts';
-import type { DigestFunction } from '../document/graph/revision.ts';
 import { databaseNotFoundError, failure, type TercetError } from '../errors/errors.ts';
 import { forEachConcurrently } from '../runtime/bounded-concurrency.ts';
-import type { Clock, RandomSource } from '../runtime/ports.ts';
 import { CommitNotifyingStore } from '../store/commit-notifying-store.ts';
 import {
   catalogEntryKey,
@@ -22,28 +20,22 @@ import {
   nextDatabaseNumberKey,
   parseDroppedDatabaseKey,
 } from '../store/keys.ts';
-import type { KeyValueStore, StoreOperation } from '../store/store.ts';
+import type { StoreOperation } from '../store/store.ts';
 import type { StorageQuotaRules } from './admission/storage-quota.ts';
-import type { TemplateValidationFunction, ValidationFunctionRunner } from './admission/write-validator.ts';
+import type { TemplateValidationFunction } from './admission/write-validator.ts';
+import type { DatabaseContext } from './context.ts';
 import type { Database } from './database.ts';
 import type { DatabaseReplicationConfig } from './model.ts';
 import { openDatabase } from './open-database.ts';
 import { stashDynamicSettings, unstashDynamicSettings } from './settings-document.ts';
 import { CompactionHolds } from './storage/compaction-holds.ts';
+import { decodeJsonRecord, putJsonRecordOperation } from './storage/records.ts';
 import type { DatabaseWritePath } from './writing/write-path.ts';
 
-export interface DatabasesContext {
-  readonly store: KeyValueStore;
-  readonly digest: DigestFunction;
-  readonly clock: Clock;
-  readonly random: RandomSource;
-  /** The name of this node, for the stamps of revisions that it makes. At most 255 ASCII characters. */
-  readonly node: string;
-  /** Runs functions that decide on writes. */
-  readonly runValidation?: ValidationFunctionRunner;
-  /** Called with the cause when background work fails: a compaction, or deleting the keys of a dropped database. */
-  readonly onBackgroundFailure: (work: string, cause: unknown) => void;
-}
+export type DatabasesContext = Pick<
+  DatabaseContext,
+  'store' | 'digest' | 'clock' | 'random' | 'node' | 'runValidation' | 'onBackgroundFailure'
+>;
 
 export interface DatabaseUpdate {
   readonly name: string;
@@ -144,7 +136,7 @@ export class Databases {
     if (store.get(catalogEntryKey(templatesDatabaseName)) !== undefined) this.#inheritedBy = () => 'missing';
     for await (const entries of store.scan(catalogKeyRange)) {
       await forEachConcurrently(entries, OPENED_AT_ONCE, ({ key, value }) =>
-        this.load(databaseNameOfCatalogKey(key), JSON.parse(Buffer.from(value).toString()) as CatalogRecord),
+        this.load(databaseNameOfCatalogKey(key), decodeJsonRecord(value)),
       );
     }
     for await (const entries of store.scan(droppedDatabaseKeyRange, { keysOnly: true })) {
@@ -410,7 +402,7 @@ export class Databases {
       incarnation,
       keys: new DatabaseKeyBuilder(number),
       range: databaseKeyRange(number),
-      leaderless: replication?.settings && { node, resolver: () => this.#resolverOf(name) },
+      leaderless: replication?.settings && { resolver: () => this.#resolverOf(name) },
       isLogged: replication !== undefined && (isLogReplicated(replication) || replication.region !== undefined),
       isOfRegion: replication?.region !== undefined,
       routeWrites: replication && routeWrites && ((opened, local) => routeWrites(opened, replication, local)),
@@ -506,7 +498,7 @@ export class Databases {
     const record = this.#context.store.get(catalogEntryKey(name));
     const isNew = !this.#open.has(name);
     if (record !== undefined) {
-      await this.load(name, JSON.parse(Buffer.from(record).toString()) as CatalogRecord);
+      await this.load(name, decodeJsonRecord(record));
       this.#notify({ name, kind: isNew ? 'created' : 'updated' });
     } else if (!isNew) this.#forget(name);
   }
@@ -558,12 +550,6 @@ export class Databases {
   }
 }
 
-export function openDatabases(
-  context: DatabasesContext & { readonly routeWrites?: WritePathFactory },
-): Promise<Databases> {
-  return new Databases(context).open(context.routeWrites);
-}
-
 /** Whether the database is `_users` or another one whose documents have rules of their own. */
 export function isSystemDatabase(name: string): boolean {
   return SYSTEM_NAMES.has(name);
@@ -579,7 +565,7 @@ function placeOperations({ name, ...record }: ReplacementDatabase): StoreOperati
 }
 
 function putRecord(name: string, record: CatalogRecord): StoreOperation {
-  return putOf(catalogEntryKey(name), Buffer.from(JSON.stringify(record)));
+  return putJsonRecordOperation(catalogEntryKey(name), record);
 }
 
 function putOf(key: Uint8Array, value: Uint8Array): StoreOperation {

@@ -5,9 +5,8 @@
 
 import { failure } from '../errors/errors.ts';
 import { readUnlessDamaged } from '../store/damaged-values.ts';
-import type { DatabaseKeyBuilder } from '../store/keys.ts';
 import { databaseKeyKinds, documentIdOfKey } from '../store/keys.ts';
-import type { KeyValueStore } from '../store/store.ts';
+import type { DatabaseStorage } from './context.ts';
 import type { AllDocumentsQuery } from './model.ts';
 import { documentIdKeyRange } from './reading/all-documents.ts';
 import type { WriteBatch } from './writing/write-batch.ts';
@@ -35,12 +34,7 @@ const countKnownMax = 0x7fff_ffff;
 
 type LocalVersion = Omit<LocalDocument, 'body'> & { readonly body: Uint8Array | undefined };
 
-interface LocalContext {
-  readonly store: KeyValueStore;
-  readonly keys: DatabaseKeyBuilder;
-}
-
-export function readLocalDocument({ store, keys }: LocalContext, id: string): LocalDocument | undefined {
+export function readLocalDocument({ store, keys }: DatabaseStorage, id: string): LocalDocument | undefined {
   const record = store.get(keys.ofText(databaseKeyKinds.local, id));
   return record === undefined ? undefined : decodeLocalDocument(id, record);
 }
@@ -51,7 +45,11 @@ export function readLocalDocument({ store, keys }: LocalContext, id: string): Lo
  * @throws TercetError `conflict` when `base` is not the current revision, or is impossible; `not_found` when there is
  * nothing to delete
  */
-export function applyLocalDocumentUpdate(batch: WriteBatch, context: LocalContext, write: LocalDocumentUpdate): string {
+export function applyLocalDocumentUpdate(
+  batch: WriteBatch,
+  context: DatabaseStorage,
+  write: LocalDocumentUpdate,
+): string {
   const key = context.keys.ofText(databaseKeyKinds.local, write.id);
   const current = readInBatch(batch, context, write.id);
   if (write.body === undefined && current === undefined) throw failure('not_found', 'missing');
@@ -71,7 +69,7 @@ export function applyLocalDocumentUpdate(batch: WriteBatch, context: LocalContex
 /** Writes or deletes as another replica decided, without checking the present revision. */
 export function putLocalDocument(
   batch: WriteBatch,
-  { keys }: LocalContext,
+  { keys }: DatabaseStorage,
   { body, id, revision }: LocalVersion,
 ): void {
   const key = keys.ofText(databaseKeyKinds.local, id);
@@ -80,7 +78,7 @@ export function putLocalDocument(
 }
 
 /** Takes over another replica's version, or its deletion, if that is later than the one here. */
-export function putLocalDocumentIfNewer(batch: WriteBatch, context: LocalContext, version: LocalVersion): void {
+export function putLocalDocumentIfNewer(batch: WriteBatch, context: DatabaseStorage, version: LocalVersion): void {
   if (isNewerLocalDocument(version, readInBatch(batch, context, version.id))) putLocalDocument(batch, context, version);
 }
 
@@ -99,7 +97,7 @@ export function previousLocalRevision(revision: string): string {
 const noBytes = new Uint8Array(0);
 
 /** The document with the changes of earlier work in this batch. */
-function readInBatch(batch: WriteBatch, { keys, store }: LocalContext, id: string): LocalDocument | undefined {
+function readInBatch(batch: WriteBatch, { keys, store }: DatabaseStorage, id: string): LocalDocument | undefined {
   const key = keys.ofText(databaseKeyKinds.local, id);
   const pending = batch.added(key);
   // A document that the disk lost is replaced like one that never existed.
@@ -113,7 +111,7 @@ function countOf(revision: string): number {
 }
 
 export async function* scanLocalDocuments(
-  { store, keys }: LocalContext,
+  { store, keys }: DatabaseStorage,
   query: LocalDocumentsQuery,
 ): AsyncIterable<readonly LocalDocument[]> {
   let skip = query.skip ?? 0;

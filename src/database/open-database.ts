@@ -16,6 +16,7 @@ import { openMerkleTree } from './leaderless/merkle-tree.ts';
 import { rebuildDatabaseCounters } from './repair/lost-counters.ts';
 import { decodeDatabaseSettings, defaultDatabaseSettings } from './settings.ts';
 import { isRequestedCompactionPending } from './storage/compaction.ts';
+import { decodeJsonRecord } from './storage/records.ts';
 import { type DatabaseCounters, emptyDatabaseCounters } from './writing/write-batch.ts';
 
 /** When the disk has lost one of these parts, a database that a log writes refuses use until it has been fetched again. */
@@ -53,9 +54,7 @@ async function openStored(context: DatabaseContext): Promise<Database> {
 function countersIn({ isLogged, keys, store }: DatabaseContext): DatabaseCounters | 'lost' {
   try {
     const bytes = store.get(keys.single(databaseKeyKinds.counters));
-    return bytes === undefined
-      ? emptyDatabaseCounters
-      : (JSON.parse(Buffer.from(bytes).toString()) as DatabaseCounters);
+    return bytes === undefined ? emptyDatabaseCounters : decodeJsonRecord(bytes);
   } catch (error) {
     if (isLogged === true || !isDamagedDataError(error)) throw error;
     return 'lost';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { createAccessControl } from '../../src/access/access-control.ts';
 import { DynamicSettings } from '../../src/access/dynamic-settings.ts';
 import { limits } from '../../src/config/config.ts';
-import { type Databases, openDatabases, type WritePathFactory } from '../../src/database/databases.ts';
+import { Databases, type WritePathFactory } from '../../src/database/databases.ts';
 import { DesignFunctionDispatcher } from '../../src/functions/design-function-dispatcher.ts';
 import { createHttpApp } from '../../src/http/app.ts';
 import { readStoredCorsSettings } from '../../src/http/exchange/stored-cors-settings.ts';
@@ -105,12 +105,11 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
   const toldOfPages: string[] = [];
   const warnings: TestApp['warnings'] = [];
   const functions = new DesignFunctionDispatcher();
-  const databases = await openDatabases({
+  const databases = await new Databases({
     runValidation: functions.judge,
     ...{ store, digest: sha256Digest128, clock, random: systemRandom, node: 'n1' },
-    ...(options.routeWrites && { routeWrites: options.routeWrites }),
     onBackgroundFailure: (_work, cause) => defects.push(cause),
-  });
+  }).open(options.routeWrites);
   await databases.create('_users');
   await databases.create('_replicator');
   const settings = new DynamicSettings({ users: () => databases.get('_users'), clock });

@@ -8,7 +8,7 @@ import { buildLeaderlessSettings } from '../../simulation/leaderless/settings.ts
 import type { SeededRandom } from '../../simulation/random.ts';
 import type { Cluster } from '../../src/cluster/cluster.ts';
 import type { Database } from '../../src/database/database.ts';
-import { type Databases, openDatabases } from '../../src/database/databases.ts';
+import { Databases } from '../../src/database/databases.ts';
 import type { AckSettings, DatabaseReplicationConfig } from '../../src/database/model.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
@@ -122,7 +122,7 @@ export async function openWritingWorld(
   };
   let store = createMemoryStore({ sync: () => nextTick() });
   const openOn = (opened: MemoryStore) =>
-    openDatabases({
+    new Databases({
       store: opened,
       digest: sha256Digest128,
       clock: systemClock,
@@ -132,7 +132,7 @@ export async function openWritingWorld(
       onBackgroundFailure: (work, cause) => {
         if (opened === store) throw new Error(`${work} failed`, { cause });
       },
-    });
+    }).open();
   let databases = await openOn(store);
   await databases.create(databaseName, options);
   let older = await copyOf(store);

@@ -2,7 +2,7 @@
 
 import { buildLeaderlessSettings } from '../../simulation/leaderless/settings.ts';
 import type { Database } from '../../src/database/database.ts';
-import { type Databases, openDatabases } from '../../src/database/databases.ts';
+import { Databases } from '../../src/database/databases.ts';
 import { defaultHintedHandoffLimits } from '../../src/leaderless/core/hint-scheduler.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { LeaderlessStrategy } from '../../src/leaderless/leaderless-strategy.ts';
@@ -113,15 +113,14 @@ export async function startLeaderlessNode(
     digest: sha256Digest128,
     changeSettings: () => Promise.reject(new Error("settings are the group's")),
   });
-  const databases = await openDatabases({
+  const databases = await new Databases({
     store,
     node: name,
     digest: sha256Digest128,
     clock,
     random: systemRandom,
-    routeWrites: (...opening) => replicas.routeWrites(...opening) ?? opening[2],
     onBackgroundFailure: (_, cause) => defects.push(cause),
-  });
+  }).open((...opening) => replicas.routeWrites(...opening) ?? opening[2]);
   const opened = await openLeaderlessStrategy(replicas, {
     inbox,
     ...(cluster && { cluster }),

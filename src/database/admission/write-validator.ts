@@ -26,6 +26,7 @@ import { type DocumentRenderOptions, renderDocument } from '../../document/docum
 import { failure, type TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
+import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type {
   DesignDocumentText,
@@ -37,6 +38,7 @@ import type {
 } from '../model.ts';
 import { readAllDocuments } from '../reading/all-documents.ts';
 import { type DatabaseScanContext, readDocument } from '../reading/reads.ts';
+import { asBuffer } from '../storage/records.ts';
 import { isValidationPending } from '../writing/validation-pending.ts';
 import { isDesignDocId, type WriteBatch } from '../writing/write-batch.ts';
 import { writeBatchCostMax } from '../writing/write-batch-cost.ts';
@@ -68,13 +70,6 @@ const sortedAtOnce = 4_096;
 /** The function that a database has from its template. `missing`: there may be one, and this node cannot read it. */
 export type TemplateValidationFunction = DesignDocumentText | 'missing' | undefined;
 
-export interface WriteValidatorContext extends DatabaseScanContext {
-  readonly name: string;
-  /** Must return the same object until the template changes. */
-  readonly inherited?: ((database: string) => TemplateValidationFunction) | undefined;
-  readonly runValidation?: ValidationFunctionRunner | undefined;
-}
-
 interface AnyWrite extends ValidatableWrite {
   readonly id: string;
 }
@@ -92,13 +87,13 @@ interface Indexed<Write> {
 }
 
 export class WriteValidator {
-  readonly #context: WriteValidatorContext;
+  readonly #context: DatabaseContext;
   readonly #database: Database;
   readonly #designs = new Map<string, DesignDocumentText>();
   #functions: ValidationFunctions | undefined;
   #inherited: TemplateValidationFunction;
 
-  constructor(context: WriteValidatorContext, database: Database, designs: readonly DesignDocumentText[]) {
+  constructor(context: DatabaseContext, database: Database, designs: readonly DesignDocumentText[]) {
     this.#context = context;
     this.#database = database;
     for (const design of designs) this.#designs.set(design.id, design);
@@ -250,8 +245,9 @@ export class WriteValidator {
   }
 
   #argumentsOf({ document, former }: WriteValidationInput, author: WriteAuthor): string {
-    const proposed = textOf(renderDocument(document));
-    const replaced = former === undefined ? 'null' : textOf(renderDocument(former, designFunctionRenderOptions));
+    const proposed = asBuffer(renderDocument(document)).toString();
+    const replaced =
+      former === undefined ? 'null' : asBuffer(renderDocument(former, designFunctionRenderOptions)).toString();
     return `[${proposed},${replaced},${JSON.stringify(toCouchUserContext(this.#context.name, author))},${JSON.stringify(this.#database.security())}]`;
   }
 }
@@ -282,10 +278,6 @@ export function toCouchUserContext(database: string, author: WriteAuthor): objec
 /** Every admin has the role `_admin`, as in CouchDB. */
 export function effectiveRolesOf({ isAdmin, roles }: WriteAuthor): readonly string[] {
   return isAdmin && !roles.includes('_admin') ? ['_admin', ...roles] : roles;
-}
-
-function textOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString();
 }
 
 function isOfDesign({ write }: Indexed<AnyWrite>): boolean {

@@ -72,10 +72,8 @@ export async function explainConflictForClient(
 }
 
 function weightOf({ ancestor, sides }: ConflictSideContents): number {
-  return [...sides, ...(ancestor ? [ancestor] : [])].reduce(
-    (sum, { attachments, body }) => sum + body.length + attachments.length * 100,
-    0,
-  );
+  const contents = ancestor ? [...sides, ancestor] : sides;
+  return contents.reduce((sum, { attachments, body }) => sum + body.length + attachments.length * 100, 0);
 }
 
 function findSides(context: DocumentReadContext, id: string): FoundSides | undefined {

@@ -20,7 +20,7 @@ import { failure, type TercetError } from '../../errors/errors.ts';
 import { formatFeedPosition, parseSinceToken } from '../../replication/feed-position.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { type DatabaseKeyBuilder, databaseKeyKinds, trailingNumberOfKey } from '../../store/keys.ts';
-import type { KeyValueStore } from '../../store/store.ts';
+import type { DatabaseContext } from '../context.ts';
 import { type DocumentHead, decodeChangesFeedRecord, decodeDocumentHead } from '../storage/records.ts';
 
 /** The number of sides that a row names, for documents with thousands of them. */
@@ -46,13 +46,6 @@ export interface ConflictListPage {
   readonly next: string | undefined;
 }
 
-interface ListContext {
-  readonly store: KeyValueStore;
-  readonly keys: DatabaseKeyBuilder;
-  readonly incarnation: string;
-  readonly name: string;
-}
-
 /** The key of a document in one of the two lists; undefined when it belongs in neither. */
 export function conflictListKeyOf(
   keys: DatabaseKeyBuilder,
@@ -73,7 +66,7 @@ export function isExplicitDeletion({ deleted, revision }: RevisionNode): boolean
 export const conflictListMarkerValue = new Uint8Array(0);
 
 export async function listConflicts(
-  context: ListContext,
+  context: DatabaseContext,
   { after, limit }: ConflictListQuery,
 ): Promise<ConflictListPage> {
   const { incarnation, keys, store } = context;
@@ -98,7 +91,7 @@ export async function listConflicts(
 }
 
 /** Undefined when the document has changed since the scan began. It is then at a later place of the list, or resolved. */
-function rowAt({ keys, store }: ListContext, sequence: number): ConflictListRow | undefined {
+function rowAt({ keys, store }: DatabaseContext, sequence: number): ConflictListRow | undefined {
   const change = store.get(keys.ofNumber(databaseKeyKinds.sequence, sequence));
   if (change === undefined) return undefined;
   const { id } = decodeChangesFeedRecord(change);

@@ -5,29 +5,21 @@
 
 import { TercetError } from '../../errors/errors.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
-import type { DocumentReadContext } from '../reading/reads.ts';
-import { decodeDocumentHeadSummary } from '../storage/records.ts';
+import type { DatabaseStorage } from '../context.ts';
+import { decodeDocumentHeadSummary, decodeJsonRecord } from '../storage/records.ts';
 import type { DatabaseCounters } from '../writing/write-batch.ts';
 
-export function maySequenceBeVisible({ keys, store }: DocumentReadContext, place: number): boolean {
-  return mayHold(store, keys.single(databaseKeyKinds.counters), (record) => {
-    return (JSON.parse(Buffer.from(record).toString()) as DatabaseCounters).lastSequence >= place;
-  });
+export function maySequenceBeVisible({ keys, store }: DatabaseStorage, place: number): boolean {
+  const isCounted = (record: Uint8Array) => decodeJsonRecord<DatabaseCounters>(record).lastSequence >= place;
+  return mayHold(store, keys.single(databaseKeyKinds.counters), isCounted);
 }
 
-export function mayDocumentChangeBeVisible({ keys, store }: DocumentReadContext, id: string, after: number): boolean {
-  return mayHold(
-    store,
-    keys.ofText(databaseKeyKinds.head, id),
-    (record) => decodeDocumentHeadSummary(record).sequence > after,
-  );
+export function mayDocumentChangeBeVisible({ keys, store }: DatabaseStorage, id: string, after: number): boolean {
+  const isChanged = (record: Uint8Array) => decodeDocumentHeadSummary(record).sequence > after;
+  return mayHold(store, keys.ofText(databaseKeyKinds.head, id), isChanged);
 }
 
-function mayHold(
-  store: DocumentReadContext['store'],
-  key: Uint8Array,
-  holds: (record: Uint8Array) => boolean,
-): boolean {
+function mayHold(store: DatabaseStorage['store'], key: Uint8Array, holds: (record: Uint8Array) => boolean): boolean {
   try {
     const record = store.get(key);
     return record !== undefined && holds(record);

@@ -23,15 +23,14 @@ import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, trailingNumberOfKey } from '../../store/keys.ts';
 import type { StoreEntry } from '../../store/store.ts';
 import type { ChangeRow, ChangesBatch, ChangesFilter, ChangesQuery, DocumentRevision } from '../model.ts';
-import type { DatabaseScanContext } from '../reading/reads.ts';
 import {
   closeUnreadStoreScan,
+  type DatabaseScanContext,
   iterateOpenRevisions,
   readDocumentHead,
   readRevisionListedInFeed,
 } from '../reading/reads.ts';
-import type { ChangesFeedRecord } from '../storage/records.ts';
-import { decodeChangesFeedRecord } from '../storage/records.ts';
+import { type ChangesFeedRecord, decodeChangesFeedRecord } from '../storage/records.ts';
 import { sequencesPerCountBucket } from '../writing/write-batch.ts';
 import { mergeFeedPositions, type PeerFeedPositionTracker } from './peer-feed-positions.ts';
 
@@ -415,9 +414,7 @@ async function scanBuckets(context: DatabaseScanContext): Promise<Map<number, nu
     areLost = true;
   };
   for await (const entries of store.scan(keys.range(databaseKeyKinds.bucket), { onLost })) {
-    for (const { key, value } of entries) {
-      buckets.set(trailingNumberOfKey(key), countIn(value));
-    }
+    for (const { key, value } of entries) buckets.set(trailingNumberOfKey(key), countIn(value));
   }
   return areLost ? countBuckets(context) : buckets;
 }

@@ -14,6 +14,7 @@ import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
 import type { DatabaseContext } from '../context.ts';
+import { decodeJsonRecord, putJsonRecordOperation } from '../storage/records.ts';
 
 /** A chapter that begins once its operation is durable. */
 interface NextChapter {
@@ -23,19 +24,18 @@ interface NextChapter {
 
 /** Chapters of earlier builds have no time. */
 type DatedChapter = FeedChapter & { readonly ms?: number };
-type ChaptersContext = Pick<DatabaseContext, 'clock' | 'isLogged' | 'keys' | 'random' | 'store'>;
 
 const none: readonly FeedChapter[] = [];
 
 export class ReplicaFeedChapters {
-  readonly #context: ChaptersContext;
+  readonly #context: DatabaseContext;
   readonly #openedMs: number;
   #all: readonly DatedChapter[];
   /** With the next chapter, whose first changes can be read a moment before it begins. */
   #coming: readonly DatedChapter[] | undefined;
   #isBegun = false;
 
-  constructor(context: ChaptersContext) {
+  constructor(context: DatabaseContext) {
     this.#context = context;
     this.#openedMs = context.clock.now();
     this.#all = this.#read();
@@ -68,19 +68,18 @@ export class ReplicaFeedChapters {
     const begun: DatedChapter = { name: random.hex(4), after, ms: this.#openedMs };
     const all = appendFeedChapter(this.#all, begun);
     this.#coming = all;
-    const value = Buffer.from(JSON.stringify(all));
     const begin = () => {
       this.#all = all;
       this.#isBegun = true;
     };
-    return { operation: { kind: 'put', key: keys.single(databaseKeyKinds.chapters), value }, begin };
+    return { operation: putJsonRecordOperation(keys.single(databaseKeyKinds.chapters), all), begin };
   }
 
   #read(): readonly DatedChapter[] {
     const { keys, random, store } = this.#context;
     const all = readUnlessDamaged((): readonly FeedChapter[] => {
       const record = store.get(keys.single(databaseKeyKinds.chapters));
-      return record === undefined ? [] : JSON.parse(Buffer.from(record).toString());
+      return record === undefined ? [] : decodeJsonRecord(record);
     });
     // Without the names of chapters, a reader's place may be one that the disk has lost. So all readers start from the
     // beginning.

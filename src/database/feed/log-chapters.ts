@@ -21,9 +21,8 @@ import type { FeedPosition } from '../../replication/feed-position.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
-import type { DatabaseContext } from '../context.ts';
-
-type Records = Pick<DatabaseContext, 'keys' | 'store'>;
+import type { DatabaseStorage } from '../context.ts';
+import { decodeJsonRecord, putJsonRecordOperation } from '../storage/records.ts';
 
 export class LeaderTermFeedChapters {
   readonly #all: readonly FeedChapter[];
@@ -33,25 +32,19 @@ export class LeaderTermFeedChapters {
   }
 
   /** @param present the chapter that the counters name */
-  static read({ keys, store }: Records, present: string | undefined): LeaderTermFeedChapters {
+  static read({ keys, store }: DatabaseStorage, present: string | undefined): LeaderTermFeedChapters {
     if (present === undefined) return new LeaderTermFeedChapters([]);
     const record = readUnlessDamaged(() => store.get(keys.single(databaseKeyKinds.logChapters)));
     // If the disk has lost the record, the readers of earlier chapters begin again.
-    return new LeaderTermFeedChapters(
-      record ? JSON.parse(Buffer.from(record).toString()) : [{ name: present, after: 0 }],
-    );
+    return new LeaderTermFeedChapters(record ? decodeJsonRecord(record) : [{ name: present, after: 0 }]);
   }
 
   with(begun: FeedChapter): LeaderTermFeedChapters {
     return new LeaderTermFeedChapters(appendFeedChapter(this.#all, begun));
   }
 
-  operation({ keys }: Records): StoreOperation {
-    return {
-      kind: 'put',
-      key: keys.single(databaseKeyKinds.logChapters),
-      value: Buffer.from(JSON.stringify(this.#all)),
-    };
+  operation({ keys }: DatabaseStorage): StoreOperation {
+    return putJsonRecordOperation(keys.single(databaseKeyKinds.logChapters), this.#all);
   }
 
   at(place: number): string | undefined {

@@ -88,7 +88,7 @@ export class PeerFeedPositionTracker {
   /** The first place after this one at which {@link seenAt} gives another result. */
   nextAfter(place: number): number {
     const next = [...this.#mappings.values()].map(({ kept }) => kept.find(({ here }) => here > place)?.here);
-    return Math.min(...next.map((here) => here ?? Number.POSITIVE_INFINITY), Number.POSITIVE_INFINITY);
+    return Math.min(...next.map((here) => here ?? Number.POSITIVE_INFINITY));
   }
 }
 

@@ -8,9 +8,8 @@ import type { PreSwitchFeed } from '../../replication/pre-switch-feeds.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
-import type { DatabaseContext } from '../context.ts';
-
-type Records = Pick<DatabaseContext, 'keys' | 'store'>;
+import type { DatabaseStorage } from '../context.ts';
+import { decodeJsonRecord, putJsonRecordOperation } from '../storage/records.ts';
 
 export interface PreSwitchFeedHistory {
   /** The incarnation of the first base. */
@@ -24,21 +23,20 @@ const none: PreSwitchFeedHistory = { feeds: [] };
 const feedsMax = 32;
 
 /** If the disk has lost the record, the readers of former feeds begin again. */
-export function readPreSwitchFeedHistory({ keys, store }: Records): PreSwitchFeedHistory {
+export function readPreSwitchFeedHistory({ keys, store }: DatabaseStorage): PreSwitchFeedHistory {
   const record = readUnlessDamaged(() => store.get(keys.single(databaseKeyKinds.formerFeeds)));
-  return record === undefined ? none : (JSON.parse(Buffer.from(record).toString()) as PreSwitchFeedHistory);
+  return record === undefined ? none : decodeJsonRecord(record);
 }
 
 /** Begins a new feed on the records of a base. @param ended the feeds that end, the base's first */
-export function continueFeedAfterSwitch(records: Records, ended: readonly PreSwitchFeed[]): readonly StoreOperation[] {
+export function continueFeedAfterSwitch(
+  records: DatabaseStorage,
+  ended: readonly PreSwitchFeed[],
+): readonly StoreOperation[] {
   const { feeds, first = ended[0]!.incarnation } = readPreSwitchFeedHistory(records);
   const history: PreSwitchFeedHistory = { first, feeds: [...ended, ...feeds].slice(0, feedsMax) };
   return [
-    {
-      kind: 'put',
-      key: records.keys.single(databaseKeyKinds.formerFeeds),
-      value: Buffer.from(JSON.stringify(history)),
-    },
+    putJsonRecordOperation(records.keys.single(databaseKeyKinds.formerFeeds), history),
     // Places before the first chapter have no chapter, so all replicas name the places of the base alike.
     { kind: 'delete', key: records.keys.single(databaseKeyKinds.chapters) },
   ];

@@ -8,7 +8,8 @@
 
 import { isDamagedDataError } from '../../store/damaged-values.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
-import type { DocumentReadContext } from '../reading/reads.ts';
+import type { DatabaseStorage } from '../context.ts';
+import { type DocumentHead, decodeJsonRecord } from '../storage/records.ts';
 
 const idsMax = 1_000;
 const beyondAll = 1_000_000_000_000;
@@ -22,20 +23,11 @@ export interface RemovedDocumentsRecord {
   readonly forgottenPlace: number;
 }
 
-export interface PurgedOrForgottenDocument {
-  readonly id: string;
-  readonly deleted: boolean;
-  readonly sequence: number;
-}
-
-export function readRemovedDocumentsRecord({
-  keys,
-  store,
-}: Pick<DocumentReadContext, 'keys' | 'store'>): RemovedDocumentsRecord {
+export function readRemovedDocumentsRecord({ keys, store }: DatabaseStorage): RemovedDocumentsRecord {
   try {
     const record = store.get(keys.single(databaseKeyKinds.vanished));
     if (record === undefined) return { purged: 0, ids: [], forgottenPlace: 0 };
-    return JSON.parse(Buffer.from(record).toString()) as RemovedDocumentsRecord;
+    return decodeJsonRecord(record);
   } catch (error) {
     if (!isDamagedDataError(error)) throw error;
     // No index has reached such a number, so every index is built again.
@@ -43,10 +35,7 @@ export function readRemovedDocumentsRecord({
   }
 }
 
-export function appendRemovedDocuments(
-  before: RemovedDocumentsRecord,
-  documents: readonly PurgedOrForgottenDocument[],
-): Uint8Array {
+export function appendRemovedDocuments(before: RemovedDocumentsRecord, documents: readonly DocumentHead[]): Uint8Array {
   const purged = documents.filter(({ deleted }) => !deleted).map(({ id }) => id);
   const forgotten = documents.filter(({ deleted }) => deleted).map(({ sequence }) => sequence);
   const now: RemovedDocumentsRecord = {

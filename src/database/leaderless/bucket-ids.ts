@@ -15,9 +15,9 @@
  */
 
 import { merkleBucketCount } from '../../leaderless/core/merkle-buckets.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
-import { databaseKeyKinds, parseLegacyBucketIdKey } from '../../store/keys.ts';
-import type { KeyValueStore, StoreEntry, StoreOperation } from '../../store/store.ts';
+import { type DatabaseKeyBuilder, databaseKeyKinds, parseLegacyBucketIdKey } from '../../store/keys.ts';
+import type { StoreEntry, StoreOperation } from '../../store/store.ts';
+import type { DatabaseStorage } from '../context.ts';
 
 export interface BucketedDocumentId {
   readonly bucket: number;
@@ -28,11 +28,6 @@ export interface BucketedDocumentId {
 export interface EncodedBucketedIds {
   readonly bytes: Uint8Array;
   readonly count: number;
-}
-
-interface BucketIdsContext {
-  readonly store: KeyValueStore;
-  readonly keys: DatabaseKeyBuilder;
 }
 
 /** Opening a database reads up to this many ids. Flushing them delays writes for the same time. */
@@ -47,14 +42,14 @@ const emptyBuffer = new Uint8Array(0);
 const decoder = new TextDecoder();
 
 export class MerkleBucketIdIndex {
-  readonly #context: BucketIdsContext;
+  readonly #context: DatabaseStorage;
   /** Holds the waiting ids one after the other, and has capacity for more. */
   #buffer = emptyBuffer;
   #waitingBytes = 0;
   #waitingCount = 0;
 
   /** @param waiting the ids that the deltas contain */
-  constructor(context: BucketIdsContext, waiting: readonly EncodedBucketedIds[]) {
+  constructor(context: DatabaseStorage, waiting: readonly EncodedBucketedIds[]) {
     this.#context = context;
     for (const ids of waiting) this.#wait(ids);
   }
@@ -146,7 +141,7 @@ interface SpanRecords {
 }
 
 /** All records of ids, one span after the other. */
-export async function* scanBucketIdRecords({ keys, store }: BucketIdsContext): AsyncGenerator<SpanRecords> {
+export async function* scanBucketIdRecords({ keys, store }: DatabaseStorage): AsyncGenerator<SpanRecords> {
   let [first, found, ids]: [number, Uint8Array[], BucketedDocumentId[]] = [0, [], []];
   for await (const entries of store.scan(keys.range(databaseKeyKinds.bucketIds))) {
     for (const entry of entries) {

@@ -8,12 +8,13 @@
  */
 
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { graphFromTombstones } from '../../leaderless/core/graves.ts';
 import { hashDocumentId } from '../../leaderless/core/merkle-buckets.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
-import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import type { StoreOperation } from '../../store/store.ts';
+import type { DatabaseContext } from '../context.ts';
+import { asBuffer } from '../storage/records.ts';
 
 /** An encoded graph begins with its version, which is lower than any digit that a revision can begin with. */
 const versionMax = 0x2f;
@@ -21,15 +22,11 @@ const versionMax = 0x2f;
 /** Earlier builds wrote only the tombstones, separated by commas. */
 export function decodeGraveRecord(bytes: Uint8Array): RevisionGraph {
   if (bytes[0]! <= versionMax) return decodeRevisionGraph(bytes);
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
+  const text = asBuffer(bytes).toString('latin1');
   return graphFromTombstones(text.split(',') as Revision[]);
 }
 
-interface GravesContext {
-  readonly store: KeyValueStore;
-  readonly keys: DatabaseKeyBuilder;
-  readonly digest: DigestFunction;
-}
+type GravesContext = Pick<DatabaseContext, 'digest' | 'keys' | 'store'>;
 
 interface GraveChange {
   readonly committed: RevisionGraph | undefined;

@@ -4,16 +4,14 @@
  * endpoint use it as `database.leaderless`.
  */
 
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { assert, failure } from '../../errors/errors.ts';
 import type { DeletedDocumentGrave } from '../../leaderless/core/graves.ts';
-import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
 import { hashDocumentId } from '../../leaderless/core/merkle-buckets.ts';
-import type { Clock } from '../../runtime/ports.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
-import { type DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
-import type { KeyValueStore } from '../../store/store.ts';
+import { databaseKeyKinds } from '../../store/keys.ts';
+import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { EditOutcome } from '../model.ts';
 import type { DocumentReadContext } from '../reading/reads.ts';
@@ -31,24 +29,7 @@ import type { MerkleTree } from './merkle-tree.ts';
 import { decodeQuarantinedRevision, listQuarantinedRevisions, type QuarantinedRevision } from './quarantine.ts';
 import { scanTombstones, type TombstoneScanQuery, type TombstoneScanResult } from './tombstones.ts';
 
-export interface LeaderlessReplicaOptions {
-  /** The name of this node, for the stamps that it makes: at most 255 ASCII characters. */
-  readonly node: string;
-  /** The present rule for siblings. */
-  readonly resolver: () => LeaderlessSettings['resolver'];
-}
-
-interface LeaderlessContext {
-  readonly store: KeyValueStore;
-  readonly keys: DatabaseKeyBuilder;
-  readonly digest: DigestFunction;
-  readonly clock: Clock;
-}
-
-export interface QuarantinedRevisionKey {
-  readonly id: string;
-  readonly revision: Revision;
-}
+export type QuarantinedRevisionKey = Pick<QuarantinedRevision, 'id' | 'revision'>;
 
 export const merkleTreeNotReadyMessage = 'The Merkle tree of the replica is still being built.';
 
@@ -60,16 +41,20 @@ const documentsPerTask = 250;
 
 export class LeaderlessReplicaState {
   readonly tree: MerkleTree;
-  readonly #context: LeaderlessContext;
+  readonly #context: DatabaseContext;
   readonly #database: Database;
   readonly #batchContext: LeaderlessBatchContext;
 
-  constructor(context: LeaderlessContext, options: LeaderlessReplicaOptions, tree: MerkleTree, database: Database) {
+  constructor(
+    context: DatabaseContext,
+    resolver: LeaderlessBatchContext['resolver'],
+    tree: MerkleTree,
+    database: Database,
+  ) {
     this.#context = context;
     this.#database = database;
     this.tree = tree;
-    const { clock, digest, keys, store } = context;
-    const { node, resolver } = options;
+    const { clock, digest, keys, node, store } = context;
     this.#batchContext = { store, keys, digest, tree, node, resolver, nowMs: () => clock.now() };
   }
 
@@ -167,9 +152,7 @@ export class LeaderlessReplicaState {
 
   /** Deletes revisions from quarantine. False for those that were not there. */
   discardQuarantined(revisions: readonly QuarantinedRevisionKey[]): Promise<boolean[]> {
-    return this.#inTasks(revisions, (batch, { id, revision }) =>
-      batch.leaderless === undefined ? false : batch.leaderless.quarantine.remove(id, revision),
-    );
+    return this.#inTasks(revisions, (batch, { id, revision }) => !!batch.leaderless?.quarantine.remove(id, revision));
   }
 
   async #inTasks<Item, Result>(
@@ -188,11 +171,7 @@ export class LeaderlessReplicaState {
 }
 
 /** The committed state of a leaderless database; see {@link LeaderlessReplicaState.committed}. */
-export function leaderlessReadContextOf({
-  leaderless,
-}: {
-  readonly leaderless: LeaderlessReplicaState | undefined;
-}): DocumentReadContext {
+export function leaderlessReadContextOf({ leaderless }: Pick<Database, 'leaderless'>): DocumentReadContext {
   assert(leaderless !== undefined, 'the database is leaderless');
   return leaderless.committed;
 }

@@ -4,7 +4,7 @@
  * all of it atomically with the documents.
  */
 
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import {
   compareHlcTimes,
@@ -15,8 +15,8 @@ import {
   nextHlcTime,
 } from '../../document/hlc-stamp.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
-import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import type { StoreOperation } from '../../store/store.ts';
+import type { DatabaseContext } from '../context.ts';
 import type { LeaderlessCounterCorrection } from '../repair/recount.ts';
 import type { DocumentHead } from '../storage/records.ts';
 import type { DatabaseCounters } from '../writing/write-batch.ts';
@@ -62,13 +62,8 @@ export function countersAfterStrategySwitch(counters: DatabaseCounters, isLeader
   return { ...counters, leaderless: { ...own, seen: laterHlcTime(own.seen, seen) } };
 }
 
-export interface LeaderlessBatchContext {
-  readonly store: KeyValueStore;
-  readonly keys: DatabaseKeyBuilder;
-  readonly digest: DigestFunction;
+export interface LeaderlessBatchContext extends Pick<DatabaseContext, 'digest' | 'keys' | 'node' | 'store'> {
   readonly tree: MerkleTree;
-  /** The name of this node, for the stamps that it makes. */
-  readonly node: string;
   readonly nowMs: () => number;
   /** The present rule for siblings. */
   readonly resolver: () => LeaderlessSettings['resolver'];

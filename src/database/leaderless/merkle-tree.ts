@@ -29,9 +29,14 @@ import {
   merkleTreeFanOut,
 } from '../../leaderless/core/merkle-buckets.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
-import { databaseKeyKinds, idDigestOfGraveKey, trailingNumberOfKey } from '../../store/keys.ts';
-import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import {
+  type DatabaseKeyBuilder,
+  databaseKeyKinds,
+  idDigestOfGraveKey,
+  trailingNumberOfKey,
+} from '../../store/keys.ts';
+import type { StoreOperation } from '../../store/store.ts';
+import { type DatabaseScanContext, readHeadRecord } from '../reading/reads.ts';
 import { decodeDocumentHead } from '../storage/records.ts';
 import {
   type BucketedDocumentId,
@@ -43,12 +48,6 @@ import {
   writeBucketIdRecords,
 } from './bucket-ids.ts';
 import { decodeGraveRecord } from './graves.ts';
-
-export interface MerkleTreeContext {
-  readonly store: KeyValueStore;
-  readonly keys: DatabaseKeyBuilder;
-  readonly digest: DigestFunction;
-}
 
 const partBuckets = 256;
 const deltaEntryBytes = 2 + merkleSumBytes;
@@ -73,14 +72,14 @@ const partBits: readonly Parts[] = Array.from(
 );
 
 export class MerkleTree {
-  readonly #context: MerkleTreeContext;
+  readonly #context: DatabaseScanContext;
   readonly #sums: MerkleBucketSums;
   #stale: Parts;
   readonly #ids: MerkleBucketIdIndex;
   #earlierDeltas: readonly Uint8Array[];
 
   /** Use {@link openMerkleTree}. */
-  constructor(context: MerkleTreeContext, { earlierDeltas, ids, stale, sums }: OpenedSums) {
+  constructor(context: DatabaseScanContext, { earlierDeltas, ids, stale, sums }: OpenedSums) {
     this.#context = context;
     this.#sums = sums;
     this.#stale = stale;
@@ -105,7 +104,7 @@ export class MerkleTree {
     const entries: MerkleBucketEntry[] = [];
     for (const id of await this.#ids.of(bucket)) {
       // A document that the disk lost has no entry until a copy replaces it.
-      const head = readUnlessDamaged(() => store.get(keys.ofText(databaseKeyKinds.head, id)));
+      const head = readUnlessDamaged(() => readHeadRecord(this.#context, id));
       if (head !== undefined) entries.push({ kind: 'document', id, leaves: this.#treeLeavesOf(id, head) });
     }
     for await (const part of store.scan(keys.gravesOf(bucket))) {
@@ -117,12 +116,9 @@ export class MerkleTree {
 
   /** The id of a document of this replica, found by its digest. */
   async idOf(idDigest: string): Promise<string | undefined> {
-    const { digest, keys, store } = this.#context;
     const ids = await this.#ids.of(merkleBucketOf(idDigest));
-    const id = ids.find((each) => hashDocumentId(each, digest) === idDigest);
-    return id === undefined || readUnlessDamaged(() => store.get(keys.ofText(databaseKeyKinds.head, id))) === undefined
-      ? undefined
-      : id;
+    const id = ids.find((each) => hashDocumentId(each, this.#context.digest) === idDigest);
+    return id === undefined || !readUnlessDamaged(() => readHeadRecord(this.#context, id)) ? undefined : id;
   }
 
   /** Includes derived tombstones. They tell a replica that lacks a merge which branches it ended. */
@@ -176,7 +172,7 @@ export class MerkleTree {
  * @param deltas what the counters of the database say; undefined: nothing was ever written
  */
 export async function openMerkleTree(
-  context: MerkleTreeContext,
+  context: DatabaseScanContext,
   deltas: MerkleDeltaRange | undefined,
 ): Promise<MerkleTree> {
   const opened = new OpenedSums();
@@ -190,7 +186,7 @@ export async function openMerkleTree(
  * The deltas of a small tree that was never folded, which are all of its records. Reading them by their keys costs a fraction of
  * three scans. Undefined for any other tree.
  */
-function fewDeltas({ keys, store }: MerkleTreeContext, { first, next }: MerkleDeltaRange): Uint8Array[] | undefined {
+function fewDeltas({ keys, store }: DatabaseScanContext, { first, next }: MerkleDeltaRange): Uint8Array[] | undefined {
   if (first !== 0 || next > fewDeltasMax) return undefined;
   const found = Array.from({ length: next }, (_, number) =>
     readUnlessDamaged(() => store.get(keys.ofNumber(databaseKeyKinds.merkleDelta, number))),
@@ -208,7 +204,7 @@ class OpenedSums {
   /** Keys of deltas of earlier builds. */
   readonly earlierDeltas: Uint8Array[] = [];
 
-  async scan({ keys, store }: MerkleTreeContext): Promise<void> {
+  async scan({ keys, store }: DatabaseScanContext): Promise<void> {
     // Sums that the disk lost are computed again right after opening: see replica-repairer.ts.
     const onLost = () => {};
     for await (const entries of store.scan(keys.range(databaseKeyKinds.merklePart), { onLost })) {

@@ -8,36 +8,27 @@
  * Record: u32 length of the header · header (JSON) · body
  */
 
-import type { AttachmentStub, RevisionPath } from '../../document/document.ts';
+import type { AttachmentStub } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import type { HlcStamp } from '../../document/hlc-stamp.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import { databaseKeyKinds, parseRevisionKey, successorKey } from '../../store/keys.ts';
-import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import type { StoreOperation } from '../../store/store.ts';
+import type { DatabaseStorage } from '../context.ts';
+import type { ReplicatedRevision } from '../model.ts';
+import { asBuffer } from '../storage/records.ts';
+import type { LeaderlessCounters } from './leaderless-write-batch.ts';
 
 const QUARANTINE_REVISIONS_MAX = 10_000;
 const QUARANTINE_BYTES_MAX = 67_108_864;
 
-export interface QuarantinedRevision {
-  readonly id: string;
-  readonly revision: Revision;
-  readonly path: RevisionPath;
-  readonly deleted: boolean;
-  readonly body: Uint8Array;
+type KeptFields = 'id' | 'revision' | 'path' | 'deleted' | 'body' | 'parents' | 'stamp' | 'marks';
+
+export interface QuarantinedRevision extends Pick<ReplicatedRevision, KeptFields> {
   readonly attachments: readonly AttachmentStub[];
-  readonly parents?: readonly Revision[] | undefined;
-  readonly stamp?: HlcStamp | undefined;
-  readonly marks?: string | undefined;
   /** The wall-clock time of its arrival, in milliseconds. */
   readonly sinceMs: number;
 }
 
 type Header = Omit<QuarantinedRevision, 'id' | 'revision' | 'body'>;
-
-export interface QuarantineStoreContext {
-  readonly store: KeyValueStore;
-  readonly keys: DatabaseKeyBuilder;
-}
 
 function encodeQuarantinedRevision({ id, revision, body, ...header }: QuarantinedRevision): Uint8Array {
   const text = Buffer.from(JSON.stringify(header satisfies Header));
@@ -49,7 +40,7 @@ function encodeQuarantinedRevision({ id, revision, body, ...header }: Quarantine
 }
 
 export function decodeQuarantinedRevision(key: Uint8Array, record: Uint8Array): QuarantinedRevision {
-  const bytes = Buffer.from(record.buffer, record.byteOffset, record.byteLength);
+  const bytes = asBuffer(record);
   const end = 4 + bytes.readUInt32BE();
   const { id, revision } = parseRevisionKey(key);
   const header = JSON.parse(bytes.toString('utf8', 4, end)) as Header;
@@ -58,7 +49,7 @@ export function decodeQuarantinedRevision(key: Uint8Array, record: Uint8Array): 
 
 /** At most `limit` revisions, in the order of ids and revisions; after `start` if it is given. */
 export async function listQuarantinedRevisions(
-  { keys, store }: QuarantineStoreContext,
+  { keys, store }: DatabaseStorage,
   limit: number,
   start?: { readonly id: string; readonly revision: string },
 ): Promise<QuarantinedRevision[]> {
@@ -70,10 +61,7 @@ export async function listQuarantinedRevisions(
   return listed;
 }
 
-interface QuarantineCounters {
-  readonly quarantined: number;
-  readonly quarantinedBytes: number;
-}
+type QuarantineCounters = Pick<LeaderlessCounters, 'quarantined' | 'quarantinedBytes'>;
 
 interface Change {
   readonly key: Uint8Array;
@@ -82,20 +70,16 @@ interface Change {
 }
 
 export class WriteBatchQuarantine {
-  readonly #context: QuarantineStoreContext;
+  mutations = 0;
+  readonly #context: DatabaseStorage;
   readonly #changes = new Map<string, Change>();
   #count: number;
   #bytes: number;
-  #mutations = 0;
 
-  constructor(context: QuarantineStoreContext, counters: QuarantineCounters) {
+  constructor(context: DatabaseStorage, counters: QuarantineCounters) {
     this.#context = context;
     this.#count = counters.quarantined;
     this.#bytes = counters.quarantinedBytes;
-  }
-
-  get mutations(): number {
-    return this.#mutations;
   }
 
   get isEmpty(): boolean {
@@ -140,7 +124,7 @@ export class WriteBatchQuarantine {
   }
 
   #set(change: Change, record: Uint8Array | undefined): void {
-    this.#mutations += 1;
+    this.mutations += 1;
     this.#count += (record === undefined ? 0 : 1) - (change.record === undefined ? 0 : 1);
     this.#bytes += (record?.length ?? 0) - (change.record?.length ?? 0);
     change.record = record;

@@ -7,9 +7,8 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { parseStampAuthor } from '../../document/hlc-stamp.ts';
 import { databaseKeyKinds, trailingNumberOfKey } from '../../store/keys.ts';
-import type { KeyValueStore } from '../../store/store.ts';
 import { readFullLeafRevisions } from '../reading/full-revisions.ts';
-import type { DocumentReadContext } from '../reading/reads.ts';
+import type { DatabaseScanContext, DocumentReadContext } from '../reading/reads.ts';
 import { decodeChangesFeedRecord } from '../storage/records.ts';
 
 export interface TombstonedDocument {
@@ -35,7 +34,7 @@ export interface TombstoneScanResult {
 }
 
 export async function scanTombstones(
-  context: DocumentReadContext & { readonly store: KeyValueStore },
+  context: DatabaseScanContext,
   { after, limit, through }: TombstoneScanQuery,
 ): Promise<TombstoneScanResult> {
   const { keys, store } = context;

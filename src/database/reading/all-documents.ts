@@ -4,13 +4,11 @@
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { damagedValueError, isDamagedDataError } from '../../store/damaged-values.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
-import { databaseKeyKinds, documentIdOfKey, successorKey } from '../../store/keys.ts';
+import { type DatabaseKeyBuilder, databaseKeyKinds, documentIdOfKey, successorKey } from '../../store/keys.ts';
 import type { StoreEntry, StoreKeyRange } from '../../store/store.ts';
 import type { AllDocumentsQuery, AllDocumentsRow } from '../model.ts';
 import { decodeDocumentHeadSummary } from '../storage/records.ts';
-import type { DatabaseScanContext } from './reads.ts';
-import { decodeWinnerWithConflicts, decodeWinningRevision } from './reads.ts';
+import { type DatabaseScanContext, decodeWinnerWithConflicts, decodeWinningRevision, readHeadRecord } from './reads.ts';
 
 /** Stands for a head that the disk lost. */
 const unknownHead = { winner: '' as Revision, deleted: false };
@@ -63,12 +61,8 @@ function inOrder(entries: StoreEntry[], reverse: boolean): readonly StoreEntry[]
 }
 
 function lostRow({ keys }: DatabaseScanContext, id: string): AllDocumentsRow {
-  return {
-    id,
-    revision: unknownHead.winner,
-    deleted: false,
-    error: damagedValueError(keys.ofText(databaseKeyKinds.head, id)),
-  };
+  const error = damagedValueError(keys.ofText(databaseKeyKinds.head, id));
+  return { id, revision: unknownHead.winner, deleted: false, error };
 }
 
 export function readAllDocsRowsByIds(
@@ -78,7 +72,7 @@ export function readAllDocsRowsByIds(
 ): (AllDocumentsRow | undefined)[] {
   return ids.map((id) => {
     try {
-      const record = context.store.get(context.keys.ofText(databaseKeyKinds.head, id));
+      const record = readHeadRecord(context, id);
       if (record === undefined) return undefined;
       const { winner, deleted } = decodeDocumentHeadSummary(record);
       return deleted ? { id, revision: winner, deleted } : row(context, { id, winner }, record, options);

@@ -19,8 +19,6 @@ import {
   parentOfDerivedTombstone,
   revisionTreeLeavesOf,
 } from '../../document/graph/tree-projection.ts';
-import type { HlcStamp } from '../../document/hlc-stamp.ts';
-import { databaseKeyKinds } from '../../store/keys.ts';
 import type { AttachmentEdit, DocumentRevision, ReplicatedRevision } from '../model.ts';
 import { type DocumentHead, decodeDocumentHead, decodeSoleLeafRevision } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
@@ -30,6 +28,8 @@ import {
   fieldVersionsOfRevision,
   iterateOpenRevisions,
   type OpenRevisionsOptions,
+  readDocumentHead,
+  readHeadRecord,
 } from './reads.ts';
 
 /**
@@ -37,11 +37,8 @@ import {
  * should write all fields in one literal: objects that are built from parts cost several times as much, and so does
  * every access to them.
  */
-export interface FullRevision extends Omit<ReplicatedRevision, 'parents' | 'stamp'> {
+export interface FullRevision extends ReplicatedRevision {
   readonly attachments: readonly Extract<AttachmentEdit, { kind: 'stored' }>[];
-  /** All parents of a merge. */
-  readonly parents?: readonly Revision[] | undefined;
-  readonly stamp?: HlcStamp | undefined;
 }
 
 /**
@@ -49,7 +46,7 @@ export interface FullRevision extends Omit<ReplicatedRevision, 'parents' | 'stam
  * they follow from the other leaves.
  */
 export function readLeafRevisionIds(context: DocumentReadContext, id: string): readonly Revision[] {
-  const record = context.store.get(context.keys.ofText(databaseKeyKinds.head, id));
+  const record = readHeadRecord(context, id);
   if (record === undefined) return [];
   const sole = decodeSoleLeafRevision(record);
   if (sole !== undefined) return [sole];
@@ -58,9 +55,8 @@ export function readLeafRevisionIds(context: DocumentReadContext, id: string): r
 
 /** The leaves that {@link readFullLeafRevisions} gives for `all`. */
 export function readTreeLeafRevisionIds(context: DocumentReadContext, id: string): readonly Revision[] {
-  const record = context.store.get(context.keys.ofText(databaseKeyKinds.head, id));
-  if (record === undefined) return [];
-  return revisionTreeLeavesOf(decodeDocumentHead(id, record).graph, context.digest).map(({ revision }) => revision);
+  const head = readDocumentHead(context, id);
+  return head === undefined ? [] : revisionTreeLeavesOf(head.graph, context.digest).map(({ revision }) => revision);
 }
 
 /** All leaves, or the leaves that came from the given revisions. */

@@ -7,7 +7,7 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { assert } from '../../errors/errors.ts';
 import { graphFromTombstones } from '../../leaderless/core/graves.ts';
 import type { PausableWork } from '../../leaderless/core/pausable-work.ts';
-import { databaseKeyKinds, storeKeyToString } from '../../store/keys.ts';
+import { storeKeyToString } from '../../store/keys.ts';
 import { fullValueOfPut } from '../../store/large-values.ts';
 import { resolveSiblingsInBatch } from '../conflicts/in-batch-resolution.ts';
 import type { Database } from '../database.ts';
@@ -17,7 +17,7 @@ import type { DocumentReadOptions, DocumentReadOutcome, OpenRevisionOutcome, Rep
 import { applyReplicatedRevision } from '../writing/apply-writes.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import { takeUntilBatchFull } from '../writing/write-batch-cost.ts';
-import { type DocumentReadContext, iterateOpenRevisions, readDocument } from './reads.ts';
+import { type DocumentReadContext, iterateOpenRevisions, readDocument, readHeadRecord } from './reads.ts';
 import { type DocumentRevisionHistory, readRevisionHistory } from './revision-history.ts';
 
 /** Reads documents: a database, or a reader of this file. */
@@ -47,8 +47,8 @@ export function* createOverlayDocumentReader(
   revisions: readonly ReplicatedRevision[],
   forgotten: PeerGrave,
 ): PausableWork<DocumentReader | 'changed'> {
-  const { keys, store } = leaderlessReadContextOf(database);
-  const storedHead = () => store.get(keys.ofText(databaseKeyKinds.head, forgotten.id)) ?? new Uint8Array(0);
+  const committed = leaderlessReadContextOf(database);
+  const storedHead = () => readHeadRecord(committed, forgotten.id) ?? new Uint8Array(0);
   const before = Buffer.from(storedHead());
   const steps = buildReader(database, revisions, (batch) => buryInBatch(batch, forgotten));
   for (;;) {

@@ -25,8 +25,7 @@ import {
   revisionTreeLeavesOf,
 } from '../../document/graph/tree-projection.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
-import { databaseKeyKinds } from '../../store/keys.ts';
+import { type DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
 import type { KeyValueStore } from '../../store/store.ts';
 import type {
   DocumentReadOptions,
@@ -36,20 +35,20 @@ import type {
   RevisionInfo,
   RevsDiffResult,
 } from '../model.ts';
-import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import {
+  type DocumentHead,
   decodeDocumentHead,
   decodeDocumentHeadSummary,
   decodeRevisionBody,
   decodeRevisionCount,
   decodeWinnerBody,
+  type RevisionBodyRecord,
 } from '../storage/records.ts';
 import { readFieldVersionsRecord } from '../storage/stored-field-versions.ts';
 
-const EMPTY_BODY = new TextEncoder().encode('{}');
 const keptHeadBytesMax = 65_536;
 /** The empty content of a derived tombstone. It only ends a merged branch for clients that know trees. */
-const DERIVED: RevisionBodyRecord = { attachments: [], body: EMPTY_BODY };
+const DERIVED: RevisionBodyRecord = { attachments: [], body: new TextEncoder().encode('{}') };
 
 /** The sources for reading single documents. */
 export interface DocumentReadContext {
@@ -62,6 +61,8 @@ export interface DocumentReadContext {
   readonly branchesLimit?: () => number | undefined;
 }
 
+type RecordSource = Pick<DocumentReadContext, 'keys' | 'store'>;
+
 export interface DatabaseScanContext extends DocumentReadContext {
   readonly store: KeyValueStore;
 }
@@ -71,7 +72,7 @@ export function readDocument(
   id: string,
   options: DocumentReadOptions,
 ): DocumentReadOutcome {
-  const record = context.store.get(context.keys.ofText(databaseKeyKinds.head, id));
+  const record = readHeadRecord(context, id);
   if (record === undefined) return { kind: 'missing' };
   if (!needsGraph(options)) {
     const { winner, deleted } = decodeDocumentHeadSummary(record);
@@ -83,7 +84,8 @@ export function readDocument(
     if (head.deleted) return { kind: 'deleted' };
     return { kind: 'found', document: toDocumentRevision(context, head, head.winner, head, options) };
   }
-  const revision = options.latest === true ? latestOf(head, options.revision) : options.revision;
+  const revision =
+    options.latest === true ? descendantLeavesOf(head.graph, options.revision)[0]?.revision : options.revision;
   const body = revision === undefined ? undefined : bodyOf(context, head, revision);
   if (revision === undefined || body === undefined) return { kind: 'missing' };
   return { kind: 'found', document: toDocumentRevision(context, head, revision, body, options) };
@@ -105,7 +107,7 @@ export function readRevisionListedInFeed(
   revision: Revision,
   { conflicts, skipsReplaced }: { readonly conflicts: boolean; readonly skipsReplaced?: boolean },
 ): DocumentRevision | undefined {
-  const record = context.store.get(context.keys.ofText(databaseKeyKinds.head, id));
+  const record = readHeadRecord(context, id);
   if (record === undefined) return undefined;
   if (decodeDocumentHeadSummary(record).winner === revision)
     return conflicts ? decodeWinnerWithConflicts(context, record, id) : decodeWinningRevision(record, id);
@@ -185,8 +187,12 @@ function openNext(
   return head === undefined ? { kind: 'missing', revision } : openRevisionFromHead(context, head, revision, options);
 }
 
-export function readDocumentHead(context: DocumentReadContext, id: string): DocumentHead | undefined {
-  const record = context.store.get(context.keys.ofText(databaseKeyKinds.head, id));
+export function readHeadRecord({ keys, store }: RecordSource, id: string): Uint8Array | undefined {
+  return store.get(keys.ofText(databaseKeyKinds.head, id));
+}
+
+export function readDocumentHead(context: RecordSource, id: string): DocumentHead | undefined {
+  const record = readHeadRecord(context, id);
   return record === undefined ? undefined : decodeDocumentHead(id, record);
 }
 
@@ -208,8 +214,8 @@ export function branchCutoffGenerationOf(context: DocumentReadContext, graph: Re
 }
 
 /** The revisions in all branches of a document. A document that the disk lost has none. */
-export function countRevisions({ keys, store }: DocumentReadContext, id: string): number {
-  const record = readUnlessDamaged(() => store.get(keys.ofText(databaseKeyKinds.head, id)));
+export function countRevisions(context: DocumentReadContext, id: string): number {
+  const record = readUnlessDamaged(() => readHeadRecord(context, id));
   return record === undefined ? 0 : decodeRevisionCount(record);
 }
 
@@ -227,13 +233,10 @@ export function computeRevsDiff(
   const differences = new Map<string, RevsDiffResult>();
   for (const [id, revisions] of wanted) {
     // A document that the disk lost counts as missing here.
-    const record = readUnlessDamaged(() => context.store.get(context.keys.ofText(databaseKeyKinds.head, id)));
+    const record = readUnlessDamaged(() => readHeadRecord(context, id));
     if (record === undefined) {
-      const buried = revisionsMissingFromGraph(
-        graveOf(id) ?? emptyRevisionGraph,
-        revisions as readonly Revision[],
-        context.digest,
-      );
+      const grave = graveOf(id) ?? emptyRevisionGraph;
+      const buried = revisionsMissingFromGraph(grave, revisions as readonly Revision[], context.digest);
       // A forgotten document has no attachments left, so a stub cannot refer to them.
       if (buried.missing.length > 0) differences.set(id, { ...buried, possibleAncestors: [] });
       continue;
@@ -279,10 +282,6 @@ export function openRevisionFromHead(
     kind: 'found',
     document: toDocumentRevision(context, head, revision, body, { path: options.path === true }, options.pathUntil),
   };
-}
-
-function latestOf(head: DocumentHead, revision: Revision): Revision | undefined {
-  return descendantLeavesOf(head.graph, revision)[0]?.revision;
 }
 
 /** The content of a revision; undefined when it is not stored. */
@@ -343,10 +342,8 @@ function treePath(
   revision: Revision,
   until?: ReadonlySet<Revision>,
 ) {
-  const parent =
-    findRevisionNode(graph, revision) !== undefined
-      ? undefined
-      : parentOfDerivedTombstone(graph, revision, context.digest);
+  const isInGraph = findRevisionNode(graph, revision) !== undefined;
+  const parent = isInGraph ? undefined : parentOfDerivedTombstone(graph, revision, context.digest);
   return parent === undefined
     ? revisionPathOf(graph, revision, until)
     : derivedTombstonePathOf(graph, revision, parent, until);

@@ -6,8 +6,7 @@
 import type { Revision } from '../../document/graph/revision.ts';
 import { isLeafRevision, type RevisionNode } from '../../document/graph/revision-graph.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
-import type { DocumentReadContext } from './reads.ts';
-import { readDocumentHead, readRevisionBody } from './reads.ts';
+import { type DocumentReadContext, readDocumentHead, readRevisionBody } from './reads.ts';
 
 /** A stamp is stored with its body. Earlier revisions go without theirs, so that one request cannot hold up the node. */
 const readBytesMax = 16_000_000;

@@ -6,8 +6,13 @@
 import type { Revision } from '../../document/graph/revision.ts';
 import { parseStampAuthor } from '../../document/hlc-stamp.ts';
 import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../document/synced-document.ts';
-import type { DocumentReadContext } from './reads.ts';
-import { branchCutoffGenerationOf, fieldVersionsOfRevision, readDocumentHead, readRevisionBody } from './reads.ts';
+import {
+  branchCutoffGenerationOf,
+  type DocumentReadContext,
+  fieldVersionsOfRevision,
+  readDocumentHead,
+  readRevisionBody,
+} from './reads.ts';
 
 const decoder = new TextDecoder();
 

@@ -5,13 +5,9 @@
  */
 
 import { earliestHlcTime } from '../../document/hlc-stamp.ts';
-import {
-  type DatabaseKeyBuilder,
-  databaseKeyKinds,
-  numberOfBucketIdsKey,
-  trailingNumberOfKey,
-} from '../../store/keys.ts';
-import type { KeyValueStore, StoreKeyRange } from '../../store/store.ts';
+import { databaseKeyKinds, numberOfBucketIdsKey, trailingNumberOfKey } from '../../store/keys.ts';
+import type { StoreKeyRange } from '../../store/store.ts';
+import type { DatabaseContext } from '../context.ts';
 import type { LeaderlessCounters } from '../leaderless/leaderless-write-batch.ts';
 import { type DatabaseCounters, emptyDatabaseCounters } from '../writing/write-batch.ts';
 
@@ -21,14 +17,7 @@ import { type DatabaseCounters, emptyDatabaseCounters } from '../writing/write-b
  */
 const purgesMax = 1_000_000;
 
-interface CountersContext {
-  readonly store: KeyValueStore;
-  readonly keys: DatabaseKeyBuilder;
-  readonly leaderless?: unknown;
-  readonly clock: { readonly now: () => number };
-}
-
-export async function rebuildDatabaseCounters(context: CountersContext): Promise<DatabaseCounters> {
+export async function rebuildDatabaseCounters(context: DatabaseContext): Promise<DatabaseCounters> {
   const { keys } = context;
   const lastSequence = (await lastNumberIn(context, keys.range(databaseKeyKinds.sequence))) + purgesMax;
   const purgeSequence = await lastNumberIn(context, keys.range(databaseKeyKinds.purge));
@@ -36,7 +25,7 @@ export async function rebuildDatabaseCounters(context: CountersContext): Promise
   return { ...emptyDatabaseCounters, lastSequence, purgeSequence, leaderless };
 }
 
-async function rebuildLeaderlessCounters(context: CountersContext): Promise<LeaderlessCounters> {
+async function rebuildLeaderlessCounters(context: DatabaseContext): Promise<LeaderlessCounters> {
   const { clock, keys, store } = context;
   let last = 0;
   let first = Number.POSITIVE_INFINITY;
@@ -59,7 +48,7 @@ async function rebuildLeaderlessCounters(context: CountersContext): Promise<Lead
   };
 }
 
-async function lastNumberIn({ store }: CountersContext, range: StoreKeyRange): Promise<number> {
+async function lastNumberIn({ store }: DatabaseContext, range: StoreKeyRange): Promise<number> {
   for await (const entries of store.scan(range, { keysOnly: true, reverse: true, limit: 1 }))
     for (const { key } of entries) return trailingNumberOfKey(key);
   return 0;

@@ -19,15 +19,16 @@ import {
   merkleBucketCount,
   merkleBucketOf,
 } from '../../leaderless/core/merkle-buckets.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import {
+  type DatabaseKeyBuilder,
   databaseKeyKindOf,
   databaseKeyKinds,
   documentIdOfKey,
   idDigestOfGraveKey,
   trailingNumberOfKey,
 } from '../../store/keys.ts';
-import type { KeyValueStore, StoreEntry } from '../../store/store.ts';
+import type { StoreEntry } from '../../store/store.ts';
+import type { DatabaseStorage } from '../context.ts';
 import { decodeGraveRecord } from '../leaderless/graves.ts';
 import {
   decodeChangesFeedRecord,
@@ -102,7 +103,7 @@ const none = '0'.repeat(32);
 
 /** Scans from quarantine to the changes: one snapshot, without the bodies and attachment contents. */
 export function scanRecordsForRecount(
-  { keys, store }: { readonly keys: DatabaseKeyBuilder; readonly store: KeyValueStore },
+  { keys, store }: DatabaseStorage,
   lost: StoreEntry[],
 ): AsyncIterable<readonly StoreEntry[]> {
   const range = { from: keys.range(databaseKeyKinds.quarantine).from, to: keys.range(databaseKeyKinds.sequence).to };
@@ -116,13 +117,13 @@ export async function recountDatabase(
   const count = new Recounter(context, baseline);
   for await (const entries of baseline.scan) {
     for (const entry of entries) count.add(entry);
-    await context.onIds?.(
-      entries
-        .filter(({ key }) => databaseKeyKindOf(key) === databaseKeyKinds.head)
-        .map(({ key }) => documentIdOfKey(key)),
-    );
+    await context.onIds?.(documentIdsOfHeads(entries));
   }
   return count.result();
+}
+
+function documentIdsOfHeads(entries: readonly StoreEntry[]): string[] {
+  return entries.flatMap(({ key }) => (databaseKeyKindOf(key) === databaseKeyKinds.head ? documentIdOfKey(key) : []));
 }
 
 class Recounter {
@@ -165,12 +166,9 @@ class Recounter {
       case databaseKeyKinds.sequence:
         return this.#addChange(entry);
       case databaseKeyKinds.grave: {
-        const { leaves } = decodeGraveRecord(entry.value);
+        const leaves = decodeGraveRecord(entry.value).leaves.map((leaf) => leaf.revision);
         this.#graves += 1;
-        return this.#contribute(
-          idDigestOfGraveKey(entry.key),
-          leaves.map((leaf) => leaf.revision),
-        );
+        return this.#contribute(idDigestOfGraveKey(entry.key), leaves);
       }
       case databaseKeyKinds.quarantine:
         this.#quarantined += 1;
@@ -229,11 +227,7 @@ class Recounter {
 
   /** The scan reads heads before changes, so all lost heads are known here. */
   #addChange({ key, value }: StoreEntry): void {
-    this.#lostIds ??= new Set(
-      this.#baseline.lost
-        .filter((entry) => databaseKeyKindOf(entry.key) === databaseKeyKinds.head)
-        .map((entry) => documentIdOfKey(entry.key)),
-    );
+    this.#lostIds ??= new Set(documentIdsOfHeads(this.#baseline.lost));
     if (this.#lostIds.size === 0) return this.#list(trailingNumberOfKey(key));
     const { id, leaves } = decodeChangesFeedRecord(value);
     if (!this.#lostIds.has(id)) return this.#list(trailingNumberOfKey(key));

@@ -30,7 +30,7 @@ import type { Database } from '../database.ts';
 import { applyPeerGrave } from '../leaderless/forgetting.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import { stubToStoredAttachment } from '../reading/full-revisions.ts';
-import { closeUnreadStoreScan } from '../reading/reads.ts';
+import { closeUnreadStoreScan, readHeadRecord } from '../reading/reads.ts';
 import {
   decodeDocumentHead,
   decodeRevisionBody,
@@ -170,17 +170,10 @@ export class ReplicaRepairer {
       const before = this.#lost.get(id);
       if (before?.isWhole === true) continue;
       const isGivenUp = before?.isGivenUp ?? false;
-      this.#lost.set(id, {
-        id,
-        isWhole: false,
-        isGivenUp,
-        leaves: leaves.get(id) ?? [],
-        bodies: [],
-        salvaged: [],
-      });
+      this.#lost.set(id, { id, isWhole: false, isGivenUp, leaves: leaves.get(id) ?? [], bodies: [], salvaged: [] });
     }
     this.#known = new Set(lostKeys.map(storeKeyToString));
-    const locals = lostKeys.filter((key) => databaseKeyKindOf(key) === databaseKeyKinds.local).map(documentIdOfKey);
+    const locals = keysOfKind(lostKeys, databaseKeyKinds.local).map(documentIdOfKey);
     return { documents: [...this.#lost.values()], locals };
   }
 
@@ -279,10 +272,7 @@ export class ReplicaRepairer {
     const isListed = (key: Uint8Array) => databaseKeyKindOf(key) === databaseKeyKinds.conflict;
     const useless = lostKeys.filter((key) => dispensable.has(databaseKeyKindOf(key)) && !isListed(key));
     const doomed = [...found.strayChanges, ...useless];
-    await this.#listConflicts({
-      ...found,
-      strayConflicts: [...found.strayConflicts, ...lostKeys.filter(isListed)],
-    });
+    await this.#listConflicts({ ...found, strayConflicts: [...found.strayConflicts, ...lostKeys.filter(isListed)] });
     await this.#database.submit((batch) => {
       for (const key of doomed) batch.add({ kind: 'delete', key });
       for (const { id, sequence } of found.unlisted) {
@@ -369,14 +359,13 @@ export class ReplicaRepairer {
   }
 
   #isReadable(id: string): boolean {
-    const { keys, store } = this.#context;
-    return readUnlessDamaged(() => [store.get(keys.ofText(databaseKeyKinds.head, id))]) !== undefined;
+    return readUnlessDamaged(() => [readHeadRecord(this.#context, id)]) !== undefined;
   }
 
   /** Leaves whose body is lost although the head is readable, by document. */
   async #lostLeaves(lostKeys: readonly Uint8Array[]): Promise<ReadonlyMap<string, readonly Revision[]>> {
     const found = new Map<string, Revision[]>();
-    for (const key of lostKeys.filter((each) => databaseKeyKindOf(each) === databaseKeyKinds.body)) {
+    for (const key of keysOfKind(lostKeys, databaseKeyKinds.body)) {
       const { id, revision } = parseRevisionKey(key) as { readonly id: string; readonly revision: Revision };
       if (!this.#isReadable(id)) continue;
       const isLeafStill = this.#lost.get(id)?.leaves?.includes(revision) === true;
@@ -400,21 +389,18 @@ export class ReplicaRepairer {
 
   /** Blobs of which the record or a chunk is lost. */
   #lostBlobs(lostKeys: readonly Uint8Array[]): ReadonlySet<string> {
-    const chunkSets = lostKeys.filter((key) => databaseKeyKindOf(key) === databaseKeyKinds.chunk).map(chunkSetIdOfKey);
+    const chunkSets = keysOfKind(lostKeys, databaseKeyKinds.chunk).map(chunkSetIdOfKey);
     const owners = chunkSets.map((chunkSet) => this.#owners.get(chunkSet)).filter((blob) => blob !== undefined);
-    return new Set([
-      ...lostKeys.filter((key) => databaseKeyKindOf(key) === databaseKeyKinds.blob).map(blobDigestOfKey),
-      ...owners,
-    ]);
+    return new Set([...keysOfKind(lostKeys, databaseKeyKinds.blob).map(blobDigestOfKey), ...owners]);
   }
 
   /** Finds the blobs of lost chunks. Lost chunks without a blob are deleted, unless a record of a blob is lost too. */
   async #ownersOfChunks(lostKeys: readonly Uint8Array[]): Promise<ReadonlyMap<string, string>> {
-    const chunks = lostKeys.filter((key) => databaseKeyKindOf(key) === databaseKeyKinds.chunk);
+    const chunks = keysOfKind(lostKeys, databaseKeyKinds.chunk);
     if (chunks.length === 0) return new Map();
     const owners = await this.#database.blobs.ownersOf(new Set(chunks.map(chunkSetIdOfKey)));
     const strays = chunks.filter((key) => !owners.has(chunkSetIdOfKey(key)));
-    const areRecordsLost = lostKeys.some((key) => databaseKeyKindOf(key) === databaseKeyKinds.blob);
+    const areRecordsLost = keysOfKind(lostKeys, databaseKeyKinds.blob).length > 0;
     if (strays.length > 0 && !areRecordsLost)
       await this.#context.store.commit(strays.map((key) => ({ kind: 'delete', key })));
     return owners;
@@ -436,6 +422,10 @@ export class ReplicaRepairer {
       for (const { key, value } of entries) collect(parseRevisionKey(key).id, decodeRevisionBody(value));
     return naming;
   }
+}
+
+function keysOfKind(keys: readonly Uint8Array[], kind: number): readonly Uint8Array[] {
+  return keys.filter((key) => databaseKeyKindOf(key) === kind);
 }
 
 /** All revisions that these copies know: the revisions themselves and their ancestors. */

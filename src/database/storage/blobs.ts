@@ -10,15 +10,14 @@
  * long apart as a pin lasts.
  */
 
-import type { Hash } from 'node:crypto';
 import { createHash } from 'node:crypto';
 import { databaseNotFoundError, failure, type TercetError } from '../../errors/errors.ts';
-import type { Clock, RandomSource } from '../../runtime/ports.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import { blobDigestOfKey, chunkSetIdOfKey, databaseKeyKinds } from '../../store/keys.ts';
-import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import type { StoreOperation } from '../../store/store.ts';
+import type { DatabaseContext } from '../context.ts';
 import type { BlobReference } from '../model.ts';
+import { decodeJsonRecord, putJsonRecordOperation } from './records.ts';
 
 const CHUNK_BYTES = 262_144;
 /** The time that a content waits for the write that names it. It is longer than any request may take. */
@@ -55,13 +54,7 @@ export interface BlobQuotaReservation {
   end(bytes: number, outcome: { readonly isKept: boolean }): void;
 }
 
-export interface BlobStoreContext {
-  readonly store: KeyValueStore;
-  readonly keys: DatabaseKeyBuilder;
-  readonly clock: Clock;
-  readonly random: RandomSource;
-  /** Whether writes come from a log. Its entries may name contents that have no name here yet. */
-  readonly isLogged?: boolean;
+export interface BlobStoreContext extends Pick<DatabaseContext, 'clock' | 'isLogged' | 'keys' | 'random' | 'store'> {
   /** Called with the bytes of each content that has arrived. */
   readonly onStored?: (bytes: number) => void;
 }
@@ -158,7 +151,7 @@ export class AttachmentBlobStore {
     const owners = new Map<string, string>();
     for await (const entries of store.scan(keys.range(databaseKeyKinds.blob), { onLost: () => {} })) {
       for (const { key, value } of entries) {
-        const { chunkSet } = decode(value);
+        const { chunkSet } = decodeJsonRecord<BlobRecord>(value);
         if (chunkSets.has(chunkSet)) owners.set(chunkSet, blobDigestOfKey(key));
       }
     }
@@ -194,18 +187,11 @@ export class AttachmentBlobStore {
   }
 
   async installRecord({ blob, digest, length }: BlobReference, chunkSet: string): Promise<void> {
-    const { clock, keys, store } = this.#context;
-    this.#pins.set(blob, clock.monotonic() + PIN_MS);
-    const record: BlobRecord = { digest, length, chunkSet };
+    this.#pins.set(blob, this.#context.clock.monotonic() + PIN_MS);
     try {
       // The record may be here already: on the replica that stored it, and when a log is applied again after a crash.
       if (this.#intactRecord(blob)?.chunkSet === chunkSet && !this.#doomed.has(blob)) return;
-      const value = Buffer.from(JSON.stringify(record));
-      const isNew = this.#isUnknown(blob);
-      const replaced = this.#replacedChunks(blob, chunkSet);
-      await store.commit([...replaced, { kind: 'put', key: keys.blob(blob), value }]);
-      this.#restored(blob);
-      this.#contentsChanged(isNew ? length : undefined);
+      await this.#storeRecord({ blob, record: { digest, length, chunkSet }, lastChunk: [] });
       this.#context.onStored?.(blobRecordBytesMax + length);
     } finally {
       this.#uploadEnded(chunkSet);
@@ -233,7 +219,7 @@ export class AttachmentBlobStore {
     const changes = this.#contentChanges;
     let bytes = 0;
     for await (const entries of store.scan(keys.range(databaseKeyKinds.blob))) {
-      for (const { value } of entries) bytes += decode(value).length;
+      for (const { value } of entries) bytes += decodeJsonRecord<BlobRecord>(value).length;
     }
     // Contents came or went while this was counting, so the sum is not cached.
     if (this.#contentChanges === changes) this.#totalBytes = bytes;
@@ -291,7 +277,8 @@ export class AttachmentBlobStore {
     for await (const entries of store.scan(keys.range(databaseKeyKinds.blob))) {
       for (const { key, value } of entries) {
         const blob = blobDigestOfKey(key);
-        if (named.has(blob) || this.#pins.has(blob) || !mayDelete(blob)) chunkSets.add(decode(value).chunkSet);
+        if (named.has(blob) || this.#pins.has(blob) || !mayDelete(blob))
+          chunkSets.add(decodeJsonRecord<BlobRecord>(value).chunkSet);
         else doomed.push(blob);
       }
     }
@@ -312,15 +299,14 @@ export class AttachmentBlobStore {
   async #sweepChunks(named: ReadonlySet<string>, mayDelete: (content: string) => boolean): Promise<void> {
     const { keys, store } = this.#context;
     const uploading = new Set(this.#uploads);
-    let doomed: Uint8Array[] = [];
     for await (const entries of store.scan(keys.range(databaseKeyKinds.chunk), { keysOnly: true })) {
+      const doomed: Uint8Array[] = [];
       for (const { key } of entries) {
         const chunkSet = chunkSetIdOfKey(key);
         const alive = named.has(chunkSet) || uploading.has(chunkSet) || this.#finishedInSweep?.has(chunkSet);
         if (alive !== true && mayDelete(chunkSet)) doomed.push(key);
       }
       await this.#delete(doomed);
-      doomed = [];
     }
   }
 
@@ -334,24 +320,26 @@ export class AttachmentBlobStore {
     });
   }
 
-  async #finish({ blob, lastChunk, record }: Uploaded): Promise<BlobReference> {
-    const { clock, keys, store } = this.#context;
-    const { chunkSet } = record;
+  async #finish(uploaded: Uploaded): Promise<BlobReference> {
+    const { clock, keys } = this.#context;
+    const { blob, lastChunk, record } = uploaded;
     this.#pins.set(blob, clock.monotonic() + PIN_MS);
-    const existing = this.#doomed.has(blob) ? undefined : this.#intactRecord(blob);
-    if (existing === undefined) {
-      const value = Buffer.from(JSON.stringify(record));
-      const isNew = this.#isUnknown(blob);
-      const replaced = this.#replacedChunks(blob, chunkSet);
-      await store.commit([...replaced, ...lastChunk, { kind: 'put', key: keys.blob(blob), value }]);
-      this.#restored(blob);
-      this.#contentsChanged(isNew ? record.length : undefined);
-    } else {
+    if (this.#doomed.has(blob) || this.#intactRecord(blob) === undefined) await this.#storeRecord(uploaded);
+    else {
       const count = Math.ceil(record.length / CHUNK_BYTES) - lastChunk.length;
-      await this.#delete(Array.from({ length: count }, (_, index) => keys.chunk(chunkSet, index)));
+      await this.#delete(Array.from({ length: count }, (_, index) => keys.chunk(record.chunkSet, index)));
     }
     this.#context.onStored?.(blobRecordBytesMax + record.length);
     return { blob, digest: record.digest, length: record.length };
+  }
+
+  async #storeRecord({ blob, lastChunk, record }: Uploaded): Promise<void> {
+    const { keys, store } = this.#context;
+    const isNew = this.#isUnknown(blob);
+    const replaced = this.#replacedChunks(blob, record.chunkSet);
+    await store.commit([...replaced, ...lastChunk, putJsonRecordOperation(keys.blob(blob), record)]);
+    if (this.#lost.has(blob)) this.#lost = new Set([...this.#lost].filter((each) => each !== blob));
+    this.#contentsChanged(isNew ? record.length : undefined);
   }
 
   async #delete(doomed: readonly Uint8Array[]): Promise<void> {
@@ -375,13 +363,9 @@ export class AttachmentBlobStore {
     }));
   }
 
-  #restored(blob: string): void {
-    if (this.#lost.has(blob)) this.#lost = new Set([...this.#lost].filter((each) => each !== blob));
-  }
-
   #record(blob: string): BlobRecord | undefined {
     const bytes = this.#context.store.get(this.#context.keys.blob(blob));
-    return bytes === undefined ? undefined : decode(bytes);
+    return bytes === undefined ? undefined : decodeJsonRecord<BlobRecord>(bytes);
   }
 }
 
@@ -483,8 +467,8 @@ class Upload {
   readonly #context: BlobStoreContext;
   readonly #chunkSet: string;
   readonly #bytesMax: number;
-  readonly #sha256: Hash = createHash('sha256');
-  readonly #md5: Hash = createHash('md5');
+  readonly #sha256 = createHash('sha256');
+  readonly #md5 = createHash('md5');
   readonly #commits: Promise<void>[] = [];
   #buffered: Uint8Array[] = [];
   #bufferedBytes = 0;
@@ -566,9 +550,5 @@ class Upload {
 
 /** The bytes that a content takes together with its record. */
 export function storedBlobBytes(record: Uint8Array): number {
-  return blobRecordBytesMax + decode(record).length;
-}
-
-function decode(bytes: Uint8Array): BlobRecord {
-  return JSON.parse(Buffer.from(bytes).toString()) as BlobRecord;
+  return blobRecordBytesMax + decodeJsonRecord<BlobRecord>(record).length;
 }

@@ -13,7 +13,7 @@ import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
-import { openDatabases } from '../databases.ts';
+import { Databases } from '../databases.ts';
 
 async function compacted(database: Database): Promise<void> {
   await expect.poll(async () => (await database.info()).compactRunning).toBe(false);
@@ -64,7 +64,7 @@ describe('a compaction', () => {
         if (isFull) throw failure('insufficient_storage');
       },
     });
-    const databases = await openDatabases({
+    const databases = await new Databases({
       store,
       digest: sha256Digest128,
       clock: systemClock,
@@ -73,7 +73,7 @@ describe('a compaction', () => {
       onBackgroundFailure: () => {
         isFull = false;
       },
-    });
+    }).open();
     const database = await databases.create('test');
     const [first] = await writeAgainAndAgain(database, 'a', 2);
     isFull = true;
@@ -86,14 +86,14 @@ describe('a compaction', () => {
   it('that was asked for is done by a replica that was killed on it, and once', async () => {
     const store = createMemoryStore();
     // In this test, the first life does not end with its store, as it would with its process.
-    const databases = await openDatabases({
+    const databases = await new Databases({
       store,
       digest: sha256Digest128,
       clock: systemClock,
       random: systemRandom,
       node: 'n1',
       onBackgroundFailure: () => {},
-    });
+    }).open();
     const database = await databases.create('test');
     const [first] = await writeAgainAndAgain(database, 'a', 2);
     await database.compactAll();

@@ -22,14 +22,21 @@ import { compactionKeepsFieldVersions } from '../conflicts/batch-field-versions.
 import type { DatabaseContext } from '../context.ts';
 import { compactBucketIdRecords, scanBucketIdRecords } from '../leaderless/bucket-ids.ts';
 import { decodeQuarantinedRevision } from '../leaderless/quarantine.ts';
-import type { DatabaseScanContext } from '../reading/reads.ts';
+import { type DatabaseScanContext, readHeadRecord } from '../reading/reads.ts';
 import type { DatabaseSettings } from '../settings.ts';
 import { compactDocument, type WriteApplySettings } from '../writing/apply-writes.ts';
 import type { DatabaseBatchWriter } from '../writing/batch-writer.ts';
 import type { DatabaseCounters, WriteBatch } from '../writing/write-batch.ts';
 import { processInWriteBatches, takeUntilBatchFull } from '../writing/write-batch-cost.ts';
 import type { AttachmentBlobStore } from './blobs.ts';
-import { decodeRevisionBody, decodeRevisionCount, decodeWinnerBody, type RevisionBodyRecord } from './records.ts';
+import {
+  decodeJsonRecord,
+  decodeRevisionBody,
+  decodeRevisionCount,
+  decodeWinnerBody,
+  putJsonRecordOperation,
+  type RevisionBodyRecord,
+} from './records.ts';
 
 const DOCUMENTS_PER_BATCH = 200;
 /** With fewer superseded bytes, a compaction would cost more than it frees. */
@@ -39,17 +46,15 @@ export function isCompactionDue(counters: DatabaseCounters): boolean {
   return counters.supersededBytes >= Math.max(SUPERSEDED_BYTES_MIN, counters.bodyBytes);
 }
 
-interface CompactedRecord {
-  readonly compactions?: number | undefined;
-}
+type CompactedRecord = Pick<DatabaseSettings, 'compactions'>;
 
 /** Whether a requested compaction has not been completed on this replica. */
 export function isRequestedCompactionPending(
   { keys, store }: DatabaseScanContext,
-  { compactions }: Pick<DatabaseSettings, 'compactions'>,
+  { compactions }: CompactedRecord,
 ): boolean {
   const record = readUnlessDamaged(() => store.get(keys.single(databaseKeyKinds.compacted)));
-  const done = record && (JSON.parse(Buffer.from(record).toString()) as CompactedRecord);
+  const done = record && decodeJsonRecord<CompactedRecord>(record);
   return compactions !== done?.compactions;
 }
 
@@ -110,9 +115,7 @@ async function compactDatabase(context: CompactionContext): Promise<void> {
   const { keys, store } = context;
   for (const kind of [databaseKeyKinds.body, databaseKeyKinds.chunk]) await store.reclaim(keys.range(kind));
   if (context.stopped() || !isRequestedCompactionPending(context, { compactions })) return;
-  const record: CompactedRecord = { compactions };
-  const value = Buffer.from(JSON.stringify(record));
-  await store.commit([{ kind: 'put', key: keys.single(databaseKeyKinds.compacted), value }]);
+  await store.commit([putJsonRecordOperation(keys.single(databaseKeyKinds.compacted), { compactions })]);
 }
 
 async function forgetOldBodies(context: CompactionContext): Promise<void> {
@@ -175,10 +178,10 @@ async function forgetStrayFieldVersions({ keys, stopped, store, writer }: Compac
  * batch adds brings its own id.
  */
 async function forgetStrayIds(context: CompactionContext): Promise<void> {
-  const { keys, store, writer } = context;
+  const { keys, writer } = context;
   const strays = await writer.submit((batch) => batch.leaderless?.resetStrayCount() ?? 0);
   if (strays === 0) return;
-  const exists = (id: string) => store.get(keys.ofText(databaseKeyKinds.head, id)) !== undefined;
+  const exists = (id: string) => readHeadRecord(context, id) !== undefined;
   for await (const span of scanBucketIdRecords(context)) {
     if (context.stopped()) return;
     await writer.submit((batch) => {

@@ -4,10 +4,10 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
-import { databaseKeyKinds } from '../../store/keys.ts';
+import { type DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
 import type { DatabaseScanContext } from '../reading/reads.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
+import { decodeJsonRecord, putJsonRecordOperation } from './records.ts';
 
 export interface PurgeRecord {
   readonly id: string;
@@ -17,8 +17,7 @@ export interface PurgeRecord {
 /** @param limit the number of records that are kept */
 export function recordPurge(batch: WriteBatch, keys: DatabaseKeyBuilder, record: PurgeRecord, limit: number): void {
   const sequence = batch.nextPurgeSequence();
-  const value = Buffer.from(JSON.stringify(record));
-  batch.add({ kind: 'put', key: keys.ofNumber(databaseKeyKinds.purge, sequence), value });
+  batch.add(putJsonRecordOperation(keys.ofNumber(databaseKeyKinds.purge, sequence), record));
   const forgotten = sequence - limit;
   if (forgotten > 0) batch.add({ kind: 'delete', key: keys.ofNumber(databaseKeyKinds.purge, forgotten) });
 }
@@ -38,6 +37,6 @@ export function trimPurgeRecords(
 /** The records, oldest first. */
 export async function* readPurgeRecords({ keys, store }: DatabaseScanContext): AsyncIterable<readonly PurgeRecord[]> {
   for await (const entries of store.scan(keys.range(databaseKeyKinds.purge))) {
-    yield entries.map(({ value }) => JSON.parse(Buffer.from(value).toString('utf8')) as PurgeRecord);
+    yield entries.map(({ value }) => decodeJsonRecord<PurgeRecord>(value));
   }
 }

@@ -43,11 +43,7 @@ export interface DocumentHead extends RevisionBodyRecord {
 }
 
 /** The parts of a head that lists need, which are cheap to read. */
-export interface DocumentHeadSummary {
-  readonly winner: Revision;
-  readonly deleted: boolean;
-  readonly sequence: number;
-}
+export type DocumentHeadSummary = Pick<DocumentHead, 'winner' | 'deleted' | 'sequence'>;
 
 /** The stored parts of one revision, without its place in the graph. */
 export interface RevisionBodyRecord {
@@ -250,9 +246,18 @@ function encodeAttachments(attachments: readonly AttachmentStub[]): Uint8Array {
 }
 
 function decodeAttachments(bytes: Buffer): readonly AttachmentStub[] {
-  return bytes.length === 0 ? NO_ATTACHMENTS : (JSON.parse(bytes.toString('utf8')) as AttachmentStub[]);
+  return bytes.length === 0 ? NO_ATTACHMENTS : decodeJsonRecord(bytes);
 }
 
-function asBuffer(bytes: Uint8Array): Buffer {
+export function putJsonRecordOperation(key: Uint8Array, record: unknown): StoreOperation {
+  return { kind: 'put', key, value: Buffer.from(JSON.stringify(record)) };
+}
+
+export function decodeJsonRecord<Decoded>(record: Uint8Array): Decoded {
+  return JSON.parse(asBuffer(record).toString());
+}
+
+/** Shares the memory of the bytes. */
+export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

@@ -9,13 +9,12 @@
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
-import type { KeyValueStore } from '../../store/store.ts';
+import type { DocumentReadContext } from '../reading/reads.ts';
 
 const decoder = new TextDecoder();
 
 export function readFieldVersionsRecord(
-  { keys, store }: { readonly keys: DatabaseKeyBuilder; readonly store: Pick<KeyValueStore, 'get'> },
+  { keys, store }: Pick<DocumentReadContext, 'keys' | 'store'>,
   id: string,
   revision: Revision,
 ): string | undefined {

@@ -17,6 +17,7 @@ import {
   textMergeWeightPerByte,
 } from '../conflicts/merge-queue.ts';
 import type { DocumentEdit } from '../model.ts';
+import { asBuffer } from '../storage/records.ts';
 import { validationPendingError } from '../writing/validation-pending.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 
@@ -109,9 +110,7 @@ export function* attachCrdtPreparerToEdits(
 }
 
 export function editMayNeedCrdtState({ always, before, edited }: TextEditJobInput): boolean {
-  return mayNeedCrdtState(edited, before, always, (body, name) =>
-    Buffer.from(body.buffer, body.byteOffset, body.length).includes(name as Buffer),
-  );
+  return mayNeedCrdtState(edited, before, always, (body, name) => asBuffer(body).includes(name as Buffer));
 }
 
 /** One comparison of texts takes half as long as a merge. */

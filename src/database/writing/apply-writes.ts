@@ -9,14 +9,13 @@
 
 import type { AttachmentStub } from '../../document/document.ts';
 import { flagBodiesCompacted, purgeLeafRevisions, stemRevisionGraph } from '../../document/graph/graph-trimming.ts';
-import type { Revision } from '../../document/graph/revision.ts';
-import { deriveRevisionId, generationOf, parseRevision } from '../../document/graph/revision.ts';
-import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { deriveRevisionId, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
 import {
   addRevision,
   emptyRevisionGraph,
   findRevisionNode,
   isLeafRevision,
+  type RevisionGraph,
 } from '../../document/graph/revision-graph.ts';
 import { addRevisionPath } from '../../document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
@@ -49,7 +48,7 @@ import {
 import { deleteRemovedRevisionBodies, storeNewRevision, storeWinnerInHead } from './store-revision.ts';
 import { validationPendingOutcome } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
-import { writeCostWeights } from './write-batch-cost.ts';
+import { costOfContent, writeCostWeights } from './write-batch-cost.ts';
 
 export interface WriteApplySettings extends DocumentEditSettings {
   readonly revisionsLimit: number;
@@ -71,11 +70,7 @@ export function prepareDocumentEdit(
   edit: DocumentEdit,
   settings: WriteApplySettings,
 ): EditOutcome | ValidEdit {
-  batch.spend(
-    writeCostWeights.document +
-      edit.attachments.length * writeCostWeights.attachment +
-      edit.body.length * writeCostWeights.byte,
-  );
+  batch.spend(costOfContent(edit));
   if (isLocal(edit.id)) return failed(edit.id, localIsNoDocument());
   const head = batch.head(edit.id) ?? documentHeadFromGrave(batch, edit.id);
   const tooMany = checkAttachmentCountLimit(edit, head);
@@ -268,7 +263,6 @@ export function applyQuarantinedRevision(
   const merge = deriveRevisionId({ parents, deleted, body, attachmentDigests }, settings.digest);
   // The revision was not joined when the tombstone turned out to be made from it.
   const joined = batch.head(id) ?? buried;
-  assert(joined !== undefined, 'what was joined is there');
   const { graph } = addRevision(joined.graph, { revision: merge, parents, deleted, stored: true });
   const record = { attachments, body, stamp: batch.leaderless.newStamp() };
   storeNewRevision(batch, id, joined, graph, { revision: merge, record }, settings);
@@ -422,12 +416,8 @@ function takeMissingFieldVersions(
   { from, id, marks: fieldVersions, revision }: ReplicatedRevision,
 ): void {
   // No function validates a known revision, so a client cannot add to it.
-  if (
-    fieldVersions !== undefined &&
-    from === undefined &&
-    isLeafRevision(graph, revision) &&
-    batch.fieldVersionsOf(id, revision) === undefined
-  )
+  if (fieldVersions === undefined || from !== undefined) return;
+  if (isLeafRevision(graph, revision) && batch.fieldVersionsOf(id, revision) === undefined)
     batch.setFieldVersions(id, revision, fieldVersions);
 }
 

@@ -15,11 +15,9 @@ import { writeBatchCostMax } from './write-batch-cost.ts';
 /** A batch ends when it has this many bytes, so that no batch blocks the event loop or the disk for long. */
 const batchBytesMax = 4_000_000;
 
-type Work = (batch: WriteBatch) => void;
-
 interface Task {
   /** When it throws, only this task fails. It may run again on another batch, before either is committed. */
-  readonly run: Work;
+  readonly run: (batch: WriteBatch) => void;
   readonly resolve: () => void;
   readonly reject: (cause: unknown) => void;
   readonly options: StoreCommitOptions;

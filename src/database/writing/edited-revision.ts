@@ -14,8 +14,13 @@
  */
 
 import type { AttachmentStub } from '../../document/document.ts';
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
-import { deriveRevisionId, generationOf, revisionGenerationMax } from '../../document/graph/revision.ts';
+import {
+  type DigestFunction,
+  deriveRevisionId,
+  generationOf,
+  type Revision,
+  revisionGenerationMax,
+} from '../../document/graph/revision.ts';
 import { findRevisionNode } from '../../document/graph/revision-graph.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, KeptAttachment } from '../model.ts';
@@ -61,8 +66,7 @@ export function buildRevisionFromEdit(
   if (generation > revisionGenerationMax) return { kind: 'failed', error: lastGenerationError() };
   const before = head !== undefined && base !== undefined ? readRevisionBodyInBatch(batch, head, base) : undefined;
   const others = edit.sides?.filter((side) => side !== base) ?? [];
-  const find =
-    edit.attachments.length === 0 ? () => undefined : stubFinder(batch, head, { before, generation, others });
+  const find = edit.attachments.length === 0 ? () => undefined : stubFinder(batch, head, before, others, generation);
   const attachments = resolveAttachmentStubs(batch, edit.attachments, generation, find);
   if (attachments.kind === 'missing') return { kind: 'failed', error: missingAttachmentStubError(attachments.stub) };
   const { stubs } = attachments;
@@ -90,15 +94,9 @@ export function buildRevisionFromEdit(
 function stubFinder(
   batch: WriteBatch,
   head: DocumentHead | undefined,
-  {
-    before,
-    generation,
-    others,
-  }: {
-    readonly before: RevisionBodyRecord | undefined;
-    readonly others: readonly Revision[];
-    readonly generation: number;
-  },
+  before: RevisionBodyRecord | undefined,
+  others: readonly Revision[],
+  generation: number,
 ): (wanted: KeptAttachment) => AttachmentStub | undefined {
   const own = new Map(before?.attachments.map((stub) => [stub.name, stub]));
   /** By name and digest, and by name alone. Each side is read once, and only when a stub needs it. */

@@ -15,13 +15,12 @@
  * changes nothing.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
-import { generationOf, revisionDigestOf, revisionGenerationMax } from '../../document/graph/revision.ts';
-import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { generationOf, type Revision, revisionDigestOf, revisionGenerationMax } from '../../document/graph/revision.ts';
 import {
   emptyRevisionGraph,
   findRevisionNode,
   isLeafRevision,
+  type RevisionGraph,
   winningLeafOf,
 } from '../../document/graph/revision-graph.ts';
 import { assert } from '../../errors/errors.ts';

@@ -3,34 +3,33 @@
  * `Database` uses it unless a replication strategy supplies another path.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
-import { parseRevision } from '../../document/graph/revision.ts';
+import { parseRevision, type Revision } from '../../document/graph/revision.ts';
 import { TercetError } from '../../errors/errors.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
-import type { KeyValueStore } from '../../store/store.ts';
 import {
   idsToMergeAfterReplication,
   mergeReplicatedConflict,
   takeDocumentsUntilBatchFull,
 } from '../conflicts/in-batch-resolution.ts';
+import type { DatabaseStorage } from '../context.ts';
 import type { Database } from '../database.ts';
 import { applyLocalDocumentUpdate } from '../local-documents.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, PurgeOutcome, ReplicatedRevision } from '../model.ts';
-import type { DatabaseSettings } from '../settings.ts';
-import { decodeDatabaseSettings, encodeDatabaseSettings } from '../settings.ts';
+import { type DatabaseSettings, decodeDatabaseSettings, encodeDatabaseSettings } from '../settings.ts';
 import type { BlobContent } from '../storage/blobs.ts';
 import { recordPurge, trimPurgeRecords } from '../storage/purge-records.ts';
-import type { WriteApplySettings } from './apply-writes.ts';
-import { applyDocumentEdits, applyReplicatedRevisions, purgeDocumentRevisions } from './apply-writes.ts';
+import {
+  applyDocumentEdits,
+  applyReplicatedRevisions,
+  purgeDocumentRevisions,
+  type WriteApplySettings,
+} from './apply-writes.ts';
 import type { WriteBatch } from './write-batch.ts';
 import { processInWriteBatches, writeCostWeights } from './write-batch-cost.ts';
 import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from './write-path.ts';
 
 /** The parts of the database that writes within a batch need. */
-export interface BatchStorageContext {
-  readonly keys: DatabaseKeyBuilder;
-  readonly store: KeyValueStore;
+export interface BatchStorageContext extends DatabaseStorage {
   readonly settings: () => WriteApplySettings & DatabaseSettings;
 }
 

@@ -8,6 +8,8 @@
  */
 
 import { toUnknownOutcomeError } from '../../errors/errors.ts';
+import type { DocumentEdit } from '../model.ts';
+import type { RevisionBodyRecord } from '../storage/records.ts';
 import type { WriteBatch } from './write-batch.ts';
 
 /** A batch takes no further task after this cost, and a task no further write. */
@@ -32,6 +34,12 @@ export const writeCostWeights = {
   /** A revision of a graph whose leaves have to be found anew. */
   comparedRevision: 1 / 2,
 } as const;
+
+/** The cost of reading or writing one revision. */
+export function costOfContent(content: DocumentEdit | RevisionBodyRecord | undefined): number {
+  const { attachment, byte, document } = writeCostWeights;
+  return content === undefined ? 0 : document + content.attachments.length * attachment + content.body.length * byte;
+}
 
 /**
  * Gives items until the work on them has filled a batch, and at least one. The caller works on each before it takes the

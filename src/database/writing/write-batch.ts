@@ -9,7 +9,7 @@
  * nothing of a batch before it is durable.
  */
 
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
 import { isInConflict } from '../../document/graph/revision-graph.ts';
 import { mayExceedLeafCount, revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import {
@@ -22,11 +22,11 @@ import {
   type StampAuthor,
 } from '../../document/hlc-stamp.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import { databaseKeyKinds, storeKeyToString } from '../../store/keys.ts';
-import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import type { StoreOperation } from '../../store/store.ts';
 import { conflictListKeyOf, conflictListMarkerValue } from '../conflicts/conflict-list.ts';
 import type { ConflictPolicySelector, ConflictResolutionPolicy } from '../conflicts/conflict-policy.ts';
+import type { DatabaseContext } from '../context.ts';
 import { LeaderTermFeedChapters } from '../feed/log-chapters.ts';
 import { appendRemovedDocuments, readRemovedDocumentsRecord } from '../feed/removed-documents.ts';
 import { WriteBatchGraves } from '../leaderless/graves.ts';
@@ -36,19 +36,21 @@ import type {
   LeaderlessWriteBatch,
 } from '../leaderless/leaderless-write-batch.ts';
 import type { ValidatableWrite, ValidationFunctions } from '../model.ts';
+import { readDocumentHead, readHeadRecord } from '../reading/reads.ts';
 import type { CounterCorrection } from '../repair/recount.ts';
-import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import {
   changeRecordLeavesMax,
-  decodeDocumentHead,
+  type DocumentHead,
   decodeDocumentHeadSummary,
   decodeRevisionBody,
   encodeChangesFeedRecord,
   putDocumentHeadOperation,
+  putJsonRecordOperation,
   putRevisionBodyOperation,
+  type RevisionBodyRecord,
 } from '../storage/records.ts';
 import { readFieldVersionsRecord } from '../storage/stored-field-versions.ts';
-import { writeCostWeights } from './write-batch-cost.ts';
+import { costOfContent, writeCostWeights } from './write-batch-cost.ts';
 
 /** The number of sequences that share one entry of the pending index. */
 export const sequencesPerCountBucket = 256;
@@ -110,10 +112,7 @@ export interface FinishedWriteBatch {
   readonly hasListedConflict?: boolean | undefined;
 }
 
-export interface WriteBatchContext {
-  readonly store: KeyValueStore;
-  readonly keys: DatabaseKeyBuilder;
-  readonly digest: DigestFunction;
+export interface WriteBatchContext extends Pick<DatabaseContext, 'digest' | 'keys' | 'store'> {
   readonly counters: DatabaseCounters;
   readonly bucketCount: (bucket: number) => number;
   /** See AttachmentBlobStore.willBeNamed. */
@@ -210,11 +209,10 @@ export class WriteBatch {
   head(id: string): DocumentHead | undefined {
     if (this.#heads.has(id)) return this.#heads.get(id);
     if (!this.#committed.has(id)) {
-      const record = this.#context.store.get(this.#context.keys.ofText(databaseKeyKinds.head, id));
-      const head = record === undefined ? undefined : decodeDocumentHead(id, record);
+      const head = readDocumentHead(this.#context, id);
       this.#committed.set(id, head);
       const graphCost = (head?.graph.nodes.length ?? 0) * writeCostWeights.revision;
-      this.#cost += graphCost + costOfRecord(head) + Math.floor(id.length * writeCostWeights.idCharacter);
+      this.#cost += graphCost + costOfContent(head) + Math.floor(id.length * writeCostWeights.idCharacter);
       this.#largestReadCost = Math.max(this.#largestReadCost, graphCost);
     }
     return this.#committed.get(id);
@@ -223,7 +221,7 @@ export class WriteBatch {
   /** The winner of a document that is not deleted. This is cheaper than {@link head}, because it needs no graph. */
   liveWinner(id: string): Revision | undefined {
     const isRead = this.#heads.has(id) || this.#committed.has(id);
-    const record = isRead ? undefined : this.#context.store.get(this.#context.keys.ofText(databaseKeyKinds.head, id));
+    const record = isRead ? undefined : readHeadRecord(this.#context, id);
     const head = isRead ? this.head(id) : record && decodeDocumentHeadSummary(record);
     return head?.deleted === false ? head.winner : undefined;
   }
@@ -323,7 +321,7 @@ export class WriteBatch {
     if (pending !== undefined) return pending.record;
     const record = this.#context.store.get(key);
     const body = record === undefined ? undefined : decodeRevisionBody(record);
-    this.#cost += costOfRecord(body);
+    this.#cost += costOfContent(body);
     return body;
   }
 
@@ -478,7 +476,7 @@ export class WriteBatch {
     if (this.#logChapters !== undefined) operations.push(this.#logChapters.operation(this.#context));
     const leaderless = this.leaderless?.finish(operations);
     const { areConflictsCounted, areConflictsListed, bodyBytes, documents, openConflicts, tombstones } =
-      counterUpdater.counters();
+      counterUpdater.counters;
     const [lastSequence, purgeSequence] = [this.#lastSequence, this.#purgeSequence];
     const supersededBytes = this.#supersededBytes;
     const counters: DatabaseCounters = {
@@ -510,8 +508,7 @@ export class WriteBatch {
       const key = keys.ofNumber(databaseKeyKinds.bucket, bucket);
       operations.push(count === 0 ? { kind: 'delete', key } : { kind: 'put', key, value: u16(count) });
     }
-    const counterBytes = Buffer.from(JSON.stringify(counters));
-    operations.push({ kind: 'put', key: keys.single(databaseKeyKinds.counters), value: counterBytes });
+    operations.push(putJsonRecordOperation(keys.single(databaseKeyKinds.counters), counters));
     return {
       operations,
       counters,
@@ -597,24 +594,20 @@ export class WriteBatch {
 class CounterUpdater {
   readonly buckets = new Map<number, number>();
   readonly #bucketCount: (bucket: number) => number;
-  #counters: { -readonly [name in keyof DatabaseCounters]: DatabaseCounters[name] } & { openConflicts: number };
+  readonly counters: { -readonly [name in keyof DatabaseCounters]: DatabaseCounters[name] } & { openConflicts: number };
 
   constructor(counters: DatabaseCounters, bucketCount: (bucket: number) => number) {
-    this.#counters = { areConflictsCounted: false, ...counters, openConflicts: counters.openConflicts ?? 0 };
+    this.counters = { areConflictsCounted: false, ...counters, openConflicts: counters.openConflicts ?? 0 };
     this.#bucketCount = bucketCount;
   }
 
-  counters(): DatabaseCounters {
-    return this.#counters;
-  }
-
   correct({ bodyBytes, buckets, documents, openConflicts, tombstones }: CounterCorrection): void {
-    this.#counters.openConflicts += openConflicts;
-    this.#counters.areConflictsCounted = true;
-    this.#counters.areConflictsListed = true;
-    this.#counters.bodyBytes += bodyBytes;
-    this.#counters.documents += documents;
-    this.#counters.tombstones += tombstones;
+    this.counters.openConflicts += openConflicts;
+    this.counters.areConflictsCounted = true;
+    this.counters.areConflictsListed = true;
+    this.counters.bodyBytes += bodyBytes;
+    this.counters.documents += documents;
+    this.counters.tombstones += tombstones;
     for (const [bucket, by] of buckets) this.buckets.set(bucket, this.#bucketCount(bucket) + by);
   }
 
@@ -624,7 +617,7 @@ class CounterUpdater {
   }
 
   #count(head: DocumentHead, step: 1 | -1): void {
-    const counters = this.#counters;
+    const counters = this.counters;
     if (head.deleted) counters.tombstones += step;
     else counters.documents += step;
     if (isInConflict(head.graph)) counters.openConflicts += step;
@@ -636,15 +629,6 @@ class CounterUpdater {
 
 export function isDesignDocId(id: string): boolean {
   return id.startsWith('_design/');
-}
-
-function costOfRecord(record: RevisionBodyRecord | undefined): number {
-  if (record === undefined) return 0;
-  return (
-    writeCostWeights.document +
-    record.attachments.length * writeCostWeights.attachment +
-    record.body.length * writeCostWeights.byte
-  );
 }
 
 function bodyName(id: string, revision: Revision): string {

@@ -7,6 +7,7 @@
 import type { Revision } from '../../document/graph/revision.ts';
 import type { StorageQuotaReservation } from '../admission/storage-quota.ts';
 import type {
+  AckSettings,
   BlobReference,
   DocumentEdit,
   EditOutcome,
@@ -83,13 +84,7 @@ export interface QuorumWriteReceipt {
   readonly reached: number;
 }
 
-export interface RequestedAck {
-  readonly policy: 'async' | 'semi-sync' | 'sync' | undefined;
-  /** Used only with semi-sync. */
-  readonly followers: number | 'majority' | undefined;
-  readonly onTimeout: 'block' | 'degrade' | 'fail' | undefined;
-  readonly timeoutMs: number | undefined;
-}
+export type RequestedAck = { readonly [name in keyof AckSettings]: AckSettings[name] | undefined };
 
 export interface WriteAckReceipt {
   /** False when the write is stored, but the policy was not met in time. */

@@ -60,11 +60,7 @@ export class IndexQueryPager {
     const { finish } = reducer;
     async function* finished(): AsyncGenerator<ReducedViewRow> {
       const { descending } = query;
-      for await (const { key, value } of rows.groups(rows.keys.rangeOf(query), {
-        descending,
-        level,
-        reducer,
-      }))
+      for await (const { key, value } of rows.groups(rows.keys.rangeOf(query), { descending, level, reducer }))
         yield isReduceOverflow(value)
           ? { key: null, error: 'reduce_overflow_error', reason: value.reduce_overflow_error }
           : toReducedGroup(key, finish === undefined ? value : finish(value));
