@@ -14,7 +14,6 @@ import type { Database } from './database.ts';
 import type { CompactionHolds } from './storage/compaction-holds.ts';
 import type { DatabaseWritePath } from './writing/write-path.ts';
 
-/** Where the records of a database lie. */
 export type DatabaseStorage = Pick<DatabaseContext, 'keys' | 'store'>;
 
 export interface DatabaseContext {
@@ -30,7 +29,6 @@ export interface DatabaseContext {
   readonly random: RandomSource;
   /** The name of this node, for the stamps that it makes: at most 255 ASCII characters. */
   readonly node: string;
-  /** Present for a leaderless database. */
   readonly leaderless?: { readonly resolver: () => LeaderlessSettings['resolver'] } | undefined;
   /** Returns the write path when the database does not write directly into its store. */
   readonly routeWrites?: ((database: Database, local: DatabaseWritePath) => DatabaseWritePath) | undefined;

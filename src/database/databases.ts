@@ -1,7 +1,6 @@
 /**
- * The catalog of all databases on one node. It opens, creates, replaces and deletes them, and notifies listeners of
- * their changes. The node makes one, and HTTP, the cluster's log and the replication strategies get each `Database`
- * from it.
+ * The catalog of all databases on one node: it opens, creates, replaces and deletes them, and notifies listeners of
+ * changes. HTTP, the cluster's log and the replication strategies get each `Database` from it.
  */
 
 import { limits } from '../config/config.ts';

@@ -350,36 +350,25 @@ export interface PreSwitchDatabase
 /** A node that holds a leaderless database. */
 export interface LeaderlessReplicaOwner {
   readonly node: string;
-  /**
-   * The id of the disk with which the node became an owner, as the group's members name it. With another disk, the node
-   * started without the database.
-   */
+  /** The disk id with which the node became an owner. With another disk, the node started without the database. */
   readonly disk: string;
-  /**
-   * Identifies the time at which the node replaced another owner. Until it has bootstrapped after that time, it does
-   * not know all documents.
-   */
+  /** Identifies when the node replaced another owner. It lacks documents until it has bootstrapped after that. */
   readonly joined?: string;
   /** The owners whose place it took, the first one first. */
   readonly replaced?: readonly string[];
 }
 
-/** The additional field of a database that the group created. */
 export interface DatabaseCreationLogIndex {
   /** The index of the log entry that created the database. It identifies the database in the group's log. */
   readonly reference: number;
 }
 
-/**
- * The identity of a database whose replicas count changes by themselves. Each replica has an incarnation of its own, so
- * that cannot identify it.
- */
+/** The identity of a database whose replicas count changes by themselves, and so have different incarnations. */
 export interface ClusterDatabaseIdentity {
   /** The same on all nodes, and unique even when a forced membership used a `reference` twice. */
   readonly identity: string;
 }
 
-/** The additional field of a multi-leader database on a node whose region has a log. */
 export interface RegionLogReference {
   /** Identifies the region's group, whose log carries the content here. Absent: this node writes by itself. */
   readonly region?: string;

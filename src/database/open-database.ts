@@ -1,7 +1,6 @@
 /**
  * Opens one database from the key-value store, for the node's catalog (databases.ts). It reads the parts that stay in
- * memory (settings, counters, validation functions, change counts, the Merkle tree), and resumes interrupted compaction
- * and conflict resolution.
+ * memory (settings, counters, Merkle tree and others), and resumes interrupted compaction and conflict resolution.
  */
 
 import { failure } from '../errors/errors.ts';

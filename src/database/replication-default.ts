@@ -5,10 +5,7 @@
 
 import type { AckSettings, ReplicationStrategyChoice } from './model.ts';
 
-/**
- * Waits for a majority. After a time-out it returns an error with an unknown outcome, not an acknowledgement with a
- * weaker promise.
- */
+/** After a time-out the client gets an error with an unknown outcome, not an acknowledgement with a weaker promise. */
 export const defaultAckSettings: AckSettings = {
   policy: 'semi-sync',
   followers: 'majority',

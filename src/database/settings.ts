@@ -12,12 +12,8 @@ export interface DatabaseSettings {
   readonly security: SecurityObject;
   /** The number of generations that each leaf keeps of its ancestors. */
   readonly revisionsLimit: number;
-  /** The number of purge records to keep. */
   readonly purgedInfosLimit: number;
-  /**
-   * The number of compactions that were requested. It is a setting so that a request reaches every replica, after all
-   * earlier writes.
-   */
+  /** Counts the requested compactions. As a setting, a request reaches every replica after all earlier writes. */
   readonly compactions?: number | undefined;
   /** The rule for conflicts in a multi-leader database. Absent: conflicts are kept. */
   readonly resolver?: Exclude<ConflictResolverSetting, 'text'> | undefined;
@@ -28,7 +24,6 @@ export interface DatabaseSettings {
 /** `keep` leaves conflicts to people; the others are rules that resolve them. */
 export type ConflictResolverSetting = 'keep' | ConflictResolverName;
 
-/** The rule for conflicts that these settings name. */
 export function conflictResolverOfSettings({
   mergesText,
   resolver = 'keep',

@@ -128,7 +128,6 @@ export class StrategySwitchWriteGate {
   }
 }
 
-/** The refusal of a replica whose successor has another strategy. */
 export function databaseSwitchedError(): TercetError {
   const reason = 'The database has just been switched; nothing was changed. Try again.';
   return failure('service_unavailable', reason, { subcode: 'switched' });

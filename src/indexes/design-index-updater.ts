@@ -58,7 +58,6 @@ export class DesignDocumentIndexUpdater {
 }
 
 interface Rounds {
-  /** The indexes to update. */
   readonly definitions: Set<IndexDefinition>;
   /** The place that the latest round reaches at least. */
   wanted: IndexFeedPosition | undefined;

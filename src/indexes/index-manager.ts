@@ -43,13 +43,9 @@ export interface IndexManagerOptions {
   readonly directory: string | undefined;
   readonly databases: Databases;
   readonly clock: Clock;
-  /** Limits of users' functions. */
   readonly limits?: SandboxLimits;
   readonly onDefect?: (error: unknown) => void;
-  /**
-   * The indexes that the design documents of a database define. Without it, unused indexes stay until they are cleaned up by
-   * request.
-   */
+  /** The indexes that a database's design documents define. Without it, unused indexes go only on request. */
   readonly usedIn?: (database: Database) => Promise<readonly IndexDefinition[]>;
 }
 

@@ -1,7 +1,6 @@
 /**
- * Sends the requests of index-manager.ts and index-builder.ts to the worker thread that keeps view and Mango indexes,
- * and shares that thread fairly among databases. The thread may end at any time, so callers repeat their work through
- * `withRetries`.
+ * Sends the requests of index-manager.ts and index-builder.ts to the worker thread that keeps view and Mango indexes.
+ * Databases share that thread fairly. It may end at any time, so callers repeat their work through `withRetries`.
  */
 
 import type { Database } from '../database/database.ts';
@@ -133,7 +132,6 @@ function runsUserCode(request: IndexThreadRequest): boolean {
   return request.kind === 'open' || request.kind === 'take' || request.kind === 'resume';
 }
 
-/** Turns an error of the thread, or its end, into an error for the client. */
 function toClientError(error: unknown): unknown {
   if (error instanceof ThreadEnded) {
     const why = error.cause instanceof Error ? error.cause.message : 'a function took too long';

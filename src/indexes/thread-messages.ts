@@ -118,7 +118,6 @@ export interface IndexResultPage<Item> {
   readonly cursor: number | undefined;
 }
 
-/** The form in which an error leaves the thread. */
 export interface IndexThreadError {
   /** The reason of a `defect` is its stack, which is for the log and not for clients. */
   readonly code: ErrorCode | 'defect';

@@ -220,7 +220,6 @@ export class StorageQuota {
       .catch((cause: unknown) => onBackgroundFailure('measuring', cause));
   }
 
-  /** Resolves when no work in the background is left. */
   async idle(): Promise<void> {
     await this.#watching;
   }
@@ -260,10 +259,7 @@ export class StorageQuota {
     return { fits, release };
   }
 
-  /**
-   * A device sends its latest edits to each next node, which may have them by copying. Only their field versions and
-   * history can be new.
-   */
+  /** A device sends its latest edits to each node, which may have them. Only field versions and history can be new. */
   #isRepeated(write: Write): boolean {
     if (!('path' in write)) return false;
     const { id, revision } = write;

@@ -108,7 +108,6 @@ export class WriteAdmissionControl {
     }
   }
 
-  /** Shows validation functions what an edit would make of its document. */
   readonly #buildValidationInput = (batch: WriteBatch, edit: DocumentEdit) =>
     validationInputForEdit(batch, edit, this.#database.applySettings());
 

@@ -49,7 +49,6 @@ const textLengthPerCallMax = 1_000_000;
 const recentDesignsMax = 16;
 const recentDesigns: DesignDocumentText[] = [];
 
-/** The form in which functions see stored documents. */
 export const designFunctionRenderOptions: DocumentRenderOptions = { revisionsMax: 20 };
 
 /**
@@ -182,10 +181,7 @@ export class WriteValidator {
     return { validated, refusal: outcomes.find((outcome) => outcome?.kind === 'failed')?.error };
   }
 
-  /**
-   * Returns the writes that pass, each with the functions that passed it. Each other write gets an error as its
-   * outcome.
-   */
+  /** Returns the writes that pass, with the functions that passed them. The others get an error as their outcome. */
   async #validate<Write extends AnyWrite>(
     writes: readonly Indexed<Write>[],
     { buildInput }: Pick<ValidatedWritePath<Write>, 'buildInput'>,
@@ -270,7 +266,6 @@ function toRepeat<Write extends AnyWrite>(
   });
 }
 
-/** The argument `userCtx` of functions. */
 export function toCouchUserContext(database: string, author: WriteAuthor): object {
   return { db: database, name: author.name ?? null, roles: effectiveRolesOf(author) };
 }

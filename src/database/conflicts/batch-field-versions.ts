@@ -1,8 +1,7 @@
 /**
- * Computes the field versions (a version vector for each field; document/merge/field-versions.ts) of new revisions
- * within a write batch, so that conflicts can be merged field by field. apply-writes.ts, compaction and the conflict
- * resolvers call it. A revision that is too large goes without them. A merge then derives them from its ancestors, in a
- * thread.
+ * Computes the version vector of each field of a new revision (document/merge/field-versions.ts) within a write batch,
+ * so that conflicts can be merged field by field. apply-writes.ts, compaction and the conflict resolvers call it. A
+ * revision that is too large goes without them. A merge then derives them from its ancestors, in a thread.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -116,7 +115,6 @@ export function hlcStampOfDeviceMerge(
   return undefined;
 }
 
-/** Whether a compaction keeps the field versions of a revision. */
 export function compactionKeepsFieldVersions(graph: RevisionGraph, revision: Revision): boolean {
   const index = indexOfRevision(graph.nodes, revision);
   return index >= 0 && (index < outlinesMax || isLeafRevision(graph, revision));

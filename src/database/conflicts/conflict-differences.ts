@@ -14,7 +14,6 @@ import {
 import type { RevisionBodyRecord } from '../storage/records.ts';
 
 const differencesMax = 100;
-/** Most characters of a value that an explanation shows. */
 const valueCharactersMax = 1_000;
 /** A list ends with the difference that takes it beyond this length. Each difference repeats the names of the objects around it. */
 const listCharactersMax = 2_000_000;

@@ -1,7 +1,6 @@
 /**
- * Chooses and reads the leaf revisions of a conflicted document that a conflict rule resolves together. Replicas that
- * have the same leaves choose the same ones, and so make the same revision. in-batch-resolution.ts and
- * background-resolver.ts call it.
+ * Chooses and reads the leaf revisions of a conflicted document that a rule resolves together, for the two conflict
+ * resolvers (in-batch and background). Replicas with the same leaves choose alike, and so make the same revision.
  */
 
 import { generationOf, type Revision, revisionGenerationMax } from '../../document/graph/revision.ts';
@@ -23,7 +22,6 @@ const sidesTogether = 500;
 const bytesTogether = 16_000_000;
 const noContent: RevisionBodyRecord = { attachments: [], body: new Uint8Array(0) };
 
-/** All leaves that the rule looks at. */
 export function chooseLeavesToResolve(head: DocumentHead, rule: ConflictResolverName): readonly RevisionNode[] {
   const { leaves } = head.graph;
   if (leaves.some(isOfLastGeneration)) return [];

@@ -1,7 +1,6 @@
 /**
- * Resolves a document conflict within the write batch that makes it, where the policy says so (conflict-policy.ts).
- * apply-writes.ts and the write paths of the strategies call it. A conflict that costs more than a batch can afford is
- * left to background-resolver.ts.
+ * Resolves a document conflict within the write batch that makes it, where conflict-policy.ts says so. apply-writes.ts
+ * and the write paths call it. A conflict that costs too much for a batch is left to background-resolver.ts.
  */
 
 import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
@@ -83,7 +82,6 @@ export function mergeReplicatedConflict(batch: WriteBatch, id: string, settings:
   if (resolution?.kind === 'merged') storeConflictResolution(batch, id, resolution, settings);
 }
 
-/** The documents for {@link mergeReplicatedConflict}. */
 export function idsToMergeAfterReplication(batch: WriteBatch, outcomes: readonly EditOutcome[]): Iterable<string> {
   if (batch.policy?.inWrite !== 'arrivals') return [];
   return new Set(outcomes.flatMap(({ id, kind }) => (kind === 'written' && !batch.isDamaged(id) ? id : [])));

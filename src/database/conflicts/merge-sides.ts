@@ -26,7 +26,6 @@ export interface ConflictMergeRequest {
   readonly leaves: readonly ResolvableLeaf[];
   /** The ancestors whose contents the merge has asked for. */
   readonly needed: readonly Revision[];
-  /** See merge-leaves.ts. */
   readonly neverEnds?: boolean;
 }
 

@@ -22,9 +22,7 @@ import {
 import { type ChangesFeedRecord, decodeChangesFeedRecord } from '../storage/records.ts';
 import { purgedDocumentIdsSince, readRemovedDocumentsRecord } from './removed-documents.ts';
 
-/** The progress of an index through a database's changes. */
 export interface IndexFeedPosition {
-  /** The place in the changes feed. */
   readonly place: number;
   /** The chapter of the feed to which the place belongs: see replication/feed-chapters.ts. */
   readonly chapter?: string | undefined;
@@ -43,7 +41,6 @@ export interface IndexFeedChange {
 export interface IndexUpdateFeed {
   /** Whether the index must be emptied first, because the changes that it missed are no longer known. */
   readonly isAnew: boolean;
-  /** The place where the feed begins. */
   readonly from: number;
   /** The place of the index after the last change. */
   readonly end: IndexFeedPosition;

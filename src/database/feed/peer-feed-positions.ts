@@ -18,10 +18,7 @@
 
 import { type FeedPosition, positionsPerTokenMax } from '../../replication/feed-position.ts';
 
-/**
- * The number of mappings for one replica. When there are more, only every second one is kept, so a reader that is far
- * behind repeats a little more.
- */
+/** For one replica. Beyond this, only every second mapping is kept, so a reader far behind repeats a little more. */
 const mappingsMax = 400;
 /** A short feed has fewer mappings, because a node may have very many small databases. */
 const mappingsMin = 8;
@@ -96,10 +93,7 @@ function isOfChapter(one: FeedPosition, other: FeedPosition): boolean {
   return one.incarnation === other.incarnation && one.chapter === other.chapter;
 }
 
-/**
- * Joins two lists of places of one reader. For each feed the further place counts. Places in feeds of this cluster's
- * replicas come first.
- */
+/** Joins two lists of a reader's places. For each feed the further place counts. The feeds of `known` come first. */
 export function mergeFeedPositions(
   known: readonly FeedPosition[],
   named: readonly FeedPosition[],

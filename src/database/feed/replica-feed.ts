@@ -60,7 +60,6 @@ export class ReplicaChangesFeed {
   #cachedLogChapters: LeaderTermFeedChapters | undefined;
   /** How far feeds are copied from a region or into one, by their incarnations. */
   #copied: Map<string, FeedPosition & { readonly entry: number }> | undefined;
-  /** The batch that is on its way to the disk. */
   #inFlight: InFlightCommit | undefined;
 
   constructor(context: DatabaseContext, database: Database, buckets: Map<number, number>) {
@@ -283,7 +282,6 @@ export class ReplicaChangesFeed {
     return { ...this.#context, chapters: this.#chapters.all, place: this.#database.place };
   }
 
-  /** The number of documents that have changed since a place of the feed. */
   changesAfter(place: number): Promise<number> {
     this.#database.mustExist();
     return countChangesAfter(this.#changesContext(), place);

@@ -1,7 +1,6 @@
 /**
- * Stores which document ids belong to each bucket of a leaderless database's Merkle tree, so that anti-entropy can
- * compare a bucket without reading the whole database. merkle-tree.ts writes and reads the lists, and compaction trims
- * them.
+ * Stores which document ids belong to each bucket of a leaderless database's Merkle tree (merkle-tree.ts), so that
+ * anti-entropy can compare a bucket without reading the whole database.
  *
  * An id arrives in the delta of the batch that brought its document (merkle-tree.ts). Once {@link
  * pendingBucketedIdsMax} ids wait in deltas, a batch flushes them into records of 32 buckets each, and the deltas start
@@ -32,7 +31,6 @@ export interface EncodedBucketedIds {
 
 /** Opening a database reads up to this many ids. Flushing them delays writes for the same time. */
 export const pendingBucketedIdsMax = 32_768;
-/** The number of buckets in one record. */
 const spanBuckets = 32;
 const spanCount = merkleBucketCount / spanBuckets;
 /** Code units below this are ASCII, and lengths below it take one byte. */
@@ -220,7 +218,6 @@ export function decodeBucketedIds(bytes: Uint8Array, start: number, wanted?: num
   return ids;
 }
 
-/** The encoded ids from `start` on. */
 export function sliceEncodedBucketedIds(bytes: Uint8Array, start: number): EncodedBucketedIds {
   let count = 0;
   for (let at = start; at < bytes.length; at = endOfEntry(bytes, at)) count += 1;

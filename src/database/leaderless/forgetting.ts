@@ -62,7 +62,6 @@ export function forgetDeletedDocument(batch: WriteBatch, id: string, leaves: rea
   return isKnownDead;
 }
 
-/** A document that another replica has forgotten. */
 export interface PeerGraveRecord {
   readonly idDigest: string;
   readonly graph: RevisionGraph;

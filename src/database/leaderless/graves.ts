@@ -33,7 +33,6 @@ interface GraveChange {
   graph: RevisionGraph | undefined;
 }
 
-/** The graves of a database as one batch sees them. */
 export class WriteBatchGraves {
   /** The graves that the batch has read or changed, by the digest of the id. */
   readonly changes = new Map<string, GraveChange>();

@@ -100,7 +100,6 @@ export class LeaderlessReplicaState {
     return this.#database.counters.leaderless ?? { graves: 0, quarantined: 0, quarantinedBytes: 0 };
   }
 
-  /** Deleted documents in a part of the changes feed. */
   tombstones(query: TombstoneScanQuery): Promise<TombstoneScanResult> {
     return scanTombstones(this.#context, query);
   }

@@ -26,20 +26,13 @@ import { WriteBatchQuarantine } from './quarantine.ts';
 
 /** Counters of databases that are leaderless, or once were. */
 export interface LeaderlessCounters {
-  /**
-   * The time of the highest stamp made or seen here. New stamps are above it, even when the clock goes back or the node
-   * restarts.
-   */
+  /** The highest stamp made or seen here. New ones are above it, even when the clock goes back or the node restarts. */
   readonly seen: HlcTime;
   readonly deltas: MerkleDeltaRange;
-  /**
-   * The number of documents that were removed since the last compaction. The Merkle tree's index may still name them.
-   * Absent: none.
-   */
+  /** The documents removed since the last compaction, whose ids the Merkle tree may still list. Absent: none. */
   readonly strays?: number;
   readonly graves: number;
   readonly quarantined: number;
-  /** The bytes of the records in quarantine. */
   readonly quarantinedBytes: number;
   /** Documents were written under another strategy, so the Merkle tree is wrong until they are counted; see recount.ts. */
   readonly isTreeStale?: true | undefined;
@@ -65,7 +58,6 @@ export function countersAfterStrategySwitch(counters: DatabaseCounters, isLeader
 export interface LeaderlessBatchContext extends Pick<DatabaseContext, 'digest' | 'keys' | 'node' | 'store'> {
   readonly tree: MerkleTree;
   readonly nowMs: () => number;
-  /** The present rule for siblings. */
   readonly resolver: () => LeaderlessSettings['resolver'];
 }
 
@@ -106,7 +98,6 @@ export class LeaderlessWriteBatch {
     this.#sums = new MerkleTreeBatchUpdate(context.tree, context.digest);
   }
 
-  /** The present rule for siblings. */
   get resolver(): LeaderlessSettings['resolver'] {
     return this.#context.resolver();
   }

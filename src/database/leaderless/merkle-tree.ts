@@ -114,7 +114,6 @@ export class MerkleTree {
     return entries;
   }
 
-  /** The id of a document of this replica, found by its digest. */
   async idOf(idDigest: string): Promise<string | undefined> {
     const ids = await this.#ids.of(merkleBucketOf(idDigest));
     const id = ids.find((each) => hashDocumentId(each, this.#context.digest) === idDigest);
@@ -127,7 +126,6 @@ export class MerkleTree {
     return revisionTreeLeavesOf(graph, this.#context.digest).map((leaf) => leaf.revision);
   }
 
-  /** The committed sums, for a batch. */
   get committed(): Pick<MerkleBucketSums, 'copyTo'> {
     return this.#sums;
   }
@@ -142,7 +140,6 @@ export class MerkleTree {
     return this.#stale;
   }
 
-  /** The ids in the deltas, for a batch. */
   get ids(): Pick<MerkleBucketIdIndex, 'waiting' | 'waitingCount'> {
     return this.#ids;
   }
@@ -197,11 +194,8 @@ function fewDeltas({ keys, store }: DatabaseScanContext, { first, next }: Merkle
 /** The records of a tree, as far as they were read. */
 class OpenedSums {
   readonly sums = new MerkleBucketSums();
-  /** Parts that differ from their records on disk. */
   stale: Parts = 0n;
-  /** The ids in the deltas. */
   readonly ids: EncodedBucketedIds[] = [];
-  /** Keys of deltas of earlier builds. */
   readonly earlierDeltas: Uint8Array[] = [];
 
   async scan({ keys, store }: DatabaseScanContext): Promise<void> {
@@ -251,7 +245,6 @@ export interface MerkleTreeChange {
   readonly sums: MerkleSumArray;
   /** Whether all parts are equal to their records now. */
   readonly isFolded: boolean;
-  /** The ids of documents that are new. */
   readonly addedIds: EncodedBucketedIds;
   /** Whether no id is left in a delta now. */
   readonly areIdsFlushed: boolean;
@@ -263,7 +256,6 @@ export interface MerkleDeltaRange {
   readonly next: number;
 }
 
-/** The sums that one batch changes. */
 export class MerkleTreeBatchUpdate {
   readonly #tree: MerkleTree;
   readonly #digest: DigestFunction;

@@ -13,7 +13,6 @@ import { type DatabaseScanContext, decodeWinnerWithConflicts, decodeWinningRevis
 /** Stands for a head that the disk lost. */
 const unknownHead = { winner: '' as Revision, deleted: false };
 
-/** The fields of a query that select a range of ids. */
 type IdRange = Pick<AllDocumentsQuery, 'startKey' | 'endKey' | 'inclusiveEnd' | 'descending'>;
 
 export async function* readAllDocuments(
@@ -83,10 +82,7 @@ export function readAllDocsRowsByIds(
   });
 }
 
-/**
- * The keys between two ids, as CouchDB counts: `startKey` is where reading starts, so it is the higher one in a
- * descending query.
- */
+/** As in CouchDB, `startKey` is where reading starts, so it is the higher id in a descending query. */
 export function documentIdKeyRange(keys: DatabaseKeyBuilder, kind: 0x68 | 0x6c, query: IdRange): StoreKeyRange {
   const all = keys.range(kind);
   const descending = query.descending === true;

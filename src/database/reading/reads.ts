@@ -50,7 +50,6 @@ const keptHeadBytesMax = 65_536;
 /** The empty content of a derived tombstone. It only ends a merged branch for clients that know trees. */
 const DERIVED: RevisionBodyRecord = { attachments: [], body: new TextEncoder().encode('{}') };
 
-/** The sources for reading single documents. */
 export interface DocumentReadContext {
   readonly store: Pick<KeyValueStore, 'get'>;
   readonly keys: DatabaseKeyBuilder;
@@ -207,7 +206,6 @@ export function fieldVersionsOfRevision(
     : undefined;
 }
 
-/** See old-branches.ts. */
 export function branchCutoffGenerationOf(context: DocumentReadContext, graph: RevisionGraph): number {
   const limit = context.branchesLimit?.();
   return limit === undefined ? 0 : oldBranchCutoffGeneration(graph, limit);

@@ -1,7 +1,4 @@
-/**
- * Reads the revision graph of one document with parents, authors and times, for the HTTP endpoint that shows its
- * history.
- */
+/** Reads a document's revision graph with parents, authors and times, for the HTTP endpoint that shows its history. */
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { isLeafRevision, type RevisionNode } from '../../document/graph/revision-graph.ts';

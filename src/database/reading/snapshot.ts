@@ -1,6 +1,5 @@
 /**
- * Reads a consistent snapshot of a database for the backup endpoint: each leaf revision with its history, and the local
- * documents.
+ * Reads a consistent snapshot of a database for the backup endpoint: every leaf revision with its history.
  *
  * The call takes a snapshot of the heads. Snapshots of several databases show one moment when they are taken in one
  * tick of the event loop. The bodies are read later. That is safe because revisions never change, and because

@@ -95,7 +95,6 @@ interface RecountContext {
   readonly digest: DigestFunction;
   /** The keys of all values that are known to be lost. */
   readonly lostKeys: readonly Uint8Array[];
-  /** Called with the ids of documents, some at a time. */
   readonly onIds?: (ids: readonly string[]) => Promise<void>;
 }
 

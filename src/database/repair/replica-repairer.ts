@@ -60,11 +60,9 @@ export interface DamagedDocument {
 
 export interface DamageScanResult {
   readonly documents: readonly DamagedDocument[];
-  /** The ids of lost local documents. */
   readonly locals: readonly string[];
 }
 
-/** Copies of documents from other replicas. */
 export interface PeerDocumentCopies {
   /** The revisions of each document. The contents of their attachments are stored here already. */
   readonly revisions: ReadonlyMap<string, readonly ReplicatedRevision[]>;
@@ -145,7 +143,6 @@ export class ReplicaRepairer {
     this.#database = database;
   }
 
-  /** The damaged documents, for batches. */
   get lost(): ReadonlyMap<string, DamagedDocumentState> {
     return this.#lost;
   }

@@ -27,7 +27,6 @@ const PIN_MS = 3_600_000;
  * entry that names it may still arrive, however old the content is, and entries may be applied with pauses between them.
  */
 const UNNAMED_MS = PIN_MS;
-/** The number of chunks of one upload that are being written at the same time. */
 const COMMITS_IN_FLIGHT_MAX = 4;
 /** A sender may cut a content into single bytes, each of which takes hundreds of bytes of memory until they are joined. */
 const PIECES_MAX = 1_000;
@@ -145,7 +144,6 @@ export class AttachmentBlobStore {
     this.#lost = blobs;
   }
 
-  /** The blobs to which these chunk sets belong. */
   async ownersOf(chunkSets: ReadonlySet<string>): Promise<ReadonlyMap<string, string>> {
     const { keys, store } = this.#context;
     const owners = new Map<string, string>();
@@ -256,7 +254,6 @@ export class AttachmentBlobStore {
     }
   }
 
-  /** Whether a content that has no name now may be deleted. */
   #mayDelete(content: string, before: ReadonlyMap<string, number>): boolean {
     if (this.#context.isLogged !== true) return true;
     const now = this.#context.clock.monotonic();

@@ -1,8 +1,7 @@
 /**
- * Keeps compaction and deletion away from the records of a database while a long reader, such as a backup, needs them.
- * The node's catalog (databases.ts) has one for all databases. A hold belongs to the number under which the records are
- * stored. So it lasts when a strategy switch gives the records to a successor, and when their database is replaced or
- * deleted.
+ * Keeps compaction and deletion away from the records of a database while a backup or another long reader needs them.
+ * The node's catalog (databases.ts) has one. A hold belongs to the number under which the records are stored. So it
+ * lasts when a strategy switch gives the records to a successor, and when their database is replaced or deleted.
  */
 
 export class CompactionHolds {

@@ -48,7 +48,6 @@ export function isCompactionDue(counters: DatabaseCounters): boolean {
 
 type CompactedRecord = Pick<DatabaseSettings, 'compactions'>;
 
-/** Whether a requested compaction has not been completed on this replica. */
 export function isRequestedCompactionPending(
   { keys, store }: DatabaseScanContext,
   { compactions }: CompactedRecord,
@@ -154,10 +153,7 @@ async function compactDocuments(context: CompactionContext, ids: ReadonlySet<str
   );
 }
 
-/**
- * Deletes the field versions of old revisions and of those that have left their graph, and all field versions under a
- * rule that needs none.
- */
+/** Deletes the field versions of old and removed revisions, and all of them under a rule that needs none. */
 async function forgetStrayFieldVersions({ keys, stopped, store, writer }: CompactionContext): Promise<void> {
   const forget = (batch: WriteBatch, { key }: StoreEntry) => {
     const { id, revision } = parseRevisionKey(key) as { readonly id: string; readonly revision: Revision };
@@ -173,10 +169,7 @@ async function forgetStrayFieldVersions({ keys, stopped, store, writer }: Compac
   }
 }
 
-/**
- * Removes ids of deleted documents from the Merkle tree. It keeps the ids of committed documents; a document that a
- * batch adds brings its own id.
- */
+/** Removes the ids that no committed document has from the Merkle tree. A batch that adds a document brings its id. */
 async function forgetStrayIds(context: CompactionContext): Promise<void> {
   const { keys, writer } = context;
   const strays = await writer.submit((batch) => batch.leaderless?.resetStrayCount() ?? 0);

@@ -115,7 +115,6 @@ export function decodeDocumentHeadSummary(record: Uint8Array): DocumentHeadSumma
   };
 }
 
-/** The number of nodes in the graph of a head. */
 export function decodeRevisionCount(record: Uint8Array): number {
   const bytes = asBuffer(record);
   return countEncodedRevisions(bytes, headStamp(bytes).graphStart);
@@ -203,7 +202,6 @@ export function decodeChangesFeedRecord(record: Uint8Array): ChangesFeedRecord {
 
 const EMPTY = new Uint8Array(0);
 
-/** A head's stamp, and where its graph begins. */
 function headStamp(bytes: Buffer): { readonly stamp: HlcStamp | undefined; readonly graphStart: number } {
   const at = HEAD_FIXED_BYTES + bytes[8]!;
   if ((bytes[1]! & STAMPED) === 0) return { stamp: undefined, graphStart: at };

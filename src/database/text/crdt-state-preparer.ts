@@ -1,8 +1,7 @@
 /**
- * Computes the Yjs CRDT state that is stored with an edit of a shared text (document/text/shared-text.ts), for
- * write-admission.ts and edited-revision.ts. That can take seconds, and a write batch cannot wait. So a batch does only
- * a little of it. It sends the other edits back like writes that must be validated again, and they return with their
- * states:
+ * Computes the Yjs CRDT state that is stored with an edit of a shared text (document/text/shared-text.ts), for the
+ * write path of a database. That can take seconds, and a write batch cannot wait. So a batch does only a little of it.
+ * It sends the other edits back like writes that must be validated again, and they return with their states:
  *
  *     edit ──► batch: too much ──► a thread makes the state ──► batch: written
  */

@@ -91,7 +91,6 @@ export interface LiveDocumentLoadResult {
   readonly visibleLeaves: readonly Revision[];
 }
 
-/** Turns what is stored into further edits of the live document. */
 export function computeEditsFromStorage(input: LiveDocumentLoadInput): LiveDocumentLoadResult | MergeNeedsAncestors {
   try {
     return new StoredEditsReader(input).edits();
@@ -283,7 +282,6 @@ interface NewVersion {
   readonly names: ReadonlyMap<number, string>;
 }
 
-/** The edits that add a version to the history. */
 export function computeHistoryVersionEdits({ by, client, names, liveState, timeMs }: NewVersion): SplitYjsUpdate {
   return editsOf(openYjsDoc(liveState), (doc) => {
     doc.clientID = client;
@@ -300,7 +298,6 @@ function editsOf(doc: Doc, change: (doc: Doc) => void): SplitYjsUpdate {
   return steps;
 }
 
-/** Whether the state in a body has every edit of the live document. */
 export function bodyIncludesLiveEdits({
   body,
   liveState,

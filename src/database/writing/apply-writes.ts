@@ -379,10 +379,7 @@ function restoreBody(batch: WriteBatch, head: DocumentHead, arrival: ReplicatedR
   return true;
 }
 
-/**
- * Records new facts about a known revision: unknown parents of a merge, the ancestry of a merged branch, an earlier
- * stamp, or field versions.
- */
+/** Adds what is new about a known revision: merge parents, a merged branch's ancestry, a stamp, field versions. */
 function completeKnown(
   batch: WriteBatch,
   head: DocumentHead,

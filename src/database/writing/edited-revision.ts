@@ -39,7 +39,6 @@ interface EditWithBase {
 
 export interface DocumentEditSettings {
   readonly digest: DigestFunction;
-  /** See DatabaseSettings. */
   readonly mergesText?: boolean | undefined;
   readonly resolver?: string | undefined;
 }

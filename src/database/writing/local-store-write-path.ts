@@ -28,7 +28,6 @@ import type { WriteBatch } from './write-batch.ts';
 import { processInWriteBatches, writeCostWeights } from './write-batch-cost.ts';
 import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from './write-path.ts';
 
-/** The parts of the database that writes within a batch need. */
 export interface BatchStorageContext extends DatabaseStorage {
   readonly settings: () => WriteApplySettings & DatabaseSettings;
 }

@@ -1,7 +1,6 @@
 /**
- * Tries a multi-document transaction in a write batch, for the leader of a single-leader database
- * (raft-log-write-path.ts). It reads the facts by which replication/transaction.ts decides between commit, conflict and
- * retry, and applies the edits.
+ * Tries a multi-document transaction in a write batch, for the leader of a single-leader database. It reads the facts
+ * by which replication/transaction.ts decides between commit and conflict, and applies the edits.
  */
 
 import { generationOf, type Revision } from '../../document/graph/revision.ts';

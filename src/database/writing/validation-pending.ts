@@ -1,7 +1,6 @@
 /**
- * The internal outcome of a write that cannot be stored yet: `validate_doc_update` must check it first, or again, or
- * its text needs a CRDT state. A write batch returns it, and write-validator.ts then repeats the write, so clients
- * never see it.
+ * The internal outcome of a write that must first pass `validate_doc_update`, or whose text needs its CRDT state. A
+ * write batch returns it, and write-validator.ts then repeats the write, so clients never see it.
  */
 
 import { failure } from '../../errors/errors.ts';

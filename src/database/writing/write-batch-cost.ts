@@ -35,7 +35,6 @@ export const writeCostWeights = {
   comparedRevision: 1 / 2,
 } as const;
 
-/** The cost of reading or writing one revision. */
 export function costOfContent(content: DocumentEdit | RevisionBodyRecord | undefined): number {
   const { attachment, byte, document } = writeCostWeights;
   return content === undefined ? 0 : document + content.attachments.length * attachment + content.body.length * byte;

@@ -1,7 +1,6 @@
 /**
  * `WriteBatch`: the uncommitted changes of several writes to one database, which become one atomic commit of the
- * key-value store. batch-writer.ts begins and commits it, and the code that applies writes reads and changes documents
- * through it.
+ * key-value store. batch-writer.ts begins and commits it, and apply-writes.ts changes documents through it.
  *
  * Writes are checked one after the other against the committed state plus the changes that the batch already has. So
  * two edits of one document in one batch see each other. Only at the end do the changed documents get their sequences
@@ -108,7 +107,6 @@ export interface FinishedWriteBatch {
   readonly sums?: LeaderlessBatchResult['sums'] | undefined;
   /** Ids of documents whose conflicts the batch has left to the background resolver. */
   readonly putOff?: ReadonlySet<string> | undefined;
-  /** Whether a document has got an entry in one of the lists of conflict-list.ts. */
   readonly hasListedConflict?: boolean | undefined;
 }
 
@@ -117,7 +115,6 @@ export interface WriteBatchContext extends Pick<DatabaseContext, 'digest' | 'key
   readonly bucketCount: (bucket: number) => number;
   /** See AttachmentBlobStore.willBeNamed. */
   readonly willNameBlob: (blob: string) => boolean;
-  /** Present in batches of leaderless databases. */
   readonly leaderless?: LeaderlessWriteBatch | undefined;
   /** The node and the clock for new stamps. Absent in a database that makes none. */
   readonly stamping?: { readonly node: string; readonly nowMs: () => number } | undefined;
@@ -267,7 +264,6 @@ export class WriteBatch {
       this.#seen = laterHlcTime(this.#seen ?? earliestHlcTime, { ms: stamp.ms, counter: stamp.counter });
   }
 
-  /** Whether the disk lost a part of the document. */
   isDamaged(id: string): boolean {
     return this.#context.lost?.has(id) === true;
   }
@@ -397,10 +393,7 @@ export class WriteBatch {
     if (head !== undefined && !this.#heads.has(id)) this.add(this.#changeOf(head));
   }
 
-  /**
-   * Restores the document's entry in the list of conflicts, if it is in conflict. A document that the batch changes
-   * gets its entry at the end.
-   */
+  /** Restores the entry in the list of conflicts, unless the batch changes the document and so lists it at the end. */
   restoreConflictEntry(id: string): void {
     const head = this.head(id);
     if (head === undefined || this.#heads.has(id)) return;
@@ -418,7 +411,6 @@ export class WriteBatch {
     this.#bytes += operation.key.length + (operation.kind === 'put' ? operation.value.length : 0);
   }
 
-  /** The operation that this batch has already added for a key. */
   added(key: Uint8Array): StoreOperation | undefined {
     return this.#added.get(storeKeyToString(key));
   }

@@ -41,7 +41,6 @@ interface OpenedIndex {
   readonly mapper: IndexRowMapper;
   /** Users' reduce functions, by the name of their reductions. */
   readonly reducers: Map<string, CompiledSandboxFunction>;
-  /** The batch that is being taken. */
   batchJob?: IndexBatchJob | undefined;
 }
 

@@ -1,6 +1,4 @@
-/**
- * Turns documents into index rows for index-batch-job.ts: by a view's map function, or by the fields of a Mango index.
- */
+/** Turns documents into index rows for index-batch-job.ts, by a view's map function or a Mango index's fields. */
 
 import { parseFieldPath, valueAtFieldPath } from '../../document/json/field-paths.ts';
 import { SandboxFault } from '../../functions/sandbox.ts';

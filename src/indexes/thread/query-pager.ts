@@ -27,7 +27,6 @@ export class IndexQueryPager {
   /** A query may still have a cursor of an earlier thread, which must not name another query's rows. */
   #lastCursor = randomInt(2 ** 47);
 
-  /** Whether a query is still reading this index. */
   isReading(index: number): boolean {
     return [...this.#cursors.values()].some((cursor) => cursor.index === index);
   }

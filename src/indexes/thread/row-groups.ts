@@ -20,7 +20,6 @@ export interface KeyGroupReduction {
   readonly value: unknown;
 }
 
-/** A group whose rows are being read. */
 interface OpenGroup {
   readonly key: unknown;
   readonly range: IndexRowKeyRange;

@@ -40,7 +40,6 @@ export class IndexKeyLayout {
     return Buffer.concat([this.#documents, Buffer.from(id)]);
   }
 
-  /** The stored key for each row of one document. */
   ofRows(id: string, rows: readonly { readonly key: unknown }[]): Buffer[] {
     const idPart = escapedId(id);
     return rows.map(({ key }, at) =>
@@ -60,7 +59,6 @@ export class IndexKeyLayout {
     return bytes;
   }
 
-  /** Undoes {@link packKeys}. */
   *unpackKeys(bytes: Buffer | undefined): Iterable<Buffer> {
     for (let at = 0; bytes !== undefined && at < bytes.length; at += 4 + bytes.readUInt32BE(at))
       yield Buffer.concat([this.rows.from, bytes.subarray(at + 4, at + 4 + bytes.readUInt32BE(at))]);

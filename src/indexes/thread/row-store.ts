@@ -209,7 +209,6 @@ export class IndexRowStore<Header> {
     return { from: range.to, to: range.to };
   }
 
-  /** Number of rows in a range. */
   async count(range: IndexRowKeyRange): Promise<number> {
     await this.refresh(undefined);
     const spans = this.#spans;
@@ -287,7 +286,6 @@ export class IndexRowStore<Header> {
     return refreshed.every(isFresh);
   }
 
-  /** Removes all entries, as if the index were new. */
   async clear(): Promise<void> {
     await this.#level.clear(indexKeyRange(this.#number));
     this.#header = undefined;
