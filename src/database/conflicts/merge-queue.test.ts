@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events';
 import { afterEach, expect, it, vi } from 'vitest';
 import {
   documentEdit,
@@ -7,7 +8,9 @@ import {
 } from '../../../test/support/memory-database.ts';
 import { limits } from '../../config/config.ts';
 import { attachCrdtState } from '../../document/text/shared-text.ts';
+import { failure } from '../../errors/errors.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
+import { FairThreadQueue } from '../../runtime/fair-thread-queue.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { ThreadEnded, WorkerThread } from '../../runtime/thread.ts';
@@ -78,6 +81,15 @@ it('does the jobs of a tenant that cannot wait in place, while the thread is bus
   });
   finish('done');
   expect(await slow).toBe('done');
+});
+
+it('leaves no listener on the signal of a job that the queue refuses', async () => {
+  vi.spyOn(FairThreadQueue.prototype, 'run').mockRejectedValue(failure('too_many_requests'));
+  const { signal } = new AbortController();
+  const read = () => ({ input: { ancestor: undefined, sides: [] }, weight: 100_000 });
+  const job = scheduleMergeJob({ tenant: 'user:a', name: 'formatConflictDifferences', read, signal });
+  await expect(job).rejects.toMatchObject({ code: 'too_many_requests' });
+  expect(getEventListeners(signal, 'abort')).toEqual([]);
 });
 
 it('keeps a conflict whose merge exceeds the budget, tells of it, and does not try again after an edit', async () => {

@@ -50,13 +50,15 @@ class Lane {
         if (isSent) this.#endThread();
         reject(signal.reason);
       };
+      const stopListening = () => signal.removeEventListener('abort', giveUp);
       signal.addEventListener('abort', giveUp);
       const send = () => {
         signal.throwIfAborted();
         isSent = true;
-        return this.#send(request).finally(() => signal.removeEventListener('abort', giveUp));
+        return this.#send(request).finally(stopListening);
       };
-      this.queue.run(request.tenant, send).then(resolve, reject);
+      // The queue may refuse the job without sending it.
+      this.queue.run(request.tenant, send).finally(stopListening).then(resolve, reject);
     });
   }
 
