@@ -265,11 +265,7 @@ export class Databases {
       const database = this.get(name);
       validateDatabaseName(newName);
       const { incarnation } = database;
-      const record: CatalogRecord = {
-        number: this.#numbers.get(name)!,
-        incarnation,
-        ...(replication && { replication }),
-      };
+      const record: CatalogRecord = { number: this.numberOf(name), incarnation, ...(replication && { replication }) };
       await this.#context.store.commit([{ kind: 'delete', key: catalogEntryKey(name) }, putRecord(newName, record)]);
       this.#forget(name);
       await database.retire();

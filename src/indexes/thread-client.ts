@@ -101,17 +101,14 @@ export class IndexThreadClient {
   ): AsyncIterable<readonly Item[]> {
     let page: IndexResultPage<Item> | undefined = await first();
     let { cursor } = page;
+    const isLimited = isCustomReduceFunction(reduce);
     try {
       for (;;) {
         yield page.items;
         if (cursor === undefined) return;
         // Frees the items that were sent before the next page arrives.
         page = undefined;
-        page = await this.ask<IndexResultPage<Item>>(
-          database,
-          { kind: 'next', cursor },
-          isCustomReduceFunction(reduce),
-        );
+        page = await this.ask<IndexResultPage<Item>>(database, { kind: 'next', cursor }, isLimited);
         ({ cursor } = page);
       }
     } catch (error) {

@@ -55,8 +55,6 @@ interface StorageQuotaHost {
   readonly database: Database;
   /** See DatabaseWritePath.whenCommitted. */
   readonly whenCommitted: (ids: readonly string[]) => Promise<void> | undefined;
-  /** Resolves when the compaction is over, or has to wait for a backup. */
-  readonly compact: () => Promise<void> | undefined;
 }
 
 interface LocalChange {
@@ -335,7 +333,7 @@ export class StorageQuota {
       const begun = clock.monotonic();
       this.#isChanged = false;
       this.#written = 0;
-      await this.#host.compact();
+      await this.#host.database.compactor.request();
       await store.reclaim(range);
       if (ofIndexes.reclaims) await this.#measureIndexes(ofIndexes);
       await this.#measure();

@@ -149,7 +149,6 @@ export class WriteAdmissionControl {
     this.#quota ??= new StorageQuota(this.#context, {
       database: this.#database,
       whenCommitted: (ids) => this.#writePath.whenCommitted?.(ids),
-      compact: () => this.#database.compactor.request(),
     });
     return this.#quota;
   }

@@ -37,11 +37,9 @@ export function diffConflictSides({ ancestor, sides }: ConflictSideContents): Co
   const compare = (partOf: (record: RevisionBodyRecord) => JsonObject) => {
     const first: FieldDifference[] = [];
     for (const difference of diffDocumentFields(ancestor === undefined ? {} : partOf(ancestor), sides.map(partOf))) {
-      if (first.length < differencesMax) first.push(difference);
-      else {
-        isCut = true;
-        break;
-      }
+      isCut ||= first.length === differencesMax;
+      if (first.length === differencesMax) break;
+      first.push(difference);
     }
     return first;
   };

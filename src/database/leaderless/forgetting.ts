@@ -16,6 +16,7 @@ import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { earliestHlcTime } from '../../document/hlc-stamp.ts';
 import { assert } from '../../errors/errors.ts';
 import { mergeGraveGraphs, reconcileWithRemoteGrave, trimGraphForGrave } from '../../leaderless/core/graves.ts';
+import { readResolvableLeaf } from '../conflicts/conflict-sides.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import { deleteRemovedRevisionBodies, storeWinnerInHead } from '../writing/store-revision.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
@@ -98,18 +99,12 @@ function bury(batch: WriteBatch, head: DocumentHead, grave: RevisionGraph): void
   batch.setHead(head.id, undefined);
 }
 
-function quarantineLeaf(batch: WriteBatch, head: DocumentHead, { deleted, parents, revision }: RevisionNode): boolean {
+function quarantineLeaf(batch: WriteBatch, head: DocumentHead, leaf: RevisionNode): boolean {
   const leaderless = leaderlessOf(batch);
-  const record = revision === head.winner ? head : batch.body(head.id, revision);
-  assert(record !== undefined, 'every leaf has a body');
-  const { attachments, body, stamp } = record;
+  const { parents, revision } = leaf;
   return leaderless.quarantine.add({
     id: head.id,
-    revision,
-    deleted,
-    attachments,
-    body,
-    stamp,
+    ...readResolvableLeaf(batch, head, leaf),
     marks: batch.keepsFieldVersions ? batch.fieldVersionsOf(head.id, revision) : undefined,
     ...(parents.length > 1 && { parents }),
     path: revisionPathOf(head.graph, revision),

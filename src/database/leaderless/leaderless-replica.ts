@@ -41,7 +41,8 @@ const documentsPerTask = 250;
 
 export class LeaderlessReplicaState {
   readonly tree: MerkleTree;
-  readonly #context: DatabaseContext;
+  /** Reads the committed state; for full-revisions.ts and overlay-reads.ts. */
+  readonly committed: DatabaseContext;
   readonly #database: Database;
   readonly #batchContext: LeaderlessBatchContext;
 
@@ -51,16 +52,11 @@ export class LeaderlessReplicaState {
     tree: MerkleTree,
     database: Database,
   ) {
-    this.#context = context;
+    this.committed = context;
     this.#database = database;
     this.tree = tree;
     const { clock, digest, keys, node, store } = context;
     this.#batchContext = { store, keys, digest, tree, node, resolver, nowMs: () => clock.now() };
-  }
-
-  /** Reads the committed state; for full-revisions.ts and overlay-reads.ts. */
-  get committed(): DocumentReadContext {
-    return this.#context;
   }
 
   /** Whether the Merkle tree is still being built, because the database had another strategy. */
@@ -75,14 +71,14 @@ export class LeaderlessReplicaState {
   /** The graph of a forgotten document. */
   grave(id: string): RevisionGraph | undefined {
     if (this.counts().graves === 0) return undefined;
-    const { digest, keys, store } = this.#context;
+    const { digest, keys, store } = this.committed;
     const record = store.get(keys.grave(hashDocumentId(id, digest)));
     return record && decodeGraveRecord(record);
   }
 
   /** The `since` of the last call of {@link noteWhole} on this disk; undefined when there was none. */
   wholeSince(): string | undefined {
-    const { keys, store } = this.#context;
+    const { keys, store } = this.committed;
     const marker = readUnlessDamaged(() => store.get(keys.single(databaseKeyKinds.caughtUp)));
     return marker && decoder.decode(marker);
   }
@@ -92,7 +88,7 @@ export class LeaderlessReplicaState {
    * an empty text for a lost disk, otherwise the time at which it became an owner. Resolves once that is durable.
    */
   noteWhole(since: string): Promise<void> {
-    const key = this.#context.keys.single(databaseKeyKinds.caughtUp);
+    const key = this.committed.keys.single(databaseKeyKinds.caughtUp);
     return this.#database.submit((batch) => batch.add({ kind: 'put', key, value: encoder.encode(since) }));
   }
 
@@ -101,7 +97,7 @@ export class LeaderlessReplicaState {
   }
 
   tombstones(query: TombstoneScanQuery): Promise<TombstoneScanResult> {
-    return scanTombstones(this.#context, query);
+    return scanTombstones(this.committed, query);
   }
 
   /**
@@ -129,11 +125,11 @@ export class LeaderlessReplicaState {
 
   /** Revisions in quarantine, in the order of ids and revisions; after `start` if it is given. */
   quarantine(limit: number, start?: QuarantinedRevisionKey): Promise<QuarantinedRevision[]> {
-    return listQuarantinedRevisions(this.#context, limit, start);
+    return listQuarantinedRevisions(this.committed, limit, start);
   }
 
   quarantined({ id, revision }: QuarantinedRevisionKey): QuarantinedRevision | undefined {
-    const { keys, store } = this.#context;
+    const { keys, store } = this.committed;
     const key = keys.quarantined(id, revision);
     const record = store.get(key);
     return record && decodeQuarantinedRevision(key, record);

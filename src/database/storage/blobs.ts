@@ -103,7 +103,9 @@ export class AttachmentBlobStore {
     this.#uploads.add(chunkSet);
     const content = new IncomingBlob(new Upload(this.#context, chunkSet, bytesMax), {
       quota,
-      throwIfRetired: () => this.#mustBeOpen(),
+      throwIfRetired: () => {
+        if (this.#refusal !== undefined) throw this.#refusal;
+      },
       finish: (uploaded) => this.#finishExclusively(uploaded),
       release: () => {
         this.#uploadEnded(chunkSet);
@@ -112,10 +114,6 @@ export class AttachmentBlobStore {
     });
     this.#storing.add(content.closed);
     return content;
-  }
-
-  #mustBeOpen(): void {
-    if (this.#refusal !== undefined) throw this.#refusal;
   }
 
   /** Ends uploads. Resolves when none is left, so that nothing is written after the whole database has been swept. */

@@ -463,7 +463,10 @@ export class WriteBatch {
       operations.push(text === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: Buffer.from(text) });
     }
     for (const [id, head] of this.#heads) this.#finishHead(id, head, counterUpdater, operations);
-    for (const id of this.#rewritten) this.#finishRewritten(id, operations);
+    for (const id of this.#rewritten) {
+      const head = this.#heads.has(id) ? undefined : this.#committed.get(id);
+      if (head !== undefined) operations.push(putDocumentHeadOperation(keys.ofText(databaseKeyKinds.head, id), head));
+    }
     this.#recordRemovedDocuments(operations);
     if (this.#logChapters !== undefined) operations.push(this.#logChapters.operation(this.#context));
     const leaderless = this.leaderless?.finish(operations);
@@ -534,13 +537,6 @@ export class WriteBatch {
     const before = readRemovedDocumentsRecord(this.#context);
     const key = this.#context.keys.single(databaseKeyKinds.vanished);
     operations.push({ kind: 'put', key, value: appendRemovedDocuments(before, documents) });
-  }
-
-  #finishRewritten(id: string, operations: StoreOperation[]): void {
-    const head = this.#committed.get(id);
-    if (head === undefined || this.#heads.has(id)) return;
-    const key = this.#context.keys.ofText(databaseKeyKinds.head, id);
-    operations.push(putDocumentHeadOperation(key, head));
   }
 
   #finishHead(
