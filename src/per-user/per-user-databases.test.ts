@@ -7,7 +7,7 @@ function warningsWith(options: Record<string, string>): unknown[] {
     byOption: new Map(Object.entries(options)),
     written: { sections: () => new Map() },
     databases: { has: () => false },
-    inbox: { answer: () => {} },
+    inbox: { handleRequest: () => {} },
     log: { warn },
   };
   const userDatabases = new PerUserDatabases(context as unknown as PerUserDatabasesContext);

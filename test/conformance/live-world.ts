@@ -1,4 +1,4 @@
-/** A node with live editing and the database `liveDocuments`, and editors for it. */
+/** A node with live editing and the database `pages`, and editors for it. */
 
 import { expect } from 'vitest';
 import {
