@@ -5,6 +5,7 @@ import { unusedExceptions } from './tidy/clock-rules.ts';
 import { findViolations, rules } from './tidy/find-violations.ts';
 import { unusedPermissions, upwardPermissions } from './tidy/import-rules.ts';
 import { parseSource, type SourceText } from './tidy/source-file.ts';
+import { namesExportedTwice } from './tidy/word-rules.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
@@ -56,6 +57,12 @@ describe('tidy', () => {
       'src/store/gone.ts: setInterval',
     ]);
     expect(unusedExceptions(tree)).toEqual([]);
+  });
+
+  it('exports each name of the product from one file', () => {
+    const twins = ['src/a.ts', 'src/b.ts'].map((path) => parseSource({ path, text: 'export interface Step {}' }));
+    expect(namesExportedTwice(twins)).toEqual(['Step: src/a.ts, src/b.ts']);
+    expect(namesExportedTwice(tree)).toEqual([]);
   });
 
   describe('the table of layers', () => {

@@ -15,6 +15,7 @@ import { documentedNode } from './node-rules.ts';
 import { checkedMessages } from './peer-rules.ts';
 import type { Rule } from './rule.ts';
 import type { SourceFile } from './source-file.ts';
+import { firstComment, termsOfTheField } from './word-rules.ts';
 
 export const rules: readonly Rule[] = [
   importDirection,
@@ -32,6 +33,8 @@ export const rules: readonly Rule[] = [
   namedExports,
   noBarrels,
   glossaryWords,
+  termsOfTheField,
+  firstComment,
   finishedComments,
   noDeadCode,
   parsesAtAll,

@@ -16,7 +16,7 @@ const glossary: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** `rowsPerMaster` → `['rows', 'per', 'master']`. */
-function wordsOf(identifier: string): string[] {
+export function wordsOf(identifier: string): string[] {
   return identifier.split(/_|\$|(?<=[a-z0-9])(?=[A-Z])/).map((word) => word.toLowerCase());
 }
 
