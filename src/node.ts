@@ -141,12 +141,12 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
 
   // The disk and the network.
   const certificates = parts.add(await TlsCertificates.open(settings.tls, ports));
-  const trust = () => ({ ...certificates.trust(), ...(machine.network && { agent: machine.network.agent }) });
-  const tokens = createJwtVerifier(settings, ports, certificates.trust);
+  const tlsOptions = () => ({ ...certificates.tlsOptions(), ...(machine.network && { agent: machine.network.agent }) });
+  const tokens = createJwtVerifier(settings, ports, certificates.tlsOptions);
   if (tokens !== undefined) parts.add(tokens);
   const store = parts.add(await machine.openStore(settings, log));
-  const identity = await establishNodeIdentity(settings, { ...ports, store }, trust);
-  const network = await openPeerNetwork(settings, identity, trust, ports);
+  const identity = await establishNodeIdentity(settings, { ...ports, store }, tlsOptions);
+  const network = await openPeerNetwork(settings, identity, tlsOptions, ports);
   const { addresses, inbox, transport } = network;
   parts.add(inbox);
   const functions = parts.add(new DesignFunctionDispatcher());
@@ -247,7 +247,12 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
     }),
   );
   const owners = parts.add(
-    new ReplicaOwnerReconciler({ ...base, cluster, leaderless, isHeard: () => copyProgress.haveAllMembersApplied() }),
+    new ReplicaOwnerReconciler({
+      ...base,
+      cluster,
+      leaderless,
+      isAppliedEverywhere: () => copyProgress.haveAllMembersApplied(),
+    }),
   );
   parts.add(
     new DocumentRepairTask({

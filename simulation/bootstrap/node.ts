@@ -266,7 +266,7 @@ export class BootstrapNode {
       sinceStartMs: this.sinceStartMs,
       isCatalogCurrent: this.#isCatalogCurrent,
       knowsLeader: cluster.hasLeader(this.machine),
-      knowsPlace: true,
+      knowsJoinState: true,
       hasPulledDatabases: this.#disk.replicas.size > 0,
       isRegionCurrent: this.#isRegionCurrent(),
       sources: asks ? this.#others.map((other) => this.#sourceOf(other)) : undefined,
@@ -278,7 +278,7 @@ export class BootstrapNode {
     const { disk, name } = other;
     const isOfRegion = this.machine.region !== undefined && regionStatusOf(other).region === this.machine.region;
     if (!this.#context.cluster.reachedBy(this.machine).includes(other))
-      return { name, progress: 'silent', isWhole: false, mayHaveGroup: isOfRegion };
+      return { name, progress: 'silent', isReady: false, mayHaveGroup: isOfRegion };
     const goal =
       this.#goals.get(disk) ??
       [...disk.replicas.values()].map((each) => ({ ...each, documents: new Set(each.documents) }));
@@ -290,7 +290,7 @@ export class BootstrapNode {
     return {
       name,
       progress: isBehind ? 'behind' : 'copied',
-      isWhole: disk.stage === undefined,
+      isReady: disk.stage === undefined,
       mayHaveGroup,
     };
   }

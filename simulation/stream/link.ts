@@ -103,9 +103,9 @@ export class SimulatedStreamLink {
       const { isDiskFull } = this.target;
       const taken = isDiskFull ? random.sample(rows, rows.length >> 1) : rows;
       const written = this.target.commit(replica, taken);
-      const tally = { checked: rows.length, missing: written, written, passedOver: 0 };
+      const counts = { checked: rows.length, missing: written, written, passedOver: 0 };
       const hasFailed = isDiskFull && bug !== 'failed-write-counted';
-      this.#tell(hasFailed ? { kind: 'failed', task, reason: 'full disk' } : { kind: 'written', task, tally });
+      this.#tell(hasFailed ? { kind: 'failed', task, reason: 'full disk' } : { kind: 'written', task, counts });
     });
   }
 

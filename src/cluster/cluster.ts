@@ -67,7 +67,7 @@ export interface ClusterContext {
   readonly readLease: boolean;
   readonly peerHeaders: ClusterServices['peerHeaders'];
   /** Asks the node at that URL for its leader; see fetchLeaderKnownToPeer. Absent: no node can be asked. */
-  readonly askLeader?: (url: string) => Promise<string | null | undefined>;
+  readonly fetchLeader?: (url: string) => Promise<string | null | undefined>;
   /** Default: that of the limits. */
   readonly databasesMax?: number;
   /** Chooses the N nodes that will hold a new leaderless database. */
@@ -358,11 +358,11 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
   }
 
   async #pollVotersForLeader(voters: readonly string[]): Promise<ReadonlyMap<string, string | null>> {
-    const { addresses, askLeader } = this.#context;
+    const { addresses, fetchLeader } = this.#context;
     const responses = await Promise.all(
       voters.map(async (name) => {
         const url = addresses.urlOfPeer(name);
-        return [name, url === undefined ? undefined : await askLeader?.(url)] as const;
+        return [name, url === undefined ? undefined : await fetchLeader?.(url)] as const;
       }),
     );
     return new Map(responses.flatMap(([name, leader]) => (leader === undefined ? [] : [[name, leader]])));

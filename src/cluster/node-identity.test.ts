@@ -35,7 +35,7 @@ interface Options {
   readonly secret?: string;
   readonly join?: string;
   readonly copy?: 'new-cluster' | 'moved';
-  readonly askPeer?: (url: string) => Promise<string | undefined>;
+  readonly fetchClusterUuid?: (url: string) => Promise<string | undefined>;
 }
 
 async function open(name: keyof typeof urls, options: Options = {}) {
@@ -53,7 +53,7 @@ async function open(name: keyof typeof urls, options: Options = {}) {
       peers: others.map((node) => ({ name: node, url: urls[node] })),
     },
     directoryUuid: '01234567-89ab-cdef-0123-456789abcdef',
-    askPeer: options.askPeer ?? (async () => undefined),
+    fetchClusterUuid: options.fetchClusterUuid ?? (async () => undefined),
   });
   return { ...identity, dataDirectory };
 }
@@ -87,14 +87,14 @@ describe('the uuid of a cluster', () => {
     const before = await open('n1', { nodes: three });
     const after = await open('n1', { nodes: [...three, 'n4'], dataDirectory: before.dataDirectory });
     expect(after.clusterUuid).toBe(before.clusterUuid);
-    const askPeer = async (url: string) => (url === urls.n2 ? before.clusterUuid : undefined);
-    expect((await open('n4', { nodes: [...three, 'n4'], askPeer })).clusterUuid).toBe(before.clusterUuid);
+    const fetchClusterUuid = async (url: string) => (url === urls.n2 ? before.clusterUuid : undefined);
+    expect((await open('n4', { nodes: [...three, 'n4'], fetchClusterUuid })).clusterUuid).toBe(before.clusterUuid);
   });
 
   test('is not taken from a peer that shows something else', async () => {
     const derived = (await open('n1', { nodes: three })).clusterUuid;
-    const askPeer = async () => '<html>';
-    expect((await open('n1', { nodes: three, askPeer })).clusterUuid).toBe(derived);
+    const fetchClusterUuid = async () => '<html>';
+    expect((await open('n1', { nodes: three, fetchClusterUuid })).clusterUuid).toBe(derived);
   });
 
   test('is fixed by the name of the cluster, or by the uuid itself', async () => {
@@ -152,7 +152,7 @@ describe('node.json', () => {
 
 test('a node that is busy is asked again by one that was told to join it', async () => {
   const answers = [undefined, undefined, 'a'.repeat(32)];
-  const { clusterUuid } = await open('n4', { join: urls.n1, askPeer: async () => answers.shift() });
+  const { clusterUuid } = await open('n4', { join: urls.n1, fetchClusterUuid: async () => answers.shift() });
   expect(clusterUuid).toBe('a'.repeat(32));
 });
 

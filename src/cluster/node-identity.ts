@@ -42,7 +42,7 @@ export interface NodeIdentityContext {
   /** A random uuid of the data directory: good enough for a cluster of one. */
   readonly directoryUuid: string;
   /** The cluster uuid that a peer shows; undefined when it does not answer in time. */
-  readonly askPeer: (url: string) => Promise<string | undefined>;
+  readonly fetchClusterUuid: (url: string) => Promise<string | undefined>;
 }
 
 interface StoredIdentity extends NodeIdentity {
@@ -147,11 +147,11 @@ export async function saveNewClusterIdentity(
   await writeIdentityFile(join(dataDirectory, 'node.json'), { node: name, clusterUuid, cookieSecret, separatedAt });
 }
 
-async function firstUuid({ settings, directoryUuid, askPeer }: NodeIdentityContext): Promise<string> {
+async function firstUuid({ settings, directoryUuid, fetchClusterUuid }: NodeIdentityContext): Promise<string> {
   const { name, peers, join, secret = '' } = settings;
-  if (join !== undefined) return uuidToJoin(join, await retryUntilPeerResponds(() => askPeer(join)));
+  if (join !== undefined) return uuidToJoin(join, await retryUntilPeerResponds(() => fetchClusterUuid(join)));
   if (peers.length === 0) return directoryUuid.replaceAll('-', '');
-  const responses = await Promise.all(peers.map(({ url }) => askPeer(url)));
+  const responses = await Promise.all(peers.map(({ url }) => fetchClusterUuid(url)));
   const known = responses.filter((response) => response !== undefined && uuidPattern.test(response)).sort()[0];
   return known ?? deriveUuid([name, ...peers.map((peer) => peer.name)].sort().join(' '), secret);
 }

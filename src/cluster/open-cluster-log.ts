@@ -27,7 +27,7 @@ export interface OpenClusterLogOptions extends ReplicatedLogContext {
   /** Whether the leader answers linearizable reads by a lease. */
   readonly readLease: boolean;
   /** See {@link RaftGroupOptions.fetchMembership}. Asks the node at that URL. */
-  readonly askMembership: (url: string) => Promise<CommittedMembership | undefined>;
+  readonly fetchMembership: (url: string) => Promise<CommittedMembership | undefined>;
   readonly region?: () => string | undefined;
   readonly keepsDropped?: CatalogStateMachineContext['keepsDropped'];
   readonly isUpgraded?: SystemDatabaseCreatorContext['isUpgraded'];
@@ -76,7 +76,7 @@ export async function openClusterLog(
     urlOf: (name) => addresses.urlOf(name),
     fetchMembership: async (peer) => {
       const url = addresses.urlOfPeer(peer);
-      return url === undefined ? undefined : options.askMembership(url);
+      return url === undefined ? undefined : options.fetchMembership(url);
     },
     stateMachine: catalog,
     planInstall: (arrival) => planClusterSnapshotInstall(held, arrival),

@@ -27,7 +27,7 @@ const leaderShape = json.object({ node: json.string, leader: maybeText });
 
 export interface PeerHttpRequestContext {
   readonly clock: Clock;
-  readonly trust: TlsConnectOptionsSource;
+  readonly tlsOptions: TlsConnectOptionsSource;
 }
 
 /** Asks several times, because a busy node may answer the next time. If no process listens, all attempts fail at once. */
@@ -91,14 +91,14 @@ export async function fetchLeaderKnownToPeer(
 function fetchJson<Result>(
   url: string,
   headers: Readonly<Record<string, string>>,
-  { clock, trust }: PeerHttpRequestContext,
+  { clock, tlsOptions }: PeerHttpRequestContext,
   shape: JsonShape<Result>,
 ): Promise<Result | undefined> {
   return new Promise((resolve) => {
     const send = url.startsWith('https:') ? httpsRequest : httpRequest;
     const request = send(url, {
       agent: false,
-      ...trust(),
+      ...tlsOptions(),
       headers: { ...headers, accept: 'application/json' },
       lookup: sharedDnsLookup,
     });

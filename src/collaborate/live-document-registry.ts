@@ -178,7 +178,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
   metrics(): LiveEditingMetrics {
     const liveDocuments = this.#all();
     return {
-      pages: liveDocuments.length,
+      liveDocuments: liveDocuments.length,
       failing: liveDocuments.filter(({ isFailing }) => isFailing).length,
       editors: liveDocuments.reduce((sum, { editors }) => sum + editors.size, 0),
     };

@@ -25,7 +25,7 @@ const graceMs = 250;
 interface Closing {
   /** The index of the `close` in the cluster's log. */
   readonly index: number;
-  stage: 'closed' | 'shut' | 'sealed';
+  stage: 'closed' | 'shut' | 'frozen';
   readonly ended: Promise<true>;
   readonly end: () => void;
 }
@@ -68,7 +68,7 @@ export class StrategySwitchWriteGate {
   }
 
   get isFrozen(): boolean {
-    return this.#closing?.stage === 'sealed';
+    return this.#closing?.stage === 'frozen';
   }
 
   /** Follows the cluster's log. @param index of the `close` in force; undefined: there is none */
@@ -93,7 +93,7 @@ export class StrategySwitchWriteGate {
   }
 
   freeze(): void {
-    if (this.#closing !== undefined) this.#closing.stage = 'sealed';
+    if (this.#closing !== undefined) this.#closing.stage = 'frozen';
   }
 
   /** Refuses the writes that wait, and all later ones. */

@@ -27,7 +27,7 @@ function designWith(source: string, id = '_design/v'): DesignDocumentText {
 
 async function validate(design: DesignDocumentText, ...documents: readonly object[]): Promise<readonly unknown[]> {
   const texts = documents.map((document) => JSON.stringify([document, null, {}, {}]));
-  const refusals = await functions.judge([design], texts, design.id);
+  const refusals = await functions.runValidation([design], texts, design.id);
   return refusals.map((refusal) => refusal && `${refusal.error}: ${refusal.reason}`);
 }
 
@@ -88,7 +88,7 @@ describe('A validation', () => {
       const limited = new DesignFunctionDispatcher({ ...defaultSandboxLimits, engineBytesMax: 50_000_000 });
       onTestFinished(() => limited.close());
       return async (id: string, document: object) =>
-        (await limited.judge([taking(id)], [JSON.stringify([document, null, {}, {}])], id))[0]?.reason;
+        (await limited.runValidation([taking(id)], [JSON.stringify([document, null, {}, {}])], id))[0]?.reason;
     }
 
     it('is stopped when its values together are too large', async () => {
@@ -122,7 +122,7 @@ describe('A validation', () => {
   it('shares its time with the other validations of the write', async () => {
     const slow = 'function () { for (var end = Date.now() + 300; Date.now() < end; ); }';
     const designs = [1, 2, 3, 4].map((n) => designWith(slow, `_design/${n}`));
-    const [refusal] = await functions.judge(designs, ['[{},null,{},{}]'], 'many');
+    const [refusal] = await functions.runValidation(designs, ['[{},null,{},{}]'], 'many');
     expect(refusal?.reason).toContain('0.5 seconds');
   });
 

@@ -103,7 +103,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
 
   // --- writes
 
-  readonly judge: ValidationFunctionRunner = (functions, texts, database, author) => {
+  readonly runValidation: ValidationFunctionRunner = (functions, texts, database, author) => {
     const user = author?.isAdmin === false ? `user:${author.name ?? ''}` : undefined;
     const scope = { tenant: `database:${database}`, user, designs: functions.map(toDesignSource) };
     const name = [database, ...functions.map(({ digest }) => digest)].join();
@@ -230,7 +230,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
     designs: readonly DesignDocumentSource[],
   ) {
     try {
-      const response = await thread.ask<Result>(threadRequest, designs, this.#timeoutMs);
+      const response = await thread.request<Result>(threadRequest, designs, this.#timeoutMs);
       if (response.tookMs > slowMs) this.#recordSlow(designs);
       return response;
     } catch (cause) {

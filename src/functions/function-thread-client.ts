@@ -27,7 +27,7 @@ export class DesignFunctionThreadClient {
   }
 
   /** @throws ThreadEnded */
-  async ask<Result>(
+  async request<Result>(
     request: DesignFunctionRequest,
     designs: readonly DesignDocumentSource[],
     timeMsMax: number,
@@ -35,7 +35,7 @@ export class DesignFunctionThreadClient {
     try {
       for (;;) {
         if (!this.#isWarm || !designs.every(({ digest }) => this.#loaded.has(digest))) await this.#load(designs);
-        const response = await this.#thread.ask<ThreadResponse<Result>>(request, timeMsMax);
+        const response = await this.#thread.request<ThreadResponse<Result>>(request, timeMsMax);
         if (response !== unknownDesignDocResponse) return response;
         this.#loaded.clear();
       }
@@ -51,7 +51,7 @@ export class DesignFunctionThreadClient {
   }
 
   async #load(designs: readonly DesignDocumentSource[]): Promise<void> {
-    await this.#thread.ask({ kind: 'load', designs });
+    await this.#thread.request({ kind: 'load', designs });
     this.#isWarm = true;
     if (this.#loaded.size > loadedMax) this.#loaded.clear();
     for (const { digest } of designs) this.#loaded.add(digest);

@@ -71,7 +71,7 @@ export function createHttpApp(services: NodeServices): HttpApp {
     onCut: (cut) => services.warn?.(cut, 'cut off clients that do not read their answers'),
   });
   const updates = new DatabaseUpdatesFeed(services.databases, random);
-  const forwarder = services.cluster && createRequestForwarder(clock, services.tls?.trust);
+  const forwarder = services.cluster && createRequestForwarder(clock, services.tls?.tlsOptions);
   const connections = new ConnectionDrainer(clock);
   const feeds: HttpServerState['feeds'] = new Map();
   const connectionLimiter: FairConnectionLimiter = new FairConnectionLimiter({

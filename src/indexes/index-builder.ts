@@ -140,7 +140,7 @@ export class IndexBuilder {
     const hasRemains = state.at === undefined && state.rowCount > 0;
     // A feed that starts at the beginning names each document once.
     const areNew = feed.from === 0 && (feed.isAnew || state.at === undefined);
-    if (feed.isAnew || hasRemains) send(() => this.#thread.ask(database, { kind: 'clear', index }));
+    if (feed.isAnew || hasRemains) send(() => this.#thread.request(database, { kind: 'clear', index }));
     let after = feed.from;
     const size = bytesMax === undefined ? undefined : { database: indexedReplicaIdentityOf(database).number, bytesMax };
     for await (const { documents, through } of batchesOf(feed, definition)) {
@@ -165,7 +165,7 @@ export class IndexBuilder {
     try {
       let request: IndexThreadRequest = { ...batch, blamed };
       for (; ; request = { kind: 'resume', index: batch.index }) {
-        const state = await this.#thread.ask<IndexBuildState | undefined>(database, request);
+        const state = await this.#thread.request<IndexBuildState | undefined>(database, request);
         if (state !== undefined) return state;
       }
     } catch (error) {
@@ -182,7 +182,7 @@ export class IndexBuilder {
     // Loading the thread may take long on a slow machine, so that time does not count for the function's limit.
     if (!this.#thread.isRunning) await this.#thread.begin();
     const request = { kind: 'open', database: indexedReplicaIdentityOf(database), definition } as const;
-    return this.#thread.ask<IndexBuildState>(database, request).catch((error: unknown) => {
+    return this.#thread.request<IndexBuildState>(database, request).catch((error: unknown) => {
       if (!isThreadEndedByRequest(error)) throw error;
       throw failure(
         'compilation_error',

@@ -112,7 +112,7 @@ describe('An index', () => {
 describe('After a long update', () => {
   it('an index reduces its rows before a query needs that', async () => {
     const { database, indexes } = await begin();
-    const asked = vi.spyOn(WorkerThread.prototype, 'ask');
+    const asked = vi.spyOn(WorkerThread.prototype, 'request');
     const reduce = { source: '_sum', library: {} };
     const isReducing = () =>
       asked.mock.calls.some(([request]) => {
@@ -368,7 +368,7 @@ describe('Databases share the thread of indexes', () => {
       const other = await databases.create('other');
       await write(other, 'a', { year: 1 });
       for (let at = 0; at < documents; at++) await write(database, `d${at}`, {});
-      const asked = vi.spyOn(WorkerThread.prototype, 'ask');
+      const asked = vi.spyOn(WorkerThread.prototype, 'request');
       let isDone = false;
       const slowOnes = Promise.all(
         Array.from({ length: views }, (_, key) => indexes.open(database, slowMap(key), 'true')),

@@ -93,12 +93,12 @@ export class IndexManager implements IndexService {
         if (!databases.has(name)) continue;
         const database = databases.get(name);
         const kept = { database: indexedReplicaIdentityOf(database), definitions: await usedIn(database) };
-        await this.#ask(database, { kind: 'keep', ...kept, nowMs, unusedMsMax });
+        await this.#request(database, { kind: 'keep', ...kept, nowMs, unusedMsMax });
       }
       for (const name of this.#copies.keys())
         if (databases.replication(name).switching === undefined) this.#copies.delete(name);
       const numbers = [...databases.names().map((name) => databases.numberOf(name)), ...this.#copies.values()];
-      await this.#thread.ask(undefined, { kind: 'keepDatabases', numbers });
+      await this.#thread.request(undefined, { kind: 'keepDatabases', numbers });
     } catch (error) {
       for (const name of due) this.#cleanups.add(name);
       throw error;
@@ -118,7 +118,7 @@ export class IndexManager implements IndexService {
 
   async cleanUp(database: Database, definitions: readonly IndexDefinition[]): Promise<void> {
     const kept = { database: indexedReplicaIdentityOf(database), definitions };
-    await this.#ask(database, { kind: 'keep', ...kept, nowMs: this.#options.clock.now(), unusedMsMax: 0 });
+    await this.#request(database, { kind: 'keep', ...kept, nowMs: this.#options.clock.now(), unusedMsMax: 0 });
   }
 
   /** @param options.reclaims removes indexes that no design document names, and frees the space of replaced rows */
@@ -129,7 +129,7 @@ export class IndexManager implements IndexService {
     if (reclaims && used !== undefined) await this.cleanUp(database, used);
     const request = { kind: 'bytes', database: indexedReplicaIdentityOf(database).number, reclaims } as const;
     const hasNone = !this.#bytes.has(database) && used?.length === 0;
-    const bytes = hasNone ? 0 : await this.#ask<number>(database, request);
+    const bytes = hasNone ? 0 : await this.#request<number>(database, request);
     this.#bytes.set(database, bytes);
     return bytes;
   }
@@ -146,7 +146,7 @@ export class IndexManager implements IndexService {
   }
 
   describe(database: Database, definitions: readonly IndexDefinition[]): Promise<readonly (IndexStats | undefined)[]> {
-    return this.#ask(database, { kind: 'describe', database: indexedReplicaIdentityOf(database), definitions });
+    return this.#request(database, { kind: 'describe', database: indexedReplicaIdentityOf(database), definitions });
   }
 
   async open(
@@ -192,21 +192,27 @@ export class IndexManager implements IndexService {
       rows: (query) => {
         const first = async (index: number) => {
           if ((query.skip ?? 0) >= skipCountedMin) await thread.computeReductions(database, index, undefined);
-          return thread.ask<IndexResultPage<string>>(database, { kind: 'rows', index, query });
+          return thread.request<IndexResultPage<string>>(database, { kind: 'rows', index, query });
         };
         return thread.pages(database, () => ask(first));
       },
       offset: (query) =>
         ask(async (index) => {
           for (;;) {
-            const offset = await thread.ask<number | undefined>(database, { kind: 'offset', index, query });
+            const offset = await thread.request<number | undefined>(database, { kind: 'offset', index, query });
             if (offset !== undefined) return offset;
           }
         }),
       groups: (query, reduce, level) => {
         const first = async (index: number) => {
           await thread.computeReductions(database, index, reduce);
-          return thread.ask<IndexResultPage<ReducedViewRow>>(database, { kind: 'groups', index, query, reduce, level });
+          return thread.request<IndexResultPage<ReducedViewRow>>(database, {
+            kind: 'groups',
+            index,
+            query,
+            reduce,
+            level,
+          });
         };
         return thread.pages(database, () => ask((index) => first(index).catch(tooSlowReduce)), reduce);
       },
@@ -214,8 +220,8 @@ export class IndexManager implements IndexService {
   }
 
   /** For a request that names no open index, so that a new thread can answer it too. */
-  #ask<Result>(database: Database, request: IndexThreadRequest): Promise<Result> {
-    return this.#thread.withRetries(() => this.#thread.ask<Result>(database, request));
+  #request<Result>(database: Database, request: IndexThreadRequest): Promise<Result> {
+    return this.#thread.withRetries(() => this.#thread.request<Result>(database, request));
   }
 }
 

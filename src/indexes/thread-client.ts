@@ -53,20 +53,20 @@ export class IndexThreadClient {
 
   /** Starts the thread. If its start fails, it would fail again, so the error is final. */
   async begin(): Promise<void> {
-    await this.ask(undefined, { kind: 'begin' }).catch((error: unknown) => {
+    await this.request(undefined, { kind: 'begin' }).catch((error: unknown) => {
       throw isThreadEndedByRequest(error) ? toClientError(error) : error;
     });
   }
 
   /** @param isLimited the request runs a function or a selector of a user, so it has a timeout */
-  async ask<Result>(
+  async request<Result>(
     database: Database | undefined,
     request: IndexThreadRequest,
     isLimited = runsUserCode(request),
   ): Promise<Result> {
     if (this.#isClosed) throw failure('service_unavailable', 'The node is stopping.');
     try {
-      const ask = () => this.#thread.ask<Result>(request, isLimited ? this.#timeoutMs : undefined);
+      const ask = () => this.#thread.request<Result>(request, isLimited ? this.#timeoutMs : undefined);
       const options = { isShort: !isLimited, requester: database && this.requesters.get(database) };
       return await this.#queue.run(database?.name ?? '', ask, options);
     } catch (error) {
@@ -90,7 +90,7 @@ export class IndexThreadClient {
 
   /** Reduces in parts, so that other queries are answered in between. */
   async computeReductions(database: Database, index: number, reduce: ReduceFunctionSource | undefined): Promise<void> {
-    while (!(await this.ask<boolean>(database, { kind: 'reduce', index, reduce })));
+    while (!(await this.request<boolean>(database, { kind: 'reduce', index, reduce })));
   }
 
   /** Only `first` may try again: after its page the client has a part of the response, which a new thread cannot continue. */
@@ -108,14 +108,14 @@ export class IndexThreadClient {
         if (cursor === undefined) return;
         // Frees the items that were sent before the next page arrives.
         page = undefined;
-        page = await this.ask<IndexResultPage<Item>>(database, { kind: 'next', cursor }, isLimited);
+        page = await this.request<IndexResultPage<Item>>(database, { kind: 'next', cursor }, isLimited);
         ({ cursor } = page);
       }
     } catch (error) {
       cursor = undefined;
       throw toClientError(error);
     } finally {
-      if (cursor !== undefined) await this.ask(database, { kind: 'leave', cursor }).catch(() => undefined);
+      if (cursor !== undefined) await this.request(database, { kind: 'leave', cursor }).catch(() => undefined);
     }
   }
 }

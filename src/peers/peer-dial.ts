@@ -33,7 +33,7 @@ export interface PeerDialOptions {
   readonly prover: PeerAuthenticator;
   readonly clock: Clock;
   readonly connectMsMax: number;
-  readonly trust?: TlsConnectOptionsSource | undefined;
+  readonly tlsOptions?: TlsConnectOptionsSource | undefined;
 }
 
 export type PeerDialOutcome =
@@ -61,12 +61,12 @@ function offer(
   options: PeerDialOptions,
   onOutcome: (outcome: PeerDialOutcome) => void,
 ): () => void {
-  const { url, handshake, prover, clock, connectMsMax, trust = defaultTlsConnectOptions } = options;
+  const { url, handshake, prover, clock, connectMsMax, tlsOptions = defaultTlsConnectOptions } = options;
   const target = handshakeRequestTarget(handshake);
   const proof = prover.prove({ method: 'GET', target });
   const request = (url.startsWith('https:') ? requestHttps : requestHttp)(`${url}${target}`, {
     agent: false,
-    ...trust(),
+    ...tlsOptions(),
     lookup: sharedDnsLookup,
     headers: { Connection: 'Upgrade', Upgrade: versions.join(', '), [peerAuthHeaderName]: proof },
   });

@@ -101,7 +101,7 @@ export interface PeerLinkOptions extends PeerEndpointOptions {
   readonly process: string;
   readonly random: Pick<RandomSource, 'next'>;
   readonly ownUrl?: (() => string | undefined) | undefined;
-  readonly trust?: TlsConnectOptionsSource | undefined;
+  readonly tlsOptions?: TlsConnectOptionsSource | undefined;
   readonly onMoved?: ((peer: PeerAddress) => void) | undefined;
   readonly onState: (state: PeerLinkState) => void;
 }
@@ -167,12 +167,12 @@ export class PeerLink {
   wake(): void {
     if (this.#isClosed || this.#state.kind !== 'down') return;
     this.#cancelWait();
-    const { peer, self, process, cluster, prover, clock, limits, trust } = this.#options;
+    const { peer, self, process, cluster, prover, clock, limits, tlsOptions } = this.#options;
     this.#setState({ kind: 'connecting' });
     const handshake = { from: self, to: peer.name, cluster, process, at: this.#options.ownUrl?.() };
     const url = choosePeerUrlToDial({ url: peer.url, reportedUrl: this.#reportedUrl, failures: this.#failures });
     this.#cancelWait = dialPeer(
-      { url, handshake, prover, clock, trust, connectMsMax: limits.connectMsMax },
+      { url, handshake, prover, clock, tlsOptions, connectMsMax: limits.connectMsMax },
       (outcome) => {
         if (outcome.kind !== 'open') return this.#onDown(outcome);
         this.#onOpen(outcome);

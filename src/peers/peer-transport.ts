@@ -52,7 +52,7 @@ export interface PeerTransportOptions extends Omit<PeerEndpointOptions, 'limits'
   /** The address at which other nodes reach this one, if it is known. */
   readonly ownUrl?: () => string | undefined;
   /** The authorities whose certificates peers may have. Default: those of the system. */
-  readonly trust?: TlsConnectOptionsSource;
+  readonly tlsOptions?: TlsConnectOptionsSource;
   /** Called when a peer answers at another address than the known one. */
   readonly onMoved?: (peer: PeerAddress) => void;
   /** Called when a node that is no peer has proved the secret. Its stream is accepted if the callback adds it as a peer. */

@@ -87,7 +87,7 @@ export interface BootstrapSource {
   readonly name: string;
   /** `copied`: everything is here that the member had at its first answer. `failing`: it answers, but gives no changes. */
   readonly progress: 'silent' | 'failing' | 'behind' | 'copied';
-  readonly isWhole: boolean;
+  readonly isReady: boolean;
   /** Whether the member has a group in the region of this node, or is silent and might have one. */
   readonly mayHaveGroup: boolean;
 }
@@ -98,7 +98,7 @@ export interface ReadinessProgressFacts {
   readonly isCatalogCurrent: boolean;
   readonly knowsLeader: boolean;
   /** Whether the node has heard enough of the others to know its {@link RegionJoinState}. */
-  readonly knowsPlace: boolean;
+  readonly knowsJoinState: boolean;
   readonly hasPulledDatabases: boolean;
   /** Whether the node has its region's snapshot, and has applied the region's log to its end. */
   readonly isRegionCurrent: boolean;
@@ -118,7 +118,7 @@ export function nextReadinessStage(stage: NodeReadinessStage, facts: ReadinessPr
     }
     case 'returning': {
       const timeoutMs = knowsLeader && !isCatalogCurrent ? returningMsMax : startupPeerWaitMsMax;
-      return (isCatalogCurrent && facts.knowsPlace) || sinceStartMs >= timeoutMs ? 'whole' : stage;
+      return (isCatalogCurrent && facts.knowsJoinState) || sinceStartMs >= timeoutMs ? 'whole' : stage;
     }
     case 'whole':
       return stage;
@@ -130,7 +130,7 @@ export function nextReadinessStage(stage: NodeReadinessStage, facts: ReadinessPr
  * enough while the rest is away. Members that are bootstrapping themselves are enough only if there is no other one.
  */
 export function awaitedBootstrapSource<Member extends BootstrapSource>(sources: readonly Member[]): Member | undefined {
-  const hasReadyCopy = sources.some(({ isWhole, progress }) => isWhole && progress === 'copied');
+  const hasReadyCopy = sources.some(({ isReady, progress }) => isReady && progress === 'copied');
   return (
     sources.find(({ mayHaveGroup, progress }) => mayHaveGroup || progress === 'behind') ??
     (hasReadyCopy ? undefined : sources.find(({ progress }) => progress !== 'copied'))

@@ -22,5 +22,5 @@ export interface DatabaseCopyProgress {
   readonly lagMs: number;
   readonly error: string | undefined;
   /** Counted since the stream began. `passedOver` includes the checkpoint's number. */
-  readonly tally: ReplicatedRevisionCounts;
+  readonly counts: ReplicatedRevisionCounts;
 }

@@ -25,7 +25,7 @@ export interface ReplicationEndpointsContext {
   /** Headers that prove this node to its cluster, for one request. Only requests to {@link led} databases get them. */
   readonly peerHeaders: NonNullable<RemoteDatabaseAddress['prove']>;
   /** The authorities whose certificates remote servers may have. Default: those of the system. */
-  readonly trust?: TlsConnectOptionsSource;
+  readonly tlsOptions?: TlsConnectOptionsSource;
   /** Databases that the group leads. Absent: this node writes all its databases itself. */
   readonly led?: LeaderRoutedDatabases;
   readonly readiness?: Pick<ReadinessService, 'admit'>;
@@ -98,9 +98,9 @@ function createEndpoint(
   const selection = isTarget ? {} : request.selection;
   const create = isTarget && request.createTarget;
   const { connectionsMax, idleMs } = request;
-  const { databases, functions, led, trust } = context;
+  const { databases, functions, led, tlsOptions } = context;
   const overHttp = (address: RemoteDatabaseAddress) =>
-    new HttpReplicationEndpoint({ address, identity, selection, create, idleMs, connectionsMax, trust });
+    new HttpReplicationEndpoint({ address, identity, selection, create, idleMs, connectionsMax, tlsOptions });
   // A replication uses only the given credentials, even when the URL is that of a peer.
   if (spec.kind === 'remote') return overHttp({ url: spec.url, headers: spec.headers });
   const url = led?.urlOf(spec.name);

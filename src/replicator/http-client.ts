@@ -31,7 +31,7 @@ export interface ReplicatorHttpClientOptions {
   /** A connection that is silent for this time is closed. */
   readonly idleMs: number;
   readonly connectionsMax: number;
-  readonly trust?: TlsConnectOptionsSource | undefined;
+  readonly tlsOptions?: TlsConnectOptionsSource | undefined;
 }
 
 export interface RemoteDatabaseRequest {
@@ -78,7 +78,7 @@ export class ReplicatorHttpClient {
   readonly #address: RemoteDatabaseAddress;
   readonly #idleMs: number;
   readonly #agents: { readonly plain: HttpAgent; readonly tls: HttpsAgent };
-  readonly #trust: TlsConnectOptionsSource;
+  readonly #tlsOptions: TlsConnectOptionsSource;
   /** The URL of the database. A redirect changes it for all later requests, because a streamed body cannot be sent twice. */
   #base: URL;
 
@@ -93,7 +93,7 @@ export class ReplicatorHttpClient {
     this.#base = new URL(address.url);
     this.#idleMs = options.idleMs;
     this.#agents = { plain: new HttpAgent(settings), tls: new HttpsAgent(settings) };
-    this.#trust = options.trust ?? defaultTlsConnectOptions;
+    this.#tlsOptions = options.tlsOptions ?? defaultTlsConnectOptions;
   }
 
   /** Sends a request and reads its JSON reply. An empty reply gives `undefined`. */
@@ -190,7 +190,7 @@ export class ReplicatorHttpClient {
     const proof = this.#address.prove?.({ method: request.method, target: path });
     const outgoing = (isTls ? httpsRequest : httpRequest)({
       agent: isTls ? this.#agents.tls : this.#agents.plain,
-      ...this.#trust(),
+      ...this.#tlsOptions(),
       host: base.hostname.replace(/^\[|\]$/g, ''),
       port: base.port,
       path,

@@ -91,13 +91,13 @@ function streamedInfo(streamed: StreamedDatabaseStatus): object {
   return error === undefined ? { ...streamedCounters(streamed), ...refusalsView(streamed) } : { error };
 }
 
-function streamedCounters({ progress: { pending, read, saved, tally, through } }: StreamedDatabaseStatus): object {
+function streamedCounters({ progress: { pending, read, saved, counts, through } }: StreamedDatabaseStatus): object {
   return {
-    revisions_checked: tally.checked,
-    missing_revisions_found: tally.missing,
-    docs_read: tally.missing,
-    docs_written: tally.written,
-    doc_write_failures: tally.passedOver,
+    revisions_checked: counts.checked,
+    missing_revisions_found: counts.missing,
+    docs_read: counts.missing,
+    docs_written: counts.written,
+    doc_write_failures: counts.passedOver,
     changes_pending: pending ?? null,
     checkpointed_source_seq: saved ?? null,
     source_seq: read ?? null,

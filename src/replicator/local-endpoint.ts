@@ -141,7 +141,7 @@ export class LocalReplicationEndpoint implements ReplicationEndpoint {
   }
 
   async missingRevisions(named: RevisionsByDocumentId): Promise<RevisionsByDocumentId> {
-    return revisionsMissingInReplica(this.#database(), named, { waysBack: true });
+    return revisionsMissingInReplica(this.#database(), named, { includesUnknownTombstones: true });
   }
 
   async *fetchDocuments(wanted: RevisionsByDocumentId, signal: AbortSignal): AsyncIterable<FetchedRevisionsChunk> {

@@ -53,7 +53,7 @@ const replicationsMessage = declarePeerRequest('replications', {
   request: json.object({
     list: json.oneOf('documents', 'jobs', 'tasks').optional(),
     withEnded: json.boolean.optional(),
-    trial: json.partOf<ReplicatorDocumentBody>({}).optional(),
+    probeEndpoints: json.partOf<ReplicatorDocumentBody>({}).optional(),
   }),
   /** Has the list, or the result of the trial. Clients get both as they came. */
   response: json.objectOf<Partial<ReplicationLists>>({
@@ -99,8 +99,8 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
   const probeLocally = (body: ReplicatorDocumentBody) =>
     probeReplicationEndpoints(parseReplicationRequest(body), { ...options, localIdentity });
 
-  inbox.handleRequest(replicationsMessage, (_, { list, trial, withEnded = false }) => {
-    if (trial !== undefined) return probeLocally(trial);
+  inbox.handleRequest(replicationsMessage, (_, { list, probeEndpoints, withEnded = false }) => {
+    if (probeEndpoints !== undefined) return probeLocally(probeEndpoints);
     if (list === 'documents') return { documents: documents.ownRows({ withEnded }) };
     const documentJobs = scheduler.jobs().filter(({ origin }) => origin.kind === 'document');
     return list === 'jobs' ? { jobs: jobsOf(documentJobs) } : { tasks: tasksOf(documentJobs) };
@@ -124,7 +124,7 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
       streamed = list;
     },
     replicate: (request, principal) => replicate(scheduler, streamed, request, principal),
-    async trial(body) {
+    async probeEndpoints(body) {
       parseReplicationRequest(body); // A request that makes no sense gets its error from this node.
       const named = pinnedReplicationNodeOf(body);
       if (replicationRunnerRoleOf(named, options) !== 'none') return probeLocally(body);
@@ -132,7 +132,7 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
       const runner = named ?? cluster.status().leader;
       const timeoutMs = endpointProbeMsMax + replicationsMessage.timeoutMs;
       const response =
-        runner && (await tryRequestPeer(transport, runner, replicationsMessage, { trial: body }, timeoutMs));
+        runner && (await tryRequestPeer(transport, runner, replicationsMessage, { probeEndpoints: body }, timeoutMs));
       if (response) return response;
       throw failure(
         'service_unavailable',

@@ -12,11 +12,11 @@ import type { TlsConnectOptionsSource } from './tls-certificates.ts';
 /** `Response` throws when it gets a body with one of these status codes. */
 const withoutBody: ReadonlySet<number> = new Set([204, 205, 304]);
 
-export function createFetchWithCustomCa(trust: TlsConnectOptionsSource): typeof fetch {
+export function createFetchWithCustomCa(tlsOptions: TlsConnectOptionsSource): typeof fetch {
   const agent = new Agent({ keepAlive: true });
   return (input, init = {}) => {
     const url = new URL(input instanceof Request ? input.url : input);
-    const context = trust();
+    const context = tlsOptions();
     const isOwn = url.protocol === 'https:' && context.secureContext !== undefined;
     return isOwn ? send(url, init, { agent, ...context }) : fetch(input, init);
   };

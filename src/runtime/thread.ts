@@ -85,7 +85,7 @@ export class WorkerThread<ThreadRequest> {
    * Requests are answered in order. The time of a request counts from when the thread begins it, or from the last sign of life.
    * @throws ThreadEnded; or the error of the thread's side, as plain data
    */
-  async ask<Result>(request: ThreadRequest, timeMsMax = Number.POSITIVE_INFINITY): Promise<Result> {
+  async request<Result>(request: ThreadRequest, timeMsMax = Number.POSITIVE_INFINITY): Promise<Result> {
     while (this.#stopping !== undefined) await this.#stopping;
     if (this.#isClosed) throw new ThreadEnded(false, {});
     const worker = this.#ensureWorker();

@@ -93,7 +93,7 @@ export class TlsCertificates {
     this.#task.start();
   }
 
-  readonly trust: TlsConnectOptionsSource = () => this.#material.trusted ?? {};
+  readonly tlsOptions: TlsConnectOptionsSource = () => this.#material.trusted ?? {};
 
   /** Undefined when this node speaks HTTP. */
   get serverCertificate(): ServerCertificate | undefined {

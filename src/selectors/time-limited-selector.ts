@@ -142,7 +142,7 @@ export class TimeLimitedSelector {
       const timeMsMax = isKnown && !thread.isRunning ? undefined : limits.selectorTimeMsMax;
       if (!isKnown) await yieldIfTimeSliceOver(this.#tenant);
       const request = { number, task, input, ...(!isKnown && { selector: this.#selector }) };
-      const response = await thread.ask<SelectorThreadResponse>(request, timeMsMax).catch(responseOfError);
+      const response = await thread.request<SelectorThreadResponse>(request, timeMsMax).catch(responseOfError);
       if (response.kind === 'done') return response.result;
       if (response.kind === 'too_large') {
         const reason = `Selector error: its plan is larger than ${limits.selectorSizeMax} values (selectorSizeMax)`;

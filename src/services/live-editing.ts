@@ -39,7 +39,7 @@ export interface EditorTokenService {
 
 /** The number of documents that are open for live editing on this node, and of the editors that are connected to it. */
 export interface LiveEditingMetrics {
-  readonly pages: number;
+  readonly liveDocuments: number;
   /** The number of documents that could not be stored at the last attempt. */
   readonly failing: number;
   readonly editors: number;

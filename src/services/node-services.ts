@@ -165,7 +165,7 @@ export interface ReplicatorService {
    */
   replicate(request: unknown, principal: Principal): Promise<{ readonly status: 200 | 202; readonly body: object }>;
   /** Opens both endpoints at the node that would run this `_replicator` document. @throws TercetError `bad_request`, `service_unavailable` */
-  trial?(document: ClientJsonDocument): Promise<object>;
+  probeEndpoints?(document: ClientJsonDocument): Promise<object>;
   jobs(): Listed<object>;
   documents(): Listed<object>;
   activeTasks(): Listed<ActiveTask>;
@@ -473,7 +473,7 @@ export interface NodeServices {
   readonly region?: RegionServices;
   readonly readiness?: ReadinessService;
   readonly traces?: WriteTraceService;
-  readonly watching?: ClusterMonitoringService;
+  readonly monitoring?: ClusterMonitoringService;
   readonly node: {
     readonly name: string;
     readonly region: string | undefined;

@@ -36,7 +36,7 @@ export interface StrategySwitchSurvey {
     readonly role: 'base' | 'keeps' | 'copies' | 'drops' | 'silent';
     /** Whether the node has a replica now, and none afterwards. */
     readonly isDropped: boolean;
-    readonly isCopyWhole: boolean;
+    readonly isCopyComplete: boolean;
     readonly changesToGo: number | undefined;
     readonly documents?: number;
     readonly bytes?: number;

@@ -8,6 +8,6 @@ export interface TlsServices {
   /** Whether the port accepts plain HTTP too. */
   readonly isOptional: boolean;
   /** Options for requests to other nodes, with the authorities that this node trusts. */
-  readonly trust: TlsConnectOptionsSource;
+  readonly tlsOptions: TlsConnectOptionsSource;
   onRenewed(listener: (serverCertificate: ServerCertificate) => void): void;
 }

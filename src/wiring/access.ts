@@ -47,12 +47,12 @@ interface AccessContext {
 export function createJwtVerifier(
   { admins, providers, signUpByOption }: NodeSettings,
   { clock, log }: Omit<JwksCacheContext, 'fetch'>,
-  trust: TlsConnectOptionsSource,
+  tlsOptions: TlsConnectOptionsSource,
 ): JwtVerifier | undefined {
   const checked = parseIdentityProviders(providers, { hasAdmin: admins.size > 0, hasSignUp: signUpByOption === true });
   return checked.length === 0
     ? undefined
-    : new JwtVerifier(checked, { clock, log, fetch: createFetchWithCustomCa(trust) });
+    : new JwtVerifier(checked, { clock, log, fetch: createFetchWithCustomCa(tlsOptions) });
 }
 
 export function createNodeAccessControl(

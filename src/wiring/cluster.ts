@@ -17,7 +17,7 @@ import { clusterStatusRequest, type PeerNetwork } from './peer-network.ts';
 
 export function buildClusterOptions(
   settings: NodeSettings,
-  { addresses, clock, peerHeaders, transport, trust }: PeerNetwork & PeerHttpRequestContext,
+  { addresses, clock, peerHeaders, transport, tlsOptions }: PeerNetwork & PeerHttpRequestContext,
 ) {
   const { join, leaderChoice, peers, readLease, secret } = settings;
   return {
@@ -33,8 +33,8 @@ export function buildClusterOptions(
       const link = transport.linkState(node);
       return link.kind === 'up' && link.isOldest !== true;
     },
-    askLeader: (url) => fetchLeaderKnownToPeer(url, peerHeaders(clusterStatusRequest), { clock, trust }),
-    askMembership: (url) => fetchCommittedMembership(url, peerHeaders(clusterStatusRequest), { clock, trust }),
+    fetchLeader: (url) => fetchLeaderKnownToPeer(url, peerHeaders(clusterStatusRequest), { clock, tlsOptions }),
+    fetchMembership: (url) => fetchCommittedMembership(url, peerHeaders(clusterStatusRequest), { clock, tlsOptions }),
     placeOwners: ({ identity, n, nodes }) =>
       computeReplicaPlacement({ database: identity, nodes, n }, sha256Digest128).owners,
     peerHeaders: (request) => ({ ...peerHeaders(request), [onBehalfOfHeader]: request.onBehalfOf }),

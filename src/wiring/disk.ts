@@ -34,13 +34,13 @@ interface DiskContext {
 export async function establishNodeIdentity(
   settings: NodeSettings,
   disk: DiskContext,
-  trust: TlsConnectOptionsSource,
+  tlsOptions: TlsConnectOptionsSource,
 ): Promise<NodeIdentity> {
   if (!settings.isInMemory) await enforceAdminMarkerFile(settings);
   const diskUuid = disk.store.identity;
-  const askPeer = (url: string) => fetchClusterUuid(url, { clock: disk.clock, trust });
+  const fetchUuid = (url: string) => fetchClusterUuid(url, { clock: disk.clock, tlsOptions });
   const open = settings.isInMemory ? createInMemoryNodeIdentity : openNodeIdentity;
-  const identity = await open({ settings, directoryUuid: diskUuid, askPeer });
+  const identity = await open({ settings, directoryUuid: diskUuid, fetchClusterUuid: fetchUuid });
   if (identity.mustSeparate === true) {
     await forceNewCluster({ ...disk, diskUuid, databases: createLocalDatabases(disk) });
     await saveNewClusterIdentity(settings, identity);
@@ -59,7 +59,7 @@ export function createLocalDatabases(
     digest: sha256Digest128,
     clock,
     random,
-    ...(functions && { runValidation: functions.judge }),
+    ...(functions && { runValidation: functions.runValidation }),
     onBackgroundFailure: (work, err) => {
       // A change of the leader, or a switch, interrupts such work in a healthy cluster.
       const isTransient = err instanceof TercetError && err.status === 503;

@@ -73,7 +73,7 @@ export function createNodeHttpApp(
         return certificates.serverCertificate;
       },
       isOptional: settings.tls.isOptional,
-      trust: context.trust,
+      tlsOptions: context.tlsOptions,
       onRenewed: (listener) => certificates.onRenewed(listener),
     },
     ...(transport.takesPeers && { acceptPeer: transport.accept }),
@@ -81,5 +81,5 @@ export function createNodeHttpApp(
     reportDefect: (error, request) => log.error({ err: error, request }, 'answered 500, which is a defect'),
     warn: (fields, message) => log.warn(fields, message),
   };
-  return createHttpApp({ ...services, watching: createClusterMonitoring(services, context) });
+  return createHttpApp({ ...services, monitoring: createClusterMonitoring(services, context) });
 }

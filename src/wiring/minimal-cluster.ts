@@ -13,7 +13,7 @@ const fixedOptions = {
   followerWrites: 'forward',
   leaderChoice: 'elected',
   readLease: false,
-  askMembership: async () => undefined,
+  fetchMembership: async () => undefined,
 } as const;
 
 /** Opens the databases, too. The caller closes them. */

@@ -37,7 +37,7 @@ export interface PeerNetwork {
   readonly transport: PeerTransport;
   readonly inbox: PeerInbox;
   readonly wiretap: PeerWiretap;
-  readonly trust: TlsConnectOptionsSource;
+  readonly tlsOptions: TlsConnectOptionsSource;
   /** Undefined: this node takes no peers. */
   readonly peerSecret: string | undefined;
   /** Headers that prove this node to another one, for one request. */
@@ -60,7 +60,7 @@ export const clusterStatusRequest: SignedPeerRequest = { method: 'GET', target: 
 export async function openPeerNetwork(
   settings: NodeSettings,
   identity: NodeIdentity,
-  trust: TlsConnectOptionsSource,
+  tlsOptions: TlsConnectOptionsSource,
   ports: Ports,
 ): Promise<PeerNetwork> {
   const { name, secret: peerSecret = loopbackSecret(settings) } = settings;
@@ -68,12 +68,12 @@ export async function openPeerNetwork(
     peerSecret === undefined
       ? {}
       : { [peerProofHeader]: signPeerRequest(peerSecret, name, request, ports.clock.now()) };
-  const addresses = await openAddresses(settings, identity, { clock: ports.clock, peerHeaders, trust });
+  const addresses = await openAddresses(settings, identity, { clock: ports.clock, peerHeaders, tlsOptions });
   const wiretap = { listener: undefined };
   const network = {
     addresses,
     wiretap,
-    trust,
+    tlsOptions,
     peerSecret,
     peerHeaders,
     inbox: new PeerInbox(name),
@@ -136,7 +136,7 @@ function frameBytesMaxOf({ requestBodyBytesMax }: NodeSettings['limits']): numbe
 function createTransport(
   { name, limits }: NodeSettings,
   { clusterUuid: cluster }: NodeIdentity,
-  { addresses, inbox, peerSecret: secret, refusals, tooOldPeers, trust, wiretap }: Omit<PeerNetwork, 'transport'>,
+  { addresses, inbox, peerSecret: secret, refusals, tooOldPeers, tlsOptions, wiretap }: Omit<PeerNetwork, 'transport'>,
   { clock, log, random }: Ports,
 ): PeerTransport {
   if (secret === undefined) return noopPeerTransport;
@@ -148,7 +148,7 @@ function createTransport(
     clock,
     random,
     log,
-    trust,
+    tlsOptions,
     ownUrl: () => addresses.urlOf(name),
     onMoved: (peer) => {
       const before = addresses.urlOfPeer(peer.name);

@@ -21,7 +21,7 @@ const admins = { root: 'secret' };
 function startNode(name: string, options: TestAppOptions = {}): Promise<FakeNode> {
   return startFakeNode(name, {
     ...options,
-    watching: (services) => {
+    monitoring: (services) => {
       const { overview } = new ClusterOverviewCollector({
         ...{ clock, node: services.node, inbox: new PeerInbox(name) },
         transport: noopPeerTransport,

@@ -45,7 +45,7 @@ export interface TestAppOptions {
   /** By which peers prove themselves. */
   readonly secret?: string;
   readonly cluster?: (databases: Databases) => ClusterServices;
-  readonly watching?: (services: NodeServices) => ClusterMonitoringService;
+  readonly monitoring?: (services: NodeServices) => ClusterMonitoringService;
   readonly routeWrites?: WritePathFactory;
   /** As a node with peers has them. */
   readonly roamingClients?: RoamingClientService;
@@ -106,7 +106,7 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
   const warnings: TestApp['warnings'] = [];
   const functions = new DesignFunctionDispatcher();
   const databases = await new Databases({
-    runValidation: functions.judge,
+    runValidation: functions.runValidation,
     ...{ store, digest: sha256Digest128, clock, random: systemRandom, node: 'n1' },
     onBackgroundFailure: (_work, cause) => defects.push(cause),
   }).open(options.routeWrites);
@@ -152,7 +152,7 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
     reportBlockedWebPage: (text) => toldOfPages.push(text),
     warn: (fields, message) => warnings.push({ fields, message }),
   };
-  const app = createHttpApp({ ...services, ...(options.watching && { watching: options.watching(services) }) });
+  const app = createHttpApp({ ...services, ...(options.monitoring && { monitoring: options.monitoring(services) }) });
   const { port } = await app.listen('127.0.0.1', 0);
   const url = `http://127.0.0.1:${port}`;
   return {

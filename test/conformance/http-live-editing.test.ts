@@ -97,7 +97,7 @@ describe('a live document', () => {
     expect(text).toContain('tercet_live_documents_failing 1');
     refused.mockRestore();
     await expect.poll(async () => (await stored('home')).text).toBe('Hello');
-    await expect.poll(() => liveDocuments.metrics().pages).toBe(0);
+    await expect.poll(() => liveDocuments.metrics().liveDocuments).toBe(0);
   });
 
   /** The node has taken a word whose editor has left, and no attempt to store it has succeeded. */
@@ -151,7 +151,7 @@ describe('a live document', () => {
   it('is not stored in another database of the same name', async () => {
     const world = await openWithUnstored();
     await replaceReplica(world, '0123456789abcdef');
-    expect(world.liveDocuments.metrics().pages).toBe(0);
+    expect(world.liveDocuments.metrics().liveDocuments).toBe(0);
     expect((await world.stored('home')).text).toBeUndefined();
   });
 
@@ -269,7 +269,7 @@ describe('the history of a text', () => {
     await expect.poll(ann.read).toBe('');
     ann.text.insert(0, typed);
     ann.close();
-    await expect.poll(() => liveDocuments.metrics().pages).toBe(0);
+    await expect.poll(() => liveDocuments.metrics().liveDocuments).toBe(0);
     expect(await stored('home')).toMatchObject(wanted);
   });
 });
@@ -536,7 +536,7 @@ describe('the memory of one user', () => {
     await expect.poll(() => a.read() === text && b.read() === text).toBe(true);
     const c = edit('c');
     await new Promise((resolve) => c.provider.once('connection-error', resolve));
-    expect(liveDocuments.metrics().pages).toBe(2);
+    expect(liveDocuments.metrics().liveDocuments).toBe(2);
     a.close();
     await expect.poll(() => c.read() === text, { timeout: 10_000 }).toBe(true);
   });

@@ -19,8 +19,8 @@ test.each<Work>(['reads', 'reads between functions', 'an endless function'])(
       await rm(directory, { recursive: true });
     });
     for (const timeMsMax of [10, 20, 30]) {
-      expect(await thread.ask('nothing')).toBe('open');
-      await expect(thread.ask(work, timeMsMax)).rejects.toMatchObject({ isTooSlow: true });
+      expect(await thread.request('nothing')).toBe('open');
+      await expect(thread.request(work, timeMsMax)).rejects.toMatchObject({ isTooSlow: true });
     }
     await thread.close();
     await (await openIndexLevelDb(directory)).close();

@@ -28,7 +28,7 @@ export const fastRaftGroupSettings: RaftGroupSettings = {
   absentThirdMsMax: 300_000,
   helloWaitMsMax: 2_000,
   retryMs: 20,
-  askRemovalMs: 100,
+  removalCheckIntervalMs: 100,
   logEntriesKept: 1_000,
   logEntriesMax: 4_000,
   logBytesKept: 32_000_000,

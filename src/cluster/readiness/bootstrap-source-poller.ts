@@ -43,7 +43,7 @@ export interface BootstrapSourcePollerContext {
   readonly region: {
     readonly place: RegionJoinState;
     readonly leadership: Pick<LeadershipServices, 'readBarrier'>;
-    knowsPlace(): boolean;
+    knowsJoinState(): boolean;
     regionOf(node: string): string | undefined;
     /** The last answer of each other node; undefined: it has not answered yet. */
     others(): ReadonlyMap<string, PeerRegionStatus | undefined>;
@@ -66,7 +66,7 @@ export function multiLeaderDatabaseNames(databases: BootstrapSourcePollerContext
 export class BootstrapSourcePoller {
   readonly #context: BootstrapSourcePollerContext;
   /** The feed positions that each member named first. A copy might never reach the latest ones while clients write. */
-  readonly #goals = new Map<string, { readonly isWhole: boolean; readonly places: ReadonlyMap<string, number> }>();
+  readonly #goals = new Map<string, { readonly isReady: boolean; readonly places: ReadonlyMap<string, number> }>();
 
   constructor(context: BootstrapSourcePollerContext) {
     this.#context = context;
@@ -91,7 +91,7 @@ export class BootstrapSourcePoller {
           mayHaveGroup && response !== undefined
             ? { progress: 'behind', awaited: 'the data of its region' }
             : await this.#progress(name, response);
-        return { name, mayHaveGroup, isWhole: response?.isWhole === true, ...progress };
+        return { name, mayHaveGroup, isReady: response?.isWhole === true, ...progress };
       }),
     );
     return { sources, awaited: awaitedBootstrapSource(sources)?.awaited };
@@ -105,11 +105,11 @@ export class BootstrapSourcePoller {
       return { progress: 'silent', awaited: `${name}, which does not answer: ${advice}` };
     }
     const wanted = multiLeaderDatabaseNames(databases);
-    if (this.#goals.get(name)?.isWhole !== response.isWhole) {
+    if (this.#goals.get(name)?.isReady !== response.isWhole) {
       const unknown = wanted.find((database) => !peerProgress.has(database));
       if (unknown !== undefined) return { progress: 'failing', awaited: `${name}, which lacks ${unknown}` };
       const places = new Map([...peerProgress].map(([database, { place }]) => [database, place]));
-      this.#goals.set(name, { isWhole: response.isWhole, places });
+      this.#goals.set(name, { isReady: response.isWhole, places });
     }
     for (const database of wanted) {
       const { copied = 0, error, place = 0 } = peerProgress.get(database) ?? {};

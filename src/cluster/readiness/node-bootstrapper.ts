@@ -93,7 +93,7 @@ export class NodeBootstrapper {
       sinceStartMs: clock.monotonic() - this.#startedAt,
       isCatalogCurrent: this.#isCatalogCurrent || peers().length === 0,
       knowsLeader: cluster.status().leader !== undefined,
-      knowsPlace: region.knowsPlace(),
+      knowsJoinState: region.knowsJoinState(),
       hasPulledDatabases: this.#isCatalogCurrent && multiLeaderDatabaseNames(databases).length > 0,
       isRegionCurrent,
       sources: survey?.sources,

@@ -286,8 +286,8 @@ function nodesOf(
   return nodesRequiredForSwitch(topology).map((node) => {
     const { copy, ...sizes } = statuses.get(node) ?? {};
     const isDropped = isReplicaHolder(topology.from, node) && !isReplicaHolder(topology.to, node);
-    const isCopyWhole = (copy?.place ?? 0) > 0;
-    return { ...sizes, node, role: roleOf(node), isDropped, isCopyWhole, changesToGo: toGo.get(node) };
+    const isCopyComplete = (copy?.place ?? 0) > 0;
+    return { ...sizes, node, role: roleOf(node), isDropped, isCopyComplete, changesToGo: toGo.get(node) };
   });
 }
 

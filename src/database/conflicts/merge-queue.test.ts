@@ -52,7 +52,7 @@ async function openNotes() {
 }
 
 function exceedBudget() {
-  return vi.spyOn(WorkerThread.prototype, 'ask').mockRejectedValue(new ThreadEnded(true, {}));
+  return vi.spyOn(WorkerThread.prototype, 'request').mockRejectedValue(new ThreadEnded(true, {}));
 }
 
 it('alternates between tenants', async () => {
@@ -71,7 +71,7 @@ it('does the jobs of a tenant that cannot wait in place, while the thread is bus
   const busy = new Promise((resolve) => {
     finish = resolve;
   });
-  const asking = vi.spyOn(WorkerThread.prototype, 'ask').mockReturnValue(busy);
+  const asking = vi.spyOn(WorkerThread.prototype, 'request').mockReturnValue(busy);
   const read = () => ({ input: { ancestor: undefined, sides: [] }, weight: 100_000 });
   const run = (tenant: Tenant) => scheduleMergeJob({ tenant, name: 'formatConflictDifferences', read });
   const [slow, waiting] = [run('user:a'), run('user:b')];
@@ -106,9 +106,12 @@ it('keeps a conflict whose merge exceeds the budget, tells of it, and does not t
 
 it('loses no edit that comes while a thread merges', async () => {
   const { notes, told } = await openNotes();
-  const { ask } = WorkerThread.prototype;
-  vi.spyOn(WorkerThread.prototype, 'ask').mockImplementation(async function (this: WorkerThread<unknown>, ...given) {
-    const answer = await ask.apply(this, given);
+  const { request } = WorkerThread.prototype;
+  vi.spyOn(WorkerThread.prototype, 'request').mockImplementation(async function (
+    this: WorkerThread<unknown>,
+    ...given
+  ) {
+    const answer = await request.apply(this, given);
     if ((answer as { readonly kind: string }).kind === 'merged') await notes.insert([laterSide]);
     return answer;
   });
@@ -120,7 +123,7 @@ it('loses no edit that comes while a thread merges', async () => {
 
 it('applies a rule that is chosen while a thread merges', async () => {
   const { notes } = await openNotes();
-  vi.spyOn(WorkerThread.prototype, 'ask').mockImplementation(async () => {
+  vi.spyOn(WorkerThread.prototype, 'request').mockImplementation(async () => {
     await notes.setResolver('last-write-wins');
     return { kind: 'kept' };
   });

@@ -70,7 +70,7 @@ class Lane {
       heapMegabytesMax: limits.mergeHeapMegabytesMax,
     });
     try {
-      return await this.#thread.ask({ name, input: read().input }, limits.mergeTimeMsMax);
+      return await this.#thread.request({ name, input: read().input }, limits.mergeTimeMsMax);
     } catch (error) {
       if (!(error instanceof ThreadEnded)) throw error;
       if (error.isTooSlow) throw mergeBudgetError('mergeTimeMsMax');

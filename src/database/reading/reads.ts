@@ -219,14 +219,14 @@ export function countRevisions(context: DocumentReadContext, id: string): number
 
 export interface RevsDiffOptions {
   /** Also asks for tombstones of merged branches whose ancestors are not known here, because another replica may know them. */
-  readonly waysBack?: boolean;
+  readonly includesUnknownTombstones?: boolean;
 }
 
 export function computeRevsDiff(
   context: DocumentReadContext,
   wanted: ReadonlyMap<string, readonly string[]>,
   graveOf: (id: string) => RevisionGraph | undefined,
-  { waysBack = false }: RevsDiffOptions = {},
+  { includesUnknownTombstones = false }: RevsDiffOptions = {},
 ): Map<string, RevsDiffResult> {
   const differences = new Map<string, RevsDiffResult>();
   for (const [id, revisions] of wanted) {
@@ -244,7 +244,7 @@ export function computeRevsDiff(
     const known = decodeDocumentHead(id, record).graph;
     const requested = withoutOldTombstones(context, known, revisions as readonly Revision[]);
     const difference = revisionsMissingFromGraph(known, requested, context.digest);
-    const tombstones = waysBack ? tombstonesMissingAncestry(known, requested, context.digest) : [];
+    const tombstones = includesUnknownTombstones ? tombstonesMissingAncestry(known, requested, context.digest) : [];
     if (difference.missing.length + tombstones.length > 0)
       differences.set(id, { ...difference, missing: [...difference.missing, ...tombstones] });
   }

@@ -8,8 +8,8 @@ import type { DamagedDocument, PeerDocumentCopies } from './replica-repairer.ts'
 
 const [a, b, c] = ['aa', 'bb', 'cc'].map((text) => text.repeat(16)) as [string, string, string];
 
-function damaged(leaves: readonly string[] | undefined, isWhole = true): DamagedDocument {
-  return { id: 'one', leaves: leaves as readonly Revision[] | undefined, isWhole, isGivenUp: false };
+function damaged(leaves: readonly string[] | undefined, isEntirelyLost = true): DamagedDocument {
+  return { id: 'one', leaves: leaves as readonly Revision[] | undefined, isEntirelyLost, isGivenUp: false };
 }
 
 function copies(more: Partial<PeerDocumentCopies> = {}): PeerDocumentCopies {

@@ -154,7 +154,7 @@ export interface DocumentRepairDecision {
 
 /** The first comment of this file explains the decisions. */
 export function decideDocumentRepair(
-  { id, isWhole, leaves }: Pick<DamagedDocument, 'id' | 'isWhole' | 'leaves'>,
+  { id, isEntirelyLost, leaves }: Pick<DamagedDocument, 'id' | 'isEntirelyLost' | 'leaves'>,
   { forgotten, revisions, silent }: PeerDocumentCopies,
 ): DocumentRepairDecision {
   const copies = revisions.get(id) ?? [];
@@ -163,6 +163,6 @@ export function decideDocumentRepair(
   if (copies.length > 0 && hasAll) return { kind: 'repair' };
   // A node that does not answer may have the missing revisions.
   if (silent.length > 0) return { kind: 'wait' };
-  if (copies.length > 0 && isWhole) return { kind: 'repair' };
-  return { kind: isWhole && forgotten.has(id) ? 'forget' : 'give_up' };
+  if (copies.length > 0 && isEntirelyLost) return { kind: 'repair' };
+  return { kind: isEntirelyLost && forgotten.has(id) ? 'forget' : 'give_up' };
 }

@@ -153,7 +153,7 @@ describe.each(strategies)('a %s database', (strategy) => {
     await fill(database);
     store.corrupt(database.batchContext.keys.ofText(databaseKeyKinds.head, 'edited'));
     const { documents } = await database.repairer.look();
-    expect(documents).toMatchObject([{ id: 'edited', isWhole: true, isGivenUp: false }]);
+    expect(documents).toMatchObject([{ id: 'edited', isEntirelyLost: true, isGivenUp: false }]);
     expect(() => database.read('edited')).toThrow(/damaged_data/);
     const arrived = replicatedRevision('edited', 1, [digests[0]!]);
     expect(await database.insert([arrived])).toMatchObject([{ error: { code: 'damaged_data' } }]);

@@ -53,7 +53,7 @@ export interface DamagedDocument {
   /** The leaves that cannot be read here; undefined when they are unknown. */
   readonly leaves: readonly Revision[] | undefined;
   /** Whether the whole document is lost. Otherwise some leaves are, or contents of attachments. */
-  readonly isWhole: boolean;
+  readonly isEntirelyLost: boolean;
   /** Whether no replica has the lost parts; see {@link ReplicaRepairer.giveUp}. */
   readonly isGivenUp: boolean;
 }
@@ -161,13 +161,20 @@ export class ReplicaRepairer {
     const leaves = await this.#lostLeaves(lostKeys);
     const partly = new Set(leaves.keys());
     for (const [id, named] of this.#lostBlobsByDocument) if (named.some((blob) => blobs.has(blob))) partly.add(id);
-    for (const [id, { isWhole }] of this.#lost)
-      if (isWhole ? this.#isReadable(id) : !partly.has(id)) this.#lost.delete(id);
+    for (const [id, { isEntirelyLost }] of this.#lost)
+      if (isEntirelyLost ? this.#isReadable(id) : !partly.has(id)) this.#lost.delete(id);
     for (const id of partly) {
       const before = this.#lost.get(id);
-      if (before?.isWhole === true) continue;
+      if (before?.isEntirelyLost === true) continue;
       const isGivenUp = before?.isGivenUp ?? false;
-      this.#lost.set(id, { id, isWhole: false, isGivenUp, leaves: leaves.get(id) ?? [], bodies: [], salvaged: [] });
+      this.#lost.set(id, {
+        id,
+        isEntirelyLost: false,
+        isGivenUp,
+        leaves: leaves.get(id) ?? [],
+        bodies: [],
+        salvaged: [],
+      });
     }
     this.#known = new Set(lostKeys.map(storeKeyToString));
     const locals = keysOfKind(lostKeys, databaseKeyKinds.local).map(documentIdOfKey);
@@ -200,7 +207,7 @@ export class ReplicaRepairer {
     });
     const salvaged = own.map(({ revision }) => revision);
     const missing = (lost.leaves ?? []).filter((leaf) => !known.has(leaf) && !salvaged.includes(leaf));
-    if (lost.isWhole) this.#clearDamage(id);
+    if (lost.isEntirelyLost) this.#clearDamage(id);
     // The parts that the copies lack will not come any more.
     else this.giveUp(id);
     return { salvaged, missing };
@@ -329,7 +336,7 @@ export class ReplicaRepairer {
     // In a database that is written by a log, other nodes restore the whole database. So the document counts as given up
     // here until then.
     const isGivenUp = before?.isGivenUp ?? this.#context.isLogged === true;
-    this.#lost.set(id, { id, isWhole: true, isGivenUp, leaves: leaves ?? before?.leaves, bodies, salvaged });
+    this.#lost.set(id, { id, isEntirelyLost: true, isGivenUp, leaves: leaves ?? before?.leaves, bodies, salvaged });
   }
 
   /**

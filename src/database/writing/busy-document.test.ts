@@ -37,7 +37,7 @@ function leavesOf(database: Database): ReplicatedRevision[] {
 function newsFor(to: Database, from: Database): ReplicatedRevision[] {
   const leaves = leavesOf(from);
   const named = new Map([['one', leaves.map(({ revision }) => revision)]]);
-  const missing = to.revisionsDifference(named, { waysBack: true }).get('one')?.missing ?? [];
+  const missing = to.revisionsDifference(named, { includesUnknownTombstones: true }).get('one')?.missing ?? [];
   return leaves.filter(({ revision }) => missing.includes(revision));
 }
 

@@ -38,11 +38,11 @@ const promotionMsMax = 10_000;
 export function handleGetClusterStatus(exchange: HttpExchange): void | Promise<void> {
   const cluster = clusterOf(exchange);
   const { query, segments, services } = exchange;
-  const { watching } = services;
+  const { monitoring } = services;
   const rest = segments.slice(1).join('/');
   if (segments[1] === 'nodes') return handleGetClusterNodes(exchange, cluster);
-  if (watching && rest === 'overview') return handleClusterOverview(exchange, watching);
-  if (watching && rest === 'events') return handleClusterEventStream(exchange, watching);
+  if (monitoring && rest === 'overview') return handleClusterOverview(exchange, monitoring);
+  if (monitoring && rest === 'events') return handleClusterEventStream(exchange, monitoring);
   if (segments[1] === 'traces' && segments.length === 3) return handleGetWriteTrace(exchange);
   if (segments.length > 1) throw failure('not_found', 'missing');
   sendJsonResponse(exchange, 200, clusterStatusToJson(services, cluster, integerQueryParameter(query, 'limit')));
@@ -185,7 +185,7 @@ async function promote(exchange: HttpExchange, cluster: ClusterServices): Promis
 
 /** A forced leader lowers the quorums of a database to the owners that remain. Without any owner, the database stays away. */
 async function unreadableAfterForce({ services }: HttpExchange): Promise<object> {
-  const shortfalls = await services.watching?.shortfalls();
+  const shortfalls = await services.monitoring?.shortfalls();
   if (shortfalls === undefined) return {};
   const { unreachable, unreadable } = shortfalls;
   const listNames = ({ databases, names }: typeof unreachable) =>

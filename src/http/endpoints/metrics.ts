@@ -189,7 +189,7 @@ function diskMetrics(space: { readonly freeBytes: number; readonly sizeBytes: nu
 function liveEditingMetrics(metrics: LiveEditingMetrics | undefined): MetricFamily[] {
   if (metrics === undefined) return [];
   return [
-    gauge('live_documents', 'Documents that are open for live editing.', { value: metrics.pages }),
+    gauge('live_documents', 'Documents that are open for live editing.', { value: metrics.liveDocuments }),
     gauge('live_documents_failing', 'Those of them that could not be stored the last time.', {
       value: metrics.failing,
     }),
@@ -298,8 +298,8 @@ function silenceMetrics(services: NodeServices): MetricFamily[] {
   ].filter((family) => family.samples.length > 0);
 }
 
-async function riskMetrics({ watching }: NodeServices): Promise<MetricFamily[]> {
-  const shortfalls = Object.entries((await watching?.shortfalls()) ?? {});
+async function riskMetrics({ monitoring }: NodeServices): Promise<MetricFamily[]> {
+  const shortfalls = Object.entries((await monitoring?.shortfalls()) ?? {});
   return [
     gauge(
       'databases_at_risk',

@@ -64,9 +64,10 @@ export async function handleReplicationScheduler(exchange: HttpExchange): Promis
 
 /** `POST /_scheduler/trial`. A password that the other server refuses is in the body: status 401 would be about the sender. */
 export async function handleReplicationDryRun(exchange: HttpExchange): Promise<void> {
-  const { trial } = exchange.services.replications;
-  if (trial === undefined || exchange.segments.slice(1).join('/') !== 'trial') throw failure('not_found', 'missing');
-  sendJsonResponse(exchange, 200, await trial(await readJsonObjectBody(exchange)));
+  const { probeEndpoints } = exchange.services.replications;
+  if (probeEndpoints === undefined || exchange.segments.slice(1).join('/') !== 'trial')
+    throw failure('not_found', 'missing');
+  sendJsonResponse(exchange, 200, await probeEndpoints(await readJsonObjectBody(exchange)));
 }
 
 /** Each multi-leader database has a job for each peer, so a few jobs that wait may stand among thousands. */

@@ -44,7 +44,7 @@ async function differences(
       throw failure('too_large', reason, { limit: 'comparedRevisionsMax' });
     }
     const wanted = parseRevisionsByDocumentId({ [checkParameterSize(id)]: revisions }, ofDocumentMax);
-    const found = database.revisionsDifference(wanted, { waysBack: true }).get(id);
+    const found = database.revisionsDifference(wanted, { includesUnknownTombstones: true }).get(id);
     if (found !== undefined) fields.push(`${JSON.stringify(id)}:${JSON.stringify(toJson(found))}`);
     const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;

@@ -91,7 +91,7 @@ export async function strategySwitchStatusToJson(exchange: HttpExchange, { name 
 function progressOf(nodes: StrategySwitchSurvey['nodes']): number {
   const baseBytes = nodes.find(({ role }) => role === 'base')?.bytes;
   const shares = nodes
-    .filter(({ isCopyWhole, role }) => role === 'copies' && !isCopyWhole)
+    .filter(({ isCopyComplete, role }) => role === 'copies' && !isCopyComplete)
     .map(({ bytesCopied = 0 }) => bytesCopied / (baseBytes || 1));
   return baseBytes === undefined ? 0 : Math.floor(99 * Math.min(1, ...shares));
 }

@@ -97,7 +97,7 @@ interface PendingForward {
 
 export function createRequestForwarder(
   clock: Clock,
-  trust: TlsConnectOptionsSource = defaultTlsConnectOptions,
+  tlsOptions: TlsConnectOptionsSource = defaultTlsConnectOptions,
 ): RequestForwarder {
   const settings = { keepAlive: true, scheduling: 'lifo', lookup: sharedDnsLookup } as const;
   const agents = { http: new HttpAgent(settings), https: new HttpsAgent(settings) };
@@ -112,7 +112,7 @@ export function createRequestForwarder(
       exchange.endWithClient();
       exchange.trace?.recordHop('sent', 'forward', to.name);
       const agent = to.url.startsWith('https:') ? agents.https : agents.http;
-      const outgoing = open(exchange, to, { agent, ...trust() });
+      const outgoing = open(exchange, to, { agent, ...tlsOptions() });
       const isBounded = typeof timeout === 'object' && 'answerMsMax' in timeout;
       const awaitsContinue = isBounded || hasUnbufferedBody(exchange);
       if (awaitsContinue) outgoing.setHeader('Expect', '100-continue');

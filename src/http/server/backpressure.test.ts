@@ -32,7 +32,7 @@ const tls: TlsServices = {
   serverCertificate: { cert: readFileSync(cert), key: readFileSync(key), validUntilMs: 0, renewFromMs: 0 },
   isOptional: true,
   onRenewed: () => undefined,
-  trust: () => ({}),
+  tlsOptions: () => ({}),
 };
 
 describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {

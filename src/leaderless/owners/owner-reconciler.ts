@@ -49,7 +49,7 @@ export interface ReplicaOwnerReconcilerContext {
   readonly databases: Pick<Databases, 'follow' | 'names' | 'replication'>;
   readonly leaderless: Pick<LeaderlessServices, 'confirmRemoved' | 'placementOf' | 'readinessOfOwners'>;
   /** Whether every member with documents has applied the group's decisions so far. */
-  readonly isHeard: () => Promise<boolean>;
+  readonly isAppliedEverywhere: () => Promise<boolean>;
   readonly clock: Clock;
   readonly log: Logger;
   readonly onDefect: (error: unknown) => void;
@@ -67,7 +67,7 @@ interface DatabaseOwners {
 /** The facts that all databases of one pass share. The status of the cluster costs too much to read it for each of them. */
 interface ReconcilePass extends VoterSeniority {
   readonly members: readonly string[];
-  readonly isHeard: () => Promise<boolean>;
+  readonly isAppliedEverywhere: () => Promise<boolean>;
 }
 
 export class ReplicaOwnerReconciler extends BackgroundTask implements ReplicaOwnersService {
@@ -110,7 +110,7 @@ export class ReplicaOwnerReconciler extends BackgroundTask implements ReplicaOwn
       before === undefined
         ? owned.basis
         : await cluster.changeOwners(name, { settings: before, nodes: owners }, owned.basis);
-    if (!(await this.#context.isHeard()))
+    if (!(await this.#context.isAppliedEverywhere()))
       throw failure('service_unavailable', 'Not every node answers: an owner more is added when they do.');
     const grown = { settings: quorumsAfterAddingOwner(before ?? settings), nodes: [...owners, node] };
     await cluster.changeOwners(name, grown, basis);
@@ -128,7 +128,7 @@ export class ReplicaOwnerReconciler extends BackgroundTask implements ReplicaOwn
     const pass: ReconcilePass = {
       members: cluster.status().members.map(({ name }) => name),
       ...cluster.seniority(),
-      isHeard: () => (applied ??= this.#context.isHeard()),
+      isAppliedEverywhere: () => (applied ??= this.#context.isAppliedEverywhere()),
     };
     await forEachConcurrently(due, changedAtOnce, async (owned) => {
       if (this.isClosed) return;
@@ -217,6 +217,6 @@ export class ReplicaOwnerReconciler extends BackgroundTask implements ReplicaOwn
   }
 }
 
-async function requireAppliedEverywhere({ isHeard }: ReconcilePass): Promise<void> {
-  if (!(await isHeard())) throw failure('service_unavailable', 'Not every node answers.');
+async function requireAppliedEverywhere({ isAppliedEverywhere }: ReconcilePass): Promise<void> {
+  if (!(await isAppliedEverywhere())) throw failure('service_unavailable', 'Not every node answers.');
 }

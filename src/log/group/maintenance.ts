@@ -48,7 +48,7 @@ export class RaftGroupMaintenance extends BackgroundTask {
       self,
       log,
       now: () => clock.monotonic(),
-      pauseMs: supervisor.settings.askRemovalMs,
+      pauseMs: supervisor.settings.removalCheckIntervalMs,
       fetchMembership,
     });
   }

@@ -210,7 +210,7 @@ describe('a member of a running group', () => {
   it('that only lost the majority is told by another one that it belongs', async () => {
     const names = ['n1', 'n2', 'n3', 'n4'];
     // The read waits in vain for ten rounds of questions.
-    const settings = { readMsMax: 10 * fastRaftGroupSettings.askRemovalMs };
+    const settings = { readMsMax: 10 * fastRaftGroupSettings.removalCheckIntervalMs };
     const members = await Promise.all(
       names.map((name) => startRaftMember({ name, peers: names.filter((peer) => peer !== name), settings })),
     );

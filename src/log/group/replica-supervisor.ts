@@ -96,7 +96,7 @@ export class RaftReplicaSupervisor {
     });
     this.removal = new MemberRemovalMonitor({
       now: () => clock.monotonic(),
-      pauseMs: settings.askRemovalMs,
+      pauseMs: settings.removalCheckIntervalMs,
       peers: () => this.others(),
       fetchMembership: options.fetchMembership,
     });

@@ -21,7 +21,7 @@ export interface RaftGroupSettings {
   /** The pause between two attempts to found a group, to join one, or to come back after a failed disk. */
   readonly retryMs: number;
   /** A node without a leader asks this often whether it is still a member. It waits as long before the first request. */
-  readonly askRemovalMs: number;
+  readonly removalCheckIntervalMs: number;
   /**
    * The number of entries that stay in the log although all members have them. No member needs them: they only save the store a
    * write for each entry. If they are few, LevelDB drops entries in its first merge instead of carrying them from level to level.
@@ -49,7 +49,7 @@ export const raftGroupDefaults: RaftGroupSettings = {
   absentThirdMsMax: 300_000,
   helloWaitMsMax: 5_000,
   retryMs: 200,
-  askRemovalMs: 2_000,
+  removalCheckIntervalMs: 2_000,
   logEntriesKept: 2_000,
   logEntriesMax: 200_000,
   logBytesKept: 2_000_000,

@@ -34,7 +34,7 @@ export class DatabaseCopyState<Rows> {
   committed: SourceFeedCursor | undefined;
   /** The first one is being written. */
   batches: readonly BufferedChangeBatch<Rows>[] = [];
-  tally: ReplicatedRevisionCounts;
+  counts: ReplicatedRevisionCounts;
   /** The task that reads the next batch. */
   reading: number | undefined;
   /** The source may have changes after `received`. */
@@ -53,7 +53,7 @@ export class DatabaseCopyState<Rows> {
     this.database = database;
     this.saved = reach;
     this.committed = reach;
-    this.tally = passedOver === 0 ? zeroRevisionCounts : { ...zeroRevisionCounts, passedOver };
+    this.counts = passedOver === 0 ? zeroRevisionCounts : { ...zeroRevisionCounts, passedOver };
   }
 
   get received(): SourceFeedCursor | undefined {
@@ -113,11 +113,11 @@ export class DatabaseCopyState<Rows> {
   commit({ checked, missing, passedOver, written }: ReplicatedRevisionCounts): void {
     const [first, ...rest] = this.batches;
     assert(first !== undefined, 'only a received batch is written (2)');
-    const before = this.tally;
+    const before = this.counts;
     this.batches = rest;
     this.committed = first.batch.reach;
     if (checked > 0) this.wantsBodies = 2 * missing >= checked;
-    this.tally = {
+    this.counts = {
       checked: before.checked + checked,
       missing: before.missing + missing,
       written: before.written + written,

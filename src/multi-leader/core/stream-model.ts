@@ -91,7 +91,7 @@ export type LeaderStreamEvent<Rows> =
   | { readonly kind: 'replaced'; readonly database: string }
   /** Without a batch: the source does not have the database. */
   | { readonly kind: 'read'; readonly task: number; readonly batch: ChangeFeedBatch<Rows> | undefined }
-  | { readonly kind: 'written'; readonly task: number; readonly tally: ReplicatedRevisionCounts }
+  | { readonly kind: 'written'; readonly task: number; readonly counts: ReplicatedRevisionCounts }
   | { readonly kind: 'saved'; readonly task: number }
   | { readonly kind: 'failed'; readonly task: number; readonly reason: string };
 

@@ -100,14 +100,14 @@ export class LeaderStreamReader<Rows> {
       pending: isSure ? (copy?.pending ?? 0) : undefined,
       lagMs: now - Math.min(this.#unsureSince ?? now, copy?.behindSince ?? now),
       error: this.#updatesFailure?.reason ?? copy?.error,
-      tally: copy?.tally ?? zeroRevisionCounts,
+      counts: copy?.counts ?? zeroRevisionCounts,
     };
   }
 
   /** Whether the replica is known to lack something of the source. */
   isIncomplete(database: string): boolean {
     const copy = this.#copies.get(database);
-    return copy !== undefined && (copy.isBehind || copy.tally.passedOver > 0);
+    return copy !== undefined && (copy.isBehind || copy.counts.passedOver > 0);
   }
 
   #record(event: LeaderStreamEvent<Rows>): void {
@@ -211,7 +211,7 @@ export class LeaderStreamReader<Rows> {
     if (result.kind === 'failed') this.#fail(task, result.reason);
     else if (task.kind === 'save') copy.saved = task.reach;
     else if (result.kind === 'read') this.#onBatchRead(copy, result.batch, task.holds);
-    else if (result.kind === 'written') this.#onBatchWritten(copy, result.tally);
+    else if (result.kind === 'written') this.#onBatchWritten(copy, result.counts);
     this.#decide(copy);
   }
 
@@ -234,8 +234,8 @@ export class LeaderStreamReader<Rows> {
     this.#effects.push({ kind: 'write', task, database: copy.database, batch: next.batch });
   }
 
-  #onBatchWritten(copy: DatabaseCopyState<Rows>, tally: ReplicatedRevisionCounts): void {
-    copy.commit(tally);
+  #onBatchWritten(copy: DatabaseCopyState<Rows>, counts: ReplicatedRevisionCounts): void {
+    copy.commit(counts);
     if (copy.error !== undefined && !this.#toRetry.has(copy)) {
       copy.error = undefined;
       // Many databases fail for one cause, such as a full disk. Few of them try again, until some succeed.
@@ -246,8 +246,8 @@ export class LeaderStreamReader<Rows> {
     this.#writeNext(copy);
   }
 
-  #notifyReached({ committed, database, tally }: DatabaseCopyState<Rows>): void {
-    if (committed === undefined || committed.place === 0 || tally.passedOver > 0) return;
+  #notifyReached({ committed, database, counts }: DatabaseCopyState<Rows>): void {
+    if (committed === undefined || committed.place === 0 || counts.passedOver > 0) return;
     this.#effects.push({ kind: 'reached', database, sequence: committed.sequence, entry: committed.entry });
   }
 
@@ -309,13 +309,13 @@ export class LeaderStreamReader<Rows> {
       if (this.#saves >= this.#options.pace.savesMax) return;
       this.#toSave.delete(copy);
       this.#saves += 1;
-      const { committed: reach, database, tally } = copy;
+      const { committed: reach, database, counts } = copy;
       const task = this.#begin({ kind: 'save', copy, reach });
       this.#effects.push({
         kind: 'save',
         task,
         database,
-        checkpoint: { reach, passedOver: tally.passedOver },
+        checkpoint: { reach, passedOver: counts.passedOver },
       });
     }
   }

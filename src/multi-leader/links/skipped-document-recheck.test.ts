@@ -11,25 +11,25 @@ async function streamed() {
   const databases = await openTestDatabases();
   await databases.create('calendar');
   const begun: (FullComparisonCallbacks & { readonly end: (failure?: string) => Promise<void> })[] = [];
-  const tally = { passedOver: 0 };
+  const counts = { passedOver: 0 };
   const stream: ConstructorParameters<typeof SkippedDocumentRecheck>[0] = {
-    progress: () => ({ tally }) as DatabaseCopyProgress,
+    progress: () => ({ counts }) as DatabaseCopyProgress,
     compareAgain: (_database, watch) =>
       new Promise((resolve) => begun.push({ ...watch, end: (failure) => nextTick(resolve(failure)) })),
   };
   const onDefect = (error: unknown) => expect.unreachable(String(error));
   return {
     begun,
-    tally,
+    counts,
     looks: new SkippedDocumentRecheck(stream, { copied: new MultiLeaderReplicaRegistry(databases), onDefect }),
   };
 }
 
 test('nothing is looked for where nothing was passed over, and nothing twice that was found', async () => {
-  const { begun, looks, tally } = await streamed();
+  const { begun, looks, counts } = await streamed();
   expect(looks.check('calendar')).toBeUndefined();
   expect(begun).toEqual([]);
-  tally.passedOver = 2;
+  counts.passedOver = 2;
   for (let times = 0; times < 3; times += 1) expect(looks.check('calendar')).toMatchObject({ isMissing: false });
   expect(begun).toHaveLength(1);
   begun[0]!.onPending(70);
@@ -37,14 +37,14 @@ test('nothing is looked for where nothing was passed over, and nothing twice tha
   await begun[0]!.end();
   for (let times = 0; times < 3; times += 1) expect(looks.check('calendar')).toBeUndefined();
   expect(begun).toHaveLength(1);
-  tally.passedOver = 3;
+  counts.passedOver = 3;
   expect(looks.check('calendar')).toMatchObject({ isMissing: false });
   expect(begun).toHaveLength(2);
 });
 
 test('what cannot be had is named, and looked for anew when somebody asks again', async () => {
-  const { begun, looks, tally } = await streamed();
-  tally.passedOver = 4;
+  const { begun, looks, counts } = await streamed();
+  counts.passedOver = 4;
   looks.check('calendar');
   for (const id of ['a', 'b', 'c', 'd']) begun[0]!.onRefused({ id, revision: '1-0', reason: 'too deep' });
   await begun[0]!.end();

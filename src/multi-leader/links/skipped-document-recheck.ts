@@ -52,7 +52,7 @@ export class SkippedDocumentRecheck {
   check(database: string): PeerRemovalBlocker | undefined {
     const { copied } = this.#context;
     const identity = copied.identityOf(database);
-    const passedOver = identity === undefined ? 0 : this.#stream.progress(identity).tally.passedOver;
+    const passedOver = identity === undefined ? 0 : this.#stream.progress(identity).counts.passedOver;
     if (identity === undefined || passedOver === 0) return undefined;
     const replica = copied.replicas.get(identity)!;
     const known = this.#rechecks.get(replica);

@@ -145,7 +145,7 @@ export class RegionManager implements RegionServices {
   }
 
   /** Whether {@link place} rests on an answer of every node that could change it. */
-  knowsPlace(): boolean {
+  knowsJoinState(): boolean {
     return this.#context.name === undefined || this.#place !== 'alone' || this.#haveAllResponded;
   }
 

@@ -198,7 +198,7 @@ test('after a restart of both nodes, only the database that changed is read', as
   asked = [];
   startStream();
   for (const name of names) await untilSaved(name);
-  expect(stream?.progress('person-7').tally).toMatchObject({ checked: 1, written: 1 });
+  expect(stream?.progress('person-7').counts).toMatchObject({ checked: 1, written: 1 });
   expect(countOf(streamBatch)).toBe(1);
   expect(countOf(streamUpdates)).toBeLessThan(5);
 });
@@ -244,7 +244,7 @@ test('documents that the disk of the source damaged are passed over, and the che
   for (const _run of [1, 2]) {
     startStream();
     await untilSaved('notes');
-    expect(stream?.progress('notes').tally.passedOver).toBe(2);
+    expect(stream?.progress('notes').counts.passedOver).toBe(2);
   }
   expect(refused.toSorted()).toEqual(['damaged', 'photo']);
   expect(readBodyValue(to, 'sound')).toEqual({});
@@ -317,7 +317,7 @@ test.each([
   await writeDocument(from, 'after', {});
   startStream();
   await untilSaved('notes');
-  expect(stream?.progress('notes').tally.checked).toBe(checked);
+  expect(stream?.progress('notes').counts.checked).toBe(checked);
 });
 
 test('a second comparison copies what the stream passed over, and names what is still missing', async () => {
@@ -356,7 +356,7 @@ describe.each([
       copyAll: async () => [],
     });
   const copiesOf = (replica: Database, ids: readonly string[]) => {
-    const damaged = ids.map((id) => ({ id, leaves: undefined, isWhole: true, isGivenUp: false }));
+    const damaged = ids.map((id) => ({ id, leaves: undefined, isEntirelyLost: true, isGivenUp: false }));
     return strategy().copies(replica, damaged, new AbortController().signal);
   };
 

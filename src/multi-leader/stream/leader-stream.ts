@@ -156,13 +156,13 @@ export class LeaderReplicationStream {
       return { kind: 'saved', task };
     }
     const { batch, database } = effect;
-    const tally = await this.#write({
+    const counts = await this.#write({
       batch,
       database,
       replica,
       onRefused: (refusal) => onRefused(replica, refusal),
     });
-    return { kind: 'written', task, tally };
+    return { kind: 'written', task, counts };
   }
 
   #write(work: Omit<ChangeBatchWriteOptions, 'clock' | 'signal' | 'source'>): Promise<ReplicatedRevisionCounts> {

@@ -99,7 +99,9 @@ function* compareLeaves(replica: Database, part: EncodedChangeRows[number]) {
   const { all, carried } = decodeLeafRevisions(part);
   const missingById = new Map<string, ReadonlySet<string>>();
   for (const [id, leaves] of all) {
-    const difference = replica.revisionsDifference(new Map([[id, leaves]]), { waysBack: true }).get(id);
+    const difference = replica
+      .revisionsDifference(new Map([[id, leaves]]), { includesUnknownTombstones: true })
+      .get(id);
     if (difference !== undefined) missingById.set(id, new Set(difference.missing));
     yield;
   }

@@ -37,7 +37,7 @@ export interface HeartbeatThreadRequest {
 export interface HeartbeatSenderOptions {
   readonly clock: Clock;
   readonly log: Logger;
-  readonly trust?: TlsConnectOptionsSource | undefined;
+  readonly tlsOptions?: TlsConnectOptionsSource | undefined;
   readonly dials: () => readonly HeartbeatTarget[];
 }
 
@@ -75,10 +75,10 @@ export class HeartbeatSender {
   }
 
   #renew(): void {
-    const { log, trust } = this.#options;
+    const { log, tlsOptions } = this.#options;
     const dials = this.#isOver ? [] : this.#options.dials();
     if (dials.length === 0) return;
-    this.#thread.ask({ dials, authorities: trust?.().authorities }).catch((error: unknown) => {
+    this.#thread.request({ dials, authorities: tlsOptions?.().authorities }).catch((error: unknown) => {
       if (!this.#isOver) log.warn({ err: error }, 'no heartbeat: peers notice a power loss of this node later');
       this.#isOver = true;
     });
