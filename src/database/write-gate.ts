@@ -2,13 +2,13 @@
  * Holds back the writes of a replica while its database switches to another replication strategy. `Database` passes
  * every write through the gate, and the switch closes it in stages.
  *
- *     open ─► closed ─► shut ─► sealed ─► the replica is retired, and its successor takes the writes
+ *     open ─► closed ─► shut ─► frozen ─► the replica is retired, and its successor takes the writes
  *       ▲        │        │        │
  *       └────────┴────────┴────────┘  reopened
  *
  *     closed   new requests wait; those that have begun still write
  *     shut     writes wait; other replicas still get the revisions of writes that have passed
- *     sealed   nothing changes the replica: it is frozen
+ *     frozen   nothing changes the replica
  *
  * 1. A write passes as a whole or not at all, so a write that is refused here may begin anew.
  * 2. Only the cluster's log opens the gate. When a write has waited too long, the write fails and the gate stays shut.

@@ -24,7 +24,7 @@ const noBytes: Buffer = Buffer.alloc(0);
 const readAheadBytes = 16_384;
 /** More bytes may take the parser many milliseconds, if they are a body in chunks of single bytes. */
 const quickBytesMax = 2_048;
-/** Not the client's own tenant, who could keep the node's connections taken by filling his queue with other work. */
+/** Not the client's own tenant, who could keep the node's connections taken by filling their queue with other work. */
 const closingTenant: Tenant = 'address:gone';
 
 /** A socket of TCP or TLS, or a stream in memory. */
