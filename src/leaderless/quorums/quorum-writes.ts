@@ -84,7 +84,11 @@ export class QuorumWritePath implements DatabaseWritePath {
     if (unknown.length === 0) return outcomes;
     const again = unknown.map((at) => edits[at]!);
     await this.#context.catchUp(set, [...new Set(again.map(({ id }) => id))]);
-    const second = await this.#writeInParts(again, options, applyDocumentEdits);
+    const second = await this.#writeInParts(again, options, applyDocumentEdits).catch((error: unknown) => {
+      // The error would tell the client that nothing happened, so it counts only for the edits of this try.
+      if (!(error instanceof TercetError) || outcomes.every(({ kind }) => kind === 'failed')) throw error;
+      return again.map(({ id }): EditOutcome => ({ kind: 'failed', id, error }));
+    });
     for (const [index, at] of unknown.entries()) outcomes[at] = second[index]!;
     return outcomes;
   }

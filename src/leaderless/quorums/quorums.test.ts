@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import {
   closeLeaderlessNodes,
@@ -13,6 +13,7 @@ import {
 } from '../../../test/support/memory-database.ts';
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import type { QuorumWriteReceipt } from '../../database/writing/write-path.ts';
+import { failure } from '../../errors/errors.ts';
 
 afterEach(closeLeaderlessNodes);
 
@@ -139,4 +140,12 @@ describe('writes and reads of a leaderless database', () => {
     expect(refused).toMatchObject({ kind: 'failed', error: { code: 'conflict' } });
     expect(n1!.database.readOpenRevisions('c1', 'all')).toMatchObject([{ document: { revision: third } }]);
   });
+});
+
+it('keeps the results of a bulk edit when the disk refuses the second try of an edit with an unknown base', async () => {
+  const { database } = (await startLeaderlessNodes(1))[0]!;
+  const submit = database.submit.bind(database);
+  vi.spyOn(database, 'submit').mockImplementationOnce(submit).mockRejectedValue(failure('insufficient_storage'));
+  const outcomes = await database.edit([documentEdit('new', {}), documentEdit('other', {}, `1-${'a'.repeat(32)}`)]);
+  expect(outcomes).toMatchObject([{ kind: 'written' }, { kind: 'failed', error: { code: 'insufficient_storage' } }]);
 });
