@@ -1,4 +1,7 @@
-/** The hash function for revision ids and other content digests. Drivers pass it to code that cannot import Node. */
+/**
+ * SHA-256 cut to 128 bits, for revision ids and other digests. HTTP handlers, merges and indexes call it, and node.ts
+ * passes it to the pure code, which cannot import Node's modules.
+ */
 
 import { createHash, hash } from 'node:crypto';
 import type { DigestFunction } from '../document/graph/revision.ts';

@@ -3,8 +3,8 @@
  * replicates them. An id is `generation-digest`, as `3-9c65296036141e575d32ba9c034dd3ee`: the number of edits that led
  * to it, and a digest of its content. The same edit made on two leaders has the same id, so it *is* the same revision.
  *
- * The digest covers the parents, whether the revision is a tombstone, its attachments and its canonical body. It leaves
- * out the author and the time, because otherwise two leaders would make two revisions of one edit.
+ * The digest covers the parents, whether the revision is a tombstone, its attachments, its canonical body and any
+ * idempotency key. It leaves out the author and the time, or two leaders would make two revisions of one edit.
  */
 
 import { assert, badRequestError } from '../../errors/errors.ts';

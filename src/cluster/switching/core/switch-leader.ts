@@ -41,7 +41,7 @@ import {
   switchBacklogByNode,
 } from './switch-status.ts';
 
-/** Writes wait no longer than this, as long as the leader lives and has its majority. */
+/** Between near nodes, writes wait no longer than this, as long as the leader lives and has its majority. */
 export const switchWritePauseMsMax = 1_000;
 /** The rest of the pause is for committing the outcome. */
 const tryShare = 0.8;
