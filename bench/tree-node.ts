@@ -5,7 +5,7 @@
 
 import { join } from 'node:path';
 import { buildLeaderlessSettings } from '../simulation/leaderless/settings.ts';
-import { createAccessControl } from '../src/access/access-control.ts';
+import { createAccessControl } from '../src/access/authentication.ts';
 import { limits } from '../src/config/config.ts';
 import { type CreateDatabaseOptions, Databases } from '../src/database/databases.ts';
 import { LeaderlessWriteBatch } from '../src/database/leaderless/leaderless-write-batch.ts';

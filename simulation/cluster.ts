@@ -1,7 +1,7 @@
 /** The simulated nodes with their network, disks and clocks, and the facts that only an outside observer can know. */
 
-import { addressChangeToAnnounce } from '../src/log/group/address-change.ts';
-import { buildNodeId, diskIdHexDigits, nodeNameOf } from '../src/log/group/node-id.ts';
+import { ownUrlChangeToAnnounce } from '../src/log/group/address-change.ts';
+import { buildNodeId, diskIdHexDigits, nodeNameOfNodeId } from '../src/log/group/node-id.ts';
 import type { RaftLogEntry, RaftMember, RaftMembership, RaftTerm } from '../src/log/group/raft/log-entry.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 import type { NodeId } from '../src/replication/replication-core.ts';
@@ -111,7 +111,7 @@ export class SimulatedCluster {
 
   /** Finds a node by its name, or by the id of any member that it has been. */
   node(nameOrId: string): SimulatedNode {
-    const name = nameOrId.includes('#') ? nodeNameOf(nameOrId as NodeId) : nameOrId;
+    const name = nameOrId.includes('#') ? nodeNameOfNodeId(nameOrId as NodeId) : nameOrId;
     const node = this.nodes.find((one) => one.name === name);
     if (node === undefined) throw new Error(`no node ${nameOrId}`);
     return node;
@@ -173,7 +173,7 @@ export class SimulatedCluster {
     const leader = this.leader();
     if (leader === undefined) return;
     for (const node of this.nodes.filter((one) => one.isUp())) {
-      const change = addressChangeToAnnounce(node.membership(), { id: node.id, url: this.hosts?.urlOf(node.name) });
+      const change = ownUrlChangeToAnnounce(node.membership(), { id: node.id, url: this.hosts?.urlOf(node.name) });
       const isHeard = node === leader || this.network.areConnected(node.name, leader.name);
       if (change !== undefined && isHeard) leader.request((id) => ({ kind: 'change_membership', id, change }));
     }
@@ -234,7 +234,7 @@ export class SimulatedCluster {
       if (message.message.kind === 'append_accepted')
         this.#lostDisks.said(from, message.message.term, message.message.match);
     }
-    const [here, there] = [nodeNameOf(from as NodeId), nodeNameOf(to as NodeId)];
+    const [here, there] = [nodeNameOfNodeId(from as NodeId), nodeNameOfNodeId(to as NodeId)];
     // The message is for a member whose disk was replaced, so no process receives it.
     if (here === there) return;
     const isFound = this.hosts?.reach(here, there, (name) => this.#listens(here, name)) ?? true;

@@ -16,7 +16,7 @@
  */
 
 import { failure, type TercetError } from '../src/errors/errors.ts';
-import { fullValueOfPut } from '../src/store/large-values.ts';
+import { fullValueOfStorePut } from '../src/store/large-values.ts';
 import { SortedKeyValueMap } from '../src/store/sorted-key-value-map.ts';
 import type { StoreEntry, StoreKeyRange, StoreOperation } from '../src/store/store.ts';
 import type { SeededRandom } from './random.ts';
@@ -207,7 +207,7 @@ export class SimulatedDisk {
   #apply(group: readonly Commit[]): void {
     for (const { operations } of group) {
       for (const operation of operations) {
-        if (operation.kind === 'put') this.#durable.put({ key: operation.key, value: fullValueOfPut(operation) });
+        if (operation.kind === 'put') this.#durable.put({ key: operation.key, value: fullValueOfStorePut(operation) });
         else this.#durable.delete(operation.key);
       }
     }

@@ -9,7 +9,7 @@
  */
 
 import { NodeAddressBook } from '../src/cluster/address-book.ts';
-import { nodeNameOf } from '../src/log/group/node-id.ts';
+import { nodeNameOfNodeId } from '../src/log/group/node-id.ts';
 import type { RaftMembership } from '../src/log/group/raft/log-entry.ts';
 import { choosePeerUrlToDial } from '../src/peers/dialled-address.ts';
 import type { Canary } from './canaries.ts';
@@ -70,7 +70,7 @@ export class SimulatedAddresses {
     const book = this.#books.get(name);
     if (book === undefined || membership === undefined || book.membership === membership) return;
     book.membership = membership;
-    book.addresses.setMembers(membership.members.map((member) => ({ ...member, name: nodeNameOf(member.id) })));
+    book.addresses.setMembers(membership.members.map((member) => ({ ...member, name: nodeNameOfNodeId(member.id) })));
   }
 
   /** Whether `from` has a stream to `to`, or gets one now. It tries once for each message. */

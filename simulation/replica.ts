@@ -12,7 +12,7 @@
 import { assert } from '../src/errors/errors.ts';
 import { CommitIndexCoalescer } from '../src/log/group/commit-index-coalescer.ts';
 import { type DiskWriteCallback, ReplicationCoreDriver } from '../src/log/group/driver.ts';
-import { decideNextJoinStep, type JoiningNodesView, type RaftJoinStep } from '../src/log/group/joining.ts';
+import { decideNextRaftJoinStep, type JoiningNodesView, type RaftJoinStep } from '../src/log/group/joining.ts';
 import {
   type CommitStoreBatch,
   type DecodedRaftLog,
@@ -38,7 +38,7 @@ import { createRaftState, wrapRaftForDriver } from '../src/log/group/raft/raft.t
 import type { LeaderRole, RaftOptions, RaftState } from '../src/log/group/raft/state.ts';
 import { idleHeartbeatTicksOf } from '../src/log/group/raft/state.ts';
 import { highestValueAtQuorum, majoritySizeOf } from '../src/replication/quorum.ts';
-import type { NodeId, ReplicationCore } from '../src/replication/replication-core.ts';
+import type { NodeId, ReplicationStateMachine } from '../src/replication/replication-core.ts';
 import type { Clock, RandomSource } from '../src/runtime/ports.ts';
 import { SimulatedStateMachine } from './application.ts';
 import { type Canary, noCanary } from './canaries.ts';
@@ -107,7 +107,7 @@ type RaftDriver = ReplicationCoreDriver<RaftMessage, RaftRequest, RaftStorageWri
 export class SimulatedLogReplica {
   readonly #start: ReplicaStart;
   readonly #raft: RaftState;
-  readonly #core: ReplicationCore<RaftEvent, RaftEffect>;
+  readonly #core: ReplicationStateMachine<RaftEvent, RaftEffect>;
   readonly #driver: RaftDriver;
   readonly #application: SimulatedStateMachine;
   readonly #log: RaftLogWriter;
@@ -249,7 +249,7 @@ export class SimulatedLogReplica {
   }
 
   joiningStep(id: NodeId, arrivals: JoiningNodesView): RaftJoinStep {
-    const step = decideNextJoinStep(this.#raft, { id, was: undefined, url: undefined }, arrivals);
+    const step = decideNextRaftJoinStep(this.#raft, { id, was: undefined, url: undefined }, arrivals);
     return this.#start.canary.joiningStep?.(step, id, this.#raft) ?? step;
   }
 
@@ -272,7 +272,7 @@ export class SimulatedLogReplica {
    * Reports committed entries to the world, even if this node crashes before it applies them, with the lineage that it knows by
    * then.
    */
-  #watched(core: ReplicationCore<RaftEvent, RaftEffect>): ReplicationCore<RaftEvent, RaftEffect> {
+  #watched(core: ReplicationStateMachine<RaftEvent, RaftEffect>): ReplicationStateMachine<RaftEvent, RaftEffect> {
     const see = (effect: RaftEffect) => {
       if (effect.kind === 'apply') this.#start.ports.seeApplied(effect.entries);
       if (effect.kind === 'apply' || effect.kind === 'persist')

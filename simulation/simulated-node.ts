@@ -13,8 +13,8 @@ import {
   RaftLogWriter,
   raftLogEntryKey,
   raftLogKeyRange,
-  recoveredLogEntryKey,
   termOfStoredLogEntry,
+  truncatedEntryRecoveryKey,
 } from '../src/log/group/log-storage.ts';
 import { buildNodeId, diskIdHexDigits } from '../src/log/group/node-id.ts';
 import type { RaftRequest } from '../src/log/group/raft/events.ts';
@@ -310,7 +310,7 @@ export class SimulatedNode {
     const stored = this.disk.get(raftLogEntryKey(group, index));
     if (stored !== undefined && termOfStoredLogEntry(stored) === term) return true;
     const position = { index: asLogIndex(index), term: asRaftTerm(term) };
-    if (this.disk.get(recoveredLogEntryKey(group, position)) !== undefined) return true;
+    if (this.disk.get(truncatedEntryRecoveryKey(group, position)) !== undefined) return true;
     if (stored !== undefined) return false;
     // A witness has only positions, and forgets them when it learns of a later one.
     if (this.isWitness())

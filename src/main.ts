@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** The entry of the `tercet` command: runs a subcommand of cli/, and turns its errors into a line and an exit code. */
 
-import { unknownNameError } from './cli/input/flags.ts';
+import { unknownCliNameError } from './cli/input/flags.ts';
 import { OptionsError } from './config/config.ts';
 import { TercetError } from './errors/errors.ts';
 import { packageVersion } from './runtime/version.ts';
@@ -54,7 +54,7 @@ async function run([command, ...rest]: readonly string[]): Promise<number | unde
       process.stdout.write(help);
       return 0;
     default:
-      throw unknownNameError('command', `"${command}"`, [...Object.keys(commands), '--help', '--version']);
+      throw unknownCliNameError('command', `"${command}"`, [...Object.keys(commands), '--help', '--version']);
   }
 }
 

@@ -13,7 +13,7 @@
  */
 
 import { join } from 'node:path';
-import { DynamicSettings } from './access/dynamic-settings.ts';
+import { DynamicClusterConfig } from './access/dynamic-settings.ts';
 import { Cluster } from './cluster/cluster.ts';
 import { PeerCopyProgressTracker } from './cluster/copy-progress-tracker.ts';
 import { NodeRemovalDriver } from './cluster/node-removal-driver.ts';
@@ -34,12 +34,12 @@ import { LeaderlessStrategy } from './leaderless/leaderless-strategy.ts';
 import { openLeaderlessStrategy } from './leaderless/open-leaderless.ts';
 import { ReplicaOwnerReconciler } from './leaderless/owners/owner-reconciler.ts';
 import { RaftGroupRouter } from './log/group/group-router.ts';
-import { buildNodeId, diskIdOf } from './log/group/node-id.ts';
+import { buildNodeId, diskIdOfNodeId } from './log/group/node-id.ts';
 import { ReplicatedLog } from './log/replicated-log.ts';
+import { MultiLeaderStrategy } from './multi-leader/multi-leader-strategy.ts';
 import { RegionManager } from './multi-leader/regions/region-manager.ts';
 import { ReplacedReplicaMerger } from './multi-leader/regions/replaced-replica-merger.ts';
 import { RoamingClientSync } from './multi-leader/roaming-clients.ts';
-import { MultiLeaderStrategy } from './multi-leader/stream/multi-leader-strategy.ts';
 import { LeavingNodeWriteGate } from './replication/node-removal.ts';
 import { createLeaderRoutedDatabases } from './replicator/create-endpoints.ts';
 import { createNodeReplicator } from './replicator/node-replicator.ts';
@@ -73,7 +73,7 @@ import { createHttpPortListener, type HostMachine, hostMachineOf } from './wirin
 import { createNodeHttpApp } from './wiring/http.ts';
 import { createMultiLeaderLinks } from './wiring/multi-leader-links.ts';
 import { openPeerNetwork, warnOfUnencryptedPeers } from './wiring/peer-network.ts';
-import { openReadinessGuards } from './wiring/readiness-guards.ts';
+import { openReadinessGateAndDropGuard } from './wiring/readiness-guards.ts';
 import { createDatabaseSharing } from './wiring/sharing.ts';
 import { addStrategySwitchCopier } from './wiring/switch-copying.ts';
 
@@ -181,14 +181,14 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
   const leaderless = new LeaderlessStrategy({
     ...ports,
     changeSettings,
-    disk: diskIdOf(buildNodeId(name, store.identity)),
+    disk: diskIdOfNodeId(buildNodeId(name, store.identity)),
     renewedDisk: () => cluster.renewedDisk(),
     nodes: () => [name, ...peerNames()],
     members: () => addresses.replicaNodes(),
   });
 
   // The stored databases, and then the logs, which apply their entries to them.
-  const guards = await openReadinessGuards({ ...base, cluster, region, leaderless, peers: peerNames });
+  const guards = await openReadinessGateAndDropGuard({ ...base, cluster, region, leaderless, peers: peerNames });
   const { drops, keepsDropped, moving, readiness } = guards;
   const gate = new LeavingNodeWriteGate(() => clock.monotonic());
   await openStoredDatabases(databases, {
@@ -268,7 +268,7 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
 
   // Services for clients.
   const users = () => (databases.has('_users') ? databases.get('_users') : undefined);
-  const written = new DynamicSettings({ ...base, users });
+  const written = new DynamicClusterConfig({ ...base, users });
   const sharing: DatabaseSharing = createDatabaseSharing(settings, {
     ...base,
     cluster,

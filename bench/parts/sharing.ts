@@ -2,7 +2,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
-import { creatorNameHashOf } from '../../src/sharing/shared-database-names.ts';
+import { databaseCreatorNameHashOf } from '../../src/sharing/shared-database-names.ts';
 import { testProvider } from '../../src/testing.ts';
 import { until } from '../clusters/cluster.ts';
 import { newMembers, programOf } from '../clusters/tercet.ts';
@@ -26,7 +26,7 @@ const ofMaker = 20;
 const { providers, tokenFor } = testProvider('auth');
 
 const bearer = (subject: string) => `Authorization: Bearer ${tokenFor(subject)}`;
-const nameOf = (subject: string, number: number) => `list-${creatorNameHashOf(`auth:${subject}`)}-${number}`;
+const nameOf = (subject: string, number: number) => `list-${databaseCreatorNameHashOf(`auth:${subject}`)}-${number}`;
 const signed = (request: string, header: string) => request.replace('\r\n', `\r\n${header}\r\n`);
 const asAdmin = ({ url }: RunningNode, path: string, method?: string, body?: unknown) =>
   requestJson(url.replace('//', '//root:word@') + path, method, body);
@@ -102,7 +102,9 @@ async function listTime({ settings }: BenchPartContext, node: RunningNode): Prom
 async function watchIdleDevice({ settings }: BenchPartContext, node: RunningNode, note: Note): Promise<void> {
   await sendAll(node, 8, creations('host', ofDevice));
   const all = (await asAdmin(node, '/_all_dbs')) as string[];
-  const names = all.filter((name) => name.startsWith('list-') && !name.includes(creatorNameHashOf(`auth:${anna}`)));
+  const names = all.filter(
+    (name) => name.startsWith('list-') && !name.includes(databaseCreatorNameHashOf(`auth:${anna}`)),
+  );
   for (const name of names) await asAdmin(node, `/${name}/_people/auth:cleo`, 'PUT', { right: 'write' });
   const open = new Set<symbol>();
   let requests = 0;

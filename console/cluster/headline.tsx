@@ -4,9 +4,9 @@ import { computed } from '@preact/signals';
 import { CircleCheck, OctagonAlert, TriangleAlert } from 'lucide-preact';
 import { useEffect } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
-import { englishHealthMessages } from '../../src/overview/core/health-messages.ts';
-import { koreanHealthMessages } from '../../src/overview/core/health-messages-korean.ts';
-import { type HealthSummary, summarizeClusterHealth } from '../../src/overview/core/health-summary.ts';
+import { englishClusterHealthTexts } from '../../src/overview/core/health-messages.ts';
+import { koreanClusterHealthTexts } from '../../src/overview/core/health-messages-korean.ts';
+import { type ClusterHealthSummary, summarizeClusterHealth } from '../../src/overview/core/health-summary.ts';
 import { hasStatus } from '../api/requests.ts';
 import { untilSignedIn } from '../api/session.ts';
 import { timeBefore } from './times.ts';
@@ -14,10 +14,10 @@ import { failure, overview, watchCluster } from './watch.ts';
 import { words } from './words.ts';
 import './headline.css';
 
-const sentences = dictionary({ en: englishHealthMessages, ko: koreanHealthMessages });
+const sentences = dictionary({ en: englishClusterHealthTexts, ko: koreanClusterHealthTexts });
 const icons = { good: CircleCheck, warn: TriangleAlert, bad: OctagonAlert };
 
-export const healthSummary = computed((): HealthSummary | undefined => {
+export const healthSummary = computed((): ClusterHealthSummary | undefined => {
   const error = failure.value;
   if (error === undefined) return overview.value && summarizeClusterHealth(overview.value, sentences(), timeBefore);
   const unknown = summarizeClusterHealth(undefined, sentences(), timeBefore);

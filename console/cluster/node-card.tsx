@@ -1,6 +1,6 @@
 /** One node: its role, how far it is, its disk, and the changes that apply to it. */
 
-import { healthyLagMsMax, isDiskSpaceLow } from '../../src/overview/core/health-findings.ts';
+import { healthyReplicationLagMsMax, isDiskSpaceLow } from '../../src/overview/core/health-findings.ts';
 import { nodeNamesOf, type ObservedClusterState } from '../../src/overview/core/observed-cluster-state.ts';
 import type { ClusterOverviewNode } from '../../src/overview/core/overview.ts';
 import type { ReplicationLinkJson } from '../../src/overview/core/status-responses.ts';
@@ -103,7 +103,7 @@ function rowsOf({ node: { cluster, health, last_heard_ms: silentMs, name }, now 
   else if (silentMs) rows.push([text.silentFor, shownSpan(silentMs), true]);
   // A new leader counts its whole log as missing on a member that has not answered it.
   const isKnown = typeof entries === 'number' && (cluster !== undefined || entries < now.view.commit);
-  rows.push([text.lag, isKnown ? lag : '–', (lagMs ?? 0) > healthyLagMsMax]);
+  rows.push([text.lag, isKnown ? lag : '–', (lagMs ?? 0) > healthyReplicationLagMsMax]);
   rows.push(...(cluster?.links ?? []).map(linkRow));
   if (health) rows.push([text.hints, shownCount(health.hints)]);
   if (cluster?.disk) rows.push([text.disk, text.noWrites, true]);
@@ -115,5 +115,9 @@ function rowsOf({ node: { cluster, health, last_heard_ms: silentMs, name }, now 
 function linkRow({ changes_pending: pending, error, from, lag_ms: lagMs = 0 }: ReplicationLinkJson): Row {
   const text = words();
   if (pending === null || error) return [text.from(from), error ? text.states.silent : '–', Boolean(error)];
-  return [text.from(from), pending === 0 ? text.current : text.waiting(shownCount(pending)), lagMs > healthyLagMsMax];
+  return [
+    text.from(from),
+    pending === 0 ? text.current : text.waiting(shownCount(pending)),
+    lagMs > healthyReplicationLagMsMax,
+  ];
 }

@@ -5,7 +5,7 @@ import {
   type BootstrapSource,
   type DatabaseAccessKind,
   isBootstrapStage,
-  mayPullFromLeaders,
+  mayStartMultiLeaderPull,
   type NodeReadinessStage,
   type RegionJoinState,
 } from '../../src/replication/readiness.ts';
@@ -122,7 +122,7 @@ export class BootstrapNode {
     const goesOn = () => random.chance(this.#pace);
     if (cluster.hasLeader(this.machine) && goesOn()) this.#followCatalog();
     if (goesOn()) this.#tendRegion();
-    if (goesOn() && mayPullFromLeaders(this.#stage, this.#place)) this.#pull();
+    if (goesOn() && mayStartMultiLeaderPull(this.#stage, this.#place)) this.#pull();
     if (goesOn() && random.chance(0.3)) this.#moveIn();
     if (goesOn() && this.#writes.hasMarkers) this.#confirm();
     if (this.#stage !== 'whole') this.#advance();

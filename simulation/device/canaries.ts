@@ -2,14 +2,18 @@
 
 import type { DeviceDocumentEntry } from '../../src/device/core/document-entry.ts';
 import { replicaChangeFromPull } from '../../src/device/core/pulled-batch.ts';
-import { applyPushAcknowledgement, buildPushOffer, freezeDraftRevisions } from '../../src/device/core/push-offers.ts';
+import {
+  applyPushAcknowledgement,
+  buildDocumentPushOffer,
+  freezeDraftRevisions,
+} from '../../src/device/core/push-offers.ts';
 import { stepSyncSchedule } from '../../src/device/core/sync-schedule.ts';
-import { decideDeviceSync } from '../../src/replication/device-visits.ts';
+import { decideSyncAfterReplicaChange } from '../../src/replication/device-visits.ts';
 
 export const productionCore = {
   replicaChangeFromPull,
-  decideDeviceSync,
-  buildPushOffer,
+  decideDeviceSync: decideSyncAfterReplicaChange,
+  buildPushOffer: buildDocumentPushOffer,
   freezeDraftRevisions,
   stepSyncSchedule,
   applyPushAcknowledgement,
@@ -33,7 +37,7 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
     seedFirst: 4,
     canary: {
       buildPushOffer(entry) {
-        const offer = buildPushOffer(entry);
+        const offer = buildDocumentPushOffer(entry);
         return { ...offer, revisions: offer.revisions.filter(({ rev }) => rev === entry.versions[0]?.rev) };
       },
     },
@@ -61,7 +65,7 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
     explanation: "a node's answer also counts for edits that were made after the offer",
     checker: 'words',
     seedFirst: 2,
-    canary: { applyPushAcknowledgement: (entry) => applyPushAcknowledgement(entry, buildPushOffer(entry)) },
+    canary: { applyPushAcknowledgement: (entry) => applyPushAcknowledgement(entry, buildDocumentPushOffer(entry)) },
   },
   'lost-version-dropped': {
     explanation: "after a restore a device drops other people's versions that the node lacks",

@@ -3,14 +3,14 @@
 import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
 import { mergeFeedPositions, PeerFeedPositionTracker } from '../../src/database/feed/peer-feed-positions.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
-import type { PulledBatch } from '../../src/device/core/pulled-batch.ts';
-import type { PushOffer } from '../../src/device/core/push-offers.ts';
+import type { PulledDocumentBatch } from '../../src/device/core/pulled-batch.ts';
+import type { DocumentPushOffer } from '../../src/device/core/push-offers.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../src/document/synced-document.ts';
 import type {
   DeviceReplicaVisit,
-  DeviceVisitHistory,
-  SessionDataLocation,
+  DeviceReplicaVisitHistory,
+  SessionDataReachability,
 } from '../../src/replication/device-visits.ts';
 import {
   appendFeedChapter,
@@ -18,7 +18,7 @@ import {
   feedChapterAt,
   isPositionInFeed,
 } from '../../src/replication/feed-chapters.ts';
-import { type FeedPosition, resumeSequenceOf } from '../../src/replication/feed-position.ts';
+import { type FeedPosition, feedResumeSequenceOf } from '../../src/replication/feed-position.ts';
 import { noRegionsCanary } from '../regions/canaries.ts';
 import { conflictsIn, resolvingRevisions } from '../regions/conflict-resolution.ts';
 import {
@@ -49,7 +49,7 @@ export interface SyncCluster extends Pick<DeviceCore, 'decideDeviceSync'> {
 interface PhonePosition {
   /** Its places in this feed and in others. */
   readonly since: readonly FeedPosition[];
-  readonly trail: DeviceVisitHistory;
+  readonly trail: DeviceReplicaVisitHistory;
 }
 
 interface Directory {
@@ -85,7 +85,7 @@ export class SyncNode {
     this.#otherFeeds = new PeerFeedPositionTracker();
   }
 
-  pull(position: string | undefined, ids: readonly string[]): Omit<PulledBatch, 'isResumed'> {
+  pull(position: string | undefined, ids: readonly string[]): Omit<PulledDocumentBatch, 'isResumed'> {
     const { decideDeviceSync, nowMs, rule } = this.#cluster;
     const told: PhonePosition = position ? JSON.parse(position) : { since: [], trail: { visits: [] } };
     const feed = this.#positionAt().incarnation;
@@ -94,7 +94,7 @@ export class SyncNode {
     const found = others.map((visit) => this.#locate(visit));
     const { kind, trail } = decideDeviceSync({ ...told.trail, visits: others }, found, nowMs());
     const end = this.#positionAt();
-    const place = resumeSequenceOf(told.since, end, this.#chapters);
+    const place = feedResumeSequenceOf(told.since, end, this.#chapters);
     const rewound =
       kind === 'compares' ||
       (place === 0 && (told.since[0]?.place ?? 0) > 0) ||
@@ -125,7 +125,7 @@ export class SyncNode {
   }
 
   /** A leaderless write also reaches some other replicas, which learn nothing of this node's feed by it. */
-  take({ id, revisions }: PushOffer): void {
+  take({ id, revisions }: DocumentPushOffer): void {
     const { chance, strategy } = this.#cluster;
     const others = strategy === 'leaderless' ? this.#inTouch().filter(() => chance(0.5)) : [];
     for (const node of [this, ...others])
@@ -166,7 +166,7 @@ export class SyncNode {
   }
 
   /** As src/sessions does. A leaderless replica fetches the data, which may take longer than a request waits. */
-  #locate(visit: DeviceReplicaVisit): SessionDataLocation {
+  #locate(visit: DeviceReplicaVisit): SessionDataReachability {
     const { chance, nodes, strategy } = this.#cluster;
     if (this.#holds(visit)) return 'here';
     const peers = this.#inTouch();

@@ -2,7 +2,7 @@
 
 import { findDescendantLeaf, liveLeafVersionsOf } from '../../src/device/core/document-entry.ts';
 import { applyDraftSave } from '../../src/device/core/draft-saves.ts';
-import { applyDeviceEdit, canonicalBodyOf } from '../../src/device/core/edits.ts';
+import { applyDeviceEdit, canonicalDocumentBodyOf } from '../../src/device/core/edits.ts';
 import type { SyncedRevision } from '../../src/document/synced-document.ts';
 import type { SeededRandom } from '../random.ts';
 import type { SyncingPhone } from './phone.ts';
@@ -35,11 +35,11 @@ export class SimulatedDeviceUser {
     const field = this.#random.chance(0.2) ? 'shared' : name;
     const number = this.typed.length + 1;
     const word = `${name}.${number}`;
-    const wanted = canonicalBodyOf({ ...fields, [field]: [...(fields[field] ?? []), word] });
+    const wanted = canonicalDocumentBodyOf({ ...fields, [field]: [...(fields[field] ?? []), word] });
     const step = this.#random.chance(0.7) && { step: [name, number] as const };
     const { entry, rev } = applyDraftSave(
       before,
-      { id, rev: seen?.rev, seen: canonicalBodyOf(fields), wanted, ...step },
+      { id, rev: seen?.rev, seen: canonicalDocumentBodyOf(fields), wanted, ...step },
       writing,
     );
     if (!this.phone.store({ entries: [entry] }, 'durable')) return;
@@ -58,7 +58,7 @@ export class SimulatedDeviceUser {
       all[field] = [...new Set([...(all[field] ?? []), ...words])];
     const { entry } = applyDeviceEdit(
       before,
-      { parents: sides.map(({ rev }) => rev), body: canonicalBodyOf(all) },
+      { parents: sides.map(({ rev }) => rev), body: canonicalDocumentBodyOf(all) },
       writing,
     );
     this.phone.store({ entries: [entry] }, 'durable');

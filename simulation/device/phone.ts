@@ -3,10 +3,14 @@
 import { portableDigest128 } from '../../src/client/sha256.ts';
 import { type DeviceWriteContext, hasUnsentRevisions } from '../../src/device/core/document-entry.ts';
 import { createFieldMerger } from '../../src/device/core/field-merger.ts';
-import { type DeviceReplicaChange, type DeviceStoragePage, PagedReplicaState } from '../../src/device/core/pages.ts';
+import {
+  type DeviceReplicaChange,
+  DeviceReplicaPageIndex,
+  type DeviceStoragePage,
+} from '../../src/device/core/pages.ts';
 import { syncMetadataAfterPush } from '../../src/device/core/pulled-batch.ts';
 import { applyPushRefusal } from '../../src/device/core/push-offers.ts';
-import { PushReceipts } from '../../src/device/core/push-receipts.ts';
+import { RecentlyAcknowledgedPushes } from '../../src/device/core/push-receipts.ts';
 import { initialSyncSchedule, type SyncScheduleEvent, syncFailureOf } from '../../src/device/core/sync-schedule.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
@@ -22,7 +26,7 @@ export interface ObservedNodeState extends Pick<SyncNode, 'content' | 'restores'
 
 export class SyncingPhone {
   readonly name: string;
-  pages = new PagedReplicaState();
+  pages = new DeviceReplicaPageIndex();
   node: SyncNode;
   /** The chance that a request is lost, and that an answer is. */
   loss = 0;
@@ -39,7 +43,7 @@ export class SyncingPhone {
   /** The pages after the last durable write. */
   #durable: readonly DeviceStoragePage[] = [];
   #pace = initialSyncSchedule;
-  #receipts = new PushReceipts();
+  #receipts = new RecentlyAcknowledgedPushes();
   #isResumed = true;
   #isBehind = true;
   #answerer: SyncNode | undefined;
@@ -71,10 +75,10 @@ export class SyncingPhone {
   restart(): void {
     this.#life += 1;
     if (this.#random.chance(0.5)) this.#stored = this.#durable;
-    this.pages = new PagedReplicaState();
+    this.pages = new DeviceReplicaPageIndex();
     for (const page of this.#stored) this.pages.apply(page);
     this.#pace = initialSyncSchedule;
-    this.#receipts = new PushReceipts();
+    this.#receipts = new RecentlyAcknowledgedPushes();
     this.#isResumed = true;
     this.#isBehind = true;
     this.step({ kind: 'wake' });

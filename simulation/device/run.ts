@@ -6,7 +6,7 @@
 
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { hasUnsentRevisions, liveLeafVersionsOf } from '../../src/device/core/document-entry.ts';
-import { findRevisionNode } from '../../src/document/graph/revision-graph.ts';
+import { findRevisionGraphNode } from '../../src/document/graph/revision-graph.ts';
 import { liveLeafRevisionsOf, parseRevisionHistory } from '../../src/document/synced-document.ts';
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
@@ -162,11 +162,11 @@ function* untruthsOf(
   for (const entry of node.restores === restores ? pages.entries.values() : []) {
     const graph = node.content.documents.get(entry.id)?.graph;
     for (const { rev } of liveLeafVersionsOf(entry))
-      if (!graph || !findRevisionNode(graph, rev)) yield untruth(`which lacks ${rev} of ${entry.id}`);
+      if (!graph || !findRevisionGraphNode(graph, rev)) yield untruth(`which lacks ${rev} of ${entry.id}`);
   }
   for (const [id, { graph }] of content.documents)
     for (const side of liveLeafRevisionsOf(graph))
-      if (!findRevisionNode(parseRevisionHistory(pages.entry(id).history), side))
+      if (!findRevisionGraphNode(parseRevisionHistory(pages.entry(id).history), side))
         yield untruth(`and lacks ${side} of ${id}`);
 }
 

@@ -1,6 +1,6 @@
 /** The members of the oracles as the body of a revision, and back. */
 
-import { canonicalBodyOf } from '../../src/device/core/edits.ts';
+import { canonicalDocumentBodyOf } from '../../src/device/core/edits.ts';
 import type { FieldValues } from './oracles.ts';
 
 export function writeMembers(members: FieldValues): string {
@@ -10,7 +10,7 @@ export function writeMembers(members: FieldValues): string {
     if (inner === undefined) document[name] = value;
     else document[name] = { ...(document[name] as object), ...(value !== undefined && { [inner]: value }) };
   }
-  return canonicalBodyOf(document);
+  return canonicalDocumentBodyOf(document);
 }
 
 export function readMembers(body: string): FieldValues {

@@ -2,8 +2,8 @@
 
 import { editAgeMsOf } from '../../src/device/core/edit-age.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
-import { commonAncestor } from '../../src/document/graph/ancestors.ts';
-import { parseStampAuthor } from '../../src/document/hlc-stamp.ts';
+import { findCommonAncestorRevision } from '../../src/document/graph/ancestors.ts';
+import { parseHlcStampAuthor } from '../../src/document/hlc-stamp.ts';
 import {
   type ConflictResolution,
   createMergeRevision,
@@ -15,7 +15,8 @@ import { readMembers, writeMembers } from './bodies.ts';
 export const productionRules = {
   editAgeMsOf,
   mergeConflictingLeaves,
-  deletesDocument: ({ stamp }: ResolvableLeaf) => stamp !== undefined && parseStampAuthor(stamp).deletes === 'document',
+  deletesDocument: ({ stamp }: ResolvableLeaf) =>
+    stamp !== undefined && parseHlcStampAuthor(stamp).deletes === 'document',
 };
 
 export type ResolverFunctions = typeof productionRules;
@@ -58,14 +59,14 @@ export const lawBugs: Readonly<Record<string, PlantedRuleBug>> = {
 };
 
 /** The three-way merge of release 0.3.0. */
-function mergeFromOneAncestor({ history, leaves, neverEnds }: LeafMergeInput): ConflictResolution {
+function mergeFromOneAncestor({ history, leaves, joinsAllSides }: LeafMergeInput): ConflictResolution {
   const live = leaves.filter(({ deleted }) => !deleted);
   if (live.length < 2) return { kind: 'settled' };
   const revisions = live.map(({ revision }) => revision);
   const bodies = live.map(({ body }) => decodeUtf8(body));
   const isSame = new Set(bodies).size === 1;
-  if (isSame && !neverEnds) return { kind: 'ended', revisions: revisions.slice(1) };
-  const ancestor = commonAncestor(history.graph, revisions);
+  if (isSame && !joinsAllSides) return { kind: 'ended', revisions: revisions.slice(1) };
+  const ancestor = findCommonAncestorRevision(history.graph, revisions);
   const base = isSame
     ? live[0]
     : ancestor === 'none' || ancestor === 'stemmed'

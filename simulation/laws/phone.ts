@@ -10,7 +10,7 @@ import {
 import { applyDeviceEdit, parentRevisionsForEdit } from '../../src/device/core/edits.ts';
 import { createFieldMerger, type FieldMerger } from '../../src/device/core/field-merger.ts';
 import { applyPulledDocument } from '../../src/device/core/pulled-documents.ts';
-import { applyPushAcknowledgement, buildPushOffer } from '../../src/device/core/push-offers.ts';
+import { applyPushAcknowledgement, buildDocumentPushOffer } from '../../src/device/core/push-offers.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { digest128 } from '../digest.ts';
 import type { SimulatedNetwork } from '../network.ts';
@@ -58,7 +58,7 @@ export class MergingPhone {
   /** Sends the unsent edits, if there are any, and asks for the document. */
   sync(node: MergingReplica, network: SimulatedNetwork<() => void>, onTaken: () => void): void {
     const { nowMs, rules } = this.#options;
-    const offer = buildPushOffer(this.#entry);
+    const offer = buildDocumentPushOffer(this.#entry);
     const revisions = offer.revisions.map((each) => ({ ...each, ageMs: rules.editAgeMsOf(each, nowMs()) }));
     network.send(this.name, node.name, () => {
       node.takeFromDevice(revisions);

@@ -5,26 +5,26 @@
 
 import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
-import type { PushOfferRevision } from '../../src/device/core/push-offers.ts';
-import { flagBodiesCompacted } from '../../src/document/graph/graph-trimming.ts';
+import type { DocumentPushOfferRevision } from '../../src/device/core/push-offers.ts';
+import { flagRevisionBodiesCompacted } from '../../src/document/graph/graph-trimming.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { emptyRevisionGraph, isLeafRevision } from '../../src/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
 import {
-  formatStampAuthor,
+  formatHlcStampAuthor,
+  type HlcStampAuthor,
   hlcStampOfDeviceEdit,
   nextHlcTime,
-  type StampAuthor,
 } from '../../src/document/hlc-stamp.ts';
 import type { ConflictResolution, ResolvableLeaf } from '../../src/document/merge/conflict-resolution.ts';
 import { FieldWriteIdAllocator } from '../../src/document/merge/edit-field-versions.ts';
 import { encodeFieldVersions } from '../../src/document/merge/field-versions.ts';
 import { mergeByLastWriteWins, resolveByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
 import {
-  type DocumentHistory,
+  type DocumentHistoryReader,
+  deriveFieldVersionsFromAncestors,
   fieldVersionsAfterCompaction,
   fieldVersionsForLocalEdit,
-  traceFieldVersions,
 } from '../../src/document/merge/traced-field-versions.ts';
 import { buildSyncedDocument, type SyncedDocument } from '../../src/document/synced-document.ts';
 import { digest128 as digest } from '../digest.ts';
@@ -98,8 +98,8 @@ export class MergingReplica {
     const { name: node, nowMs, strategy } = this.#options;
     const { sides } = this;
     const [base, ...others] = of.map((at) => sides[at]!);
-    const deletes: StampAuthor['deletes'] = deleted ? (sides.length > 1 ? 'side' : 'document') : undefined;
-    const author = formatStampAuthor({ node, user: undefined, isArrivalTime: false, deletes });
+    const deletes: HlcStampAuthor['deletes'] = deleted ? (sides.length > 1 ? 'side' : 'document') : undefined;
+    const author = formatHlcStampAuthor({ node, user: undefined, isArrivalTime: false, deletes });
     const stamp = strategy && { ...nextHlcTime(this.content.seen, nowMs()), node: author };
     const edit = {
       id,
@@ -135,7 +135,7 @@ export class MergingReplica {
     }
   }
 
-  takeFromDevice(offered: readonly (PushOfferRevision & { readonly ageMs: number | undefined })[]): void {
+  takeFromDevice(offered: readonly (DocumentPushOfferRevision & { readonly ageMs: number | undefined })[]): void {
     const arrival = { ms: Math.floor(this.#options.nowMs()), counter: 0, node: `>${this.name}` };
     for (const { ageMs, body, deleted, marks: fieldVersions, parents, path, revision } of offered) {
       const { bodies } = this.#document;
@@ -175,17 +175,18 @@ export class MergingReplica {
     const bodies = new Map([...document.bodies].filter(([revision]) => isLeafRevision(document.graph, revision)));
     for (const revision of this.#keepsFieldVersions ? document.bodies.keys() : [])
       if (!bodies.has(revision)) this.#fieldVersions.set(revision, fieldVersionsAfterCompaction(history, revision));
-    const graph = flagBodiesCompacted(document.graph, () => false);
+    const graph = flagRevisionBodiesCompacted(document.graph, () => false);
     this.content = { ...this.content, documents: new Map([[id, { ...document, bodies, graph }]]) };
   }
 
   #resolution(): ConflictResolution {
     const { rule, rules, strategy } = this.#options;
     const leaves = this.#leaves().filter(({ revision }) => !looksLikeDerivedTombstone(revision));
-    const neverEnds = strategy === 'leaderless';
-    if (this.#merges) return rules.mergeConflictingLeaves({ rule: 'merge', leaves, history: this.#history, neverEnds });
+    const joinsAllSides = strategy === 'leaderless';
+    if (this.#merges)
+      return rules.mergeConflictingLeaves({ rule: 'merge', leaves, history: this.#history, joinsAllSides });
     if (rule === 'merge') return { kind: 'kept' };
-    if (neverEnds) return mergeByLastWriteWins(leaves, digest);
+    if (joinsAllSides) return mergeByLastWriteWins(leaves, digest);
     return resolveByLastWriteWins(
       leaves.filter((leaf) => !leaf.deleted || rules.deletesDocument(leaf)),
       digest,
@@ -220,7 +221,9 @@ export class MergingReplica {
       return;
     if (this.#fieldVersions.get(revision) !== undefined) return;
     const found =
-      fieldVersions === undefined && !wasStored ? traceFieldVersions(this.#history, revision, this.#runs) : undefined;
+      fieldVersions === undefined && !wasStored
+        ? deriveFieldVersionsFromAncestors(this.#history, revision, this.#runs)
+        : undefined;
     this.#fieldVersions.set(revision, found ? encodeFieldVersions(found.vector) : fieldVersions);
   }
 
@@ -234,7 +237,7 @@ export class MergingReplica {
     return this.content.documents.get(id) ?? { graph: emptyRevisionGraph, bodies: new Map(), sequence: 0 };
   }
 
-  get #history(): DocumentHistory {
+  get #history(): DocumentHistoryReader {
     const { bodies, graph } = this.#document;
     const contentOf = (revision: Revision) => {
       const held = bodies.get(revision);

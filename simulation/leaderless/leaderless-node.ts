@@ -6,7 +6,7 @@
 
 import { type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
 import type { RevisionGraph } from '../../src/document/graph/revision-graph.ts';
-import { findRevisionNode } from '../../src/document/graph/revision-graph.ts';
+import { findRevisionGraphNode } from '../../src/document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../src/document/graph/revision-path.ts';
 import { mergeByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
 import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
@@ -14,7 +14,7 @@ import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-se
 import { hashDocumentId } from '../../src/leaderless/core/merkle-buckets.ts';
 import { findOwnerReplacementBlocker } from '../../src/leaderless/core/owner-replacement.ts';
 import { PeerLivenessMonitor } from '../../src/leaderless/owners/liveness-monitor.ts';
-import { ReplicaSetRegistry } from '../../src/leaderless/owners/replica-sets.ts';
+import { LeaderlessReplicaSetRegistry } from '../../src/leaderless/owners/replica-sets.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import type { ReplicaOwnerReplacement } from '../../src/services/node-services.ts';
 import type { StoreEntry } from '../../src/store/store.ts';
@@ -347,7 +347,7 @@ export class LeaderlessNode {
   }
 
   /** Gives production code this node's knowledge of the owners. */
-  #openSets(): { readonly sets: ReplicaSetRegistry<SimulatedDatabase>; readonly view: GroupView } {
+  #openSets(): { readonly sets: LeaderlessReplicaSetRegistry<SimulatedDatabase>; readonly view: GroupView } {
     const { canary, disk, group, id, identity, isReplacing, world } = this.#options;
     const database = { name: identity, leaderless: { wholeSince: () => wholeSince(disk) } };
     const view: GroupView = new GroupView({
@@ -360,7 +360,7 @@ export class LeaderlessNode {
         if (this.isOwner()) entropy.start();
       },
     });
-    const sets = new ReplicaSetRegistry<SimulatedDatabase>({
+    const sets = new LeaderlessReplicaSetRegistry<SimulatedDatabase>({
       self: id,
       disk: this.diskId,
       digest: digest128,
@@ -413,11 +413,11 @@ export class LeaderlessNode {
     const history = { graph, contentOf, fieldVersionsOf: () => undefined, digest: digest128 };
     const resolution =
       resolver === 'merge'
-        ? mergeConflictingLeaves({ rule: resolver, leaves: known, history, neverEnds: true })
+        ? mergeConflictingLeaves({ rule: resolver, leaves: known, history, joinsAllSides: true })
         : mergeByLastWriteWins(known, digest128);
     if (resolution.kind !== 'merged') return undefined;
     const { deleted, parents, revision, stamp, body } = resolution.revision;
-    if (findRevisionNode(graph, revision) !== undefined) return undefined;
+    if (findRevisionGraphNode(graph, revision) !== undefined) return undefined;
     const { value } = JSON.parse(new TextDecoder().decode(body)) as { value: number };
     const above = revisionPathOf(graph, parents[0]!);
     const path = { start: Number.parseInt(revision, 10), ids: [revisionDigestOf(revision), ...above.ids] };

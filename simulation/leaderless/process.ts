@@ -4,8 +4,8 @@ import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-se
 import type { PeerLivenessMonitor } from '../../src/leaderless/owners/liveness-monitor.ts';
 import type {
   LeaderlessDatabaseHandle,
-  ReplicaSet,
-  ReplicaSetRegistry,
+  LeaderlessReplicaSet,
+  LeaderlessReplicaSetRegistry,
 } from '../../src/leaderless/owners/replica-sets.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import type { SimulatedDisk } from '../disk.ts';
@@ -21,7 +21,7 @@ export type SimulatedDatabase = LeaderlessDatabaseHandle;
 export interface LeaderlessProcess {
   readonly self: string;
   /** Production code that knows the owners, and whether this replica may count. */
-  readonly sets: ReplicaSetRegistry<SimulatedDatabase>;
+  readonly sets: LeaderlessReplicaSetRegistry<SimulatedDatabase>;
   /** Identifies the database in `sets`. */
   readonly identity: string;
   /** The present owners. */
@@ -45,6 +45,9 @@ export interface LeaderlessProcess {
 }
 
 /** Undefined: the node does not know the database. */
-export function replicaSetOf({ identity, sets }: LeaderlessProcess): ReplicaSet<SimulatedDatabase> | undefined {
+export function replicaSetOf({
+  identity,
+  sets,
+}: LeaderlessProcess): LeaderlessReplicaSet<SimulatedDatabase> | undefined {
   return sets.byIdentity(identity);
 }

@@ -1,7 +1,7 @@
 /** Coordinates writes of a simulated replica, like src/leaderless/quorums/quorum-writes.ts and the database's turn in production. */
 
 import { deriveRevisionId, generationOf, type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
-import { findRevisionNode, isLeafRevision, winningLeafOf } from '../../src/document/graph/revision-graph.ts';
+import { findRevisionGraphNode, isLeafRevision, winningLeafOf } from '../../src/document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../src/document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
 import { type HlcTime, nextHlcTime } from '../../src/document/hlc-stamp.ts';
@@ -38,7 +38,7 @@ export class QuorumWriteHandler {
     const isKnown =
       base === undefined
         ? replicaSetOf(this.#process)?.isCaughtUp === true
-        : findRevisionNode(this.#process.store.graph(id), base) !== undefined;
+        : findRevisionGraphNode(this.#process.store.graph(id), base) !== undefined;
     if (isKnown) return this.#check(request, answer);
     // The other owners may know the base revision: the client may have read it there, or a lost disk may have had it.
     let open = this.#process.owners.length - 1;
@@ -120,7 +120,7 @@ export class QuorumWriteHandler {
       if (kind === 'unknown') oracle.excuse(told.id);
       answer({ kind, revision });
     });
-    // As in readFullRevisionsInBatch: a replica without the merge would otherwise show the branches that it ended beside the new
+    // As in readBatchRevisionsWithHistory: a replica without the merge would otherwise show the branches that it ended beside the new
     // revision.
     const ended = store.leaves(told.id).filter((leaf) => looksLikeDerivedTombstone(leaf.revision));
     round.begin([told, ...ended]);

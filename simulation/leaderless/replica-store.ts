@@ -9,9 +9,9 @@ import {
   addRevision,
   buildRevisionGraph,
   emptyRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   type RevisionGraph,
-  type RevisionNode,
+  type RevisionGraphNode,
 } from '../../src/document/graph/revision-graph.ts';
 import {
   addRevisionPath,
@@ -363,7 +363,7 @@ export class ReplicaStore {
 
   /** A leaf with its path. A derived tombstone is made from its parent. */
   #told(id: string, { graph, records }: Document, revision: Revision): ToldRevision {
-    const node = findRevisionNode(graph, revision);
+    const node = findRevisionGraphNode(graph, revision);
     const known = records.get(revision);
     if (known !== undefined && node !== undefined) {
       const parents = node.parents.length > 1 ? { parents: node.parents } : {};
@@ -386,7 +386,10 @@ export class ReplicaStore {
     if (key.startsWith('doc ')) this.#add(value as ToldRevision);
     else if (key.startsWith('grave ')) {
       const idDigest = key.slice(6);
-      this.#graves.set(idDigest, createDocumentGrave(idDigest, buildRevisionGraph(value as readonly RevisionNode[])));
+      this.#graves.set(
+        idDigest,
+        createDocumentGrave(idDigest, buildRevisionGraph(value as readonly RevisionGraphNode[])),
+      );
     } else if (key.startsWith('quarantine ')) {
       const told = value as ToldRevision;
       this.#quarantine.set(told.revision, told);
@@ -406,6 +409,6 @@ function idDigestFor(entry: MerkleBucketEntry): string {
   return entry.kind === 'grave' ? entry.idDigest : hashDocumentId(entry.id, digest128);
 }
 
-function byFallingRevision(a: RevisionNode, b: RevisionNode): number {
+function byFallingRevision(a: RevisionGraphNode, b: RevisionGraphNode): number {
   return compareRevisions(b.revision, a.revision);
 }

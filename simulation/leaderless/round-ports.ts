@@ -2,7 +2,7 @@
  * Connects the production code of reads and writes to the simulated node, as src/leaderless/quorums/round-ports.ts does on a real one.
  */
 
-import { createDocumentGrave, graphFromTombstones } from '../../src/leaderless/core/graves.ts';
+import { createDocumentGrave, revisionGraphFromTombstones } from '../../src/leaderless/core/graves.ts';
 import { hashDocumentId } from '../../src/leaderless/core/merkle-buckets.ts';
 import type { BatchedPeerReply } from '../../src/leaderless/messages/peer-call-batcher.ts';
 import type { ReplicaDocumentResponse } from '../../src/leaderless/messages/revision-codec.ts';
@@ -85,7 +85,7 @@ export function readRoundPorts(
       ),
     fetchAttachments: (_from, _set, _revisions, done) => done(),
     sendGrave(to, _, { id, tombstones }, done) {
-      const graves = [createDocumentGrave(hashDocumentId(id, digest128), graphFromTombstones(tombstones))];
+      const graves = [createDocumentGrave(hashDocumentId(id, digest128), revisionGraphFromTombstones(tombstones))];
       const heard = (reply: PeerReply | undefined) => done(reply?.kind === 'durable');
       if (to === self) askHere({ kind: 'bury', graves }, heard);
       else calls.askWithin(answerMsMax, to, { kind: 'bury', graves }, heard);

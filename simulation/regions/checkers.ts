@@ -1,6 +1,6 @@
 /** Checks what multi-leader databases promise with regions, from the writes of clients and the contents of all nodes. */
 
-import { findRevisionNode } from '../../src/document/graph/revision-graph.ts';
+import { findRevisionGraphNode } from '../../src/document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
 import type { Violation } from '../history.ts';
 import type { SimulatedReplicaContent } from './content.ts';
@@ -29,7 +29,7 @@ function lossOn({ content, name }: FinalNode, record: RegionsRecord): Violation[
   const { at, base, deleted, id, place, revision } = record;
   if (revision === undefined) return [];
   const graph = content.documents.get(id)?.graph;
-  const node = graph && findRevisionNode(graph, revision);
+  const node = graph && findRevisionGraphNode(graph, revision);
   const what = `${revision} of ${id}, which ${place} acknowledged`;
   if (graph === undefined || node === undefined)
     return [{ checker: 'durability', message: `${name} lacks ${what}`, at }];

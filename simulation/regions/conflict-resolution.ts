@@ -1,12 +1,12 @@
 /** Settles conflicts by a rule, with the steps of src/database/conflicts/background-resolver.ts: it gives the revisions that end a conflict. */
 
 import type { Revision } from '../../src/document/graph/revision.ts';
-import { addRevision, findRevisionNode, isInConflict } from '../../src/document/graph/revision-graph.ts';
+import { addRevision, findRevisionGraphNode, isInConflict } from '../../src/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../src/document/graph/tree-projection.ts';
 import type { ConflictResolverName, ResolvableLeaf } from '../../src/document/merge/conflict-resolution.ts';
 import { resolveByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
 import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
-import type { DocumentHistory } from '../../src/document/merge/traced-field-versions.ts';
+import type { DocumentHistoryReader } from '../../src/document/merge/traced-field-versions.ts';
 import { mergeRuleByName } from '../../src/document/text/text-merge-rule.ts';
 import { digest128 } from '../digest.ts';
 import type { RegionsCanary } from './canaries.ts';
@@ -70,11 +70,11 @@ export function resolvingRevisions(
 
 function leafOf({ bodies, graph }: HeldDocument, revision: Revision): ResolvableLeaf {
   const { body, stamp } = bodies.get(revision)!;
-  return { revision, deleted: findRevisionNode(graph, revision)!.deleted, attachments: [], body, stamp };
+  return { revision, deleted: findRevisionGraphNode(graph, revision)!.deleted, attachments: [], body, stamp };
 }
 
 /** These regions keep no marks, like nodes that hear of each other only through CouchDB. */
-function historyOf({ bodies, graph }: HeldDocument): DocumentHistory {
+function historyOf({ bodies, graph }: HeldDocument): DocumentHistoryReader {
   const contentOf = (revision: Revision) => {
     const held = bodies.get(revision);
     return held && { body: held.body, attachments: [] };

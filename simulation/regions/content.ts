@@ -12,7 +12,7 @@ import { deriveRevisionId, type Revision } from '../../src/document/graph/revisi
 import {
   addRevision,
   emptyRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   isLeafRevision,
   type RevisionGraph,
   winningLeafOf,
@@ -123,7 +123,7 @@ export function applyCommand(
 export function join(content: SimulatedReplicaContent, told: ToldRevision): SimulatedReplicaContent {
   const { body, deleted, id, path, revision, stamp } = told;
   const document = content.documents.get(id) ?? nothing;
-  const known = findRevisionNode(document.graph, revision);
+  const known = findRevisionGraphNode(document.graph, revision);
   const isComplete = known !== undefined && (known.stored || !isLeafRevision(document.graph, revision));
   const isKnown = isComplete && !looksLikeDerivedTombstone(revision);
   const grown = isKnown
@@ -131,7 +131,7 @@ export function join(content: SimulatedReplicaContent, told: ToldRevision): Simu
     : addRevisionPath(document.graph, path, { deleted, stored: true }, digest128).graph;
   const graph = withParents(grown, told);
   const held = document.bodies.get(revision);
-  const isStored = findRevisionNode(graph, revision)?.stored === true;
+  const isStored = findRevisionGraphNode(graph, revision)?.stored === true;
   const time = held === undefined ? stamp : mergeHlcStamps(held.stamp, stamp);
   const isNews = graph !== document.graph;
   if (!isNews && (!isStored || held?.stamp === time)) return content;
@@ -147,7 +147,7 @@ export function join(content: SimulatedReplicaContent, told: ToldRevision): Simu
 
 /** A path names only the tree parent of a merge. */
 function withParents(graph: RevisionGraph, { parents = [], revision }: ToldRevision): RevisionGraph {
-  const node = parents.length > 1 ? findRevisionNode(graph, revision) : undefined;
+  const node = parents.length > 1 ? findRevisionGraphNode(graph, revision) : undefined;
   return node === undefined ? graph : addRevision(graph, { ...node, parents }).graph;
 }
 
@@ -196,7 +196,7 @@ export function openRevisions(content: SimulatedReplicaContent, wanted: NamedRev
 
 /** Undefined: its body is not here. */
 export function told(id: string, { bodies, graph }: HeldDocument, revision: Revision): ToldRevision | undefined {
-  const node = findRevisionNode(graph, revision);
+  const node = findRevisionGraphNode(graph, revision);
   const held = bodies.get(revision);
   if (node !== undefined && held !== undefined) {
     const { deleted, parents } = node;
@@ -234,7 +234,7 @@ export function editedRevision(
   const parent = base ?? winner?.revision;
   const parents = parent === undefined ? [] : [parent, ...(sides ?? []).filter((side) => side !== parent)];
   const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests: [] }, digest128);
-  if (findRevisionNode(graph, revision) !== undefined) return undefined;
+  if (findRevisionGraphNode(graph, revision) !== undefined) return undefined;
   return madeRevision(graph, { id, revision, parents, deleted, body, stamp });
 }
 
@@ -246,6 +246,6 @@ export function madeRevision(
   const { deleted, parents, revision } = made;
   const grown = addRevision(graph, { revision, parents, deleted, stored: true }).graph;
   const path = revisionPathOf(grown, revision);
-  const known = findRevisionNode(grown, revision)!.parents;
+  const known = findRevisionGraphNode(grown, revision)!.parents;
   return { ...made, path, parents: known };
 }

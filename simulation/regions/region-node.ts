@@ -8,7 +8,7 @@
  */
 
 import { type HlcStamp, nextHlcTime } from '../../src/document/hlc-stamp.ts';
-import { nodeNameOf } from '../../src/log/group/node-id.ts';
+import { nodeNameOfNodeId } from '../../src/log/group/node-id.ts';
 import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
 import type { NodeId } from '../../src/replication/replication-core.ts';
 import { absent } from '../history.ts';
@@ -149,7 +149,7 @@ class Life {
 
   #refusal(): RegionResponse {
     const leader = this.#options.node.knownLeader();
-    return { kind: 'refused', leader: leader && nodeNameOf(leader) };
+    return { kind: 'refused', leader: leader && nodeNameOfNodeId(leader) };
   }
 
   #resolveConflict(id: string): void {
@@ -230,7 +230,7 @@ class Life {
       note('logged', { number, outcome: outcome.kind });
       this.#written = outcome.kind === 'acknowledged' ? { term, number } : undefined;
       if (outcome.kind === 'acknowledged') {
-        const durableOn = [...new Set(outcome.durableOn.map((id) => nodeNameOf(id as NodeId)))];
+        const durableOn = [...new Set(outcome.durableOn.map((id) => nodeNameOfNodeId(id as NodeId)))];
         tell((answer) => (answer.kind === 'written' ? { ...answer, durableOn } : answer));
       } else {
         const isOpen = outcome.kind === 'unknown';

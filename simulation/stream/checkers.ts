@@ -1,6 +1,6 @@
 /** Watches the streams of a run from outside, and collects the promises that they break. */
 
-import type { LeaderStreamCheckpoint, SourceFeedCursor } from '../../src/multi-leader/core/stream-model.ts';
+import type { MultiLeaderStreamCheckpoint, SourceFeedCursor } from '../../src/multi-leader/core/stream-model.ts';
 import type { Violation } from '../history.ts';
 import type { SimulatedWorld } from '../world.ts';
 import type { StreamReplica, StreamRevisions } from './replica.ts';
@@ -44,7 +44,7 @@ export class StreamChecker {
   }
 
   /** A checkpoint is true of its replica. */
-  saved(region: string, replica: StreamReplica, { reach }: LeaderStreamCheckpoint): void {
+  saved(region: string, replica: StreamReplica, { reach }: MultiLeaderStreamCheckpoint): void {
     if (reach !== undefined) this.#mustHave('claims', region, replica, this.#within.get(reach)!);
   }
 

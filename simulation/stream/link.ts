@@ -1,13 +1,13 @@
 /** Drives the production reader of a stream over the simulated network and disk. */
 
-import type { LeaderStreamEffect, LeaderStreamEvent } from '../../src/multi-leader/core/stream-model.ts';
-import { LeaderStreamReader } from '../../src/multi-leader/core/stream-reader.ts';
+import type { MultiLeaderStreamEffect, MultiLeaderStreamEvent } from '../../src/multi-leader/core/stream-model.ts';
+import { MultiLeaderStreamReader } from '../../src/multi-leader/core/stream-reader.ts';
 import { microsecondsOf } from '../world.ts';
 import { newsWaitMs, type StreamRegion, type StreamRunContext } from './region.ts';
 import type { StreamReplica, StreamRevisions } from './replica.ts';
 
-type Event = LeaderStreamEvent<StreamRevisions>;
-type Effect<Kind> = Extract<LeaderStreamEffect<StreamRevisions>, { readonly kind: Kind }>;
+type Event = MultiLeaderStreamEvent<StreamRevisions>;
+type Effect<Kind> = Extract<MultiLeaderStreamEffect<StreamRevisions>, { readonly kind: Kind }>;
 
 const answerMsMax = newsWaitMs + 200;
 const diskMsMax = 20;
@@ -15,7 +15,7 @@ const diskMsMax = 20;
 export class SimulatedStreamLink {
   readonly source: StreamRegion;
   readonly target: StreamRegion;
-  readonly reader: LeaderStreamReader<StreamRevisions>;
+  readonly reader: MultiLeaderStreamReader<StreamRevisions>;
   readonly #around: StreamRunContext;
   #writesEndAt = 0;
 
@@ -28,7 +28,7 @@ export class SimulatedStreamLink {
       const saved = around.bug === 'checkpoint-unread' ? undefined : replica?.checkpoints.get(source.name);
       return replica && (saved ?? { reach: undefined, passedOver: 0 });
     };
-    this.reader = new LeaderStreamReader({ pace: around.pace, checkpointOf }, this.#now);
+    this.reader = new MultiLeaderStreamReader({ pace: around.pace, checkpointOf }, this.#now);
     target.links.set(source.name, this);
     this.#tell({ kind: 'start' });
   }
@@ -51,7 +51,7 @@ export class SimulatedStreamLink {
     for (const effect of this.reader.step(event, this.#now)) this.#perform(effect);
   }
 
-  #perform(effect: LeaderStreamEffect<StreamRevisions>): void {
+  #perform(effect: MultiLeaderStreamEffect<StreamRevisions>): void {
     this.#around.watch.effects[effect.kind] += 1;
     switch (effect.kind) {
       case 'wake':

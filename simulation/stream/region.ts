@@ -9,7 +9,7 @@ import type {
   ChangeFeedBatch,
   FeedUpdatesRequest,
   FeedUpdatesResponse,
-  LeaderStreamPacing,
+  MultiLeaderStreamPacing,
 } from '../../src/multi-leader/core/stream-model.ts';
 import type { SimulatedNetwork } from '../network.ts';
 import type { SeededRandom } from '../random.ts';
@@ -32,7 +32,7 @@ export interface StreamRunContext {
   readonly network: SimulatedNetwork<() => void>;
   readonly catalog: readonly CatalogEntry[];
   readonly watch: StreamChecker;
-  readonly pace: LeaderStreamPacing;
+  readonly pace: MultiLeaderStreamPacing;
   readonly bug: StreamBug | undefined;
 }
 

@@ -1,7 +1,10 @@
 /** The regions of a run with their links, and everything that clients and faults can do to them. */
 
 import type { ReplicationTopology } from '../../src/config/config.ts';
-import { defaultLeaderStreamPacing, type LeaderStreamPacing } from '../../src/multi-leader/core/stream-model.ts';
+import {
+  defaultMultiLeaderStreamPacing,
+  type MultiLeaderStreamPacing,
+} from '../../src/multi-leader/core/stream-model.ts';
 import { SourceRegionSelector } from '../../src/multi-leader/core/topology.ts';
 import { badLink, calmLink, SimulatedNetwork } from '../network.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
@@ -17,8 +20,8 @@ export interface StreamRegionsOptions {
   readonly bug: StreamBug | undefined;
 }
 
-const pace: LeaderStreamPacing = {
-  ...defaultLeaderStreamPacing,
+const pace: MultiLeaderStreamPacing = {
+  ...defaultMultiLeaderStreamPacing,
   batchesMax: { carried: 4, short: 3, long: 2 },
   savesMax: 2,
   saveMs: 200,

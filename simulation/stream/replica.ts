@@ -2,11 +2,11 @@
 
 import type {
   ChangeFeedBatch,
-  LeaderStreamCheckpoint,
+  MultiLeaderStreamCheckpoint,
   SourceFeedCursor,
 } from '../../src/multi-leader/core/stream-model.ts';
 import { appendFeedChapter, type FeedChapter, feedChapterAt } from '../../src/replication/feed-chapters.ts';
-import { type FeedPosition, formatFeedPosition, resumeSequenceOf } from '../../src/replication/feed-position.ts';
+import { type FeedPosition, feedResumeSequenceOf, formatFeedPosition } from '../../src/replication/feed-position.ts';
 
 export interface StreamRevision {
   /** The identity of the database to which a client wrote the revision. */
@@ -23,7 +23,7 @@ export class StreamReplica {
   readonly identity: string;
   readonly incarnation: string;
   /** By the name of the source. */
-  checkpoints = new Map<string, LeaderStreamCheckpoint>();
+  checkpoints = new Map<string, MultiLeaderStreamCheckpoint>();
   /** In the order of the feed. */
   #documents = new Map<string, { readonly place: number; readonly revisions: StreamRevisions }>();
   #chapters: readonly FeedChapter[] = [];
@@ -60,7 +60,7 @@ export class StreamReplica {
 
   /** Whether the feed still has everything that it had when a reader came so far. */
   confirms({ end }: SourceFeedCursor): boolean {
-    return resumeSequenceOf([end], this.end, this.#chapters) === end.place;
+    return feedResumeSequenceOf([end], this.end, this.#chapters) === end.place;
   }
 
   batch(after: number, rowsMax: number): ChangeFeedBatch<StreamRevisions> {

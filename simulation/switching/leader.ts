@@ -3,25 +3,26 @@
 import {
   leadStrategySwitch,
   type StrategySwitchEffect,
+  type StrategySwitchEffectGenerator,
   type StrategySwitchEffectResults,
-  type StrategySwitchSteps,
-  switchStatusTimeoutMs,
+  strategySwitchStatusTimeoutMs,
 } from '../../src/cluster/switching/core/switch-leader.ts';
 import {
-  chooseSwitchBaseReplica,
+  chooseStrategySwitchBaseReplica,
   findStrategySwitchBlockers,
-  nodesRequiredForSwitch,
+  nodesRequiredForStrategySwitch,
   type StrategySwitchNodeStatus,
   type StrategySwitchStatusByNode,
   type StrategySwitchTopology,
 } from '../../src/cluster/switching/core/switch-status.ts';
 import type { PreSwitchFeed } from '../../src/replication/pre-switch-feeds.ts';
-import type { StrategyPlacement } from '../../src/replication/switch-state.ts';
+import type { ReplicationStrategyAndOwners } from '../../src/replication/switch-state.ts';
 import type { SwitchingProcess } from './node.ts';
 import type { SimulatedSwitchResponse } from './participant.ts';
 
-type Result = StrategySwitchEffectResults<StrategyPlacement>[keyof StrategySwitchEffectResults<StrategyPlacement>];
-type Asking = Omit<Extract<StrategySwitchEffect<StrategyPlacement>, { readonly kind: 'ask' }>, 'kind'>;
+type Result =
+  StrategySwitchEffectResults<ReplicationStrategyAndOwners>[keyof StrategySwitchEffectResults<ReplicationStrategyAndOwners>];
+type Asking = Omit<Extract<StrategySwitchEffect<ReplicationStrategyAndOwners>, { readonly kind: 'ask' }>, 'kind'>;
 
 export class SimulatedSwitchLeader {
   readonly #life: SwitchingProcess;
@@ -35,16 +36,16 @@ export class SimulatedSwitchLeader {
   }
 
   /** Begins a switch, unless something hinders it. */
-  prepare(to: StrategyPlacement): void {
+  prepare(to: ReplicationStrategyAndOwners): void {
     const { identity } = this.#life.node.catalog;
     const situation = { ...this.#situation(), to };
     const asking = {
-      nodes: nodesRequiredForSwitch(situation),
+      nodes: nodesRequiredForStrategySwitch(situation),
       request: { op: 'standing' },
-      timeoutMs: switchStatusTimeoutMs,
+      timeoutMs: strategySwitchStatusTimeoutMs,
     } as const;
     this.#ask(identity, asking, (statuses) => {
-      const base = chooseSwitchBaseReplica(situation, statuses);
+      const base = chooseStrategySwitchBaseReplica(situation, statuses);
       if (base !== undefined && findStrategySwitchBlockers(situation, statuses, base).length === 0)
         this.#life.propose({ kind: 'prepare', identity, to, base }, () => undefined);
     });
@@ -64,7 +65,7 @@ export class SimulatedSwitchLeader {
     this.#follow(catalog.identity, leadStrategySwitch(), undefined);
   }
 
-  #follow(identity: number, steps: StrategySwitchSteps<StrategyPlacement>, result: Result): void {
+  #follow(identity: number, steps: StrategySwitchEffectGenerator<ReplicationStrategyAndOwners>, result: Result): void {
     const life = this.#life;
     const { done, value: effect } = steps.next(result);
     const resume = (next: Result) => this.#follow(identity, steps, next);
@@ -77,7 +78,7 @@ export class SimulatedSwitchLeader {
     else life.after(effect.afterMs, () => resume(this.#view(identity)));
   }
 
-  #view(identity: number): StrategySwitchEffectResults<StrategyPlacement>['look'] {
+  #view(identity: number): StrategySwitchEffectResults<ReplicationStrategyAndOwners>['look'] {
     const { leads, node, now } = this.#life;
     const state = node.catalog.switching;
     return leads && state && node.catalog.identity === identity ? { ...this.#situation(), now, state } : undefined;
@@ -104,7 +105,7 @@ export class SimulatedSwitchLeader {
       world.note(life.node.name, `asked ${request.op}`, Object.fromEntries(statuses));
       resume(new Map(statuses));
     };
-    life.after(bug === 'waits-for-silent' ? switchStatusTimeoutMs : timeoutMs, end);
+    life.after(bug === 'waits-for-silent' ? strategySwitchStatusTimeoutMs : timeoutMs, end);
     if (request.op === 'shut') this.#feeds.clear();
     const hear = (node: string, { landmarks, ...status }: SimulatedSwitchResponse) => {
       const { incarnation } = status.own;

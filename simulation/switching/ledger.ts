@@ -5,8 +5,8 @@
 
 import type { PreSwitchFeed } from '../../src/replication/pre-switch-feeds.ts';
 import {
-  applySwitchCommand,
-  type StrategyPlacement,
+  applyStrategySwitchCommand,
+  type ReplicationStrategyAndOwners,
   type StrategySwitchCommand,
   type StrategySwitchState,
   type SwitchCutoverCommand,
@@ -20,7 +20,7 @@ export interface SwitchingCatalog {
   /** The number of the `succeed` that began the database. */
   readonly identity: number;
   readonly beginning?: SwitchCutoverCommand & Ended;
-  readonly placement: StrategyPlacement;
+  readonly placement: ReplicationStrategyAndOwners;
   readonly switching?: StrategySwitchState | undefined;
 }
 
@@ -51,7 +51,7 @@ export class SwitchingLedger {
   readonly #first: SwitchingCatalog;
   readonly #links = new Map<number, SwitchingLedgerEntry>();
 
-  constructor(members: readonly string[], placement: StrategyPlacement) {
+  constructor(members: readonly string[], placement: ReplicationStrategyAndOwners) {
     this.#first = { members, placement, identity: absent };
   }
 
@@ -82,7 +82,7 @@ export class SwitchingLedger {
 function catalogAfter(catalog: SwitchingCatalog, command: SwitchingLogCommand, number: number): SwitchingCatalog {
   if (command.kind === 'members') return { ...catalog, members: command.members };
   if ('draft' in command || 'revisions' in command || command.identity !== catalog.identity) return catalog;
-  const applied = applySwitchCommand(catalog.switching, command, number);
+  const applied = applyStrategySwitchCommand(catalog.switching, command, number);
   switch (applied.kind) {
     case 'ignored':
       return catalog;

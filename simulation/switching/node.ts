@@ -6,7 +6,7 @@
 import { isLogReplicated, isPullReplicated } from '../../src/config/strategies.ts';
 import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
 import type { FeedPosition } from '../../src/replication/feed-position.ts';
-import { planReplicaAfterSwitch } from '../../src/replication/post-switch-replica.ts';
+import { planReplicaAfterStrategySwitch } from '../../src/replication/post-switch-replica.ts';
 import { isReplicaHolder } from '../../src/replication/switch-state.ts';
 import { absent } from '../history.ts';
 import type { NodeProcess, SimulatedNode } from '../simulated-node.ts';
@@ -127,7 +127,7 @@ export class SwitchingNode {
     const { bug, origins, world } = this.around;
     const holds = isReplicaHolder(catalog.placement, this.name);
     const heir = { own: this.own.held, copy: this.copy?.held, isHolder: holds };
-    const succession = planReplicaAfterSwitch(heir, catalog.beginning!);
+    const succession = planReplicaAfterStrategySwitch(heir, catalog.beginning!);
     const taken = { replica: this.own, copy: this.copy, nothing: origins.get(catalog.identity) }[succession.takes];
     if (holds && taken === undefined) return false;
     world.note(this.name, 'succeeds', succession);

@@ -7,7 +7,7 @@ import type {
 } from '../../src/cluster/switching/core/switch-status.ts';
 import { isLogReplicated } from '../../src/config/strategies.ts';
 import type { FeedPosition } from '../../src/replication/feed-position.ts';
-import type { PreSwitchFeed, SwitchSequenceMapping } from '../../src/replication/pre-switch-feeds.ts';
+import type { PreSwitchFeed, PreSwitchSequenceMapping } from '../../src/replication/pre-switch-feeds.ts';
 import { isReplicaHolder } from '../../src/replication/switch-state.ts';
 import type { SwitchingProcess } from './node.ts';
 import { type SwitchingFeedRow, SwitchingReplica } from './replica.ts';
@@ -23,7 +23,7 @@ export interface FetchedFeedRows {
 
 export interface SimulatedSwitchResponse extends StrategySwitchNodeStatus {
   /** Once the feed has ended, at a node that has a copy. */
-  readonly landmarks?: readonly SwitchSequenceMapping[] | undefined;
+  readonly landmarks?: readonly PreSwitchSequenceMapping[] | undefined;
 }
 
 export class SimulatedSwitchParticipant {

@@ -6,7 +6,7 @@
  */
 
 import type { FeedPosition } from '../../src/replication/feed-position.ts';
-import { translatePreSwitchPosition } from '../../src/replication/pre-switch-feeds.ts';
+import { translatePreSwitchFeedPosition } from '../../src/replication/pre-switch-feeds.ts';
 import type { SwitchingProcess } from './node.ts';
 import { type SwitchingEdit, SwitchingReplica, type SwitchingRevision } from './replica.ts';
 
@@ -39,7 +39,7 @@ export class SwitchingPhone {
 
   pull(life: SwitchingProcess): void {
     const { around, catalog, own } = life.node;
-    const formerPlace = translatePreSwitchPosition(own.former, this.#checkpoint);
+    const formerPlace = translatePreSwitchFeedPosition(own.former, this.#checkpoint);
     const hasMissed = formerPlace !== undefined && formerPlace < own.forgottenPlace;
     const keepsNumber = formerPlace !== undefined && around.bug === 'place-kept-as-number';
     const since = keepsNumber ? this.#checkpoint.place : life.resume(this.#checkpoint);

@@ -8,13 +8,13 @@
  */
 
 import type { ReplicaPositionAndCounts } from '../../src/cluster/switching/core/switch-status.ts';
-import { type FeedPosition, resumeSequenceOf } from '../../src/replication/feed-position.ts';
+import { type FeedPosition, feedResumeSequenceOf } from '../../src/replication/feed-position.ts';
 import {
-  addSequenceMapping,
-  downsampleSequenceMappings,
+  addPreSwitchSequenceMapping,
+  downsamplePreSwitchSequenceMappings,
   type PreSwitchFeed,
-  type SwitchSequenceMapping,
-  translatePreSwitchPosition,
+  type PreSwitchSequenceMapping,
+  translatePreSwitchFeedPosition,
 } from '../../src/replication/pre-switch-feeds.ts';
 
 /** A client's write. No two have the same id. */
@@ -135,20 +135,20 @@ export class SwitchingReplica {
   }
 
   /** The landmarks of this feed in that of the base, as src/cluster/switching/sequence-mapper.ts sets them. */
-  landmarksIn(base: SwitchingReplica): readonly SwitchSequenceMapping[] {
-    const landmarks: SwitchSequenceMapping[] = [];
+  landmarksIn(base: SwitchingReplica): readonly PreSwitchSequenceMapping[] {
+    const landmarks: PreSwitchSequenceMapping[] = [];
     for (const [at, row] of base.feed.entries()) {
       if (!base.#isShown(row, at + 1)) continue;
       const here = this.#documents.get(row.document)?.revisions.get(row.id)?.place;
       if (here === undefined) break;
-      addSequenceMapping(landmarks, [this.#isGrave(row.document) ? 0 : here, at + 1]);
+      addPreSwitchSequenceMapping(landmarks, [this.#isGrave(row.document) ? 0 : here, at + 1]);
     }
-    return downsampleSequenceMappings(landmarks);
+    return downsamplePreSwitchSequenceMappings(landmarks);
   }
 
   /** The place from which a reader with this token goes on. */
   resume(token: FeedPosition): number {
-    return translatePreSwitchPosition(this.former, token) ?? resumeSequenceOf([token], this.held);
+    return translatePreSwitchFeedPosition(this.former, token) ?? feedResumeSequenceOf([token], this.held);
   }
 
   #isShown({ document }: SwitchingFeedRow, place: number): boolean {

@@ -4,11 +4,11 @@
  * under way must end, and two more must succeed within their pause, although a follower stops in the first of them.
  */
 
-import { writePauseMsForRoundTrip } from '../../src/cluster/switching/core/switch-leader.ts';
+import { cutoverWritePauseMsForRoundTrip } from '../../src/cluster/switching/core/switch-leader.ts';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { raftDefaults } from '../../src/log/group/raft/state.ts';
 import type { FeedPosition } from '../../src/replication/feed-position.ts';
-import { isReplicaHolder, type StrategyPlacement } from '../../src/replication/switch-state.ts';
+import { isReplicaHolder, type ReplicationStrategyAndOwners } from '../../src/replication/switch-state.ts';
 import { noCanary } from '../canaries.ts';
 import { SimulatedCluster } from '../cluster.ts';
 import { findFailure } from '../failure.ts';
@@ -151,7 +151,7 @@ class SwitchingRun {
     this.#wait(drainMs);
     if (this.#reaches('the switch under way does not end', ({ switching }) => switching === undefined)) {
       this.#wait(drainMs);
-      this.oracle.pauseMsMax = writePauseMsForRoundTrip(2 * profile.line.delayMsMax);
+      this.oracle.pauseMsMax = cutoverWritePauseMsForRoundTrip(2 * profile.line.delayMsMax);
       this.#mustSwitch({ stopsFollower: true });
       this.#mustSwitch({ stopsFollower: false });
       this.#phase = 'end';
@@ -272,7 +272,7 @@ class SwitchingRun {
     else if (this.#random.chance(switching.tries > 0 ? 0.4 : 0.05)) this.#atLeader(({ leader }) => leader.cancel());
   }
 
-  #anyPlacement(members: readonly string[]): StrategyPlacement {
+  #anyPlacement(members: readonly string[]): ReplicationStrategyAndOwners {
     const strategy = this.#random.pick(replicationStrategyNames);
     if (strategy !== 'leaderless') return { strategy };
     const owners = this.#random.sample(members, this.#random.between(2, 3));

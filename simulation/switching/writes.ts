@@ -8,10 +8,10 @@
  * An owner forgets a deletion as soon as it has pushed it to all other owners.
  */
 
-import { switchWritePauseMsMax } from '../../src/cluster/switching/core/switch-leader.ts';
+import { strategySwitchWritePauseMsMax } from '../../src/cluster/switching/core/switch-leader.ts';
 import { isLogReplicated, isPullReplicated } from '../../src/config/strategies.ts';
 import { computeTombstoneHorizon } from '../../src/leaderless/core/tombstone-horizon.ts';
-import { nodeNameOf } from '../../src/log/group/node-id.ts';
+import { nodeNameOfNodeId } from '../../src/log/group/node-id.ts';
 import { isReplicaHolder } from '../../src/replication/switch-state.ts';
 import type { SwitchingCatalog, SwitchingWriteRequest } from './ledger.ts';
 import type { SwitchingProcess } from './node.ts';
@@ -146,7 +146,7 @@ export class SwitchingWritePath {
     const closed = node.catalog.switching?.closed;
     if (closed === undefined) return false;
     if (this.#shutSince?.closed !== closed) this.#shutSince = { closed, at: now };
-    if (node.around.bug === 'reopens-by-clock') return now - this.#shutSince.at < switchWritePauseMsMax;
+    if (node.around.bug === 'reopens-by-clock') return now - this.#shutSince.at < strategySwitchWritePauseMsMax;
     return node.around.bug !== 'gate-in-memory' || closed !== this.#closedAtStart;
   }
 
@@ -169,7 +169,9 @@ export class SwitchingWritePath {
   #route(writing: SwitchingWriteRequest, mayForward: boolean, answer: Answer): void {
     const { catalog, machine, name } = this.#life.node;
     const leader = machine.knownLeader();
-    const writer = isLogReplicated(catalog.placement) ? leader && nodeNameOf(leader) : this.#life.node.headOf(name);
+    const writer = isLogReplicated(catalog.placement)
+      ? leader && nodeNameOfNodeId(leader)
+      : this.#life.node.headOf(name);
     if (writer === name) return this.#pass(writing, answer);
     if (writer === undefined || !mayForward) return answer({ kind: 'refused' });
     this.#life.request(writer, ['forward', writing], ({ writes }, back) => writes.#begin(writing, false, back), answer);

@@ -1,4 +1,4 @@
-/** Finds the account of a login name among server admins and in `_users`, for authentication (access-control.ts). */
+/** Finds the account of a login name among server admins and in `_users`, for authentication (authentication.ts). */
 
 import type { DocumentRevision } from '../database/model.ts';
 import { BoundedMap } from '../runtime/bounded-map.ts';

@@ -1,5 +1,5 @@
 /**
- * Limits the password hashes and token signatures that authentication computes at once (access-control.ts,
+ * Limits the password hashes and token signatures that authentication computes at once (authentication.ts,
  * jwt-verifier.ts). Each takes a thread of the pool that the store needs too. So a few run, a bounded number waits, and
  * the rest is refused: a flood of logins makes logins slow, not the node.
  *

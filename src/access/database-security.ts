@@ -37,7 +37,7 @@ export function requireDatabaseMember(principal: Principal, security: SecurityOb
 
 /** @throws as {@link requireDatabaseMember} */
 export function requireDatabaseReader(principal: Principal, security: SecurityObject): void {
-  if (isDatabaseMember(principal, security) || isDatabaseReader(principal, security)) return;
+  if (isDatabaseMember(principal, security) || hasReadOnlyDatabaseRight(principal, security)) return;
   throw refusal(
     principal,
     'no_access',
@@ -57,7 +57,7 @@ export function isDatabaseMember(principal: Principal, security: SecurityObject)
 }
 
 /** Whether the user may read, and not write. */
-export function isDatabaseReader(principal: Principal, security: SecurityObject): boolean {
+export function hasReadOnlyDatabaseRight(principal: Principal, security: SecurityObject): boolean {
   return security.tercet_readers !== undefined && effectiveDatabaseRight(principal, security) === 'read';
 }
 
@@ -106,12 +106,12 @@ export function listGrantedRights(
   return found;
 }
 
-export function includesAccessRight(right: DatabaseRight, other: DatabaseRight): boolean {
+export function isAccessRightAtLeast(right: DatabaseRight, other: DatabaseRight): boolean {
   return databaseRights.indexOf(right) >= databaseRights.indexOf(other);
 }
 
 export function higherAccessRight(right: DatabaseRight, other: DatabaseRight = 'none'): DatabaseRight {
-  return includesAccessRight(right, other) ? right : other;
+  return isAccessRightAtLeast(right, other) ? right : other;
 }
 
 /** A value of another form names nobody. */

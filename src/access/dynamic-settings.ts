@@ -13,7 +13,7 @@ import type { Clock } from '../runtime/ports.ts';
 import type { ClusterConfigService, ConfigSections } from '../services/node-services.ts';
 import type { KeyValueStore } from '../store/store.ts';
 
-export interface DynamicSettingsContext {
+export interface DynamicClusterConfigContext {
   /** The database `_users`; undefined when this node has none. */
   readonly users: () => Database | undefined;
   /** Has the settings while `_users` is deleted. */
@@ -31,12 +31,12 @@ const rereadMs = 100;
 /** Enough for this many concurrent writes; Fauxton sends five. */
 const attemptsMax = 50;
 
-export class DynamicSettings implements ClusterConfigService {
-  readonly #context: DynamicSettingsContext;
+export class DynamicClusterConfig implements ClusterConfigService {
+  readonly #context: DynamicClusterConfigContext;
   #cached: CachedSettings | undefined;
   #readAt = Number.NEGATIVE_INFINITY;
 
-  constructor(context: DynamicSettingsContext) {
+  constructor(context: DynamicClusterConfigContext) {
     this.#context = context;
   }
 

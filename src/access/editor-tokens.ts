@@ -1,6 +1,6 @@
 /**
  * Issues and checks short-lived tokens for live editing, whose WebSocket may carry neither a cookie nor a header. The
- * HTTP server gets them through access-control.ts.
+ * HTTP server gets them through authentication.ts.
  *
  *   tercet.<name in base64url>.<end of its life, ms in base 36>.<signature>
  *   tercet-person.<[name, roles, end of the provider's token] in base64url>.<end of its life>.<signature>
@@ -13,7 +13,7 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { EditorTokenService } from '../services/live-editing.ts';
+import type { LiveEditorTokenService } from '../services/live-editing.ts';
 import { createJwtPrincipal } from './jwt-claims.ts';
 import { type LoginAccount, principalOfAccount } from './login-account.ts';
 
@@ -21,11 +21,11 @@ import { type LoginAccount, principalOfAccount } from './login-account.ts';
 const lifeSeconds = 120;
 const tokenPattern = /^(tercet|tercet-person)\.([\w-]+)\.([0-9a-z]{1,11})\.([\w-]{43})$/;
 
-export function createEditorTokens(
+export function createLiveEditingTokenSigner(
   secret: Uint8Array,
   find: (name: string) => LoginAccount | undefined,
   clock: Pick<Clock, 'now'>,
-): EditorTokenService {
+): LiveEditorTokenService {
   const sign = (signed: readonly unknown[], expiry: string, path: readonly string[]) =>
     createHmac('sha256', secret)
       .update(JSON.stringify([...signed, expiry, path.join('/'), path[0]]))

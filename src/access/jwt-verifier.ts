@@ -1,5 +1,5 @@
 /**
- * Verifies the bearer tokens (JWT) of identity providers when access-control.ts authenticates an HTTP request. The node
+ * Verifies the bearer tokens (JWT) of identity providers when authentication.ts authenticates an HTTP request. The node
  * stores nothing about the people of a provider, so it needs no other node for that.
  *
  * 1. 401 says that the token is bad, and 503 that this node cannot tell. PouchDB ends a sync for good at 401, and repeats it at 503.

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { TestClock } from '../../test/support/test-clock.ts';
 import type { AccessControl, Principal } from '../services/node-services.ts';
-import { createAccessControl } from './access-control.ts';
+import { createAccessControl } from './authentication.ts';
 import { formatOnBehalfOfHeader, parseOnBehalfOfHeader } from './on-behalf-of.ts';
 import { signPeerRequest } from './peer-proof.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Checks the name and password of Basic auth and of `POST /_session`, for access-control.ts.
+ * Checks the name and password of Basic auth and of `POST /_session`, for authentication.ts.
  *
  * Checking a password is slow on purpose, and Basic auth repeats the password with every request. Five measures keep that
  * from becoming a weapon against the node: it remembers right passwords, checks equal ones that arrive together once,

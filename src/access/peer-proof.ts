@@ -18,7 +18,7 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Clock } from '../runtime/ports.ts';
 
-export const peerProofHeader = 'tercet-peer';
+export const peerAuthProofHeader = 'tercet-peer';
 
 const windowMs = 60_000;
 const noncesMaxDefault = 100_000;
@@ -45,11 +45,15 @@ export function signPeerRequest(secret: string, node: string, request: SignedPee
   return `${claim} ${sign(secret, claim, request).toString('base64url')}`;
 }
 
-export interface PeerProofVerifier {
+export interface PeerAuthProofVerifier {
   check(header: string, request: SignedPeerRequest): PeerAuthOutcome;
 }
 
-export function createPeerProofVerifier(secret: string, clock: Clock, noncesMax = noncesMaxDefault): PeerProofVerifier {
+export function createPeerAuthProofVerifier(
+  secret: string,
+  clock: Clock,
+  noncesMax = noncesMaxDefault,
+): PeerAuthProofVerifier {
   const nonces = createNonceCache(noncesMax);
   const startedAtMonotonic = clock.monotonic();
   // The start is computed back from today's wall clock. A start time from a clock that was ahead, and was corrected

@@ -1,12 +1,12 @@
 import { expect, test, vi } from 'vitest';
 import { failure } from '../errors/errors.ts';
 import type { ConfigSections } from '../services/node-services.ts';
-import type { DynamicSettings } from './dynamic-settings.ts';
+import type { DynamicClusterConfig } from './dynamic-settings.ts';
 import { hashPassword, verifyPassword } from './password.ts';
 import { openServerAdmins } from './server-admins.ts';
 
 /** The settings that all nodes of a cluster share. */
-function sharedSettings(): Pick<DynamicSettings, 'sections' | 'write'> {
+function sharedSettings(): Pick<DynamicClusterConfig, 'sections' | 'write'> {
   let sections: ConfigSections = new Map();
   return {
     sections: () => sections,

@@ -1,5 +1,5 @@
 /**
- * Keeps the accounts of server admins for authentication (access-control.ts): those of the node's options, and those
+ * Keeps the accounts of server admins for authentication (authentication.ts): those of the node's options, and those
  * that were written over HTTP for all nodes.
  *
  * An admin of the options can get a new password over HTTP. The options still name the old one, so the settings keep
@@ -9,7 +9,7 @@
 
 import { failure, TercetError } from '../errors/errors.ts';
 import type { AccessControl } from '../services/node-services.ts';
-import type { DynamicSettings } from './dynamic-settings.ts';
+import type { DynamicClusterConfig } from './dynamic-settings.ts';
 import { type LoginAccount, sessionCookieTagOf, sessionCookieTagOfHash } from './login-account.ts';
 import {
   type PasswordHash,
@@ -23,7 +23,7 @@ export interface ServerAdminsContext {
   /** The admins of the node's options: name → password. */
   readonly admins: ReadonlyMap<string, string>;
   /** Where admins of all nodes are written; absent when that is not possible. */
-  readonly settings?: Pick<DynamicSettings, 'sections' | 'write'>;
+  readonly settings?: Pick<DynamicClusterConfig, 'sections' | 'write'>;
   readonly cookieSecret: Uint8Array;
   readonly hash: (password: string) => Promise<PasswordHash>;
   /** Tells the operator which of two passwords counts. */

@@ -1,5 +1,5 @@
 /**
- * Issues and verifies the signed login cookie of CouchDB's `/_session`, for access-control.ts. Nodes store no sessions,
+ * Issues and verifies the signed login cookie of CouchDB's `/_session`, for authentication.ts. Nodes store no sessions,
  * so every node with the same secret accepts the cookie.
  *
  *   AuthSession=<name in base64url>.<issued, ms in base 36>.<tag>.<signature>

@@ -14,14 +14,14 @@ import { userDocumentIdPrefix } from './user-documents.ts';
 
 const changesPerPage = 500;
 
-export interface UserChangesTaskContext {
+export interface UsersFeedBackgroundTaskContext {
   readonly cluster: Pick<ClusterServices, 'onLeaderChange'> & { readonly log: { readonly isLeading: boolean } };
   readonly databases: Databases;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-export abstract class UserChangesTask<Context extends UserChangesTaskContext> extends BackgroundTask {
+export abstract class UsersFeedBackgroundTask<Context extends UsersFeedBackgroundTaskContext> extends BackgroundTask {
   protected readonly context: Context;
   #listeners: readonly (() => void)[] = [];
 

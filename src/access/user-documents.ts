@@ -122,11 +122,11 @@ async function requireOldPassword(
 }
 
 /** The only system role that an account may have, under CouchDB's name. It shows the state of nodes, and no data. */
-export const metricsRole = '_metrics';
+export const metricsReaderRole = '_metrics';
 
 /** A replicated user or a token may name the role `_admin`, but only the node's options and settings make admins. */
 export function isGrantableRole(role: unknown): role is string {
-  return typeof role === 'string' && (!role.startsWith('_') || role === metricsRole);
+  return typeof role === 'string' && (!role.startsWith('_') || role === metricsReaderRole);
 }
 
 function sameRoles(roles: readonly string[], current: unknown): boolean {

@@ -6,7 +6,7 @@
 
 import type { RemovalPlanResponse } from '../overview/core/status-responses.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
-import { type RunningNodeClient, RunningNodeError, retryNodeRequestWhile } from './running-node-client.ts';
+import { NodeAdminRequestError, type RunningNodeClient, retryNodeRequestWhile } from './running-node-client.ts';
 
 /**
  * Long enough for the steps of a change: the leader contacts a new node first, a majority writes the change to disk,
@@ -44,7 +44,7 @@ export interface RemovedMemberResponse {
   readonly warning?: string;
 }
 
-export type JointMembershipChange = Readonly<Partial<Record<'replaces' | 'with', string>>>;
+export type JointMembershipChangeOptions = Readonly<Partial<Record<'replaces' | 'with', string>>>;
 
 export function fetchClusterMembers(
   node: RunningNodeClient,
@@ -59,12 +59,12 @@ export async function fetchClusterMembersWithLag(node: RunningNodeClient): Promi
   const url = members.nodes.find(({ name }) => name === members.leader)?.url ?? node.url;
   if (url === node.url) return members;
   return fetchClusterMembers(node.at(url)).catch((error) => {
-    if (error instanceof RunningNodeError) return members;
+    if (error instanceof NodeAdminRequestError) return members;
     throw error;
   });
 }
 
-function queryOf(jointChange: JointMembershipChange): string {
+function queryOf(jointChange: JointMembershipChangeOptions): string {
   const query = new URLSearchParams(jointChange);
   return query.size === 0 ? '' : `?${query}`;
 }
@@ -72,7 +72,7 @@ function queryOf(jointChange: JointMembershipChange): string {
 export function requestAddClusterNode(
   node: RunningNodeClient,
   body: Readonly<Record<'name' | 'url' | 'kind', string>>,
-  jointChange: JointMembershipChange = {},
+  jointChange: JointMembershipChangeOptions = {},
 ): Promise<AddedMemberResponse> {
   return node.json('POST', `/_cluster/nodes${queryOf(jointChange)}`, { timeoutMs: changeTimeoutMs, body });
 }
@@ -80,7 +80,7 @@ export function requestAddClusterNode(
 export function requestLearnerPromotion(
   node: RunningNodeClient,
   name: string,
-  jointChange: JointMembershipChange,
+  jointChange: JointMembershipChangeOptions,
 ): Promise<AddedMemberResponse> {
   const path = `/_cluster/nodes/${encodeURIComponent(name)}/promote${queryOf(jointChange)}`;
   return node.json('POST', path, { timeoutMs: changeTimeoutMs });
@@ -107,7 +107,7 @@ export async function requestNodeRemoval(
     try {
       return await node.json<RemovedMemberResponse>('DELETE', path, { timeoutMs: changeTimeoutMs });
     } catch (error) {
-      const response = error instanceof RunningNodeError ? error.answer : undefined;
+      const response = error instanceof NodeAdminRequestError ? error.answer : undefined;
       if (mayBeDone && response?.status === 404) return {};
       mayBeDone ||= response?.error === 'write_outcome_unknown';
       throw error;
@@ -144,7 +144,7 @@ export async function replaceClusterNode(
 /** The next leader may take an unconfirmed promotion back. A replacement that relied on it would leave one voter too few. */
 function confirmedKindOf(node: RunningNodeClient, name: string): Promise<string | undefined> {
   const deadline = performance.now() + confirmationMsMax;
-  const unconfirmedError = new RunningNodeError(
+  const unconfirmedError = new NodeAdminRequestError(
     'The last change of the members is not confirmed: run the command again, or ask another node.',
   );
   const read = async () => {
@@ -156,7 +156,7 @@ function confirmedKindOf(node: RunningNodeClient, name: string): Promise<string 
   return retryNodeRequestWhile(read, (error) => error === unconfirmedError && performance.now() < deadline);
 }
 
-type ErrorResponse = NonNullable<RunningNodeError['answer']>;
+type ErrorResponse = NonNullable<NodeAdminRequestError['answer']>;
 
 /**
  * Decides which refusals are repeated: that of a learner that still lags, for as long as it catches up, and other passing ones
@@ -188,10 +188,10 @@ function retryChange<Result>(
   }).finally(() => progress.clear());
 }
 
-/** Asks what a removal would do. @throws RunningNodeError with the reason why it would be refused */
+/** Asks what a removal would do. @throws NodeAdminRequestError with the reason why it would be refused */
 export async function fetchNodeRemovalPlan(node: RunningNodeClient, { isForced, name }: NodeRemovalOptions) {
   const path = `/_cluster/nodes/${encodeURIComponent(name)}/removal?force=${isForced}`;
   const plan = await node.json<RemovalPlanResponse>('GET', path, { timeoutMs: changeTimeoutMs });
   if (plan.refused === undefined) return plan;
-  throw new RunningNodeError(`${name} cannot be removed now. ${plan.refused}`);
+  throw new NodeAdminRequestError(`${name} cannot be removed now. ${plan.refused}`);
 }

@@ -4,7 +4,7 @@ import type { ClusterOverview, ClusterOverviewNode } from '../overview/core/over
 import type { ClusterStatusResponse } from '../overview/core/status-responses.ts';
 import { explainPeerTooOld } from '../peers/peer-versions.ts';
 import { ignoreNotFound } from './database-requests.ts';
-import { type RunningNodeClient, RunningNodeError } from './running-node-client.ts';
+import { NodeAdminRequestError, type RunningNodeClient } from './running-node-client.ts';
 
 const overviewTimeoutMs = 5_000;
 /** Short, so that a paused node does not delay the table. */
@@ -17,7 +17,9 @@ export async function fetchClusterOverview(node: RunningNodeClient, query: strin
   const overview = await ignoreNotFound(node.json<ClusterOverview>('GET', `/_cluster/overview${query}`, options));
   // A node that has a status and no overview is older than the oldest peer.
   if (overview === undefined)
-    throw new RunningNodeError(explainPeerTooOld((await node.json<ClusterStatusResponse>('GET', path, options)).node));
+    throw new NodeAdminRequestError(
+      explainPeerTooOld((await node.json<ClusterStatusResponse>('GET', path, options)).node),
+    );
   const nodes = overview.nodes.map(async (each): Promise<ClusterOverviewNode> => {
     if (each.name === overview.node) return { ...each, url: node.url };
     if (each.answers || each.url === null) return each;
@@ -34,7 +36,7 @@ async function fetchNodeStatus(node: RunningNodeClient, path: string): Promise<C
     const cluster = await node.json<ClusterStatusResponse>('GET', path, { timeoutMs: otherNodeTimeoutMs });
     return 'version' in cluster ? cluster : undefined;
   } catch (error) {
-    if (error instanceof RunningNodeError) return undefined;
+    if (error instanceof NodeAdminRequestError) return undefined;
     throw error;
   }
 }

@@ -35,7 +35,7 @@ export async function createDatabaseIfMissing(node: RunningNodeClient, path: str
   return (await ignoreErrorStatuses([412], requestJsonWithRetry(node, 'PUT', path + query))) !== undefined;
 }
 
-export function createDatabasePostSender(node: RunningNodeClient, database: string): PostJsonToDatabase {
+export function createDatabaseJsonPoster(node: RunningNodeClient, database: string): PostJsonToDatabase {
   const headers = { 'content-type': 'application/json' };
   return (path, content) => retryWhileUnavailable(() => node.send('POST', database + path, { content, headers }));
 }

@@ -15,9 +15,9 @@ export interface RunningNodeClient {
   readonly url: string;
   /** Another node, with the same credentials. */
   at(url: string): RunningNodeClient;
-  /** @throws RunningNodeError */
+  /** @throws NodeAdminRequestError */
   json<Result>(method: 'GET' | 'PUT' | 'POST' | 'DELETE', path: string, options: CallOptions): Promise<Result>;
-  /** The answer with its body unread, for large answers. @throws RunningNodeError */
+  /** The answer with its body unread, for large answers. @throws NodeAdminRequestError */
   send(method: string, path: string, options?: HttpRequestOptions): Promise<Response>;
 }
 
@@ -29,12 +29,12 @@ interface CallOptions {
 }
 
 /** A sentence for the operator: the node cannot be reached, or it refuses. */
-export class RunningNodeError extends Error {
+export class NodeAdminRequestError extends Error {
   override readonly name = 'RunningNodeError';
   /** The error that the node answered, in the words of its API; undefined when it did not answer. */
   readonly answer: Pick<RequestError, 'status' | 'error' | 'reason' | 'subcode'> | undefined;
 
-  constructor(message: string, answer?: RunningNodeError['answer']) {
+  constructor(message: string, answer?: NodeAdminRequestError['answer']) {
     super(message);
     this.answer = answer;
   }
@@ -46,13 +46,13 @@ export class RunningNodeError extends Error {
 
 export async function retryNodeRequestWhile<Result>(
   attempt: () => Promise<Result>,
-  shouldRetry: (error: RunningNodeError) => boolean,
+  shouldRetry: (error: NodeAdminRequestError) => boolean,
 ): Promise<Result> {
   for (; ; await pause(retryMs)) {
     try {
       return await attempt();
     } catch (error) {
-      if (!(error instanceof RunningNodeError) || !shouldRetry(error)) throw error;
+      if (!(error instanceof NodeAdminRequestError) || !shouldRetry(error)) throw error;
     }
   }
 }
@@ -66,7 +66,7 @@ export function retryWhileUnavailable<Result>(attempt: () => Promise<Result>): P
 /** Gives undefined when the node refuses the request with one of these statuses. */
 export function ignoreErrorStatuses<Result>(statuses: readonly number[], response: Promise<Result>) {
   return response.catch((error: unknown) => {
-    if (error instanceof RunningNodeError && statuses.includes(error.status ?? 0)) return undefined;
+    if (error instanceof NodeAdminRequestError && statuses.includes(error.status ?? 0)) return undefined;
     throw error;
   });
 }
@@ -94,16 +94,16 @@ export function createRunningNodeClient(url: string, connection: ConnectionOptio
 }
 
 function toRunningNodeError(error: unknown, url: string): unknown {
-  if (error instanceof RequestError) return new RunningNodeError(formatRefusal(error, url), error);
+  if (error instanceof RequestError) return new NodeAdminRequestError(formatRefusal(error, url), error);
   if (!(error instanceof Error)) return error;
   if (error instanceof SyntaxError)
-    return new RunningNodeError(`${url} answers without JSON, so it is no node: name one with --url.`);
+    return new NodeAdminRequestError(`${url} answers without JSON, so it is no node: name one with --url.`);
   const isTimeout = error.name === 'TimeoutError';
   if (!isTimeout && !(error instanceof TypeError)) return error;
   const untrusted = explainTlsError(error.cause);
-  if (untrusted !== undefined) return new RunningNodeError(`No TLS with ${url}: ${untrusted}.`);
+  if (untrusted !== undefined) return new NodeAdminRequestError(`No TLS with ${url}: ${untrusted}.`);
   const cause = isTimeout ? 'it does not answer' : ((error.cause as Error | undefined)?.message ?? error.message);
-  return new RunningNodeError(`Cannot reach a node at ${url} (${cause}): name another one with --url.`);
+  return new NodeAdminRequestError(`Cannot reach a node at ${url} (${cause}): name another one with --url.`);
 }
 
 function formatRefusal({ status, reason }: RequestError, url: string): string {

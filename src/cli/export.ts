@@ -3,7 +3,7 @@
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { createDatabasePostSender } from '../admin/database-requests.ts';
+import { createDatabaseJsonPoster } from '../admin/database-requests.ts';
 import { OptionsError } from '../config/config.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { parseLosslessJson } from '../document/json/lossless-json.ts';
@@ -45,7 +45,7 @@ export function runExportCommand(argv: readonly string[]): Promise<number> {
 async function writeFile({ node, operands, progress, values }: CliCommandContext): Promise<number> {
   const [name = '', path = ''] = operands;
   const options = exportOptions(values, path);
-  const post = createDatabasePostSender(node, checkedDatabaseUrlPath(name));
+  const post = createDatabaseJsonPoster(node, checkedDatabaseUrlPath(name));
   let documents = 0;
   async function* text(): AsyncGenerator<string> {
     for await (const part of exportDocuments(post, options)) {

@@ -1,6 +1,6 @@
 /** The CLI command `tercet import`, run by main.ts: loads the rows of a JSON or CSV file into a database. */
 
-import { createDatabaseIfMissing, createDatabasePostSender } from '../admin/database-requests.ts';
+import { createDatabaseIfMissing, createDatabaseJsonPoster } from '../admin/database-requests.ts';
 import { OptionsError } from '../config/config.ts';
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { type OpenedImportFile, openImportFile } from '../files/import-file.ts';
@@ -9,10 +9,15 @@ import type { ImportFileOptions, ImportRow, ImportRowDiagnostic } from '../files
 import { formatCount, formatCountWithNoun } from '../reporting/counts.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
 import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/connection-flags.ts';
-import { appendFlagAdvice, formatImportExportError, parseCommaListFlag, parseEnumFlag } from './input/file-flags.ts';
+import {
+  appendCliFlagHintToError,
+  formatImportExportError,
+  parseCommaListFlag,
+  parseEnumFlag,
+} from './input/file-flags.ts';
 import { type CliFlagTable, type CliFlagValues, formatCommandHelp } from './input/flags.ts';
 import { type ImportInputFile, openImportInputFile } from './input/import-input-file.ts';
-import { nodeJsImportPlatform } from './input/import-platform.ts';
+import { nodeJsImportDecodersAndDigest } from './input/import-platform.ts';
 import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 
 const importFlags = {
@@ -78,11 +83,11 @@ async function loadFile({ node, operands, progress, values }: CliCommandContext)
     }
   }
   try {
-    const file = await openImportFile(source.bytes, options, nodeJsImportPlatform);
+    const file = await openImportFile(source.bytes, options, nodeJsImportDecodersAndDigest);
     progress.print(formatFileLayout(file));
     if (values.has('dry-run')) return await dryRun(file.rows, source, progress);
     if (await createDatabaseIfMissing(node, database)) progress.print(`Made the database ${name}.`);
-    for await (const step of importRows(watched(file.rows), createDatabasePostSender(node, database), {
+    for await (const step of importRows(watched(file.rows), createDatabaseJsonPoster(node, database), {
       overwrite: values.has('overwrite'),
     })) {
       for (const remark of step.remarks) progress.print(formatRemark(remark));
@@ -151,7 +156,7 @@ function formatFileLayout({ format, layout }: OpenedImportFile): string {
 }
 
 function formatRemark({ kind, line, option, text }: ImportRowDiagnostic): string {
-  return `${kind === 'note' ? 'Note on line' : 'Line'} ${line}: ${appendFlagAdvice(text, option)}`;
+  return `${kind === 'note' ? 'Note on line' : 'Line'} ${line}: ${appendCliFlagHintToError(text, option)}`;
 }
 
 function formatImportCounts({ bad, created, replaced, unchanged }: ImportCounts): string {

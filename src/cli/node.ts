@@ -5,7 +5,7 @@ import {
   fetchClusterMembers,
   fetchClusterMembersWithLag,
   fetchNodeRemovalPlan,
-  type JointMembershipChange,
+  type JointMembershipChangeOptions,
   type RemovedMemberResponse,
   replaceClusterNode,
   requestAddClusterNode,
@@ -15,7 +15,7 @@ import {
 import { OptionsError } from '../config/config.ts';
 import { formatTextTable } from '../reporting/text-table.ts';
 import { nodeConnectionFlags } from './input/connection-flags.ts';
-import { type CliFlagTable, type CliFlagValues, formatCommandHelp, unknownNameError } from './input/flags.ts';
+import { type CliFlagTable, type CliFlagValues, formatCommandHelp, unknownCliNameError } from './input/flags.ts';
 import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 
 const description = `Shows and changes the members of the group that carries the single-leader databases, while writes go on. Any node takes
@@ -82,7 +82,7 @@ export async function runClusterMembershipCommand(argv: readonly string[]): Prom
     process.stdout.write(help);
     return action === undefined ? 2 : 0;
   }
-  if (!Object.hasOwn(actions, action)) throw unknownNameError('node command', `"${action}"`, Object.keys(actions));
+  if (!Object.hasOwn(actions, action)) throw unknownCliNameError('node command', `"${action}"`, Object.keys(actions));
   const { run, ...syntax } = actions[action as keyof typeof actions];
   return runCliCommandAgainstNode(rest, { ...syntax, help }, async (command) => {
     process.stdout.write(await run(command));
@@ -134,7 +134,7 @@ async function promote({ node, operands: [name = ''], values }: CliCommandContex
   return withWarning(names.map((each) => `${each} is a ${promoted.kind}\n`).join(''), promoted.warning);
 }
 
-function jointChangeIn(values: CliFlagValues): JointMembershipChange {
+function jointChangeIn(values: CliFlagValues): JointMembershipChangeOptions {
   const partner = values.get('with')?.[0];
   return partner === undefined ? {} : { with: partner };
 }

@@ -1,6 +1,6 @@
 /** The CLI command `tercet restore FILE`, run by main.ts: loads a backup file into a running cluster. */
 
-import { RunningNodeError } from '../admin/running-node-client.ts';
+import { NodeAdminRequestError } from '../admin/running-node-client.ts';
 import { withRereadableBackupFile } from '../backup/format/backup-file.ts';
 import { abandonRestores } from '../backup/restore/abandon.ts';
 import type { RestoreOptions } from '../backup/restore/options.ts';
@@ -71,7 +71,7 @@ async function restoreFile({ node, operands: [file = ''], progress, values }: Cl
     if (report.has('refused')) return 1;
     return options.ids === undefined && gaps.lacks(options.database).length > 0 ? incompleteBackupExitCode : 0;
   } catch (error) {
-    if (!(error instanceof RunningNodeError)) throw error;
+    if (!(error instanceof NodeAdminRequestError)) throw error;
     progress.print(
       `tercet: ${error.message}\nThe documents restored so far stay. Run the same command again to go on.`,
     );

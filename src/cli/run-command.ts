@@ -1,6 +1,6 @@
 /** Runs each CLI command that talks to a running node: parses its flags, prints help, connects, reports failures. */
 
-import { type RunningNodeClient, RunningNodeError } from '../admin/running-node-client.ts';
+import { NodeAdminRequestError, type RunningNodeClient } from '../admin/running-node-client.ts';
 import { type CliProgressReporter, createCliProgressReporter } from '../reporting/progress.ts';
 import { createNodeClientFromFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, type CliFlagValues, parseCommandLine } from './input/flags.ts';
@@ -38,7 +38,7 @@ export async function runCliCommandAgainstNode(
   try {
     return await run({ ...read, node: createNodeClientFromFlags(read.values, process.env), progress });
   } catch (error) {
-    if (!(error instanceof RunningNodeError)) throw error;
+    if (!(error instanceof NodeAdminRequestError)) throw error;
     progress.print(`tercet: ${error.message}`);
     return 1;
   } finally {

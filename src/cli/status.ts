@@ -1,7 +1,7 @@
 /** The CLI command `tercet status`, run by main.ts: shows the health, the leader and the lag of a cluster's nodes. */
 
 import { fetchClusterOverview } from '../admin/cluster-overview.ts';
-import { englishHealthMessages } from '../overview/core/health-messages.ts';
+import { englishClusterHealthTexts } from '../overview/core/health-messages.ts';
 import { summarizeClusterHealth } from '../overview/core/health-summary.ts';
 import type { ClusterOverview } from '../overview/core/overview.ts';
 import { hasReplicaShortfallFault, replicaShortfallsInOverview } from '../overview/core/replica-shortfalls.ts';
@@ -48,7 +48,7 @@ function isStyled(): boolean {
 
 function formatHealthSummary(overview: ClusterOverview): string {
   const timeBefore = (milliseconds: number) => formatShortTime(Date.now() - milliseconds, 'en-GB');
-  const { action, effect, others, what } = summarizeClusterHealth(overview, englishHealthMessages, timeBefore);
+  const { action, effect, others, what } = summarizeClusterHealth(overview, englishClusterHealthTexts, timeBefore);
   const lines = [`${what} ${effect}`, action, ...others.map((other) => `Also: ${other.what} ${other.action}`)];
   return lines.filter(Boolean).join('\n').replaceAll('`', '"');
 }

@@ -5,8 +5,8 @@ import type { SwitchProgress } from '../client/switch-types.ts';
 import { OptionsError } from '../config/config.ts';
 import { replicationStrategyNames } from '../config/strategies.ts';
 import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/connection-flags.ts';
-import { type CliFlagTable, formatCommandHelp, unknownNameError } from './input/flags.ts';
-import { formatStrategySwitchPlan, formatSwitchProgress } from './output/switch-text.ts';
+import { type CliFlagTable, formatCommandHelp, unknownCliNameError } from './input/flags.ts';
+import { formatStrategySwitchPlan, formatStrategySwitchProgress } from './output/switch-text.ts';
 import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 
 const beginFlags = {
@@ -59,7 +59,7 @@ function switchClientOf({ node, operands: [database = ''] }: CliCommandContext):
 
 function bodyOf(strategy: string, settings: readonly string[]): object {
   if (!replicationStrategyNames.some((name) => name === strategy))
-    throw unknownNameError('strategy', `"${strategy}"`, replicationStrategyNames);
+    throw unknownCliNameError('strategy', `"${strategy}"`, replicationStrategyNames);
   const fields = settings.map((setting) => {
     const [, name, value = ''] = /^([^=]+)=(.+)$/s.exec(setting) ?? [];
     if (name === undefined) throw new OptionsError(`"${setting}" is no setting: write --set NAME=VALUE.`);
@@ -95,7 +95,7 @@ async function attach(command: CliCommandContext): Promise<number> {
 
 async function follow(command: CliCommandContext, id: string, strategy: string): Promise<number> {
   const [database] = command.operands;
-  const show = (present: SwitchProgress) => command.progress.show(formatSwitchProgress(present));
+  const show = (present: SwitchProgress) => command.progress.show(formatStrategySwitchProgress(present));
   const end = await switchClientOf(command).follow(id, show);
   command.progress.clear();
   if (end.kind === 'succeeded') return done(`${database} is ${strategy} now.`);

@@ -8,7 +8,7 @@
 
 import type { RequestError } from './client-errors.ts';
 
-export interface AccountTransport {
+export interface UserAccountHttpTransport {
   /** The `authorization` of Basic authentication. */
   basic(name: string, password: string): string;
   /** The credentials with which the caller signs its requests. They get a new password. */
@@ -17,7 +17,11 @@ export interface AccountTransport {
   request(path: string, authorization: string | undefined, body?: object): Promise<{ _rev: string }>;
 }
 
-export async function createAccount(transport: AccountTransport, name: string, password: string): Promise<void> {
+export async function createAccount(
+  transport: UserAccountHttpTransport,
+  name: string,
+  password: string,
+): Promise<void> {
   // A node refuses the credentials of a user who does not exist yet.
   const authorization = transport.credentials?.name === name ? '' : undefined;
   try {
@@ -33,7 +37,7 @@ export async function createAccount(transport: AccountTransport, name: string, p
 }
 
 export async function changePassword(
-  transport: AccountTransport,
+  transport: UserAccountHttpTransport,
   name: string,
   { password, newPassword }: { readonly password: string; readonly newPassword: string },
 ): Promise<void> {
@@ -43,13 +47,13 @@ export async function changePassword(
   if (transport.credentials?.name === name) transport.credentials.password = newPassword;
 }
 
-export function deleteAccount(transport: AccountTransport, name: string, password: string): Promise<void> {
+export function deleteAccount(transport: UserAccountHttpTransport, name: string, password: string): Promise<void> {
   const isDone = async () => !(await isPasswordValid(transport, name, password));
   return updateUserDocument(transport, { name, password }, ({ _rev }) => ({ _rev, _deleted: true }), isDone);
 }
 
 async function updateUserDocument(
-  transport: AccountTransport,
+  transport: UserAccountHttpTransport,
   { name, password }: { readonly name: string; readonly password: string },
   change: (user: { _rev: string }) => object,
   isDone: () => Promise<boolean>,
@@ -67,7 +71,7 @@ async function updateUserDocument(
 }
 
 /** Whether the password opens the account. It is asked after a write with an unknown outcome, which a failure leaves unknown. */
-async function isPasswordValid(transport: AccountTransport, name: string, password: string): Promise<boolean> {
+async function isPasswordValid(transport: UserAccountHttpTransport, name: string, password: string): Promise<boolean> {
   try {
     return Boolean(await transport.request(userDocumentPath(name), transport.basic(name, password)));
   } catch (error) {

@@ -13,7 +13,7 @@
 import type { ClientCallExecutor, ClientRequest } from './client-call-executor.ts';
 import { RequestError } from './client-errors.ts';
 import type { Call, Written } from './client-types.ts';
-import { getBearerAuthorization, type RequestLogin } from './tokens.ts';
+import { getBearerAuthorization, type RequestAuthorizationState } from './tokens.ts';
 import { awaitWithDeadline } from './waiting.ts';
 
 /** Several requests of this size keep client and node at work at the same time. */
@@ -36,7 +36,7 @@ interface BatchedResult<Row> {
   /** The time that the call has left, if a request was sent or its token keeps it out of one. */
   readonly left?: Call | undefined;
   /** The token of the call, if the client has asked for it. A shared request may have renewed it. */
-  readonly login?: RequestLogin | undefined;
+  readonly login?: RequestAuthorizationState | undefined;
   readonly response?: Response | undefined;
   readonly mayHaveArrived?: boolean | undefined;
 }

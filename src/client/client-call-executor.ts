@@ -4,8 +4,8 @@ import { ConflictError, hasHttpStatus, invalidCallError, isPermanentRefusal, NoA
 import { ClientSession } from './client-session.ts';
 import type { Call, ClientOptions } from './client-types.ts';
 import {
+  type FailoverNodesAndSender,
   type FailoverRequest,
-  type FailoverRoute,
   type FullResponseReader,
   type ResponseStreamReader,
   readFullResponse,
@@ -15,7 +15,7 @@ import {
 import type { HttpRequestContent, HttpRequestOptions, JsonHttpClient } from './json-http-client.ts';
 import { randomHex } from './random-ids.ts';
 import { databaseUrlPath } from './url-paths.ts';
-import type { RemainingDeadline } from './waiting.ts';
+import type { CallOptionsWithDeadline } from './waiting.ts';
 import { errorFromResponse, isInBrowser } from './wire.ts';
 
 export interface ClientRequest extends Call, FailoverRequest, Pick<HttpRequestOptions, 'headers' | 'login'> {
@@ -37,7 +37,7 @@ export interface ClientRequest extends Call, FailoverRequest, Pick<HttpRequestOp
 }
 
 /** Nodes ignore some options that a strategy cannot fulfil, as CouchDB's clients expect. This client refuses them. */
-export const requiredStrategyByOption = {
+export const requiredStrategyByClientOption = {
   transact: 'single-leader',
   'update with a key': 'single-leader',
   ack: 'single-leader',
@@ -74,7 +74,7 @@ export class ClientCallExecutor {
   }
 
   /** Starts the clock of a call. The result gives the options for each of its steps. */
-  startDeadline(call: Call, uploadMs = 0): () => RemainingDeadline {
+  startDeadline(call: Call, uploadMs = 0): () => CallOptionsWithDeadline {
     const end = performance.now() + this.deadlineMs(call, uploadMs);
     return () => ({ signal: call.signal, deadlineMs: Math.max(0, end - performance.now()) });
   }
@@ -130,7 +130,7 @@ export class ClientCallExecutor {
     if (write === 'keyed') Object.assign(headers, await this.#keyHeader(request, left()));
     // A silent address gets a part of the time, so that the next one can be asked too.
     let attemptTimeoutMs = write === 'once' ? Infinity : this.deadlineMs(request) / 4 + uploadMs;
-    const route: FailoverRoute<JsonHttpClient> = {
+    const route: FailoverNodesAndSender<JsonHttpClient> = {
       nodes: this.#addresses,
       send: (address, signal) => this.#send(address, path, request, { headers, content, login, signal }),
       timeoutMs: (isAnswering) =>
@@ -148,7 +148,7 @@ export class ClientCallExecutor {
     yield* requestWithFailover(request, route, read);
   }
 
-  async #retryBudget(request: ClientRequest, failure: unknown, rounds: number, left: () => RemainingDeadline) {
+  async #retryBudget(request: ClientRequest, failure: unknown, rounds: number, left: () => CallOptionsWithDeadline) {
     const { database, mayHaveArrived, write } = request;
     // A single leader would know the earlier attempt by its key, so its conflict proves that the write did not happen.
     if (failure instanceof ConflictError && mayHaveArrived && (await this.#seesAllWrites(request, left())))
@@ -206,7 +206,7 @@ export class ClientCallExecutor {
   async #seesAllWrites({ database = '' }: ClientRequest, call: Call): Promise<boolean> {
     return (
       database !== '_users' &&
-      (await this.strategyOf(database, call).catch(() => undefined)) === requiredStrategyByOption.linearizable
+      (await this.strategyOf(database, call).catch(() => undefined)) === requiredStrategyByClientOption.linearizable
     );
   }
 

@@ -76,7 +76,7 @@ export function invalidCallError(reason: string, error = 'bad_request'): Request
 }
 
 /** The outcome of a document that cannot be written, in the form that a node gives it. */
-export function failedBulkOutcome(document: unknown, failure: unknown): BulkOutcome {
+export function toFailedBulkWriteOutcome(document: unknown, failure: unknown): BulkOutcome {
   const { error = 'bad_request', message, reason = message } = failure as RequestError;
   return { id: (document as Stored | undefined)?._id ?? '', error, reason };
 }

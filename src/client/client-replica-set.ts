@@ -1,6 +1,6 @@
 /** Tracks the replicas' latencies and running work for the leaderless quorum reads and writes that a client runs. */
 
-import type { DocumentWithHistory, ReplicaHttpClient, ReplicaLeafDocument } from './replica-http-client.ts';
+import type { DocumentWithRevisionPath, ReplicaHttpClient, ReplicaLeafDocument } from './replica-http-client.ts';
 
 /** The weight of earlier answers in a replica's usual time; the latest answer has the rest. */
 const smoothingFactor = 0.7;
@@ -42,7 +42,7 @@ export class ClientReplicaSet {
   }
 
   /** The document with the contents of its attachments, which a read of leaves lacks, so that it can be sent on. */
-  whole({ document, from }: ReplicaLeafDocument): Promise<DocumentWithHistory> | DocumentWithHistory {
+  whole({ document, from }: ReplicaLeafDocument): Promise<DocumentWithRevisionPath> | DocumentWithRevisionPath {
     if (document._attachments === undefined) return document;
     return this.replica(from).revision(document._id, document._rev);
   }

@@ -4,13 +4,13 @@
  * sync, use `tercet/device`.
  */
 
-import { type AccountTransport, changePassword, createAccount, deleteAccount } from './accounts.ts';
+import { changePassword, createAccount, deleteAccount, type UserAccountHttpTransport } from './accounts.ts';
 import { ClientCallBatcher } from './client-call-batcher.ts';
 import { ClientCallExecutor, type ClientRequest } from './client-call-executor.ts';
 import { hasHttpStatus, RequestError } from './client-errors.ts';
 import type { Call, ClientOptions, SchemaOptions, Settings } from './client-types.ts';
 import { DatabaseChangeWatcher } from './database-change-watcher.ts';
-import { type ClientComponents, DatabaseClient } from './database-client.ts';
+import { DatabaseClient, type DatabaseClientDependencies } from './database-client.ts';
 import { databaseCreationBody } from './database-creation-body.ts';
 import { DocumentWriteQueue } from './document-write-queue.ts';
 import { JsonHttpClient } from './json-http-client.ts';
@@ -92,7 +92,7 @@ export class TercetClient {
   /** Equal for clients that were connected alike, for caches and lists of dependencies. */
   readonly key: string;
   readonly #calls: ClientCallExecutor;
-  readonly #components: ClientComponents;
+  readonly #components: DatabaseClientDependencies;
 
   /** Use {@link connect}. */
   constructor(calls: ClientCallExecutor, { key, tabs }: { readonly key: string; readonly tabs: string | undefined }) {
@@ -279,7 +279,7 @@ export class TercetClient {
     return new DatabaseClient<Body>(this.#components, name, options.schema);
   }
 
-  #accountTransport(call: Call): AccountTransport {
+  #accountTransport(call: Call): UserAccountHttpTransport {
     checkCallOptions(call);
     const left = this.#calls.startDeadline(call);
     return {

@@ -2,7 +2,7 @@
 
 import { undefinedIfNotFound } from './client-errors.ts';
 import type { Call, Conflict, Doc, Side } from './client-types.ts';
-import type { DatabaseCallTarget } from './document-lists.ts';
+import type { DatabaseNameAndCallExecutor } from './document-lists.ts';
 import { checkCallOptions } from './options.ts';
 import { documentUrlPath } from './url-paths.ts';
 
@@ -13,7 +13,7 @@ interface Explanation extends Pick<Conflict<unknown>, 'differences'> {
 }
 
 export async function* listRemoteConflicts<Body>(
-  target: DatabaseCallTarget,
+  target: DatabaseNameAndCallExecutor,
   call: Call,
 ): AsyncIterable<Conflict<Body>> {
   checkCallOptions(call);
@@ -36,7 +36,7 @@ export async function* listRemoteConflicts<Body>(
 
 /** Undefined: the conflict was resolved meanwhile. */
 async function readConflict<Body>(
-  { calls, database }: DatabaseCallTarget,
+  { calls, database }: DatabaseNameAndCallExecutor,
   id: string,
   call: Call,
 ): Promise<Conflict<Body> | undefined> {

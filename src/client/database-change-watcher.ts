@@ -9,7 +9,7 @@ import { ChangeNotificationStream } from './change-notification-stream.ts';
 import type { ClientCallExecutor } from './client-call-executor.ts';
 import { hasHttpStatus, isTransientError } from './client-errors.ts';
 import { CrossTabConnection, type NotificationSource } from './cross-tab-connection.ts';
-import type { RequestLogin } from './tokens.ts';
+import type { RequestAuthorizationState } from './tokens.ts';
 import { abortableSleep, onAbort } from './waiting.ts';
 
 /** A quiet connection for notifications is renewed, because its node may be cut off from the others. */
@@ -25,13 +25,13 @@ interface Connection {
 }
 
 /** The wait of one feed. */
-export interface DatabaseChangeWatch {
+export interface DatabaseChangeSubscription {
   /** Whether the database may have changed since the last read began. */
   mayHaveChanged: boolean;
   /** False with CouchDB. The feed then waits on a connection of its own. */
   canNotify(): boolean;
   /** Runs a read of the feed, whose requests must go with `login`. */
-  read<Result>(work: (login: RequestLogin) => Promise<Result>): Promise<Result>;
+  read<Result>(work: (login: RequestAuthorizationState) => Promise<Result>): Promise<Result>;
   /** Resolves after the time, or when the database may have changed. */
   waitForChange(ms: number): Promise<void>;
   stop(): void;
@@ -55,7 +55,7 @@ export class DatabaseChangeWatcher {
   }
 
   /** The signal stops the watch, too. */
-  watch(database: string, signal: AbortSignal | undefined): DatabaseChangeWatch {
+  watch(database: string, signal: AbortSignal | undefined): DatabaseChangeSubscription {
     let connection: Connection | undefined;
     let joinedMs = 0;
     let leave = () => {};
@@ -69,11 +69,11 @@ export class DatabaseChangeWatcher {
       [connection, leave] = this.#join(authorization, database, listener);
       joinedMs = performance.now();
     };
-    const watch: DatabaseChangeWatch = {
+    const watch: DatabaseChangeSubscription = {
       mayHaveChanged: false,
       canNotify: () => connection?.notifications.isSupported ?? true,
       async read(work) {
-        const login: RequestLogin = {};
+        const login: RequestAuthorizationState = {};
         watch.mayHaveChanged = false;
         const result = await work(login);
         const { authorization = '' } = login;

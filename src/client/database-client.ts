@@ -2,8 +2,8 @@
 
 import { prepareAttachmentUpload, readAttachmentDownload } from './attachment-transfers.ts';
 import type { ClientCallBatcher } from './client-call-batcher.ts';
-import { type ClientCallExecutor, type ClientRequest, requiredStrategyByOption } from './client-call-executor.ts';
-import { ConflictError, failedBulkOutcome, invalidCallError, undefinedIfNotFound } from './client-errors.ts';
+import { type ClientCallExecutor, type ClientRequest, requiredStrategyByClientOption } from './client-call-executor.ts';
+import { ConflictError, invalidCallError, toFailedBulkWriteOutcome, undefinedIfNotFound } from './client-errors.ts';
 import type {
   Access,
   BulkOutcome,
@@ -30,29 +30,29 @@ import type {
 } from './client-types.ts';
 import { listRemoteConflicts } from './conflicts.ts';
 import type { DatabaseChangeWatcher } from './database-change-watcher.ts';
-import { type DatabaseCallTarget, findRemoteDocuments, listRemoteDocuments } from './document-lists.ts';
+import { type DatabaseNameAndCallExecutor, findRemoteDocuments, listRemoteDocuments } from './document-lists.ts';
 import type { DocumentWriteQueue } from './document-write-queue.ts';
 import { followRemoteChanges, followRemoteQuery } from './feeds.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
 import { checkCallOptions, writeOptionNames } from './options.ts';
 import { QuorumError } from './quorum-error.ts';
 import { generateAscendingId } from './random-ids.ts';
-import { checkBySchema } from './schema.ts';
-import type { DocumentMatchingQuery, TypeCheckedQuery, WithCheckedSelector } from './selector-types.ts';
+import { validateDocumentBySchema } from './schema.ts';
+import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery, WithTypeCheckedSelector } from './selector-types.ts';
 import { createJsonRequester } from './shared-databases-feed.ts';
 import {
   fetchDatabaseMembers,
   fetchOwnUserName,
-  requestInvitation,
+  requestAccessRightChange,
+  requestCreateInvitation,
   requestInvitationRemoval,
-  requestRightChange,
 } from './sharing-requests.ts';
 import type { InviteOptions, NewInvitation, People, Right } from './sharing-types.ts';
 import { runTransaction } from './transaction.ts';
 import { attachmentUrlPath, documentUrlPath } from './url-paths.ts';
 import { awaitWithDeadline, backOffAfterConflict } from './waiting.ts';
 
-export interface ClientComponents {
+export interface DatabaseClientDependencies {
   /** Equal for clients that ask the same addresses in the same way. */
   readonly key: string;
   readonly calls: ClientCallExecutor;
@@ -72,13 +72,13 @@ export class DatabaseClient<Body extends object> {
   /** Equal for the same database of the same client or of one that was connected alike, for caches and lists of dependencies. */
   readonly key: string;
   readonly name: string;
-  readonly #target: ClientComponents & DatabaseCallTarget;
+  readonly #target: DatabaseClientDependencies & DatabaseNameAndCallExecutor;
   readonly #schema: Schema<unknown> | undefined;
   #strategy: string | undefined;
   #readsLinearizably = false;
 
   /** Use `connect(…).database(name)`. */
-  constructor(components: ClientComponents, database: string, schema?: Schema<unknown>) {
+  constructor(components: DatabaseClientDependencies, database: string, schema?: Schema<unknown>) {
     this.#schema = schema;
     this.name = database;
     this.key = `${components.key} ${database}`;
@@ -151,7 +151,9 @@ export class DatabaseClient<Body extends object> {
     checkCallOptions(options, writeOptionNames);
     const rows = await Promise.all(
       documents.map((document) =>
-        this.#toCheckedJson(withGeneratedId(document, options)).catch((error) => failedBulkOutcome(document, error)),
+        this.#toCheckedJson(withGeneratedId(document, options)).catch((error) =>
+          toFailedBulkWriteOutcome(document, error),
+        ),
       ),
     );
     // A key counts with the index of each row. A bad row keeps its index, so that a repeat may bring it corrected.
@@ -245,7 +247,7 @@ export class DatabaseClient<Body extends object> {
   find<const Asked = unknown>(
     query: TypeCheckedQuery<Query<Body>, Body, Asked>,
     options: Call = {},
-  ): Found<DocumentMatchingQuery<Body, Asked>> {
+  ): Found<DocumentTypeNarrowedByQuery<Body, Asked>> {
     return findRemoteDocuments(this.#target, query as Query<object>, options) as Found<never>;
   }
 
@@ -257,7 +259,7 @@ export class DatabaseClient<Body extends object> {
   live<const Asked = unknown>(
     query: TypeCheckedQuery<Query<Body>, Body, Asked>,
     options: Call = {},
-  ): AsyncIterable<readonly Doc<DocumentMatchingQuery<Body, Asked>>[]> {
+  ): AsyncIterable<readonly Doc<DocumentTypeNarrowedByQuery<Body, Asked>>[]> {
     const target = this.#target;
     return followRemoteQuery(target, target.watcher, query as Query<object>, options) as AsyncIterable<never>;
   }
@@ -268,7 +270,7 @@ export class DatabaseClient<Body extends object> {
    * @example for await (const { document } of orders.changes({ live: true, checkpoint: 'mailer' })) await mail(document);
    */
   changes<const Asked = unknown>(
-    options?: WithCheckedSelector<ChangesOptions, Body, Asked>,
+    options?: WithTypeCheckedSelector<ChangesOptions, Body, Asked>,
   ): AsyncIterable<Change<Body>> {
     return followRemoteChanges(this.#target, this.#target.watcher, (options ?? {}) as ChangesOptions);
   }
@@ -374,7 +376,7 @@ export class DatabaseClient<Body extends object> {
    * @example const { code } = await list.invite({ right: 'read', days: 1, uses: 5 });
    */
   invite(options: InviteOptions = {}): Promise<NewInvitation> {
-    return requestInvitation(createJsonRequester(this.#target.calls), this.name, options);
+    return requestCreateInvitation(createJsonRequester(this.#target.calls), this.name, options);
   }
 
   /**
@@ -399,7 +401,7 @@ export class DatabaseClient<Body extends object> {
    * @example await list.setRight('auth:ben', 'read');
    */
   setRight(person: string, right: Right | 'none', options: Call = {}): Promise<void> {
-    return requestRightChange(createJsonRequester(this.#target.calls), this.name, { person, right }, options);
+    return requestAccessRightChange(createJsonRequester(this.#target.calls), this.name, { person, right }, options);
   }
 
   /**
@@ -411,7 +413,7 @@ export class DatabaseClient<Body extends object> {
     checkCallOptions(options);
     const [request, left] = [createJsonRequester(this.#target.calls), this.#target.calls.startDeadline(options)];
     const person = await fetchOwnUserName(request, left());
-    await requestRightChange(request, this.name, { person, right: 'none' }, left());
+    await requestAccessRightChange(request, this.name, { person, right: 'none' }, left());
   }
 
   #json<Answer>(request: ClientRequest, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {
@@ -435,7 +437,7 @@ export class DatabaseClient<Body extends object> {
   async #toCheckedJson(document: object): Promise<string> {
     const { calls } = this.#target;
     const text = calls.stringify(document) ?? 'null';
-    if (this.#schema) await checkBySchema(this.#schema, calls.parse(text));
+    if (this.#schema) await validateDocumentBySchema(this.#schema, calls.parse(text));
     return text;
   }
 
@@ -472,13 +474,13 @@ export class DatabaseClient<Body extends object> {
    * have been switched. @throws RequestError 400 for an option of another strategy
    */
   async #requireStrategy(
-    requested: { readonly [Option in keyof typeof requiredStrategyByOption]?: unknown },
+    requested: { readonly [Option in keyof typeof requiredStrategyByClientOption]?: unknown },
     { deadlineMs, signal }: Call,
   ): Promise<Call & { readonly if_strategy: string | undefined }> {
     const { calls, database } = this.#target;
     let call: Call = { deadlineMs, signal };
     let if_strategy: string | undefined;
-    for (const [option, needed] of Object.entries(requiredStrategyByOption)) {
+    for (const [option, needed] of Object.entries(requiredStrategyByClientOption)) {
       if (requested[option as keyof typeof requested] === undefined) continue;
       if_strategy = needed;
       if (needed === this.#strategy) continue;

@@ -6,7 +6,7 @@ import type { Call, Doc, Found, ListOptions, Page, Query } from './client-types.
 import { readResponseLines } from './failover.ts';
 import { checkCallOptions, checkOptionNames, listOptionNames } from './options.ts';
 
-export interface DatabaseCallTarget {
+export interface DatabaseNameAndCallExecutor {
   readonly calls: ClientCallExecutor;
   readonly database: string;
 }
@@ -40,7 +40,7 @@ export function streamResponseRows<Row>(
 }
 
 export async function* listRemoteDocuments<Body>(
-  target: DatabaseCallTarget,
+  target: DatabaseNameAndCallExecutor,
   options: ListOptions,
 ): AsyncIterable<Doc<Body>> {
   checkCallOptions(options, `${listOptionNames} ${couchListOptions}`);
@@ -70,7 +70,7 @@ export async function* listRemoteDocuments<Body>(
 
 /** The rows of `_all_docs`, each once, however often the answer breaks. A damaged document has `error` in place of `doc`. */
 async function* listedRows<Body>(
-  { calls, database }: DatabaseCallTarget,
+  { calls, database }: DatabaseNameAndCallExecutor,
   { deadlineMs, endKey, inclusiveEnd, signal, startKey, ...rest }: ListOptions,
 ) {
   const query = {
@@ -98,7 +98,7 @@ export function isDesignDocumentId(id: string): boolean {
 }
 
 export function findRemoteDocuments<Body>(
-  { calls, database }: DatabaseCallTarget,
+  { calls, database }: DatabaseNameAndCallExecutor,
   query: Query<Body>,
   call: Call,
 ): Found<Body> {

@@ -56,7 +56,7 @@ export function decideRetry(failure: unknown, retryState: RetryState): 'next_nod
   return hasTime ? 'retry' : 'give_up';
 }
 
-export interface FailoverRoute<Node> {
+export interface FailoverNodesAndSender<Node> {
   /** The first one is asked. A node that fails moves to the end. */
   readonly nodes: Node[];
   /** Whether an answer of any status is read. */
@@ -77,7 +77,7 @@ export type FullResponseReader<Result> = (...answer: Parameters<ResponseStreamRe
 /** The items of an answer as they arrive. After a fault `read` gets the answer to a new request. @throws TercetError */
 export async function* requestWithFailover<Node, Item>(
   request: FailoverRequest,
-  route: FailoverRoute<Node>,
+  route: FailoverNodesAndSender<Node>,
   read: ResponseStreamReader<Item>,
 ): AsyncGenerator<Item> {
   const { signal } = request;
@@ -110,7 +110,7 @@ export async function* requestWithFailover<Node, Item>(
       // Silence does not replace an earlier failure, which says more.
       if (!(error instanceof NoAnswerError)) failure = error;
       if (!isPermanentRefusal(error) || isNodeFailure(error) || isNotFoundFromProxy(error)) {
-        rotateFailedNode(nodes, node);
+        moveFailedNodeToEndOfList(nodes, node);
         route.onFault(error, node);
       }
     }
@@ -131,7 +131,7 @@ export async function* requestWithFailover<Node, Item>(
 }
 
 /** Calls that fail together move the list on only once. */
-export function rotateFailedNode<Node>(nodes: Node[], node: Node): void {
+export function moveFailedNodeToEndOfList<Node>(nodes: Node[], node: Node): void {
   if (nodes[0] === node) nodes.push(nodes.shift()!);
 }
 

@@ -6,15 +6,15 @@
 
 import { invalidCallError, isNodeFailure, undefinedIfNotFound } from './client-errors.ts';
 import type { Call, Change, ChangesOptions, Doc, Query, Written } from './client-types.ts';
-import type { DatabaseChangeWatch, DatabaseChangeWatcher } from './database-change-watcher.ts';
+import type { DatabaseChangeSubscription, DatabaseChangeWatcher } from './database-change-watcher.ts';
 import {
-  type DatabaseCallTarget,
+  type DatabaseNameAndCallExecutor,
   findRemoteDocuments,
   isDesignDocumentId,
   streamResponseRows,
 } from './document-lists.ts';
 import { checkCallOptions, feedOptionNames } from './options.ts';
-import type { RequestLogin } from './tokens.ts';
+import type { RequestAuthorizationState } from './tokens.ts';
 import { documentUrlPath } from './url-paths.ts';
 import { abortableSleep, backOffMs } from './waiting.ts';
 
@@ -28,7 +28,7 @@ const recheckMs = 1_000;
 type Row<Body> = Change<Body> | { readonly id?: undefined; readonly last_seq: string };
 
 export async function* followRemoteChanges<Body>(
-  target: DatabaseCallTarget,
+  target: DatabaseNameAndCallExecutor,
   watcher: DatabaseChangeWatcher,
   options: ChangesOptions,
 ): AsyncIterable<Change<Body>> {
@@ -58,7 +58,7 @@ export async function* followRemoteChanges<Body>(
 }
 
 export async function* followRemoteQuery<Body>(
-  target: DatabaseCallTarget,
+  target: DatabaseNameAndCallExecutor,
   watcher: DatabaseChangeWatcher,
   query: Query<Body>,
   call: Call,
@@ -96,11 +96,11 @@ export async function* followRemoteQuery<Body>(
 
 /** The changes up to now, or as many as fill `lengthMax`. */
 async function* currentRows<Body>(
-  { calls, database }: DatabaseCallTarget,
+  { calls, database }: DatabaseNameAndCallExecutor,
   { deadlineMs, includeDocuments = true, live = false, selector, signal, since = '0' }: ChangesOptions,
   parameters: object,
   lengthMax = Infinity,
-  login?: RequestLogin,
+  login?: RequestAuthorizationState,
 ): AsyncIterable<Row<Body>> {
   const query = {
     since,
@@ -130,8 +130,8 @@ async function* currentRows<Body>(
 }
 
 async function* liveRows<Body>(
-  target: DatabaseCallTarget,
-  watch: DatabaseChangeWatch,
+  target: DatabaseNameAndCallExecutor,
+  watch: DatabaseChangeSubscription,
   options: ChangesOptions,
 ): AsyncIterable<Row<Body>> {
   const pollMs = 4 * target.calls.heartbeatMs(options);
@@ -141,7 +141,7 @@ async function* liveRows<Body>(
     // A waiting request with `now` would skip changes when it is repeated.
     const waiting = !watch.canNotify() && since !== 'now' && { feed: 'longpoll', timeout: pollMs };
     const batch: Row<Body>[] = [];
-    const read = async (login: RequestLogin) => {
+    const read = async (login: RequestAuthorizationState) => {
       const from = { ...options, since, live: true };
       for await (const row of currentRows<Body>(target, from, { limit, ...waiting }, batchLengthMax, login)) {
         batch.push(row);
@@ -158,7 +158,7 @@ async function* liveRows<Body>(
 }
 
 /** The position of a named feed, in a local document of its database. */
-async function openCheckpoint({ calls, database }: DatabaseCallTarget, options: ChangesOptions) {
+async function openCheckpoint({ calls, database }: DatabaseNameAndCallExecutor, options: ChangesOptions) {
   const { checkpoint, deadlineMs, live, signal } = options;
   const request = {
     database,

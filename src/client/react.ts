@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from 'react';
 import type { Database, Doc, Query, SharedDatabase, TercetClient } from './client.ts';
-import type { DocumentMatchingQuery, TypeCheckedQuery } from './selector-types.ts';
+import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery } from './selector-types.ts';
 
 export interface Live<Body> {
   /** Undefined until the first result of this query is there, and after an error. */
@@ -25,7 +25,7 @@ export interface LiveShared extends Omit<Live<never>, 'documents'> {
 export function useLive<Body extends object, const Asked = unknown>(
   database: Pick<Database<Body>, 'key' | 'live'>,
   query: TypeCheckedQuery<Query<NoInfer<Body>>, NoInfer<Body>, Asked>,
-): Live<DocumentMatchingQuery<Body, Asked>> {
+): Live<DocumentTypeNarrowedByQuery<Body, Asked>> {
   const follow = (signal: AbortSignal) => database.live(query as Query<Body>, { signal });
   return useLatest('documents', [database.key, query], follow) as Live<never>;
 }

@@ -17,7 +17,7 @@ export interface DocumentInput {
 }
 
 /** One revision with its history, in the form that CouchDB's replicators use. */
-export interface DocumentWithHistory {
+export interface DocumentWithRevisionPath {
   readonly _id: string;
   readonly _rev: string;
   readonly _deleted?: boolean;
@@ -29,7 +29,7 @@ export interface DocumentWithHistory {
 
 /** A leaf, and the replica that reported it. */
 export interface ReplicaLeafDocument extends RevisionWithPath {
-  readonly document: DocumentWithHistory;
+  readonly document: DocumentWithRevisionPath;
   readonly from: string;
 }
 
@@ -41,7 +41,7 @@ export interface ReplicaLeavesResponse {
 
 /** A row of the answer to `open_revs=all`, in the form for coordinating clients. */
 interface LeafRow {
-  readonly ok?: DocumentWithHistory;
+  readonly ok?: DocumentWithRevisionPath;
   readonly grave?: readonly string[];
 }
 
@@ -113,7 +113,7 @@ export class ReplicaHttpClient {
   }
 
   /** Joins a revision that another replica made. */
-  async insert(document: DocumentWithHistory): Promise<void> {
+  async insert(document: DocumentWithRevisionPath): Promise<void> {
     await this.#json('PUT', documentUrlPath(document._id), { query: { new_edits: false }, body: document });
   }
 
@@ -121,7 +121,7 @@ export class ReplicaHttpClient {
    * Joins several revisions at once, in that order, so that no reader sees some without the others. If they are too
    * long for one request, they are sent one by one.
    */
-  async insertTogether(documents: readonly DocumentWithHistory[]): Promise<void> {
+  async insertTogether(documents: readonly DocumentWithRevisionPath[]): Promise<void> {
     if (documents.length === 1) return this.insert(documents[0]!);
     const body = { new_edits: false, docs: documents };
     const failed = await this.#json<readonly FailedRow[]>('POST', '_bulk_docs', { body }).catch((error: unknown) => {
@@ -135,7 +135,7 @@ export class ReplicaHttpClient {
   }
 
   /** One revision with its history and the contents of its attachments. */
-  async revision(id: string, revision: string): Promise<DocumentWithHistory> {
+  async revision(id: string, revision: string): Promise<DocumentWithRevisionPath> {
     return this.#json('GET', documentUrlPath(id), { query: { rev: revision, revs: true, attachments: true } });
   }
 
@@ -177,7 +177,7 @@ export class ReplicaHttpClient {
   }
 }
 
-function toLeafDocument(document: DocumentWithHistory, from: string): ReplicaLeafDocument {
+function toLeafDocument(document: DocumentWithRevisionPath, from: string): ReplicaLeafDocument {
   const revision = parseRevision(document._rev) as Revision;
   return { revision, deleted: document._deleted === true, path: document._revisions, document, from };
 }

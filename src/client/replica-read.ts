@@ -13,7 +13,7 @@ import {
   addQuorumReadReply,
   closeQuorumRead,
   decideQuorumRead,
-  onReplicaReadLate,
+  onReplicaReadReplyOverdue,
   planReadRepairs,
   type QuorumReadPlan,
   type QuorumReadState,
@@ -94,7 +94,10 @@ class ReadRound {
   }
 
   async #requestLeaves(to: string): Promise<void> {
-    const late = setTimeout(() => this.#applyStep(onReplicaReadLate(this.#state, to)), this.#replicaSet.patienceMs(to));
+    const late = setTimeout(
+      () => this.#applyStep(onReplicaReadReplyOverdue(this.#state, to)),
+      this.#replicaSet.patienceMs(to),
+    );
     try {
       const leaves = await this.#replicaSet.timed(to, this.#replicaSet.replica(to).holding(this.#id));
       // The client asks only for full answers, so no digest is needed to compare them.

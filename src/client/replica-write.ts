@@ -29,7 +29,7 @@ import type { ClientReplicaSet } from './client-replica-set.ts';
 import { QuorumError } from './quorum-error.ts';
 import type {
   DocumentInput,
-  DocumentWithHistory,
+  DocumentWithRevisionPath,
   ReplicaEditResponse,
   ReplicaHttpClient,
 } from './replica-http-client.ts';
@@ -176,7 +176,7 @@ class WriteRound {
     }
   }
 
-  async #revisionsToSend(made: Made): Promise<readonly DocumentWithHistory[]> {
+  async #revisionsToSend(made: Made): Promise<readonly DocumentWithRevisionPath[]> {
     const isFirst = this.#edit._rev === undefined && generationOf(made.revision) === 1;
     if (!isFirst) return this.#withMergeTombstones(made);
     const { revision, stamp } = made;
@@ -190,7 +190,7 @@ class WriteRound {
    * them with it, so the tombstones are sent too. A tombstone does not name its merge, and a later merge may have
    * ended other branches. So when there are tombstones, all leaves are sent.
    */
-  async #withMergeTombstones({ by, revision }: Made): Promise<readonly DocumentWithHistory[]> {
+  async #withMergeTombstones({ by, revision }: Made): Promise<readonly DocumentWithRevisionPath[]> {
     const maker = this.#replicaSet.replica(by);
     const { held } = await maker.holding(this.#edit._id);
     const document = await maker.revision(this.#edit._id, revision);

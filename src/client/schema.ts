@@ -8,7 +8,7 @@ import type { Schema, SchemaResult } from './client-types.ts';
  * that a newer app has written. Only an asynchronous schema gives a promise.
  * @throws SchemaError
  */
-export function checkBySchema(schema: Schema<unknown>, document: object): Promise<void> | void {
+export function validateDocumentBySchema(schema: Schema<unknown>, document: object): Promise<void> | void {
   const { _deleted, _id } = document as { _deleted?: boolean; _id?: string };
   if (_deleted || /^_(design|local)\//.test(_id!)) return;
   const body = Object.entries(document).filter(([name]) => name[0] !== '_');

@@ -99,7 +99,7 @@ type Clauses<Body> = {
 type Key<Body> = Names<Body> | `${Names<Body>}.${string}` | `_${string}` | `$${string}`;
 
 /** A selector with the fields of these documents, and with any values. */
-export type LooseSelector<Body> =
+export type SelectorWithUntypedValues<Body> =
   | ([Body] extends [never] ? object : { readonly [At in Key<Body>]?: unknown } | Opaque)
   | WhileUnknown<Body>;
 
@@ -132,7 +132,7 @@ type SelectorIn<Asked> = Asked extends { readonly selector?: infer Given } ? Non
  * `Options` with a checked selector, from which the compiler learns `Asked`. The part that names `Asked` takes nothing itself, so a
  * misspelt field stays an error.
  */
-export type WithCheckedSelector<Options, Body, Asked> =
+export type WithTypeCheckedSelector<Options, Body, Asked> =
   | (Omit<Options, 'selector'> & {
       readonly selector?: Selector<Body> | NoInfer<Lenient<Body, SelectorIn<Asked>> | WhileUnknown<SelectorIn<Asked>>>;
     })
@@ -164,7 +164,7 @@ type Misses<Kind, Given> = string extends keyof Given
  * The kinds of a union that a query can find: `{ type: 'item' }` leaves those with this type. A substitute for a call, such as a test's
  * mock, does not know the query and may give every kind.
  */
-export type DocumentMatchingQuery<Body, Asked> = Kinds<Body, Asked> | (Body & WhileUnknown<Asked>);
+export type DocumentTypeNarrowedByQuery<Body, Asked> = Kinds<Body, Asked> | (Body & WhileUnknown<Asked>);
 type Kinds<Body, Asked> = Body extends unknown
   ? Asked extends { readonly selector: infer Given }
     ? [Misses<Body, Given>] extends [never]
@@ -175,8 +175,8 @@ type Kinds<Body, Asked> = Body extends unknown
 
 /** A checked `Query`. One that no kind of document can match is an error, too. */
 export type TypeCheckedQuery<Query, Body, Asked> =
-  | (WithCheckedSelector<Query, Body, Asked> & Vanishing<DocumentMatchingQuery<Body, Asked>>)
-  | ([DocumentMatchingQuery<Body, Asked>] extends [never]
+  | (WithTypeCheckedSelector<Query, Body, Asked> & Vanishing<DocumentTypeNarrowedByQuery<Body, Asked>>)
+  | ([DocumentTypeNarrowedByQuery<Body, Asked>] extends [never]
       ? { readonly selector: 'matches no document of this type' }
       : never)
   | ([Asked] extends [never] ? Asked : never);

@@ -8,19 +8,19 @@ import { generateAscendingId } from './random-ids.ts';
 import { portableDigest128 } from './sha256.ts';
 
 /** The creator in a name that a device has chosen while nobody was signed in. No person has the empty name. */
-export const anonymousCreatorHash = creatorHashOf('');
+export const anonymousDatabaseCreatorHash = sharedDatabaseCreatorHashOf('');
 
 const sharedName = /^([a-z][a-z\d_-]{0,31})-([\da-f]{32})-[a-z\d_-]{1,64}$/;
 
 /** @throws RequestError 400 */
 export function newSharedDatabaseName(template: string, user: string | undefined, id = generateAscendingId()): string {
-  const name = `${template}-${creatorHashOf(user)}-${id}`;
+  const name = `${template}-${sharedDatabaseCreatorHashOf(user)}-${id}`;
   if (typeof id !== 'string' || parseSharedDatabaseName(name)?.template !== template)
     throw invalidCallError('A template has up to 32 and an id up to 64 of a-z, 0-9, _ and -.', 'illegal_database_name');
   return name;
 }
 
-export function creatorHashOf(user = ''): string {
+export function sharedDatabaseCreatorHashOf(user = ''): string {
   return portableDigest128(new TextEncoder().encode(user));
 }
 

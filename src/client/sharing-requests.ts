@@ -31,7 +31,7 @@ export interface SharedDatabasesResponse {
   readonly databases: readonly SharedDatabase[];
 }
 
-export async function requestInvitation(
+export async function requestCreateInvitation(
   request: JsonRequester,
   database: string,
   options: InviteOptions,
@@ -75,7 +75,7 @@ export async function fetchDatabaseMembers(request: JsonRequester, database: str
   return request('GET', `${databaseUrlPath(database)}/_people`, call);
 }
 
-export async function requestRightChange(
+export async function requestAccessRightChange(
   request: JsonRequester,
   database: string,
   change: { readonly person: string; readonly right: Right | 'none' },

@@ -9,20 +9,22 @@
 
 import { ConflictError, invalidCallError, undefinedIfNotFound } from './client-errors.ts';
 import type { Doc, Transaction, WriteOptions, Written } from './client-types.ts';
-import type { DatabaseCallTarget } from './document-lists.ts';
+import type { DatabaseNameAndCallExecutor } from './document-lists.ts';
 import type { DocumentWriteQueue } from './document-write-queue.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
 import { generateAscendingId } from './random-ids.ts';
 import { documentUrlPath } from './url-paths.ts';
-import { awaitWithDeadline, backOffAfterConflict, type RemainingDeadline } from './waiting.ts';
+import { awaitWithDeadline, backOffAfterConflict, type CallOptionsWithDeadline } from './waiting.ts';
 
-interface TransactionRun<Body, Result> extends DatabaseCallTarget, Pick<WriteOptions, 'ack' | 'idempotencyKey'> {
+interface TransactionRun<Body, Result>
+  extends DatabaseNameAndCallExecutor,
+    Pick<WriteOptions, 'ack' | 'idempotencyKey'> {
   readonly writeQueue: DocumentWriteQueue;
   readonly work: (transaction: Transaction<Body>) => Promise<Result> | Result;
   readonly get: (id: string) => Promise<Doc<Body> | undefined>;
   /** Rejects for a document that must not be written. */
   readonly checked: (edit: object) => Promise<unknown>;
-  readonly left: () => RemainingDeadline;
+  readonly left: () => CallOptionsWithDeadline;
 }
 
 interface Ended<Result> {

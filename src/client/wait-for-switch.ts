@@ -4,7 +4,7 @@ import type { SwitchOptions, SwitchProgress } from './switch-types.ts';
 import { abortableSleep } from './waiting.ts';
 
 /** The answer of `GET /{db}/_replication`. */
-export interface SwitchStatusResponse {
+export interface StrategySwitchStatusResponse {
   readonly strategy: string;
   readonly switch?: SwitchProgress;
   readonly last_switch?: { readonly id: string; readonly reason: string | null };
@@ -20,7 +20,7 @@ const unknownAnswersMax = 120;
 
 export async function waitForStrategySwitch(
   id: string,
-  fetchStatus: () => Promise<SwitchStatusResponse>,
+  fetchStatus: () => Promise<StrategySwitchStatusResponse>,
   { onProgress, signal }: SwitchOptions,
 ): Promise<StrategySwitchOutcome> {
   for (let unknownAnswers = 0; ; await abortableSleep(pollMs, signal)) {

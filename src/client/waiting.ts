@@ -40,7 +40,7 @@ export function abortableSleep(ms: number, signal?: AbortSignal, listen?: (wake:
 /** The promise's result, if it comes in time. @throws NoAnswerError, the signal's reason */
 export async function awaitWithDeadline<Result>(
   promise: Promise<Result>,
-  { deadlineMs, signal }: RemainingDeadline,
+  { deadlineMs, signal }: CallOptionsWithDeadline,
 ): Promise<Result> {
   let isComplete = false;
   const completed = Promise.allSettled([promise]).then(() => {
@@ -51,7 +51,7 @@ export async function awaitWithDeadline<Result>(
   return promise;
 }
 
-export type RemainingDeadline = Call & { readonly deadlineMs: number };
+export type CallOptionsWithDeadline = Call & { readonly deadlineMs: number };
 
 /** A growing pause. It is random, so that clients which failed together do not return together. */
 export function backOffMs(round: number): number {
@@ -59,6 +59,9 @@ export function backOffMs(round: number): number {
 }
 
 /** Spreads writers that met. The pause grows slowly, because a conflict shows that the database works. */
-export function backOffAfterConflict(conflicts: number, { deadlineMs, signal }: RemainingDeadline): Promise<void> {
+export function backOffAfterConflict(
+  conflicts: number,
+  { deadlineMs, signal }: CallOptionsWithDeadline,
+): Promise<void> {
   return abortableSleep(Math.min(backOffMs(conflicts / 2), deadlineMs), signal);
 }

@@ -18,7 +18,7 @@ import type {
 import type { DatabaseSettings } from '../database/settings.ts';
 import type { DatabaseWritePath } from '../database/writing/write-path.ts';
 import { databaseNotFoundError, failure, toUnknownOutcomeError } from '../errors/errors.ts';
-import type { VoterSeniority } from '../leaderless/core/desired-replica-count.ts';
+import type { VoterSeniorityFacts } from '../leaderless/core/desired-replica-count.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { RaftCommand, StrategySwitchRaftCommand } from '../log/catalog/raft-commands.ts';
 import {
@@ -28,7 +28,7 @@ import {
   canMemberOwnReplicas,
   clusterWideDatabaseIdentityOf,
   reassignReplicaOwners,
-  requireSameReplicaCount,
+  requireUnchangedReplicaCount,
 } from '../log/catalog/replication-choice.ts';
 import type { RaftGroup } from '../log/group/raft-group.ts';
 import { RaftLeaderTracker } from '../log/leader-tracker.ts';
@@ -122,7 +122,7 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
     return this.#group.committedMembership();
   }
 
-  seniority(): VoterSeniority {
+  seniority(): VoterSeniorityFacts {
     const { members, membersSince = Number.POSITIVE_INFINITY } = this.#group.status();
     const voters = members.filter(canMemberOwnReplicas);
     const committed = this.#group.committedMembership();
@@ -250,7 +250,7 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
 
   async setReplication(name: string, replication: ReplicationStrategyChoice): Promise<void> {
     const present = this.#databases.replication(name);
-    requireSameReplicaCount(present, replication);
+    requireUnchangedReplicaCount(present, replication);
     requireSatisfiableAckSettings(replication, present, this.#group.status().members);
     await this.#configure(name, replication, present);
   }

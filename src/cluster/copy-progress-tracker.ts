@@ -8,13 +8,13 @@
 import { isPullReplicated } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import { json } from '../peers/json-shapes.ts';
-import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
+import { declarePeerRequest, type PeerRequester, trySendPeerRequest } from '../peers/typed-requests.ts';
 import { parseSinceToken } from '../replication/feed-position.ts';
 import {
   type CopyProgressRequest,
   caughtUpLagChangesMax,
   copyProgressPollMs,
-  copyProgressTimeoutMs,
+  copyProgressRequestTimeoutMs,
   type DatabaseFeedProgress,
   type FeedProgressRequest,
   type FeedProgressResponse,
@@ -22,7 +22,7 @@ import {
 } from '../replication/feed-progress.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { sleepOnClock } from '../runtime/sleep.ts';
-import type { ClusterMember, CopyProgressService, LaggingDatabase } from '../services/node-services.ts';
+import type { ClusterMember, LaggingDatabase, ReplicationLagService } from '../services/node-services.ts';
 
 /** A backup waits this long for changes that other nodes took before it began. */
 const catchUpMsMax = 30_000;
@@ -38,7 +38,7 @@ const extent = json.objectOf<DatabaseFeedProgress>({
 });
 
 /** replication/feed-progress.ts explains the requests, and node-removal-driver.ts answers them. */
-export const feedProgressMessage = declarePeerRequest('feedProgress', {
+export const feedProgressPeerRequest = declarePeerRequest('feedProgress', {
   request: json.union('op', {
     extent: { region: json.string.optional(), leaves: optionalTrue, attempt },
     copied: { from: json.string, isAsked: optionalTrue },
@@ -47,11 +47,11 @@ export const feedProgressMessage = declarePeerRequest('feedProgress', {
     open: { attempt },
   }),
   response: json.object({ extents: json.array(extent) }),
-  timeoutMs: copyProgressTimeoutMs,
+  timeoutMs: copyProgressRequestTimeoutMs,
 });
 
 /** The region of a node: the id of its group, the names of its voters, and which of them leads. */
-export interface RegionOfNode {
+export interface NodeRegionRaftGroupInfo {
   readonly group: string;
   readonly voters: readonly string[];
   /** The other voters that answer, and have the disk with which they became voters. */
@@ -59,7 +59,7 @@ export interface RegionOfNode {
   readonly leader: string | undefined;
 }
 
-export interface CopyProgressTrackerContext {
+export interface PeerCopyProgressTrackerContext {
   readonly self: string;
   readonly clock: Clock;
   readonly databases: Pick<Databases, 'get' | 'nameOf' | 'names' | 'replication'>;
@@ -67,7 +67,7 @@ export interface CopyProgressTrackerContext {
   /** The index through which this node has applied the cluster's log. */
   readonly applied: () => number;
   /** The region whose log carries the content of multi-leader databases here; undefined: this node writes them by itself. */
-  readonly region: () => RegionOfNode | undefined;
+  readonly region: () => NodeRegionRaftGroupInfo | undefined;
   readonly transport: PeerRequester;
   /** How far this node has copied the databases of a peer. */
   readonly copiedFrom: (peer: string) => readonly {
@@ -82,10 +82,10 @@ export interface CopyProgressTrackerContext {
   readonly recheckSkipped: (peer: string, database: string) => SkippedDocumentsNotice | undefined;
 }
 
-export class PeerCopyProgressTracker implements CopyProgressService {
-  readonly #context: CopyProgressTrackerContext;
+export class PeerCopyProgressTracker implements ReplicationLagService {
+  readonly #context: PeerCopyProgressTrackerContext;
 
-  constructor(context: CopyProgressTrackerContext) {
+  constructor(context: PeerCopyProgressTrackerContext) {
     this.#context = context;
   }
 
@@ -131,7 +131,7 @@ export class PeerCopyProgressTracker implements CopyProgressService {
   /** Whether all members with documents apply the log as far as this node has. A follower is always a moment behind, so it gets time. */
   async haveAllMembersApplied(): Promise<boolean> {
     const { applied, clock, self } = this.#context;
-    const [index, deadline] = [applied(), clock.monotonic() + copyProgressTimeoutMs];
+    const [index, deadline] = [applied(), clock.monotonic() + copyProgressRequestTimeoutMs];
     const hasApplied = async (name: string) => {
       for (;;) {
         const [progress] = (await this.requestExtents(name, { op: 'applied' })) ?? [];
@@ -184,7 +184,13 @@ export class PeerCopyProgressTracker implements CopyProgressService {
   }
 
   async requestExtents(peer: string, request: FeedProgressRequest, timeoutMs?: number): Promise<FeedProgressResponse> {
-    const response = await tryRequestPeer(this.#context.transport, peer, feedProgressMessage, request, timeoutMs);
+    const response = await trySendPeerRequest(
+      this.#context.transport,
+      peer,
+      feedProgressPeerRequest,
+      request,
+      timeoutMs,
+    );
     return response?.extents;
   }
 

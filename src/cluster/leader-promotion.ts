@@ -17,7 +17,7 @@ import type { RaftMemberProbeResult } from '../log/group/administration.ts';
 import type { LeaderPromotionOutcome } from '../log/group/raft/events.ts';
 import { isCandidateLogUpToDate } from '../log/group/raft/in-memory-log.ts';
 import type { RaftGroup, RaftNodeStatus } from '../log/group/raft-group.ts';
-import { formatRemovedNodeMessage } from '../log/group/removal.ts';
+import { formatNodeWasRemovedText } from '../log/group/removal.ts';
 import { majoritySizeOf } from '../replication/quorum.ts';
 
 export interface LeaderPromotionOptions {
@@ -56,7 +56,7 @@ export async function promoteSelfToLeader(
   const { id, removal, self } = status;
   // The others do not listen to a removed node, so they could not tell it that they have a leader.
   if (removal !== undefined) {
-    const reason = `${formatRemovedNodeMessage(id, removal)} If none of the others is left, start it with --new-cluster.`;
+    const reason = `${formatNodeWasRemovedText(id, removal)} If none of the others is left, start it with --new-cluster.`;
     throw failure('removed_from_cluster', reason);
   }
   const members = force ? await group.survey() : [];

@@ -27,7 +27,7 @@ import type {
   AddedClusterMember,
   AddNodeRequest,
   ClusterMembershipService,
-  NodeRemovalPlan,
+  NodeRemovalQuorumPreview,
 } from '../services/node-services.ts';
 import type { NodeAddressBook } from './address-book.ts';
 
@@ -100,7 +100,7 @@ export class ClusterMembershipAdmin implements ClusterMembershipService {
     }
   }
 
-  async planRemoval(name: string): Promise<NodeRemovalPlan> {
+  async planRemoval(name: string): Promise<NodeRemovalQuorumPreview> {
     const { leader, leftBehind = [], members } = this.#context.group().status();
     const known = [...members, ...leftBehind];
     const stays = (each: Pick<RaftMemberStatus, 'id' | 'name'>) => each.name !== name && each.id !== name;

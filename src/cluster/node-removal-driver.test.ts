@@ -6,7 +6,7 @@ import { LeavingNodeWriteGate } from '../replication/node-removal.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
 import type { AntiEntropyResult } from '../services/leaderless-services.ts';
-import { type CopyProgressTrackerContext, PeerCopyProgressTracker } from './copy-progress-tracker.ts';
+import { PeerCopyProgressTracker, type PeerCopyProgressTrackerContext } from './copy-progress-tracker.ts';
 import { NodeRemovalDriver, type NodeRemovalDriverContext } from './node-removal-driver.ts';
 
 /** Nodes that hold `calendar`. `copied` says how far each has copied n1; undefined: the node does not answer. */
@@ -19,7 +19,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
   const onRequest = vi.fn<(request: Readonly<Record<string, unknown>>) => void>();
   const written = { changes };
   /** The outcome for documents that each node had passed over. */
-  const passedOver: Record<string, ReturnType<CopyProgressTrackerContext['recheckSkipped']>> = {};
+  const passedOver: Record<string, ReturnType<PeerCopyProgressTrackerContext['recheckSkipped']>> = {};
   const clock = { ...systemClock, after: vi.fn(systemClock.after) };
   const copies = { ...copied };
   /** The voters of n1's region. */

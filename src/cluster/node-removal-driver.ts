@@ -27,11 +27,11 @@ import { forEachConcurrently } from '../runtime/bounded-concurrency.ts';
 import type { RandomSource } from '../runtime/ports.ts';
 import { sleepOnClock } from '../runtime/sleep.ts';
 import type { LeaderlessServices } from '../services/leaderless-services.ts';
-import type { NodeRemovalService, ReplicaOwnersService } from '../services/node-services.ts';
+import type { LeaderlessOwnersService, NodeRemovalService } from '../services/node-services.ts';
 import {
-  type CopyProgressTrackerContext,
-  feedProgressMessage,
+  feedProgressPeerRequest,
   type PeerCopyProgressTracker,
+  type PeerCopyProgressTrackerContext,
 } from './copy-progress-tracker.ts';
 
 /** The owners of so many leaderless databases are asked at the same time. */
@@ -39,13 +39,13 @@ const surveyConcurrency = 64;
 const listedBacklogsMax = 3;
 
 export interface NodeRemovalDriverContext
-  extends Pick<CopyProgressTrackerContext, 'clock' | 'databases' | 'members' | 'region' | 'self'> {
+  extends Pick<PeerCopyProgressTrackerContext, 'clock' | 'databases' | 'members' | 'region' | 'self'> {
   readonly copyProgress: PeerCopyProgressTracker;
   readonly gate: LeavingNodeWriteGate;
   /** Closes the live editors and stores their texts. Returns the databases with texts that are still only in memory. */
   readonly storeLiveTexts: () => Promise<readonly string[]>;
   readonly leaderless: Pick<LeaderlessServices, 'compareAll' | 'placementOf' | 'readinessOfOwners'>;
-  readonly ownersWanted: ReplicaOwnersService['wanted'];
+  readonly ownersWanted: LeaderlessOwnersService['wanted'];
   readonly inbox: PeerInbox;
   readonly transport: Pick<PeerTransport, 'linkState'>;
   readonly random: RandomSource;
@@ -58,7 +58,7 @@ export class NodeRemovalDriver implements NodeRemovalService {
 
   constructor(context: NodeRemovalDriverContext) {
     this.#context = context;
-    context.inbox.handleRequest(feedProgressMessage, async (_, request) => ({
+    context.inbox.handleRequest(feedProgressPeerRequest, async (_, request) => ({
       extents: await this.#handleRequest(request),
     }));
   }
@@ -137,7 +137,7 @@ export class NodeRemovalDriver implements NodeRemovalService {
   }
 
   async #handleRequest(
-    request: DecodedValueOf<typeof feedProgressMessage.request>,
+    request: DecodedValueOf<typeof feedProgressPeerRequest.request>,
   ): Promise<readonly DatabaseFeedProgress[]> {
     const { clock, copyProgress, gate, storeLiveTexts } = this.#context;
     switch (request.op) {

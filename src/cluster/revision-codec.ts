@@ -7,7 +7,7 @@
  * A peer of the oldest version cannot read `versions`, the version vectors of fields, so it gets none.
  */
 
-import type { FullRevision } from '../database/reading/full-revisions.ts';
+import type { RevisionWithHistory } from '../database/reading/full-revisions.ts';
 import { formatRevisionId, type Revision } from '../document/graph/revision.ts';
 import { json } from '../peers/json-shapes.ts';
 import type { ByteReader, ByteWriter } from '../peers/message-bytes.ts';
@@ -16,7 +16,7 @@ import { MalformedMessageError } from '../peers/peer-frames.ts';
 const flag = { deleted: 1, attachments: 2, fullPath: 4, parents: 8, stamp: 16, fieldVersions: 32 } as const;
 const hexId = /^[0-9a-f]{32}$/;
 const attachmentsShape = json.array(
-  json.objectOf<FullRevision['attachments'][number]>({
+  json.objectOf<RevisionWithHistory['attachments'][number]>({
     kind: json.oneOf('stored'),
     name: json.string,
     contentType: json.string,
@@ -27,7 +27,7 @@ const attachmentsShape = json.array(
 
 /** A revision whose size is known, so that a writer can be made for it. */
 export interface RevisionReadyToEncode {
-  readonly revision: FullRevision;
+  readonly revision: RevisionWithHistory;
   readonly ids: readonly string[];
   readonly attachments: Uint8Array | undefined;
   readonly fieldVersions: Uint8Array | undefined;
@@ -39,7 +39,7 @@ export interface RevisionReadyToEncode {
  * @param isOldestProtocol whether the receiver speaks the oldest version
  */
 export function prepareRevisionForEncoding(
-  revision: FullRevision,
+  revision: RevisionWithHistory,
   ids: readonly string[],
   isOldestProtocol: boolean,
 ): RevisionReadyToEncode {
@@ -85,7 +85,7 @@ export function encodeWireRevision(
 }
 
 /** `hasFullPath`: whether the whole path came. The body is a view of the reader's bytes. @throws MalformedMessageError */
-export function decodeWireRevision(reader: ByteReader): { revision: FullRevision; hasFullPath: boolean } {
+export function decodeWireRevision(reader: ByteReader): { revision: RevisionWithHistory; hasFullPath: boolean } {
   const id = reader.utf8();
   const flags = reader.u8();
   const start = reader.f64();

@@ -11,7 +11,7 @@ import { exceedsJsonDepth } from '../document/json/nesting.ts';
 import type { SplitYjsUpdate } from '../document/text/split-updates.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { ThreadEnded } from '../runtime/thread.ts';
+import { ThreadEndedError } from '../runtime/thread.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../runtime/time-slices.ts';
 import type { AccessChangeListener } from '../services/live-editing.ts';
 import type { Principal } from '../services/node-services.ts';
@@ -26,17 +26,17 @@ import {
   yjsSyncMessageType,
 } from './editor-messages.ts';
 import { isFormattingCleanupOnly } from './formatting-cleanup.ts';
-import { type LiveEditingLimits, liveEditingLimitError, tooManyTextPiecesError } from './limits.ts';
+import { type LiveEditingLimits, liveEditingLimitError, tooManyYjsItemsError } from './limits.ts';
 import {
   countPresenceEntries,
   decodeNewPresenceEntries,
   encodePresenceUpdate,
   estimatePresenceBytes,
 } from './presence.ts';
-import { splitYjsUpdatesAsJob } from './time-sliced-yjs-doc.ts';
+import { scheduleYjsUpdateSplitJob } from './time-sliced-yjs-doc.ts';
 
 /** Codes with which connections close. An editor does not connect again after those from 4400 to 4499. */
-export const editorCloseCodes = {
+export const editorWebSocketCloseCodes = {
   stopping: 1012,
   later: 1013,
   notUnderstood: 4400,
@@ -46,7 +46,7 @@ export const editorCloseCodes = {
   tooMuch: 4413,
 } as const;
 
-export const nodeLeavingCloseReason = 'The node leaves the cluster: connect to another one.';
+export const nodeLeavingWebSocketCloseReason = 'The node leaves the cluster: connect to another one.';
 
 /** An editor shows itself under one number, and gets a new one when its tab is loaded again. */
 const clientsMax = 16;
@@ -140,7 +140,7 @@ export class EditorConnection implements AccessChangeListener {
       this.#refuse(liveEditingLimitError('liveMessageBytesMax', 'The change is too large for one message.')),
     );
     const cancelTokenEnd = callAfterTokenExpiry(context.clock, context.principal, () =>
-      this.#dismiss(editorCloseCodes.stopping, 'The token has ended: connect with a new one.'),
+      this.#dismiss(editorWebSocketCloseCodes.stopping, 'The token has ended: connect with a new one.'),
     );
     if (cancelTokenEnd !== undefined) socket.on('close', cancelTokenEnd);
     // The editor stays in its document until its messages are read.
@@ -174,8 +174,10 @@ export class EditorConnection implements AccessChangeListener {
 
   /** The document cannot take the edits of this editor without doubling words. */
   rejectReconnect(why: 'awaited' | 'apart'): undefined {
-    if (why === 'awaited') this.close(editorCloseCodes.later, 'The editor has a revision that this node lacks.');
-    else this.close(editorCloseCodes.conflict, 'The editor has another text than the one that this node shows.');
+    if (why === 'awaited')
+      this.close(editorWebSocketCloseCodes.later, 'The editor has a revision that this node lacks.');
+    else
+      this.close(editorWebSocketCloseCodes.conflict, 'The editor has another text than the one that this node shows.');
   }
 
   changed(principal: Principal): void {
@@ -186,8 +188,8 @@ export class EditorConnection implements AccessChangeListener {
 
   ended({ reason, status }: TercetError): void {
     // A node that cannot read its users sends the editor to another one.
-    if (status >= 500) this.#dismiss(editorCloseCodes.stopping, 'The node cannot tell whether you may read.');
-    else this.#dismiss(editorCloseCodes.notAllowed, reason);
+    if (status >= 500) this.#dismiss(editorWebSocketCloseCodes.stopping, 'The node cannot tell whether you may read.');
+    else this.#dismiss(editorWebSocketCloseCodes.notAllowed, reason);
   }
 
   #dismiss(code: number, reason: string): void {
@@ -212,7 +214,8 @@ export class EditorConnection implements AccessChangeListener {
   }
 
   #onMessage(message: Buffer, isBinary: boolean): void {
-    if (!isBinary) this.close(editorCloseCodes.notUnderstood, 'Messages are binary, as y-websocket sends them.');
+    if (!isBinary)
+      this.close(editorWebSocketCloseCodes.notUnderstood, 'Messages are binary, as y-websocket sends them.');
     else this.#enqueue(() => (this.#isAcceptingMessages ? this.#handleMessage(message) : undefined));
   }
 
@@ -236,15 +239,15 @@ export class EditorConnection implements AccessChangeListener {
     if (!this.#isAcceptingMessages) return;
     if (error instanceof TercetError && error.limit !== undefined) {
       this.#context.countRefusal(error.limit);
-      this.close(editorCloseCodes.tooMuch, error.reason);
+      this.close(editorWebSocketCloseCodes.tooMuch, error.reason);
     } else if (error instanceof TercetError && error.status >= 500) {
-      this.close(editorCloseCodes.stopping, 'The node cannot read the document now: connect again.');
-    } else if (error instanceof ThreadEnded) {
+      this.close(editorWebSocketCloseCodes.stopping, 'The node cannot read the document now: connect again.');
+    } else if (error instanceof ThreadEndedError) {
       this.#context.onDefect(error);
-      this.close(editorCloseCodes.stopping, 'The node could not read the message.');
+      this.close(editorWebSocketCloseCodes.stopping, 'The node could not read the message.');
     } else {
       // The libraries throw errors of all kinds for bytes that they cannot read.
-      this.close(editorCloseCodes.notUnderstood, 'The message cannot be understood.');
+      this.close(editorWebSocketCloseCodes.notUnderstood, 'The message cannot be understood.');
     }
   }
 
@@ -270,7 +273,7 @@ export class EditorConnection implements AccessChangeListener {
       case yjsAwarenessQueryType:
         return this.#sendAllPresence();
       default:
-        this.close(editorCloseCodes.notUnderstood, `There are no messages of kind ${kind}.`);
+        this.close(editorWebSocketCloseCodes.notUnderstood, `There are no messages of kind ${kind}.`);
     }
   }
 
@@ -289,7 +292,7 @@ export class EditorConnection implements AccessChangeListener {
 
   /** A list of the authors or deletions of a text is read in one go. No text within the limit has a longer one. */
   #checkSummaryLength({ length }: Uint8Array): void {
-    if (length > this.#context.limits.piecesMax * summaryBytesOfPiece) throw tooManyTextPiecesError();
+    if (length > this.#context.limits.piecesMax * summaryBytesOfPiece) throw tooManyYjsItemsError();
   }
 
   async #sendAllPresence(): Promise<void> {
@@ -321,8 +324,8 @@ export class EditorConnection implements AccessChangeListener {
   async #edit(update: Uint8Array, isSyncResponse: boolean): Promise<void> {
     const { isLeaving, liveDocument } = this.#context;
     // No other node would copy these edits.
-    if (isLeaving()) return this.close(editorCloseCodes.stopping, nodeLeavingCloseReason);
-    const edits = await splitYjsUpdatesAsJob([update], this.tenant);
+    if (isLeaving()) return this.close(editorWebSocketCloseCodes.stopping, nodeLeavingWebSocketCloseReason);
+    const edits = await scheduleYjsUpdateSplitJob([update], this.tenant);
     this.#checkSummaryLength(edits.snapshot);
     // Each editor answers when it connects, also one who may only read.
     if ((isSyncResponse || this.#mayWrite === 'unknown') && (await liveDocument.has(edits, this))) return;
@@ -342,7 +345,7 @@ export class EditorConnection implements AccessChangeListener {
       this.#unsentRefusal = refused?.reason;
     } catch (error) {
       if (!(error instanceof TercetError)) this.#context.onDefect(error);
-      this.close(editorCloseCodes.stopping, 'The node cannot tell whether you may write.');
+      this.close(editorWebSocketCloseCodes.stopping, 'The node cannot tell whether you may write.');
     }
   }
 

@@ -10,14 +10,14 @@ const comparedAtOnce = 1_000;
 
 /** Asks the caller to end its transaction before the next step. */
 export const endYjsTransactionSignal = Symbol('end of transaction');
-export type YjsStepPause = typeof endYjsTransactionSignal | undefined;
+export type YjsIntegrationYieldValue = typeof endYjsTransactionSignal | undefined;
 
 /**
  * Each step has to run in a transaction, and nothing else may change the text between the steps.
  * @param update a step of split-updates.ts
  * @returns false when the update is left to Yjs
  */
-export function* integrateYjsItemInSteps(doc: Doc, update: Uint8Array): Generator<YjsStepPause, boolean> {
+export function* integrateYjsItemInSteps(doc: Doc, update: Uint8Array): Generator<YjsIntegrationYieldValue, boolean> {
   if (!isFar(newPiece(doc, update))) return false;
   // The end of a transaction joins pieces. That must not happen to those that the search holds.
   yield endYjsTransactionSignal;

@@ -47,6 +47,6 @@ export function liveEditingLimitError(limit: keyof typeof limits, reason: string
   return failure('too_large', reason, { limit });
 }
 
-export function tooManyTextPiecesError(): TercetError {
+export function tooManyYjsItemsError(): TercetError {
   return liveEditingLimitError('livePiecesMax', 'The text and its history have more pieces than livePiecesMax allows.');
 }

@@ -4,7 +4,7 @@ import { encodeStateVector } from 'yjs';
 import { createEmptyYjsDoc } from '../document/text/shared-text.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { liveEditingLimits } from './limits.ts';
-import { documentNotOpenResponse, LiveDocumentPeers } from './live-document-peers.ts';
+import { LiveDocumentPeers, liveDocumentNotOpenResponse } from './live-document-peers.ts';
 
 it('counts a node as open whose join overtakes its answer that the live document is closed', async () => {
   const doc = createEmptyYjsDoc();
@@ -33,7 +33,7 @@ it('counts a node as open whose join overtakes its answer that the live document
   });
   const joining = others.join();
   await others.serve('n2', { ...key, kind: 0, onBehalfOf: '', bytes: encodeStateVector(doc) });
-  response(documentNotOpenResponse);
+  response(liveDocumentNotOpenResponse);
   await joining;
   expect(others.open).toEqual(['n2']);
   doc.destroy();

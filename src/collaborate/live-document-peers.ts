@@ -32,12 +32,12 @@ const editKind = 1;
 const presenceKind = 2;
 const leaveKind = 3;
 /** Asks a node that may write the document to store these edits. */
-export const storeEditsFrameKind = 4;
+export const persistLiveEditsFrameKind = 4;
 
 /** With more frames on their way, edits wait until an answer comes. */
 const framesMax = 8;
 
-export const documentNotOpenResponse = Uint8Array.of(0);
+export const liveDocumentNotOpenResponse = Uint8Array.of(0);
 const acceptedResponse = Uint8Array.of(1);
 
 export interface LiveDocumentKey {
@@ -150,7 +150,7 @@ export class LiveDocumentPeers {
     const { doc, runExclusive } = this.#context;
     const edits = createEncoder();
     writeVarUint8Array(edits, await runExclusive(() => encodeStateAsUpdate(doc)));
-    return (await this.#send(this.#node(name), storeEditsFrameKind, toUint8Array(edits))) !== undefined;
+    return (await this.#send(this.#node(name), persistLiveEditsFrameKind, toUint8Array(edits))) !== undefined;
   }
 
   close(): void {
@@ -167,7 +167,7 @@ export class LiveDocumentPeers {
       case joinKind:
         return runExclusive(() => this.#respondToJoin(node, bytes));
       case editKind:
-      case storeEditsFrameKind:
+      case persistLiveEditsFrameKind:
         node.author = onBehalfOf;
         await edit(updatesIn(bytes), node);
         return acceptedResponse;
@@ -183,7 +183,7 @@ export class LiveDocumentPeers {
 
   /** The answer to a node that joins. @param known its state vector */
   #respondToJoin(node: LiveDocumentPeer, known: Uint8Array): Uint8Array {
-    if (this.#isClosed) return documentNotOpenResponse;
+    if (this.#isClosed) return liveDocumentNotOpenResponse;
     const { author, doc, onDefect, loadedRevisions: loaded } = this.#context;
     const { revisions, state } = loaded();
     const response = createEncoder();

@@ -11,7 +11,7 @@ import type { Databases } from '../database/databases.ts';
 import { identityForInstanceStartTime } from '../database/instance-start-time.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
-import { peerMessages } from '../peers/messages.ts';
+import { peerMessageRegistry } from '../peers/messages.ts';
 import { toPeerRefusal } from '../peers/peer-acceptor.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Logger } from '../runtime/logger.ts';
@@ -20,17 +20,22 @@ import type { Clock } from '../runtime/ports.ts';
 import { sleepOnClock } from '../runtime/sleep.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 import { awaitWithTimeout } from '../runtime/timeouts.ts';
-import type { IncomingEditorConnection, LiveEditingMetrics, LiveEditingService } from '../services/live-editing.ts';
+import type { IncomingLiveEditorConnection, LiveEditingMetrics, LiveEditingService } from '../services/live-editing.ts';
 import { watchDocumentChanges } from './document-changes.ts';
-import { EditorConnection, EditorWebSocket, editorCloseCodes, nodeLeavingCloseReason } from './editor-connection.ts';
+import {
+  EditorConnection,
+  EditorWebSocket,
+  editorWebSocketCloseCodes,
+  nodeLeavingWebSocketCloseReason,
+} from './editor-connection.ts';
 import { type LiveEditingLimits, liveEditingLimits } from './limits.ts';
 import { LiveDocument } from './live-document.ts';
 import { LiveDocumentMemoryAccount } from './live-document-memory.ts';
 import {
   decodeLiveEditingFrame,
-  documentNotOpenResponse,
   type LiveEditingPeerFrame,
-  storeEditsFrameKind,
+  liveDocumentNotOpenResponse,
+  persistLiveEditsFrameKind,
 } from './live-document-peers.ts';
 
 /** A user may open this part of the documents that the others leave. */
@@ -82,7 +87,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
 
   constructor(context: LiveDocumentRegistryContext) {
     this.#context = context;
-    context.inbox.handleRequest(peerMessages.liveEditing, (from, bytes) =>
+    context.inbox.handleRequest(peerMessageRegistry.liveEditing, (from, bytes) =>
       this.#serve(from, bytes).catch((error: unknown) => Promise.reject(toPeerRefusal(error))),
     );
     this.#limits = { ...liveEditingLimits, ...context.limits };
@@ -105,7 +110,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
     context.databases.follow((name) => this.#follow(name));
   }
 
-  async join(database: Database, id: string, arriving: IncomingEditorConnection): Promise<void> {
+  async join(database: Database, id: string, arriving: IncomingLiveEditorConnection): Promise<void> {
     const { countRefusal, holdRights, principal, request, takeOver, tenant } = arriving;
     const liveDocument = this.#getOrOpen(database.name, id, tenant);
     await liveDocument.loaded;
@@ -135,9 +140,11 @@ export class LiveDocumentRegistry implements LiveEditingService {
 
   async #serve(from: string, bytes: Uint8Array): Promise<Uint8Array> {
     const frame = decodeLiveEditingFrame(bytes);
-    if (frame.kind === storeEditsFrameKind && this.#context.databases.has(frame.database))
+    if (frame.kind === persistLiveEditsFrameKind && this.#context.databases.has(frame.database))
       return this.#storeFor(from, frame);
-    return this.#open.get(frame.database)?.liveDocuments.get(frame.id)?.serve(from, frame) ?? documentNotOpenResponse;
+    return (
+      this.#open.get(frame.database)?.liveDocuments.get(frame.id)?.serve(from, frame) ?? liveDocumentNotOpenResponse
+    );
   }
 
   /** Stores a document for a node that cannot do it. The document is opened here, if nobody has. */
@@ -146,7 +153,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
     await liveDocument.loaded;
     const response = await liveDocument.serve(from, frame);
     if (await liveDocument.saveNow()) return response;
-    if (liveDocument.doc.isDestroyed) return documentNotOpenResponse;
+    if (liveDocument.doc.isDestroyed) return liveDocumentNotOpenResponse;
     throw failure('service_unavailable', 'This node could not store the text.');
   }
 
@@ -155,17 +162,18 @@ export class LiveDocumentRegistry implements LiveEditingService {
     this.#isClosing = true;
     void this.#heartbeats.close();
     await this.storeAndDismiss(stoppingReason);
-    for (const liveDocument of this.#all()) this.#drop(liveDocument, editorCloseCodes.stopping, stoppingReason);
+    for (const liveDocument of this.#all())
+      this.#drop(liveDocument, editorWebSocketCloseCodes.stopping, stoppingReason);
   }
 
   /** Closes all editors and stores their documents. Returns the databases of the documents that could not be stored in time. */
-  async storeAndDismiss(reason = nodeLeavingCloseReason): Promise<readonly string[]> {
+  async storeAndDismiss(reason = nodeLeavingWebSocketCloseReason): Promise<readonly string[]> {
     const { clock } = this.#context;
     const unstored = new Set(this.#all());
     let isOver = false;
     const store = async (liveDocument: LiveDocument) => {
       // The document must take no words after its last save.
-      for (const editor of liveDocument.editors) editor.close(editorCloseCodes.stopping, reason);
+      for (const editor of liveDocument.editors) editor.close(editorWebSocketCloseCodes.stopping, reason);
       while (!isOver && !(await storeNow(liveDocument)) && !liveDocument.isRefused)
         await sleepOnClock(clock, lastAttemptsMs);
       unstored.delete(liveDocument);
@@ -210,14 +218,14 @@ export class LiveDocumentRegistry implements LiveEditingService {
       opener,
       memory: new LiveDocumentMemoryAccount(this.#memory),
       memoryQuotaError: (user) => this.#memoryQuotaError(user),
-      request: (peer, bytes, timeoutMs) => request(peer, peerMessages.liveEditing.kind, bytes, { timeoutMs }),
+      request: (peer, bytes, timeoutMs) => request(peer, peerMessageRegistry.liveEditing.kind, bytes, { timeoutMs }),
       onFailure: (error, failed) => this.#reportFailure(error, failed),
-      onIdle: (idle) => this.#drop(idle, editorCloseCodes.stopping, 'The document is closed: connect again.'),
+      onIdle: (idle) => this.#drop(idle, editorWebSocketCloseCodes.stopping, 'The document is closed: connect again.'),
     });
     open.liveDocuments.set(id, liveDocument);
     // Everybody who waits for the document gets the error. The next one begins anew.
     liveDocument.loaded.catch(() =>
-      this.#drop(liveDocument, editorCloseCodes.stopping, 'The document could not be read.'),
+      this.#drop(liveDocument, editorWebSocketCloseCodes.stopping, 'The document could not be read.'),
     );
     return liveDocument;
   }
@@ -227,7 +235,8 @@ export class LiveDocumentRegistry implements LiveEditingService {
     const isWithinShare = () => this.#memory.bytesOf(user) < this.#context.memoryOfUserBytesMax;
     if (user === undefined || isWithinShare()) return undefined;
     for (const liveDocument of this.#all())
-      if (liveDocument.isEvictableFor(user)) this.#drop(liveDocument, editorCloseCodes.stopping, 'Nobody was here.');
+      if (liveDocument.isEvictableFor(user))
+        this.#drop(liveDocument, editorWebSocketCloseCodes.stopping, 'Nobody was here.');
     if (isWithinShare()) return undefined;
     const limit = 'liveMemoryOfUserBytesMax';
     const reason = `Your open documents take more memory than ${limit} allows.`;
@@ -286,7 +295,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
     open.database = database;
     open.stopWatching = this.#watch(database, open.liveDocuments);
     for (const liveDocument of open.liveDocuments.values()) {
-      for (const editor of liveDocument.editors) editor.close(editorCloseCodes.stopping, replacedReason);
+      for (const editor of liveDocument.editors) editor.close(editorWebSocketCloseCodes.stopping, replacedReason);
       this.#onStoredChange(liveDocument);
     }
   }
@@ -301,7 +310,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
 
   #dropAsGone(liveDocuments: OpenDatabase['liveDocuments']): void {
     for (const liveDocument of liveDocuments.values())
-      this.#drop(liveDocument, editorCloseCodes.gone, 'The database is gone.');
+      this.#drop(liveDocument, editorWebSocketCloseCodes.gone, 'The database is gone.');
   }
 
   #onStoredChange(liveDocument: LiveDocument | undefined): void {
@@ -341,7 +350,7 @@ function freesSeat({ editors }: LiveDocument, newcomer: Tenant): boolean {
   for (const editor of seated) seats.set(editor.tenant, [editor, ...(seats.get(editor.tenant) ?? [])]);
   const [most = []] = [...seats.values()].sort((a, b) => b.length - a.length);
   if (most.length <= (seats.get(newcomer)?.length ?? 0) + 1) return false;
-  most[0]!.close(editorCloseCodes.stopping, 'Another user needs the place: connect again.');
+  most[0]!.close(editorWebSocketCloseCodes.stopping, 'Another user needs the place: connect again.');
   return true;
 }
 

@@ -14,14 +14,14 @@ import type { DocumentEdit } from '../database/model.ts';
 import type { RevisionBodyRecord } from '../database/storage/records.ts';
 import type { LiveDocumentLoadInput, LiveDocumentLoadResult } from '../database/text/live-document-jobs.ts';
 import { readRevisionBodyInBatch } from '../database/writing/edited-revision.ts';
-import { commonAncestor } from '../document/graph/ancestors.ts';
+import { findCommonAncestorRevision } from '../document/graph/ancestors.ts';
 import { encodeRevisionGraph } from '../document/graph/graph-codec.ts';
 import type { Revision } from '../document/graph/revision.ts';
-import { emptyRevisionGraph, findRevisionNode, indexOfRevision } from '../document/graph/revision-graph.ts';
-import { yjsDocToBodyFields, yjsSnapshotIncludes } from '../document/text/shared-text.ts';
+import { emptyRevisionGraph, findRevisionGraphNode, indexOfRevision } from '../document/graph/revision-graph.ts';
+import { yjsDocToBodyFields, yjsSnapshotHasAllEditsOf } from '../document/text/shared-text.ts';
 import { failure } from '../errors/errors.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
-import { type LiveEditingLimits, liveEditingLimitError, tooManyTextPiecesError } from './limits.ts';
+import { type LiveEditingLimits, liveEditingLimitError, tooManyYjsItemsError } from './limits.ts';
 import type { TimeSlicedYjsDoc } from './time-sliced-yjs-doc.ts';
 
 /** The origin of Yjs transactions that bring edits from the stored document. */
@@ -86,10 +86,11 @@ export class LiveDocumentStorage {
     const { database, id } = this.#context;
     const graph = database().preview((batch) => batch.head(id)?.graph) ?? emptyRevisionGraph;
     const missing = revisions.filter(
-      (revision) => !this.#visibleLeaves?.some((leaf) => commonAncestor(graph, [revision, leaf]) === revision),
+      (revision) =>
+        !this.#visibleLeaves?.some((leaf) => findCommonAncestorRevision(graph, [revision, leaf]) === revision),
     );
     if (missing.length === 0) return 'shown';
-    return this.isUpToDate && missing.some((revision) => findRevisionNode(graph, revision)) ? 'apart' : 'awaited';
+    return this.isUpToDate && missing.some((revision) => findRevisionGraphNode(graph, revision)) ? 'apart' : 'awaited';
   }
 
   /** Whether the live document has everything that is stored now. */
@@ -147,7 +148,7 @@ export class LiveDocumentStorage {
       throw liveEditingLimitError('jsonDepthMax', 'The state of the text has values that are nested too deeply.');
     checkCapacity();
     const mustFit = (more: number) => {
-      if (text.pieces + more > limits.piecesMax * piecesHeadroom) throw tooManyTextPiecesError();
+      if (text.pieces + more > limits.piecesMax * piecesHeadroom) throw tooManyYjsItemsError();
     };
     mustFit(edits.pieces);
     if (text.isLongerThan(limits.stateBytesMax + 2 * documentBytesMax - edits.bytes))
@@ -158,7 +159,7 @@ export class LiveDocumentStorage {
     const state = decodeSnapshot(stored.state);
     this.#setVisibleLeaves(visibleLeaves);
     this.#loaded = { revisions: sides.join(), state };
-    onLoaded(sides.length < 2 && yjsSnapshotIncludes(state, snapshot(text.doc)));
+    onLoaded(sides.length < 2 && yjsSnapshotHasAllEditsOf(state, snapshot(text.doc)));
   }
 
   /** An edit that stores the present text. Undefined when the text has not taken in all that is stored. */

@@ -38,7 +38,7 @@ import { AutosaveScheduler } from './autosave-scheduler.ts';
 import { EditorBroadcaster } from './editor-broadcaster.ts';
 import { EditorConnection } from './editor-connection.ts';
 import { encodeEditRefusalMessage, type PresenceChange } from './editor-messages.ts';
-import { liveEditingLimitError, tooManyTextPiecesError } from './limits.ts';
+import { liveEditingLimitError, tooManyYjsItemsError } from './limits.ts';
 import type { LiveDocumentMemoryAccount } from './live-document-memory.ts';
 import {
   LiveDocumentPeer,
@@ -51,7 +51,7 @@ import {
   type LiveDocumentStorageContext,
   yjsOriginOfStoredEdits,
 } from './live-document-storage.ts';
-import { type AppliedTextChange, splitYjsUpdatesAsJob, TimeSlicedYjsDoc } from './time-sliced-yjs-doc.ts';
+import { type AppliedTextChange, scheduleYjsUpdateSplitJob, TimeSlicedYjsDoc } from './time-sliced-yjs-doc.ts';
 
 /** How often one attempt to store the live document begins again because somebody else has written the stored document. */
 const conflictAttemptsMax = 10;
@@ -138,9 +138,9 @@ export class LiveDocument {
       awareness: this.awareness,
       author: () => this.#author,
       editors: () => this.#editors,
-      edit: async (updates, node) => this.edit(await splitYjsUpdatesAsJob(updates, tenant), node),
+      edit: async (updates, node) => this.edit(await scheduleYjsUpdateSplitJob(updates, tenant), node),
       mergeOnJoin: async (update, node, known) =>
-        this.#mergeOnJoin(await splitYjsUpdatesAsJob([update], tenant), node, known),
+        this.#mergeOnJoin(await scheduleYjsUpdateSplitJob([update], tenant), node, known),
       runExclusive: (work) => this.#text.runExclusive(tenant, work),
       loadedRevisions: () => this.#stored.loadedRevisions,
       onLoadedRevisions: (loaded) => this.#stored.adopt(loaded),
@@ -306,7 +306,7 @@ export class LiveDocument {
     const text = this.#text;
     const mustGoOn = (spentMs: number, more = 0) => {
       if (!editor.isAcceptingMessages) throw failure('forbidden', 'The editor is closed.');
-      if (text.pieces + more > limits.piecesMax) throw tooManyTextPiecesError();
+      if (text.pieces + more > limits.piecesMax) throw tooManyYjsItemsError();
       if (spentMs > limits.editTimeMsMax)
         throw liveEditingLimitError('liveEditTimeMsMax', 'The change takes longer than liveEditTimeMsMax allows.');
     };

@@ -22,11 +22,15 @@ import {
   type Transaction,
 } from 'yjs';
 import { scheduleMergeJob } from '../database/conflicts/merge-queue.ts';
-import { createEmptyYjsDoc, yjsSnapshotIncludes } from '../document/text/shared-text.ts';
+import { createEmptyYjsDoc, yjsSnapshotHasAllEditsOf } from '../document/text/shared-text.ts';
 import { iterateYjsUpdateSteps, type SplitYjsUpdate, type YjsUpdateStep } from '../document/text/split-updates.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../runtime/time-slices.ts';
 import { isFormattingCleanupOnly } from './formatting-cleanup.ts';
-import { endYjsTransactionSignal, integrateYjsItemInSteps, type YjsStepPause } from './incremental-insert.ts';
+import {
+  endYjsTransactionSignal,
+  integrateYjsItemInSteps,
+  type YjsIntegrationYieldValue,
+} from './incremental-insert.ts';
 
 /** Yjs tidies up after a transaction, for each piece that the transaction has inserted or deleted. */
 const piecesAtOnce = 100;
@@ -67,7 +71,10 @@ export interface AppliedTextChange {
 }
 
 /** @throws RangeError when the bytes are no edits; TercetError when they are too many for a thread */
-export async function splitYjsUpdatesAsJob(updates: readonly Uint8Array[], tenant: Tenant): Promise<SplitYjsUpdate> {
+export async function scheduleYjsUpdateSplitJob(
+  updates: readonly Uint8Array[],
+  tenant: Tenant,
+): Promise<SplitYjsUpdate> {
   const weight = updates.reduce((sum, { length }) => sum + length, 0);
   const steps = await scheduleMergeJob({ tenant, name: 'splitYjsUpdates', read: () => ({ input: updates, weight }) });
   if (steps === undefined) throw new RangeError('the bytes are no edits of Yjs');
@@ -117,7 +124,7 @@ export class TimeSlicedYjsDoc {
   }
 
   has({ snapshot: editsSnapshot }: SplitYjsUpdate): boolean {
-    return yjsSnapshotIncludes(snapshot(this.doc), decodeSnapshot(editsSnapshot));
+    return yjsSnapshotHasAllEditsOf(snapshot(this.doc), decodeSnapshot(editsSnapshot));
   }
 
   /** Runs work after all earlier work. Typing waits meanwhile, so the work must wait for nothing but time slices. */
@@ -171,7 +178,7 @@ export class TimeSlicedYjsDoc {
   }
 
   /** Applies one step at most for each call of `next`. */
-  *#applySteps(edits: SplitYjsUpdate): Generator<YjsStepPause> {
+  *#applySteps(edits: SplitYjsUpdate): Generator<YjsIntegrationYieldValue> {
     for (const step of iterateYjsUpdateSteps(edits)) yield* this.#try(step);
     for (let isAgain = true; isAgain; ) {
       isAgain = false;
@@ -185,7 +192,7 @@ export class TimeSlicedYjsDoc {
     }
   }
 
-  *#try(step: YjsUpdateStep): Generator<YjsStepPause> {
+  *#try(step: YjsUpdateStep): Generator<YjsIntegrationYieldValue> {
     const { author, update, values } = step;
     const { store } = this.doc;
     const known = getState(store, author);
@@ -202,7 +209,7 @@ export class TimeSlicedYjsDoc {
 }
 
 /** Returns whether no step is left. */
-function takeSome(steps: Iterator<YjsStepPause>): boolean {
+function takeSome(steps: Iterator<YjsIntegrationYieldValue>): boolean {
   const endsAtMs = performance.now() + transactionMs;
   for (let left = piecesAtOnce; left > 0 && performance.now() < endsAtMs; left--) {
     const { done, value } = steps.next();

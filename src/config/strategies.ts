@@ -7,7 +7,7 @@
  */
 
 interface StrategyTraits {
-  /** The group's log carries the content: all replicas apply the same entries, and count alike. */
+  /** The cluster's log carries the content: all replicas apply the same entries, and count alike. */
   readonly isLogged: boolean;
   /** Each node writes into a replica of its own, and pulls the changes of the others from their databases of the same name. */
   readonly isPulled: boolean;

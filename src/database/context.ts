@@ -9,12 +9,12 @@ import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { DatabaseKeyBuilder } from '../store/keys.ts';
 import type { KeyValueStore, StoreKeyRange } from '../store/store.ts';
 import type { StorageQuotaRules } from './admission/storage-quota.ts';
-import type { TemplateValidationFunction, ValidationFunctionRunner } from './admission/write-validator.ts';
+import type { DatabaseTemplateValidationFunction, ValidationFunctionRunner } from './admission/write-validator.ts';
 import type { Database } from './database.ts';
 import type { CompactionHolds } from './storage/compaction-holds.ts';
 import type { DatabaseWritePath } from './writing/write-path.ts';
 
-export type DatabaseStorage = Pick<DatabaseContext, 'keys' | 'store'>;
+export type DatabaseStoreAndKeyBuilder = Pick<DatabaseContext, 'keys' | 'store'>;
 
 export interface DatabaseContext {
   readonly name: string;
@@ -35,7 +35,7 @@ export interface DatabaseContext {
   /** Asks functions that decide on writes. When it is absent, writes that need a decision fail with `not_implemented`. */
   readonly runValidation?: ValidationFunctionRunner | undefined;
   /** The function of the database's template. Must return the same object until the template changes. */
-  readonly inherited?: ((database: string) => TemplateValidationFunction) | undefined;
+  readonly inherited?: ((database: string) => DatabaseTemplateValidationFunction) | undefined;
   /** Whether the replica is getting the documents of the others, so that it may lack a design document that they all have. */
   readonly isBootstrapping?: (database: string) => boolean;
   /** Absent: the database may have any size. */

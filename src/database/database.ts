@@ -51,7 +51,7 @@ import type {
   DocumentReadOutcome,
   DocumentRevision,
   EditOutcome,
-  OpenRevisionOutcome,
+  OpenRevsReadOutcome,
   PurgeOutcome,
   ReplicatedRevision,
   RevsDiffResult,
@@ -84,10 +84,10 @@ import { AttachmentBlobStore, type BlobContent } from './storage/blobs.ts';
 import { DatabaseCompactor, isCompactionDue } from './storage/compaction.ts';
 import { type PurgeRecord, readPurgeRecords } from './storage/purge-records.ts';
 import { bytesWrittenByOperations } from './storage/storage-usage.ts';
-import { isDatabaseSwitchedError, StrategySwitchWriteGate } from './write-gate.ts';
+import { isStrategySwitchedError, StrategySwitchWriteGate } from './write-gate.ts';
 import type { WriteApplySettings } from './writing/apply-writes.ts';
 import { DatabaseBatchWriter } from './writing/batch-writer.ts';
-import { type BatchStorageContext, LocalStoreWritePath } from './writing/local-store-write-path.ts';
+import { LocalStoreWritePath, type WriteBatchStorageContext } from './writing/local-store-write-path.ts';
 import type { MultiDocumentTransaction } from './writing/transaction.ts';
 import {
   type DatabaseCounters,
@@ -101,7 +101,7 @@ export class Database {
   readonly name: string;
   readonly incarnation: string;
   /** The parts that writes within a batch need; for strategies. */
-  readonly batchContext: BatchStorageContext;
+  readonly batchContext: WriteBatchStorageContext;
   readonly leaderless: LeaderlessReplicaState | undefined;
   readonly gate: StrategySwitchWriteGate;
   readonly feed: ReplicaChangesFeed;
@@ -186,7 +186,7 @@ export class Database {
     id: string,
     wanted: 'all' | readonly string[],
     options: OpenRevisionsOptions = {},
-  ): OpenRevisionOutcome[] {
+  ): OpenRevsReadOutcome[] {
     return [...this.openRevisions(id, wanted, options)];
   }
 
@@ -195,7 +195,7 @@ export class Database {
     id: string,
     wanted: 'all' | readonly string[],
     options: OpenRevisionsOptions = {},
-  ): Iterable<OpenRevisionOutcome> {
+  ): Iterable<OpenRevsReadOutcome> {
     return iterateOpenRevisions(this.#records, id, wanted, options);
   }
 
@@ -451,7 +451,7 @@ export class Database {
 
   security(): SecurityObject {
     // A switch keeps the rights, and a request may need them before it waits for the successor.
-    if (!isDatabaseSwitchedError(this.#retiredError)) this.mustExist();
+    if (!isStrategySwitchedError(this.#retiredError)) this.mustExist();
     return this.#applySettings.security;
   }
 
@@ -567,7 +567,7 @@ export class Database {
     this.gate.end(this.#retiredError);
     const uploads = this.#blobs?.retire(this.#retiredError);
     // An upload ends with its next bytes. All writes of a switching database would wait for a client that sends none.
-    if (!isDatabaseSwitchedError(this.#retiredError)) await uploads;
+    if (!isStrategySwitchedError(this.#retiredError)) await uploads;
     await resolverClosed;
     await this.#writer.idle();
     await this.admission.idle();

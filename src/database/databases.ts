@@ -21,7 +21,7 @@ import {
 } from '../store/keys.ts';
 import type { StoreOperation } from '../store/store.ts';
 import type { StorageQuotaRules } from './admission/storage-quota.ts';
-import type { TemplateValidationFunction } from './admission/write-validator.ts';
+import type { DatabaseTemplateValidationFunction } from './admission/write-validator.ts';
 import type { DatabaseContext } from './context.ts';
 import type { Database } from './database.ts';
 import type { DatabaseReplicationConfig } from './model.ts';
@@ -36,7 +36,7 @@ export type DatabasesContext = Pick<
   'store' | 'digest' | 'clock' | 'random' | 'node' | 'runValidation' | 'onBackgroundFailure'
 >;
 
-export interface DatabaseUpdate {
+export interface DatabaseCatalogEvent {
   readonly name: string;
   readonly kind: 'created' | 'updated' | 'deleted';
 }
@@ -96,7 +96,7 @@ export class Databases {
   readonly #open = new Map<string, Database>();
   readonly #numbers = new Map<string, number>();
   readonly #replications = new Map<string, DatabaseReplicationConfig>();
-  readonly #listeners = new Set<(update: DatabaseUpdate) => void>();
+  readonly #listeners = new Set<(update: DatabaseCatalogEvent) => void>();
   readonly #recordListeners = new Set<(name: string) => void>();
   readonly #commitListeners = new Set<(name: string) => void>();
   readonly #needingBootstrap = new Set<string>();
@@ -114,8 +114,8 @@ export class Databases {
     bytesMax: (name) => this.#sizeRules?.bytesMax(name),
     indexBytes: async (database, options) => this.#sizeRules?.indexBytes(database, options) ?? 0,
   };
-  #inheritedBy: ((name: string) => TemplateValidationFunction) | undefined;
-  readonly #inherited = (name: string): TemplateValidationFunction => this.#inheritedBy?.(name);
+  #inheritedBy: ((name: string) => DatabaseTemplateValidationFunction) | undefined;
+  readonly #inherited = (name: string): DatabaseTemplateValidationFunction => this.#inheritedBy?.(name);
   #bootstraps: ((name: string) => boolean) | undefined;
   readonly #isBootstrapping = (name: string): boolean => this.#bootstraps?.(name) === true;
   #closed = false;
@@ -149,7 +149,7 @@ export class Databases {
   }
 
   /** Gives databases the functions of their templates. The node calls this once, after {@link open}. */
-  inherit(inheritedBy: (name: string) => TemplateValidationFunction): void {
+  inherit(inheritedBy: (name: string) => DatabaseTemplateValidationFunction): void {
     this.#inheritedBy = inheritedBy;
     this.resolveConflicts();
     this.onUpdate(({ name }) => name === templatesDatabaseName && this.resolveConflicts());
@@ -347,7 +347,7 @@ export class Databases {
   }
 
   /** Calls back for every created, changed or deleted database. The returned function stops that. */
-  onUpdate(listener: (update: DatabaseUpdate) => void): () => void {
+  onUpdate(listener: (update: DatabaseCatalogEvent) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
@@ -540,7 +540,7 @@ export class Databases {
     if (hasChanges) this.#notify({ name, kind: 'updated' });
   }
 
-  #notify(update: DatabaseUpdate): void {
+  #notify(update: DatabaseCatalogEvent): void {
     for (const listener of [...this.#listeners]) listener(update);
   }
 }

@@ -6,7 +6,7 @@
 import { failure } from '../errors/errors.ts';
 import { readUnlessDamaged } from '../store/damaged-values.ts';
 import { databaseKeyKinds, documentIdOfKey } from '../store/keys.ts';
-import type { DatabaseStorage } from './context.ts';
+import type { DatabaseStoreAndKeyBuilder } from './context.ts';
 import type { AllDocumentsQuery } from './model.ts';
 import { documentIdKeyRange } from './reading/all-documents.ts';
 import type { WriteBatch } from './writing/write-batch.ts';
@@ -34,7 +34,7 @@ const countKnownMax = 0x7fff_ffff;
 
 type LocalVersion = Omit<LocalDocument, 'body'> & { readonly body: Uint8Array | undefined };
 
-export function readLocalDocument({ store, keys }: DatabaseStorage, id: string): LocalDocument | undefined {
+export function readLocalDocument({ store, keys }: DatabaseStoreAndKeyBuilder, id: string): LocalDocument | undefined {
   const record = store.get(keys.ofText(databaseKeyKinds.local, id));
   return record === undefined ? undefined : decodeLocalDocument(id, record);
 }
@@ -47,7 +47,7 @@ export function readLocalDocument({ store, keys }: DatabaseStorage, id: string):
  */
 export function applyLocalDocumentUpdate(
   batch: WriteBatch,
-  context: DatabaseStorage,
+  context: DatabaseStoreAndKeyBuilder,
   write: LocalDocumentUpdate,
 ): string {
   const key = context.keys.ofText(databaseKeyKinds.local, write.id);
@@ -69,7 +69,7 @@ export function applyLocalDocumentUpdate(
 /** Writes or deletes as another replica decided, without checking the present revision. */
 export function putLocalDocument(
   batch: WriteBatch,
-  { keys }: DatabaseStorage,
+  { keys }: DatabaseStoreAndKeyBuilder,
   { body, id, revision }: LocalVersion,
 ): void {
   const key = keys.ofText(databaseKeyKinds.local, id);
@@ -78,7 +78,11 @@ export function putLocalDocument(
 }
 
 /** Takes over another replica's version, or its deletion, if that is later than the one here. */
-export function putLocalDocumentIfNewer(batch: WriteBatch, context: DatabaseStorage, version: LocalVersion): void {
+export function putLocalDocumentIfNewer(
+  batch: WriteBatch,
+  context: DatabaseStoreAndKeyBuilder,
+  version: LocalVersion,
+): void {
   if (isNewerLocalDocument(version, readInBatch(batch, context, version.id))) putLocalDocument(batch, context, version);
 }
 
@@ -90,14 +94,18 @@ export function isNewerLocalDocument(version: LocalVersion, present: LocalDocume
   return count > countHere || (count === countHere && isGreater);
 }
 
-export function previousLocalRevision(revision: string): string {
+export function previousLocalDocumentRevision(revision: string): string {
   return `0-${Math.min(countOf(revision) - 1, countKnownMax)}`;
 }
 
 const noBytes = new Uint8Array(0);
 
 /** The document with the changes of earlier work in this batch. */
-function readInBatch(batch: WriteBatch, { keys, store }: DatabaseStorage, id: string): LocalDocument | undefined {
+function readInBatch(
+  batch: WriteBatch,
+  { keys, store }: DatabaseStoreAndKeyBuilder,
+  id: string,
+): LocalDocument | undefined {
   const key = keys.ofText(databaseKeyKinds.local, id);
   const pending = batch.added(key);
   // A document that the disk lost is replaced like one that never existed.
@@ -111,7 +119,7 @@ function countOf(revision: string): number {
 }
 
 export async function* scanLocalDocuments(
-  { store, keys }: DatabaseStorage,
+  { store, keys }: DatabaseStoreAndKeyBuilder,
   query: LocalDocumentsQuery,
 ): AsyncIterable<readonly LocalDocument[]> {
   let skip = query.skip ?? 0;

@@ -61,7 +61,7 @@ export type DocumentReadOutcome =
   /** The winner is a tombstone. */
   | { readonly kind: 'deleted' };
 
-export type OpenRevisionOutcome =
+export type OpenRevsReadOutcome =
   | { readonly kind: 'found'; readonly document: DocumentRevision }
   | { readonly kind: 'missing'; readonly revision: string };
 
@@ -72,7 +72,7 @@ export interface RevsDiffResult {
 
 /** An attachment of an edit: a content that is stored already, or a reference to an attachment of the base revision. */
 export type AttachmentEdit =
-  | KeptAttachment
+  | KeepAttachmentEdit
   | {
       readonly kind: 'stored';
       readonly name: string;
@@ -81,7 +81,7 @@ export type AttachmentEdit =
       readonly revpos?: number;
     };
 
-export interface KeptAttachment {
+export interface KeepAttachmentEdit {
   readonly kind: 'keep';
   readonly name: string;
   readonly digest?: string;

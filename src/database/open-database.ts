@@ -9,7 +9,7 @@ import { databaseKeyKinds } from '../store/keys.ts';
 import { readValidationDesignDocs } from './admission/write-validator.ts';
 import type { DatabaseContext } from './context.ts';
 import { Database } from './database.ts';
-import { readChangeCountBuckets } from './feed/changes-feed.ts';
+import { readChangeCountsBySequenceBucket } from './feed/changes-feed.ts';
 import { countersAfterStrategySwitch } from './leaderless/leaderless-write-batch.ts';
 import { openMerkleTree } from './leaderless/merkle-tree.ts';
 import { rebuildDatabaseCounters } from './repair/lost-counters.ts';
@@ -39,7 +39,7 @@ async function openStored(context: DatabaseContext): Promise<Database> {
       ? await rebuildDatabaseCounters(context)
       : countersAfterStrategySwitch(stored, context.leaderless !== undefined);
   const tree = context.leaderless && (await openMerkleTree(context, counters.leaderless?.deltas));
-  const buckets = await readChangeCountBuckets(context, counters.lastSequence);
+  const buckets = await readChangeCountsBySequenceBucket(context, counters.lastSequence);
   const designs = counters.lastSequence === 0 ? [] : await readValidationDesignDocs(context);
   const database = new Database(context, { counters, settings, buckets, tree, designs });
   if (context.isCopy === true || database.needsBootstrap) return database;

@@ -128,11 +128,11 @@ export class StrategySwitchWriteGate {
   }
 }
 
-export function databaseSwitchedError(): TercetError {
+export function strategySwitchedError(): TercetError {
   const reason = 'The database has just been switched; nothing was changed. Try again.';
   return failure('service_unavailable', reason, { subcode: 'switched' });
 }
 
-export function isDatabaseSwitchedError(error: unknown): boolean {
+export function isStrategySwitchedError(error: unknown): boolean {
   return error instanceof TercetError && error.subcode === 'switched';
 }

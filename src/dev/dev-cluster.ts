@@ -13,13 +13,13 @@ import type { CliProgressReporter } from '../reporting/progress.ts';
 import { type FreePortSearchResult, findFreePorts } from '../runtime/free-ports.ts';
 import { formatLogLineForTerminal } from '../runtime/pino-logger.ts';
 import {
+  clearDevClusterDirectory,
   type DevClusterDirectory,
-  emptyDevClusterDirectory,
   findDevClusterDirectory,
   loadOrCreateDevProxyKey,
   pouchdbSampleDirectoryName,
   prepareDevClusterDirectory,
-  recordDevClusterRun,
+  recordDevClusterProcesses,
 } from './directory.ts';
 import { serveExampleApps } from './example-apps.ts';
 import { type DevClusterGuide, quoteShellArgument } from './guide.ts';
@@ -59,7 +59,7 @@ export class DevCluster {
     this.#progress = progress;
   }
 
-  /** @throws OptionsError, RunningNodeError */
+  /** @throws OptionsError, NodeAdminRequestError */
   async start(): Promise<DevClusterGuide> {
     const [options, progress] = [this.#options, this.#progress];
     const names = Array.from({ length: options.count }, (_, index) => `n${index + 1}`);
@@ -67,7 +67,7 @@ export class DevCluster {
     const choice = await findFreePorts(options.port, options.count);
     printTakenPorts(choice, progress);
     const nodes = await this.#startNodes(names, choice.ports, directory);
-    recordDevClusterRun(directory, {
+    recordDevClusterProcesses(directory, {
       pid: process.pid,
       nodes: nodes.map(({ name, url, pid }) => ({ name, url, pid })),
     });
@@ -142,7 +142,7 @@ async function openDirectory(
     );
   }
   if (!isFresh || found === undefined) return prepareDevClusterDirectory(directory, names, found);
-  emptyDevClusterDirectory(found);
+  clearDevClusterDirectory(found);
   return prepareDevClusterDirectory(directory, names, undefined);
 }
 

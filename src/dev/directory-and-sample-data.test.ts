@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
-  emptyDevClusterDirectory,
+  clearDevClusterDirectory,
   findDevClusterDirectory,
   prepareDevClusterDirectory,
-  recordDevClusterRun,
+  recordDevClusterProcesses,
 } from './directory.ts';
 import { pickNearestYears, readSampleCalendar } from './sample-data.ts';
 
@@ -37,7 +37,7 @@ describe('the directory', () => {
 
   test('remembers the latest start until the next', () => {
     const run = { pid: 7, nodes: [{ name: 'n1', url: 'http://127.0.0.1:5984', pid: 8 }] };
-    recordDevClusterRun(open(), run);
+    recordDevClusterProcesses(open(), run);
     expect(findDevClusterDirectory(at())?.run).toEqual(run);
     open();
     expect(findDevClusterDirectory(at())?.run).toBeUndefined();
@@ -46,7 +46,7 @@ describe('the directory', () => {
   test("is emptied of the data of any node it ever had and PouchDB's copy, and of nothing else", () => {
     open(['n1', 'n2', 'n3']);
     for (const name of ['n1', 'n3', 'pouchdb-calendar', 'mine']) put(name);
-    emptyDevClusterDirectory(open());
+    clearDevClusterDirectory(open());
     expect(['n1', 'n3', 'pouchdb-calendar', 'mine'].map(has)).toEqual([false, false, false, true]);
   });
 

@@ -24,18 +24,18 @@ export interface DevClusterDirectory {
   /** Every node that ever had a directory here. */
   readonly nodes: readonly string[];
   /** The latest start that came so far as to have nodes. It may have ended. */
-  readonly run: DevClusterRunRecord | undefined;
+  readonly run: DevClusterProcessRecord | undefined;
 }
 
 /** One start: the process of `tercet dev`, and where its nodes listen or listened. */
-export interface DevClusterRunRecord {
+export interface DevClusterProcessRecord {
   readonly pid: number;
   readonly nodes: readonly { readonly name: string; readonly url: string; readonly pid: number }[];
 }
 
 interface Marker extends Omit<DevClusterDirectory, 'path' | 'run'> {
   readonly createdBy: 'tercet dev';
-  readonly run?: DevClusterRunRecord;
+  readonly run?: DevClusterProcessRecord;
 }
 
 /** The directory of PouchDB's copy, which a step of the tutorial makes. */
@@ -62,7 +62,7 @@ export function findDevClusterDirectory(directory: string): DevClusterDirectory 
 }
 
 /** Deletes the data of all nodes. None of them may be running. */
-export function emptyDevClusterDirectory({ path, nodes }: DevClusterDirectory): void {
+export function clearDevClusterDirectory({ path, nodes }: DevClusterDirectory): void {
   for (const name of [...nodes, pouchdbSampleDirectoryName, keyName])
     rmSync(join(path, name), { recursive: true, force: true });
 }
@@ -92,7 +92,7 @@ export function prepareDevClusterDirectory(
 }
 
 /** Records a start, so that the next one finds nodes that outlived it. */
-export function recordDevClusterRun(directory: DevClusterDirectory, run: DevClusterRunRecord): void {
+export function recordDevClusterProcesses(directory: DevClusterDirectory, run: DevClusterProcessRecord): void {
   writeMarker({ ...directory, run });
 }
 
@@ -142,7 +142,7 @@ function parseMarker(text: string): Marker | undefined {
   }
 }
 
-function isRun(value: unknown): value is DevClusterRunRecord {
+function isRun(value: unknown): value is DevClusterProcessRecord {
   const { pid, nodes } = (value ?? {}) as Partial<Record<string, unknown>>;
   return (
     Number.isSafeInteger(pid) &&

@@ -63,7 +63,7 @@ export function sampleLedgerEntries() {
 const goods = ['bread', 'milk', 'apples', 'coffee', 'soap', 'rice'] as const;
 const owners = ['anna', 'bruno', 'chen', 'dana', 'emil'] as const;
 
-export function sampleCarts() {
+export function sampleShoppingCarts() {
   return owners.map((owner, index) => ({ _id: `cart-${owner}`, items: goods.slice(index, index + 1 + (index % 3)) }));
 }
 

@@ -22,8 +22,8 @@ import type { DevClusterGuide } from './guide.ts';
 import type { DevNodeProcess } from './node-process.ts';
 import {
   type SampleCalendarEvent,
-  sampleCarts,
   sampleLedgerEntries,
+  sampleShoppingCarts,
   sampleWikiPages,
   yearOfCalendarEvent,
   yearsOfCalendarEvents,
@@ -35,7 +35,7 @@ const pollMs = 100;
 const batchSize = 500;
 const appRules = { calendar: 'merge', memo: 'text', wiki: 'text' };
 
-/** Resolves when all nodes have the calendar. @throws RunningNodeError */
+/** Resolves when all nodes have the calendar. @throws NodeAdminRequestError */
 export async function loadSampleDatabases(
   nodes: readonly DevNodeProcess[],
   events: readonly SampleCalendarEvent[],
@@ -59,7 +59,7 @@ export async function loadSampleDatabases(
     await createDatabaseIfMissing(node, '/ledger', '?strategy=single-leader');
     await loadOnce(node, 'ledger', sampleLedgerEntries());
     await createDatabaseIfMissing(node, '/carts', `?strategy=leaderless&n=${nodes.length}`);
-    await loadOnce(node, 'carts', sampleCarts());
+    await loadOnce(node, 'carts', sampleShoppingCarts());
     await mergeTextsIn(node, '/notes');
     await setUpExampleAppSharing(url);
   }
@@ -79,7 +79,7 @@ function ledgerText(leader: string | undefined): string {
 function cartsText(leader: string | undefined, nodes: number): readonly string[] {
   if (leader === undefined) return [];
   const quorum = `${Math.floor(nodes / 2) + 1} of ${nodes} replicas answer for all`;
-  return [`carts (${sampleCarts().length} sample carts, leaderless: ${quorum})`];
+  return [`carts (${sampleShoppingCarts().length} sample carts, leaderless: ${quorum})`];
 }
 
 async function loadOnce(node: RunningNodeClient, database: string, docs: readonly object[]): Promise<void> {

@@ -1,11 +1,11 @@
 /** The lazy chunk of the browser replica: open-device.ts imports it when a call needs it or a node has answered. */
 
-import { retryRefusedVersion } from './core/retry-refused.ts';
+import { retryRefusedEdit } from './core/retry-refused.ts';
 import { followDeviceChanges } from './database/changes.ts';
 import { compileDeviceQuery } from './database/compiled-query.ts';
 import { followDeviceConflicts } from './database/conflicts.ts';
 import { importForeignRevisions } from './database/foreign-revisions.ts';
-import type { LazyDeviceCode } from './database/open-device-database.ts';
+import type { LazyLoadedDeviceFunctions } from './database/open-device-database.ts';
 import { DeviceDatabaseSharing } from './database/sharing.ts';
 import { recoverFromLostAttachments } from './sync/lost-attachments.ts';
 
@@ -13,12 +13,12 @@ import { recoverFromLostAttachments } from './sync/lost-attachments.ts';
 // biome-ignore lint/performance/noBarrelFile: see above.
 export { openDevice } from './device.ts';
 
-export const onDemand: LazyDeviceCode = {
+export const onDemand: LazyLoadedDeviceFunctions = {
   adopt: importForeignRevisions,
   changes: followDeviceChanges,
   conflicts: followDeviceConflicts,
   query: compileDeviceQuery,
-  retry: retryRefusedVersion,
+  retry: retryRefusedEdit,
   Sharing: DeviceDatabaseSharing,
   missing_stub: recoverFromLostAttachments,
 };

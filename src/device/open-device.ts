@@ -1,6 +1,6 @@
 /** The object that an app gets from `openDevice`: it opens the browser's offline databases, and signs in and out. */
 
-import type { AccountTransport } from '../client/accounts.ts';
+import type { UserAccountHttpTransport } from '../client/accounts.ts';
 import { invalidCallError } from '../client/client-errors.ts';
 import type { Call } from '../client/client-types.ts';
 import { checkOptionNames } from '../client/options.ts';
@@ -11,18 +11,18 @@ import { basicAuthorization } from '../client/wire.ts';
 import { createDeviceDatabase } from './database/device-database.ts';
 import {
   type DeviceComponents,
-  OpenDeviceDatabase,
+  OpenedDeviceDatabase,
   openedDatabaseKeyPrefix,
   signedOutError,
 } from './database/open-device-database.ts';
-import { databaseNameForUser } from './database/pending-databases.ts';
+import { databaseNameAfterSignIn } from './database/pending-databases.ts';
 import type { DeviceDatabaseSharing } from './database/sharing.ts';
 import { onWindowEvents } from './ports/browser.ts';
 import { ChangeEmitter } from './ports/change-emitter.ts';
 import type { Addresses, DatabaseOptions, Device, DeviceDatabase, DeviceOptions } from './ports/device-types.ts';
 import { createBrowserStorage } from './storage/browser-storage.ts';
 import { DeviceReplica } from './storage/device-replica.ts';
-import { listDatabaseAsPending } from './storage/shared-listing.ts';
+import { flagDatabasePendingCreation } from './storage/shared-listing.ts';
 import { clearDeviceReplica, readSignedInUser, storeSignedInUser } from './storage/signed-in-user.ts';
 import { DeviceHttpClient, type DeviceRequestOptions } from './sync/device-http-client.ts';
 import { BrowserTabCoordinator } from './sync/tab-coordinator.ts';
@@ -38,7 +38,7 @@ const onDemand = async () => (await import('./on-demand.ts')).onDemand;
 export class BrowserDevice extends ChangeEmitter implements Device {
   readonly key = randomHex();
   readonly #components: DeviceComponents;
-  readonly #accountTransport: AccountTransport;
+  readonly #accountTransport: UserAccountHttpTransport;
   readonly #opened: DeviceComponents['opened'] = new Map();
   readonly #open = new AbortController();
   #signingOut = Promise.resolve();
@@ -86,10 +86,10 @@ export class BrowserDevice extends ChangeEmitter implements Device {
   database<Body extends object>(name: string, options: DatabaseOptions<Body> = {}): DeviceDatabase<Body> {
     checkOptionNames(options, 'schema selector attachments create resolver upgrade');
     const { onFault, sharing } = this.#components;
-    let opened = this.#openedAs(databaseNameForUser(this.user, name));
+    let opened = this.#openedAs(databaseNameAfterSignIn(this.user, name));
     if (!opened) {
-      const added = new OpenDeviceDatabase(this.#components, name, options);
-      opened = added as OpenDeviceDatabase<unknown>;
+      const added = new OpenedDeviceDatabase(this.#components, name, options);
+      opened = added as OpenedDeviceDatabase<unknown>;
       this.#opened.set(opened, createDeviceDatabase(added) as never);
       // A closed device must not open the database again.
       added.subscribe(() => added.isClosed && !this.#open.signal.aborted && this.#opened.delete(opened!));
@@ -106,7 +106,7 @@ export class BrowserDevice extends ChangeEmitter implements Device {
     const { user } = this;
     const name = newSharedDatabaseName(template, user, id);
     // The storage takes its writes in order, so this one comes before the first edit.
-    listDatabaseAsPending({ ...this.#components, user }, name)
+    flagDatabasePendingCreation({ ...this.#components, user }, name)
       .then(async ({ rights }) => rights[name] === 'new' && (await sharing()).requestRefresh())
       .catch(onFault);
     return name;
@@ -121,7 +121,7 @@ export class BrowserDevice extends ChangeEmitter implements Device {
   }
 
   async deleteDatabase(name: string, call?: Call): Promise<void> {
-    await (await this.#components.sharing()).deleteDatabase(databaseNameForUser(this.user, name), call);
+    await (await this.#components.sharing()).deleteDatabase(databaseNameAfterSignIn(this.user, name), call);
   }
 
   async signIn(given?: string, password?: string): Promise<void> {
@@ -191,7 +191,7 @@ export class BrowserDevice extends ChangeEmitter implements Device {
     this.#components.tabs.close();
   }
 
-  #openedAs(name: string): OpenDeviceDatabase<unknown> | undefined {
+  #openedAs(name: string): OpenedDeviceDatabase<unknown> | undefined {
     return [...this.#opened.keys()].find((each) => each.name === name);
   }
 
@@ -216,7 +216,7 @@ export class BrowserDevice extends ChangeEmitter implements Device {
     if (this.#open.signal.aborted) return;
     this.#components.nodes.user = user;
     for (const database of this.#opened.keys()) {
-      const name = databaseNameForUser(user, database.givenName);
+      const name = databaseNameAfterSignIn(user, database.givenName);
       // A database that was made while nobody was signed in may become one that is open already.
       if ([...this.#opened.keys()].some((each) => each !== database && each.givenName === name)) database.dispose();
       else database.start();

@@ -11,7 +11,7 @@ import { failure } from '../errors/errors.ts';
 import { parseAttachments } from './attachment-input.ts';
 import { formatRevisionId, parseRevision, type Revision } from './graph/revision.ts';
 import { type HlcStamp, parseHlcStamp } from './hlc-stamp.ts';
-import { restoreIndexFieldOrder } from './index-field-order.ts';
+import { restoreMangoIndexFieldOrder } from './index-field-order.ts';
 import { canonicalJson, canonicalJsonOfFields } from './json/canonical-json.ts';
 import { isJsonObject, type JsonObject, keysInSourceOrder, utf8Length } from './json/json-values.ts';
 
@@ -258,7 +258,7 @@ export function renderDocumentParts(
     head += `,"_parents":${JSON.stringify(document.parents)}`;
   if (document.localSequence !== undefined) head += `,"_local_seq":${document.localSequence}`;
   // `head` is an object that is still open, and the body adds its fields: `{"a":1` and `{"b":2}` give `{"a":1,"b":2}`.
-  const body = document.id.startsWith('_design/') ? restoreIndexFieldOrder(document.body) : document.body;
+  const body = document.id.startsWith('_design/') ? restoreMangoIndexFieldOrder(document.body) : document.body;
   return { head: body.length > 2 ? `${head},` : head, rest: body.subarray(1) };
 }
 

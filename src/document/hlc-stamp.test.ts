@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
-  clampStampToNow,
+  clampHlcStampToNow,
   compareHlcStamps,
   compareHlcTimes,
   earliestHlcTime,
-  formatStampAuthor,
+  formatHlcStampAuthor,
   type HlcStamp,
   hlcCounterMax,
   hlcTimeMsMax,
@@ -14,7 +14,7 @@ import {
   mergeHlcStamps,
   nextHlcTime,
   parseHlcStamp,
-  parseStampAuthor,
+  parseHlcStampAuthor,
 } from './hlc-stamp.ts';
 
 const stamps: fc.Arbitrary<HlcStamp> = fc.record({
@@ -112,8 +112,8 @@ describe('a stamp that a client brings', () => {
 
   it('is never later than now', () => {
     const stamp = { ms: 100, counter: 7, node: 'n1' };
-    expect([clampStampToNow(stamp, 100), clampStampToNow(stamp, 250.5)]).toEqual([stamp, stamp]);
-    expect(clampStampToNow(stamp, 99.5)).toEqual({ ms: 99, counter: 0, node: 'n1' });
+    expect([clampHlcStampToNow(stamp, 100), clampHlcStampToNow(stamp, 250.5)]).toEqual([stamp, stamp]);
+    expect(clampHlcStampToNow(stamp, 99.5)).toEqual({ ms: 99, counter: 0, node: 'n1' });
   });
 });
 
@@ -121,30 +121,30 @@ describe('the author that a stamp names', () => {
   const stampOf = (node: string, user?: string): HlcStamp => ({
     ms: 1,
     counter: 0,
-    node: formatStampAuthor({ node, user, isArrivalTime: false }),
+    node: formatHlcStampAuthor({ node, user, isArrivalTime: false }),
   });
 
   it.each([undefined, 'anna', 'jörg/2', '한나', ''])('comes back: %s', (user) => {
     const stamp = stampOf('n1', user);
     expect(isValidHlcStamp(stamp)).toBe(true);
-    expect(parseStampAuthor(stamp)).toEqual({ node: 'n1', user, isArrivalTime: false });
+    expect(parseHlcStampAuthor(stamp)).toEqual({ node: 'n1', user, isArrivalTime: false });
   });
 
   it('may have brought what somebody else made', () => {
     const brought = { node: 'n1', user: 'anna', isArrivalTime: true };
-    const stamp = { ms: 1, counter: 0, node: formatStampAuthor(brought) };
+    const stamp = { ms: 1, counter: 0, node: formatHlcStampAuthor(brought) };
     expect(isValidHlcStamp(stamp)).toBe(true);
-    expect(parseStampAuthor(stamp)).toEqual(brought);
+    expect(parseHlcStampAuthor(stamp)).toEqual(brought);
   });
 
   it('is the node alone where the name of the user does not fit, or is no text', () => {
-    expect(parseStampAuthor(stampOf('n1', 'x'.repeat(300)))).toEqual({
+    expect(parseHlcStampAuthor(stampOf('n1', 'x'.repeat(300)))).toEqual({
       node: 'n1',
       user: undefined,
       isArrivalTime: false,
     });
-    expect(parseStampAuthor(stampOf('n1', '\ud83d'))).toEqual({ node: 'n1', user: undefined, isArrivalTime: false });
-    expect(parseStampAuthor({ ms: 1, counter: 0, node: 'n1/%' })).toEqual({
+    expect(parseHlcStampAuthor(stampOf('n1', '\ud83d'))).toEqual({ node: 'n1', user: undefined, isArrivalTime: false });
+    expect(parseHlcStampAuthor({ ms: 1, counter: 0, node: 'n1/%' })).toEqual({
       node: 'n1',
       user: '%',
       isArrivalTime: false,

@@ -18,7 +18,7 @@ export interface HlcStamp {
   readonly ms: number;
   /** Distinguishes stamps of one millisecond; at most {@link hlcCounterMax}. */
   readonly counter: number;
-  /** The author of the revision: see {@link parseStampAuthor}. */
+  /** The author of the revision: see {@link parseHlcStampAuthor}. */
   readonly node: string;
 }
 
@@ -28,7 +28,7 @@ export interface HlcStamp {
  *     n1   n1/anna   >n1/anna     the last one: anna brought n1 a revision that was made elsewhere, at an unknown time
  *     n1/anna#document            anna deleted the whole document
  */
-export interface StampAuthor {
+export interface HlcStampAuthor {
   readonly node: string;
   readonly user: string | undefined;
   /** Whether the stamp has the time at which the revision arrived, not the time at which it was made. */
@@ -87,7 +87,7 @@ export function laterHlcTime(a: HlcTime, b: HlcTime): HlcTime {
 }
 
 /** A user whose name is too long for a stamp is left out. */
-export function formatStampAuthor({ arrivedMs, deletes, isArrivalTime, node, user }: StampAuthor): string {
+export function formatHlcStampAuthor({ arrivedMs, deletes, isArrivalTime, node, user }: HlcStampAuthor): string {
   const prefixed = isArrivalTime ? arrivalPrefix + node : node;
   const end = deletes === undefined ? '' : `#${deletes}${arrivedMs === undefined ? '' : `@${arrivedMs}`}`;
   if (user?.isWellFormed() !== true) return prefixed + end;
@@ -95,13 +95,13 @@ export function formatStampAuthor({ arrivedMs, deletes, isArrivalTime, node, use
   return both.length <= stampNodeLengthMax ? both : prefixed + end;
 }
 
-export function parseStampAuthor({ node: text }: HlcStamp): StampAuthor {
+export function parseHlcStampAuthor({ node: text }: HlcStamp): HlcStampAuthor {
   const isArrivalTime = text.startsWith(arrivalPrefix);
   const [names = '', deletes, arrived] = text.slice(isArrivalTime ? arrivalPrefix.length : 0).split(deletionSuffix);
   const [node = '', ...rest] = names.split('/');
   const user = rest.length === 0 ? undefined : decodedName(rest.join('/'));
   const arrivedMs = arrived === undefined ? undefined : Number(arrived);
-  return { node, user, isArrivalTime, deletes: deletes as StampAuthor['deletes'], arrivedMs };
+  return { node, user, isArrivalTime, deletes: deletes as HlcStampAuthor['deletes'], arrivedMs };
 }
 
 /**
@@ -120,11 +120,13 @@ export function hlcStampOfDeviceEdit(
   { ageMs, deleted }: { readonly ageMs: number; readonly deleted: boolean },
   before: readonly HlcStamp[],
 ): HlcStamp {
-  const seen = before.filter((stamp) => !parseStampAuthor(stamp).isArrivalTime).reduce(laterHlcTime, earliestHlcTime);
+  const seen = before
+    .filter((stamp) => !parseHlcStampAuthor(stamp).isArrivalTime)
+    .reduce(laterHlcTime, earliestHlcTime);
   const madeMs = arrival.ms - ageMs;
   if (ageMs < 0 || madeMs < seen.ms - skewMsMax) return arrival;
   const deletion = deleted && ({ deletes: 'document', arrivedMs: arrival.ms } as const);
-  const node = formatStampAuthor({ ...parseStampAuthor(arrival), isArrivalTime: false, ...deletion });
+  const node = formatHlcStampAuthor({ ...parseHlcStampAuthor(arrival), isArrivalTime: false, ...deletion });
   return { ...nextHlcTime(seen, madeMs), node };
 }
 
@@ -157,7 +159,7 @@ export function parseHlcStamp(value: unknown): HlcStamp | undefined {
 }
 
 /** With a future time, a client's revision would win every conflict until then. */
-export function clampStampToNow(stamp: HlcStamp, nowMs: number): HlcStamp {
+export function clampHlcStampToNow(stamp: HlcStamp, nowMs: number): HlcStamp {
   return stamp.ms > nowMs ? { ms: Math.floor(nowMs), counter: 0, node: stamp.node } : stamp;
 }
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { restoreIndexFieldOrder } from './index-field-order.ts';
+import { restoreMangoIndexFieldOrder } from './index-field-order.ts';
 import { canonicalJson } from './json/canonical-json.ts';
 
 function told(body: object): string {
-  return Buffer.from(restoreIndexFieldOrder(Buffer.from(canonicalJson(body, 9)))).toString();
+  return Buffer.from(restoreMangoIndexFieldOrder(Buffer.from(canonicalJson(body, 9)))).toString();
 }
 
 function view(...fields: string[]): object {

@@ -13,7 +13,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** The body of a design document in the form for clients and other databases. */
-export function restoreIndexFieldOrder(body: Uint8Array): Uint8Array {
+export function restoreMangoIndexFieldOrder(body: Uint8Array): Uint8Array {
   const text = decoder.decode(body);
   if (!text.includes('"language":"query"')) return body;
   const views = fieldOf(JSON.parse(text), 'views');
@@ -31,14 +31,14 @@ export function restoreIndexFieldOrder(body: Uint8Array): Uint8Array {
     const stored = `"map":{"fields":${canonicalJson(fields, Number.POSITIVE_INFINITY)}`;
     const start = text.indexOf(stored, end);
     if (start < 0) continue;
-    rewritten += `${text.slice(end, start)}"map":{"fields":${textInOrder(fields, indexFieldOrderOf(view, fields))}`;
+    rewritten += `${text.slice(end, start)}"map":{"fields":${textInOrder(fields, mangoIndexFieldOrderOf(view, fields))}`;
     end = start + stored.length;
   }
   return encoder.encode(rewritten + text.slice(end));
 }
 
 /** The names of an index's fields in the order of its definition; in their present order when the definition names others. */
-export function indexFieldOrderOf(view: unknown, fields: JsonObject): readonly string[] {
+export function mangoIndexFieldOrderOf(view: unknown, fields: JsonObject): readonly string[] {
   const names = Object.keys(fields);
   const defined = fieldOf(fieldOf(fieldOf(view, 'options'), 'def'), 'fields');
   const order = Array.isArray(defined) ? defined.map(nameIn) : [];

@@ -9,14 +9,14 @@
  */
 
 import type { AttachmentStub } from './document.ts';
-import { commonAncestor } from './graph/ancestors.ts';
+import { findCommonAncestorRevision } from './graph/ancestors.ts';
 import { generationOf, type Revision } from './graph/revision.ts';
 import {
   buildRevisionGraph,
-  countNodesAboveGeneration,
+  countRevisionsAboveGeneration,
   emptyRevisionGraph,
   type RevisionGraph,
-  type RevisionNode,
+  type RevisionGraphNode,
 } from './graph/revision-graph.ts';
 
 export interface SyncedRevision {
@@ -43,7 +43,7 @@ export interface SyncedDocument {
 }
 
 /** A document that the device has asked for by its id comes with these. Nodes of 0.3.0 send none. */
-export interface RemovedDocumentInfo {
+export interface SyncedDocumentRemovalInfo {
   /** The history of a document that is gone: it is outside the selector, or a forgotten deletion. */
   readonly known?: string | undefined;
   /** Whether revisions of it were purged. A node remembers only its latest purges. */
@@ -93,7 +93,7 @@ export function buildSyncedDocument(
   const versions = [...sides, ...conflictAncestorOf(graph)].flatMap((revision) => versionOf(revision) ?? []);
   const before = generationOf(sides.at(-1) ?? graph.leaves[0]!.revision) - generations;
   const cut = before > horizon ? before : undefined;
-  const above = countNodesAboveGeneration(graph.nodes, cut ?? horizon);
+  const above = countRevisionsAboveGeneration(graph.nodes, cut ?? horizon);
   const oldSides = graph.leaves.filter(({ deleted, revision }) => !deleted && generationOf(revision) <= horizon);
   const nodes = graph.nodes.slice(0, above).concat(oldSides);
   return { id, history: formatRevisionHistory(nodes), sides: sides.length, versions, cut };
@@ -105,11 +105,11 @@ export function liveLeafRevisionsOf({ leaves }: RevisionGraph): Revision[] {
 
 export function conflictAncestorOf(graph: RevisionGraph): [Revision] | [] {
   const sides = liveLeafRevisionsOf(graph);
-  const base = sides.length < 2 ? 'none' : commonAncestor(graph, sides);
+  const base = sides.length < 2 ? 'none' : findCommonAncestorRevision(graph, sides);
   return base === 'none' || base === 'stemmed' ? [] : [base];
 }
 
-export function formatRevisionHistory(nodes: readonly RevisionNode[]): string {
+export function formatRevisionHistory(nodes: readonly RevisionGraphNode[]): string {
   const tokens = nodes.map(({ deleted, parents, revision }, at) => {
     const isChain = parents.length < 2 && parents[0] === nodes[at + 1]?.revision;
     return `${deleted ? '!' : ''}${revision}${isChain ? '' : `<${parents.join('<')}`}`;
@@ -123,7 +123,7 @@ let lastRead = { history: '', graph: emptyRevisionGraph };
 export function parseRevisionHistory(history: string): RevisionGraph {
   if (history === '') return emptyRevisionGraph;
   if (history === lastRead.history) return lastRead.graph;
-  const nodes: RevisionNode[] = [];
+  const nodes: RevisionGraphNode[] = [];
   for (const token of history.split(' ').reverse()) {
     const [revision, ...named] = token.replace('!', '').split('<');
     const parents = (named.length > 0 ? named : [nodes.at(-1)?.revision]).filter(Boolean) as Revision[];

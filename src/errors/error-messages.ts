@@ -29,7 +29,7 @@ export function errnoFromMessage(message: string): 'ENOSPC' | 'EMFILE' | 'EACCES
 }
 
 /** QuickJS throws the same kind of error for both of its limits. */
-export function sandboxLimitFromMessage(message: unknown): 'time' | 'memory' | undefined {
+export function exceededSandboxLimitFromMessage(message: unknown): 'time' | 'memory' | undefined {
   if (message === 'interrupted') return 'time';
   return message === 'out of memory' ? 'memory' : undefined;
 }

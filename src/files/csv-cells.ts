@@ -61,7 +61,7 @@ export function inferCsvColumnType(cells: readonly string[], decimal: DecimalSep
  * Takes the numbers of a column, and gives one cell such as `1.10` when the column also has one such as `1.9`. These may be
  * versions, whose last zero counts. Prices all have the same number of places.
  */
-export function createTrailingZeroDetector(decimal: DecimalSeparator): (cell: string) => string | undefined {
+export function createCsvTrailingZeroDetector(decimal: DecimalSeparator): (cell: string) => string | undefined {
   let padded: { readonly cell: string; readonly places: number } | undefined;
   let placesMin = Number.POSITIVE_INFINITY;
   let isFound = false;

@@ -1,7 +1,7 @@
 /** Reads a CSV file for an import (import-file.ts), and infers its delimiter, header, decimal sign and column types. */
 
 import {
-  buildDocumentFromPaths,
+  buildDocumentFromFieldPaths,
   type FieldPathAndValue,
   formatFieldPath,
   valueAtFieldPath,
@@ -11,7 +11,7 @@ import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { peekAsyncIterator } from './byte-streams.ts';
 import {
   type CsvColumnType,
-  createTrailingZeroDetector,
+  createCsvTrailingZeroDetector,
   type DecimalSeparator,
   flattenedFieldPaths,
   inferCsvColumnType,
@@ -27,7 +27,7 @@ import {
   type ImportRowDiagnostic,
   importWarning,
   type ParsedImportRow,
-  quoteForMessage,
+  quoteForImportMessage,
   rejectedImportRow,
 } from './rows.ts';
 
@@ -99,7 +99,7 @@ function recordReader(layout: CsvLayout, options: ImportFileOptions, knownDecima
   // An export has the ids, and points in its numbers. Other files must be able to correct the types of an earlier import.
   const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
   const warned = new Set<string | RegExp>();
-  const lostZeros = columns.map(() => createTrailingZeroDetector(decimal));
+  const lostZeros = columns.map(() => createCsvTrailingZeroDetector(decimal));
   return function* ({ cells, line }: CsvRecord): Generator<ParsedImportRow> {
     if (!fits(cells, columns.length, options)) {
       const text = `The row has ${cells.length} ${cells.length === 1 ? 'cell' : 'cells'}, and the table has ${columns.length} columns.`;
@@ -120,28 +120,28 @@ function recordReader(layout: CsvLayout, options: ImportFileOptions, knownDecima
       if (padded !== undefined)
         yield importWarning(
           line,
-          `The column ${quoteForMessage(name)} becomes numbers, so ${quoteForMessage(padded)} loses the zero at its end.`,
+          `The column ${quoteForImportMessage(name)} becomes numbers, so ${quoteForImportMessage(padded)} loses the zero at its end.`,
           'text',
         );
       if (value !== undefined || warned.has(name)) continue;
       warned.add(name);
       yield importWarning(
         line,
-        `${quoteForMessage(cell)} stays text, unlike other cells of the column ${quoteForMessage(name)}.`,
+        `${quoteForImportMessage(cell)} stays text, unlike other cells of the column ${quoteForImportMessage(name)}.`,
         'text',
       );
     }
     // Another run may give a column another type, because of an option or a corrected row. The row must keep its id then.
     const identity = () =>
-      buildDocumentFromPaths(
+      buildDocumentFromFieldPaths(
         fields.map(([path, one]) => [
           path,
           typeof one === 'string' ? parseCsvCell(one, inferCsvColumnType([one], decimal), decimal) : one,
         ]),
       );
     const over = (stored: JsonObject) =>
-      buildDocumentFromPaths(fieldsOverStored(stored, cells, paths, layout, options));
-    const value = buildDocumentFromPaths(fields);
+      buildDocumentFromFieldPaths(fieldsOverStored(stored, cells, paths, layout, options));
+    const value = buildDocumentFromFieldPaths(fields);
     yield { kind: 'value', line, value, identity, over: mayBeExport ? over : undefined };
   };
 }
@@ -204,7 +204,7 @@ async function dialectOf(head: string, options: ImportFileOptions): Promise<CsvD
   const [best, next] = tried.sort((one, other) => other.rows - one.rows || (one.rows && other.width - one.width));
   if (best!.rows > 0 && best!.rows === next?.rows && best!.width === next.width)
     throw new ImportExportError(
-      `Both ${quoteForMessage(best!.delimiter)} and ${quoteForMessage(next.delimiter)} may part the cells.`,
+      `Both ${quoteForImportMessage(best!.delimiter)} and ${quoteForImportMessage(next.delimiter)} may part the cells.`,
       'delimiter',
     );
   return best!;
@@ -231,7 +231,7 @@ function headerOf(records: readonly CsvRecord[], { columns, header }: ImportFile
   const number = found.cells.find((cell) => /^-?[\d.,]*\d$/.test(cell.trim()) && !/^(?:19|20)\d\d$/.test(cell.trim()));
   if (number !== undefined)
     throw new ImportExportError(
-      `Line ${found.line} has the number ${quoteForMessage(number)}, so it may be no header.`,
+      `Line ${found.line} has the number ${quoteForImportMessage(number)}, so it may be no header.`,
       'header',
     );
   return found;
@@ -249,12 +249,12 @@ function namesOf(
   const seen = new Set<string>();
   const twice = names.find((name) => seen.size === seen.add(name).size);
   if (twice !== undefined)
-    throw new ImportExportError(`Two columns have the name ${quoteForMessage(twice)}.`, 'columns');
+    throw new ImportExportError(`Two columns have the name ${quoteForImportMessage(twice)}.`, 'columns');
   for (const option of ['id', 'text'] as const) {
     const unknown = [options[option] ?? []].flat().find((name) => !seen.has(name));
     if (unknown !== undefined)
       throw new ImportExportError(
-        `No column has the name ${quoteForMessage(unknown)}: there are ${names.map(quoteForMessage).join(', ')}.`,
+        `No column has the name ${quoteForImportMessage(unknown)}: there are ${names.map(quoteForImportMessage).join(', ')}.`,
         option,
       );
   }
@@ -282,7 +282,7 @@ function decimalOf(
   }
   if (separators.size === 1 || ambiguous === undefined) return [...separators][0];
   throw new ImportExportError(
-    `The file does not tell which number ${quoteForMessage(ambiguous.cell)} in the column ${quoteForMessage(ambiguous.name)} is.`,
+    `The file does not tell which number ${quoteForImportMessage(ambiguous.cell)} in the column ${quoteForImportMessage(ambiguous.name)} is.`,
     'decimal',
   );
 }

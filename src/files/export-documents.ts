@@ -10,8 +10,8 @@ import {
 import type { JsonObject } from '../document/json/json-values.ts';
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { flattenedFieldPaths, formatCsvCell } from './csv-cells.ts';
-import { ImportExportError, quoteForMessage } from './rows.ts';
-import { type PostJsonToDatabase, streamResponseItems, streamStoredDocuments } from './stored-documents.ts';
+import { ImportExportError, quoteForImportMessage } from './rows.ts';
+import { type PostJsonToDatabase, streamDocumentsFromAllDocs, streamJsonResponseItems } from './stored-documents.ts';
 
 export type ExportFormat = 'json-lines' | 'json' | 'csv';
 
@@ -65,8 +65,8 @@ async function* selectDocuments(post: PostJsonToDatabase, options: ExportOptions
   const attachments = isWhole && !withoutAttachments;
   const found =
     selector === undefined
-      ? streamStoredDocuments(post, { attachments })
-      : streamResponseItems(
+      ? streamDocumentsFromAllDocs(post, { attachments })
+      : streamJsonResponseItems(
           await post('/_find', stringifyLosslessJson({ selector, limit: Number.MAX_SAFE_INTEGER })),
           'docs',
         );
@@ -76,7 +76,8 @@ async function* selectDocuments(post: PostJsonToDatabase, options: ExportOptions
     if (!isWhole && id.startsWith('_design/')) continue;
     if (!attachments) yield bare;
     // `_find` does not give the contents of attachments.
-    else if (selector !== undefined && _attachments) yield* streamStoredDocuments(post, { attachments, keys: [id] });
+    else if (selector !== undefined && _attachments)
+      yield* streamDocumentsFromAllDocs(post, { attachments, keys: [id] });
     else yield document;
   }
 }
@@ -117,7 +118,10 @@ async function csvWriter(post: PostJsonToDatabase, options: ExportOptions): Prom
     );
     const late = [...leaves.keys()].find((name) => !columns.has(name));
     if (late !== undefined)
-      throw new ImportExportError(`A document got the new field ${quoteForMessage(late)} during the export.`, 'fields');
+      throw new ImportExportError(
+        `A document got the new field ${quoteForImportMessage(late)} during the export.`,
+        'fields',
+      );
     return line(names.map((name) => leaves.get(name)));
   };
   // Excel takes a file without the byte-order mark for the local encoding.
@@ -126,6 +130,6 @@ async function csvWriter(post: PostJsonToDatabase, options: ExportOptions): Prom
 
 function pathOf(field: string): readonly string[] {
   if (/^$|^\.|(?<!\\)\.(?:\.|$)/.test(field))
-    throw new ImportExportError(`${quoteForMessage(field)} is no name of a field.`, 'fields');
+    throw new ImportExportError(`${quoteForImportMessage(field)} is no name of a field.`, 'fields');
   return parseFieldPath(field);
 }

@@ -9,11 +9,11 @@ import {
   type ByteStream,
   concatByteChunks,
   countLineFeeds,
+  createTotalLengthPredicate,
   iterateByteStream,
   peekAsyncIterator,
-  untilTotalLength,
 } from './byte-streams.ts';
-import { ImportExportError, quoteForMessage } from './rows.ts';
+import { ImportExportError, quoteForImportMessage } from './rows.ts';
 
 /** Gives U+FFFD for bytes that the encoding does not have. A call without bytes ends the text. */
 export type StreamingTextDecoder = (bytes?: Uint8Array) => string;
@@ -50,7 +50,7 @@ export async function* decodeFileText(
 }
 
 async function* gunzipIfCompressed(source: AsyncGenerator<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const { all, first } = await peekAsyncIterator(source, untilTotalLength(2));
+  const { all, first } = await peekAsyncIterator(source, createTotalLengthPredicate(2));
   const [one, two] = concatByteChunks(first);
   if (one !== 0x1f || two !== 0x8b) return yield* all;
   const { readable, writable } = new DecompressionStream('gzip');
@@ -85,7 +85,7 @@ async function* detectAndDecode(
   named: string | undefined,
   decoders: TextDecoderFactory,
 ): AsyncGenerator<Decoded> {
-  const { all, first } = await peekAsyncIterator(source, untilTotalLength(4));
+  const { all, first } = await peekAsyncIterator(source, createTotalLengthPredicate(4));
   const start = concatByteChunks(first).subarray(0, 4);
   const letters = String.fromCharCode(...start);
   const other = otherFiles.find(([begin]) => letters.startsWith(begin));
@@ -99,7 +99,7 @@ async function* detectAndDecode(
     const end = chunk.findIndex((byte) => byte > 0x7f);
     yield ascii.decode(end < 0 ? chunk : chunk.subarray(0, end));
     if (end < 0) continue;
-    const rest = await peekAsyncIterator(prepend(chunk.subarray(end), all), untilTotalLength(sampleBytes));
+    const rest = await peekAsyncIterator(prepend(chunk.subarray(end), all), createTotalLengthPredicate(sampleBytes));
     const sample = concatByteChunks(rest.first).subarray(0, sampleBytes);
     yield* decodeAs(isKorean(sample) ? 'euc-kr' : 'utf-8', rest.all, decoders);
   }
@@ -150,7 +150,7 @@ function standardName(name: string): string {
   try {
     return new TextDecoder(name.replace(/^(?:cp|ms)-?949$/i, 'euc-kr')).encoding;
   } catch {
-    throw new ImportExportError(`${quoteForMessage(name)} is no known encoding.`, 'encoding');
+    throw new ImportExportError(`${quoteForImportMessage(name)} is no known encoding.`, 'encoding');
   }
 }
 

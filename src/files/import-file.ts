@@ -2,7 +2,7 @@
 
 import { portableDigest128 } from '../client/sha256.ts';
 import type { DigestFunction } from '../document/graph/revision.ts';
-import { type ByteStream, peekAsyncIterator, untilTotalLength } from './byte-streams.ts';
+import { type ByteStream, createTotalLengthPredicate, peekAsyncIterator } from './byte-streams.ts';
 import { type CsvLayout, readCsvFile } from './csv-file.ts';
 import { decodeFileText, type TextDecoderFactory } from './file-text.ts';
 import { type JsonImportFormat, looksLikeJson, readJsonImportFile } from './json-file.ts';
@@ -34,7 +34,7 @@ export async function openImportFile(
 ): Promise<OpenedImportFile> {
   const { all, first } = await peekAsyncIterator(
     decodeFileText(bytes, options.encoding, decoders),
-    untilTotalLength(headLength),
+    createTotalLengthPredicate(headLength),
   );
   const head = first.join('').slice(0, headLength);
   try {

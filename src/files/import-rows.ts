@@ -21,10 +21,10 @@ import {
   ImportExportError,
   type ImportRow,
   type ImportRowDiagnostic,
-  quoteForMessage,
+  quoteForImportMessage,
   rejectedImportRow,
 } from './rows.ts';
-import { type PostJsonToDatabase, readJsonResponseBody, streamStoredDocuments } from './stored-documents.ts';
+import { type PostJsonToDatabase, readJsonResponseBody, streamDocumentsFromAllDocs } from './stored-documents.ts';
 
 export type ImportCounts = Readonly<Record<'created' | 'unchanged' | 'replaced' | 'bad', number>>;
 
@@ -123,7 +123,7 @@ async function writeAsEdits(
   const outcomes = new Map<string, Outcome>();
   const replacing: SerializedRow[] = [];
   const attachments = [...conflicting.values()].some(({ document }) => '_attachments' in document);
-  for await (const stored of streamStoredDocuments(post, { attachments, keys: [...conflicting.keys()] })) {
+  for await (const stored of streamDocumentsFromAllDocs(post, { attachments, keys: [...conflicting.keys()] })) {
     const row = conflicting.get(stored._id as string)!;
     const document = row.over?.(stored) ?? row.document;
     if (isSame(document, stored)) outcomes.set(row.id, 'unchanged');
@@ -131,7 +131,7 @@ async function writeAsEdits(
     else
       outcomes.set(
         row.id,
-        rejectedImportRow(row.line, `Another document has the id ${quoteForMessage(row.id)}.`, 'overwrite'),
+        rejectedImportRow(row.line, `Another document has the id ${quoteForImportMessage(row.id)}.`, 'overwrite'),
       );
   }
   const late = await write(post, replacing, true);
@@ -179,7 +179,7 @@ function refusalOf(
   const refusal = refusals.get(id);
   return (
     refusal &&
-    rejectedImportRow(line, `The node refuses ${quoteForMessage(id)}: ${refusal.reason.replace(/\.?$/, '.')}`)
+    rejectedImportRow(line, `The node refuses ${quoteForImportMessage(id)}: ${refusal.reason.replace(/\.?$/, '.')}`)
   );
 }
 

@@ -13,7 +13,7 @@ import {
   ImportExportError,
   importRowBytesMax,
   type ParsedImportRow,
-  quoteForMessage,
+  quoteForImportMessage,
   rejectedImportRow,
 } from './rows.ts';
 
@@ -100,7 +100,7 @@ class JsonItemSplitter {
     if (this.#depth > 0) throw new ImportExportError(`The JSON is incomplete: it ends after line ${this.#line}.`);
     this.#tokenizer.end();
     if (this.#list !== undefined && !this.#hasList)
-      throw new ImportExportError(`The file has no list named ${quoteForMessage(this.#list)}.`);
+      throw new ImportExportError(`The file has no list named ${quoteForImportMessage(this.#list)}.`);
   }
 
   #onToken(token: TokenType, value: unknown, offset: number): void {

@@ -21,7 +21,7 @@ import {
   importWarning,
   type ParsedImportRow,
   type ParsedImportValue,
-  quoteForMessage,
+  quoteForImportMessage,
   rejectedImportRow,
 } from './rows.ts';
 
@@ -68,7 +68,7 @@ export async function* toImportDocuments(
   if (first !== undefined && list !== undefined)
     yield importWarning(
       first.line,
-      `The file is one document. Its field ${quoteForMessage(list)} may be the list of documents.`,
+      `The file is one document. Its field ${quoteForImportMessage(list)} may be the list of documents.`,
       'list',
     );
 }
@@ -109,7 +109,7 @@ export function createDuplicateIdDetector(
     const key = id.length < digestLength ? id : digestOf(encoder.encode(id));
     const first = lines.get(key);
     if (first !== undefined)
-      return [rejectedImportRow(line, `The row in line ${first} has the id ${quoteForMessage(id)} too.`)];
+      return [rejectedImportRow(line, `The row in line ${first} has the id ${quoteForImportMessage(id)} too.`)];
     if (isFull) return [row];
     isFull = lines.set(key, line).size >= comparedMax;
     const limit = 'The file has too many ids to remember. Two later rows with one id are not named as such.';
@@ -154,17 +154,17 @@ function documentOf(
     content.delete(name);
     if (sourceOnlyFields.includes(name)) continue;
     const free = name.replace(/^(_+)(.*)$/s, '$2$1');
-    const cause = `A field cannot begin with an underscore, so ${quoteForMessage(name)}`;
+    const cause = `A field cannot begin with an underscore, so ${quoteForImportMessage(name)}`;
     if (content.has(free) || free.startsWith('_')) return bad(`${cause} needs another name.`);
     content.set(free, fieldValue);
-    renamed.push([name, `${cause} is stored as ${quoteForMessage(free)}.`]);
+    renamed.push([name, `${cause} is stored as ${quoteForImportMessage(free)}.`]);
   }
   if (attachments !== undefined) content.set('_attachments', attachments);
 
   const named =
     idField === undefined ? _id : (valueAtFieldPath(given, [idField]) ?? valueAtFieldPath(given, idField.split('.')));
   const hasId = named !== undefined && named !== null && named !== '';
-  if (!hasId && idField !== undefined) return bad(`The row has no ${quoteForMessage(idField)} for its id.`);
+  if (!hasId && idField !== undefined) return bad(`The row has no ${quoteForImportMessage(idField)} for its id.`);
   const body = Object.fromEntries(content);
   const id = !hasId
     ? idOfContent(identity?.() ?? body)
@@ -172,7 +172,7 @@ function documentOf(
       ? named
       : stringifyLosslessJson(named);
   if (id.startsWith('_') && !id.startsWith('_design/'))
-    return bad(`The id ${quoteForMessage(id)} begins with an underscore.`);
+    return bad(`The id ${quoteForImportMessage(id)} begins with an underscore.`);
   const document = { _id: id, ...body };
   const documentOver = (stored: JsonObject) => {
     // The revision protects fields such as `$date`, where the stored document has them as its own.

@@ -84,6 +84,6 @@ export function importWarning(line: number, text: string, option?: ImportExportO
 }
 
 /** A name or a cell as messages show it. */
-export function quoteForMessage(text: string): string {
+export function quoteForImportMessage(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
 }

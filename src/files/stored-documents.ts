@@ -3,7 +3,7 @@
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { iterateByteStream } from './byte-streams.ts';
 import { streamJsonItems } from './json-items.ts';
-import { ImportExportError, importRowBytesMax, quoteForMessage } from './rows.ts';
+import { ImportExportError, importRowBytesMax, quoteForImportMessage } from './rows.ts';
 
 /**
  * Sends JSON by POST to a path below the database, such as `/_find`. It gives a successful answer. For a refusal it throws an
@@ -12,21 +12,21 @@ import { ImportExportError, importRowBytesMax, quoteForMessage } from './rows.ts
 export type PostJsonToDatabase = (path: string, json: string) => Promise<Response>;
 
 /** @param keys undefined: all documents. Missing and deleted ones are left out */
-export async function* streamStoredDocuments(
+export async function* streamDocumentsFromAllDocs(
   post: PostJsonToDatabase,
   { attachments, keys }: { readonly attachments: boolean; readonly keys?: readonly string[] },
 ): AsyncGenerator<JsonObject> {
   if (keys?.length === 0) return;
   const path = `/_all_docs?include_docs=true&attachments=${attachments}`;
-  for await (const { doc, error, id } of streamResponseItems(await post(path, JSON.stringify({ keys })), 'rows')) {
+  for await (const { doc, error, id } of streamJsonResponseItems(await post(path, JSON.stringify({ keys })), 'rows')) {
     if (isJsonObject(doc)) yield doc;
     else if (typeof id === 'string' && error !== undefined)
-      throw new ImportExportError(`The node cannot read the document ${quoteForMessage(id)}: ${String(error)}.`);
+      throw new ImportExportError(`The node cannot read the document ${quoteForImportMessage(id)}: ${String(error)}.`);
   }
 }
 
 /** The items of one field of an answer. @throws ImportExportError */
-export async function* streamResponseItems({ body }: Response, listField: string): AsyncGenerator<JsonObject> {
+export async function* streamJsonResponseItems({ body }: Response, listField: string): AsyncGenerator<JsonObject> {
   try {
     for await (const item of streamJsonItems(iterateByteStream(body!), listField)) {
       if (item.kind !== 'value') throw new ImportExportError(item.text);

@@ -13,7 +13,10 @@
  *    server admin has one request in a thread, whatever the number of their databases.
  */
 
-import { designFunctionRenderOptions, type ValidationFunctionRunner } from '../database/admission/write-validator.ts';
+import {
+  designFunctionDocRenderOptions,
+  type ValidationFunctionRunner,
+} from '../database/admission/write-validator.ts';
 import type { Database } from '../database/database.ts';
 import type { ChangesFilter, DesignDocumentText, DocumentRevision } from '../database/model.ts';
 import { renderDocument } from '../document/document.ts';
@@ -21,7 +24,7 @@ import { assert, failure, type TercetError } from '../errors/errors.ts';
 import { Batcher } from '../runtime/batcher.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
 import { FairThreadQueue } from '../runtime/fair-thread-queue.ts';
-import { isThreadEndedByRequest, ThreadEnded } from '../runtime/thread.ts';
+import { didRequestKillWorkerThread, ThreadEndedError } from '../runtime/thread.ts';
 import type { ChangesFilterName, DesignFunctionService } from '../services/design-functions.ts';
 import { describeDesignFunction } from './function-names.ts';
 import { DesignFunctionThreadClient } from './function-thread-client.ts';
@@ -135,7 +138,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
         try {
           resolveWrites(await this.#request<WriteValidationResults>({ kind: 'validate', digests, texts }, scope));
         } catch (cause) {
-          if (!(cause instanceof ThreadEnded) || this.#isClosed) throw cause;
+          if (!(cause instanceof ThreadEndedError) || this.#isClosed) throw cause;
           // One of these writes ended the thread. Asking one by one finds it, and names the function.
           if (atOnce > 1) atOnce = 1;
           else resolveWrites([stoppedFunctionFailure(validationFunctionPath, cause, this.#timeoutMs)]);
@@ -167,7 +170,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
 
   async #passes(filter: Filter, documents: readonly DocumentRevision[]): Promise<readonly boolean[]> {
     const texts = documents.map((document) =>
-      Buffer.from(renderDocument(document, designFunctionRenderOptions)).toString(),
+      Buffer.from(renderDocument(document, designFunctionDocRenderOptions)).toString(),
     );
     const result = await this.#runFilter(filter, `[${texts.join()}]`);
     if (result.kind === 'filtered') return result.passed.map((one) => one === 1);
@@ -188,7 +191,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
     try {
       return await this.#request<ChangesFilterResult>(threadRequest, { tenant, user, designs: [design] });
     } catch (cause) {
-      if (!(cause instanceof ThreadEnded) || this.#isClosed) throw cause;
+      if (!(cause instanceof ThreadEndedError) || this.#isClosed) throw cause;
       const stopped = stoppedFunctionFailure(path, cause, this.#timeoutMs, design.id);
       return { kind: 'failed', at: undefined, failure: stopped };
     }
@@ -196,7 +199,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
 
   // --- threads
 
-  /** @throws ThreadEnded if this request ended the thread */
+  /** @throws ThreadEndedError if this request ended the thread */
   async #request<Result>(
     threadRequest: DesignFunctionRequest,
     { designs, tenant, user }: RequestScope,
@@ -213,7 +216,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
         const response = await lane.queue.run(tenant, send, { requester: user });
         if (response !== undefined) return response.result;
       } catch (cause) {
-        if (!(cause instanceof ThreadEnded)) throw cause;
+        if (!(cause instanceof ThreadEndedError)) throw cause;
         // Other functions may have filled the memory, so a request that ran out of it gets a second try.
         if (cause.isTooSlow || attempt >= (cause.cause === undefined ? attemptsMax : 2)) throw cause;
       }
@@ -234,7 +237,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
       if (response.tookMs > slowMs) this.#recordSlow(designs);
       return response;
     } catch (cause) {
-      if (isThreadEndedByRequest(cause)) this.#recordSlow(designs);
+      if (didRequestKillWorkerThread(cause)) this.#recordSlow(designs);
       throw cause;
     }
   }
@@ -264,7 +267,7 @@ function toDesignSource({ digest, id, text }: DesignDocumentText): DesignDocumen
 
 function stoppedFunctionFailure(
   path: DesignFunctionPath,
-  { cause, isTooSlow, lastSign }: ThreadEnded,
+  { cause, isTooSlow, lastSign }: ThreadEndedError,
   timeoutMs: number,
   designId = lastSign,
 ): DesignFunctionFailure {

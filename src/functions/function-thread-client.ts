@@ -26,7 +26,7 @@ export class DesignFunctionThreadClient {
     this.#thread = new WorkerThread(options);
   }
 
-  /** @throws ThreadEnded */
+  /** @throws ThreadEndedError */
   async request<Result>(
     request: DesignFunctionRequest,
     designs: readonly DesignDocumentSource[],

@@ -17,8 +17,8 @@ import {
   type QuickJSRuntime,
 } from 'quickjs-emscripten-core';
 import type { JsonObject } from '../document/json/json-values.ts';
-import { sandboxLimitFromMessage } from '../errors/error-messages.ts';
-import { runInterruptibly } from '../runtime/safepoints.ts';
+import { exceededSandboxLimitFromMessage } from '../errors/error-messages.ts';
+import { runAllowingThreadTermination } from '../runtime/safepoints.ts';
 import { sandboxHarnessSource } from './harness.ts';
 import { sandboxPolyfillsFor } from './polyfills.ts';
 import type { QuickJsEngine } from './quickjs-engine.ts';
@@ -42,7 +42,7 @@ export const defaultSandboxLimits: SandboxLimits = {
 };
 
 /** Functions choose the messages of their errors, which the main thread gets. */
-export const functionErrorLengthMax = 2_000;
+export const designFunctionErrorLengthMax = 2_000;
 
 export type SandboxFaultKind = 'compilation' | 'thrown' | 'time' | 'memory';
 
@@ -57,7 +57,7 @@ export class SandboxFault extends Error {
 }
 
 /** The functions of harness.ts. */
-export type SandboxCallName = 'map' | 'reduce' | 'validate' | 'filter' | 'filterByMap';
+export type SandboxEntryPointName = 'map' | 'reduce' | 'validate' | 'filter' | 'filterByMap';
 
 export interface SandboxOptions {
   readonly limits: SandboxLimits;
@@ -95,7 +95,7 @@ export class JavaScriptSandbox {
   }
 
   /** Calls a function of the harness and returns its text. @throws SandboxFault */
-  call(name: SandboxCallName, ...values: readonly (string | number | boolean)[]): string {
+  call(name: SandboxEntryPointName, ...values: readonly (string | number | boolean)[]): string {
     return this.#call(name, values, 'thrown');
   }
 
@@ -119,7 +119,7 @@ export class JavaScriptSandbox {
     this.#deadline = performance.now() + this.#limits.timeMsMax;
     try {
       // Reading the result or the error may run code of the user, too.
-      return runInterruptibly(() => {
+      return runAllowingThreadTermination(() => {
         const result = context.callFunction(callee, context.undefined, ...handles);
         if (result.error !== undefined) throw this.#faultOf(result.error, kind);
         const output = context.getString(result.value);
@@ -138,8 +138,8 @@ export class JavaScriptSandbox {
     error.dispose();
     const { lineNumber, message, name } = (typeof thrown === 'object' && thrown !== null ? thrown : {}) as JsonObject;
     const fullText = message === undefined ? String(thrown) : `${String(name)}: ${String(message)}`;
-    const text = fullText.slice(0, functionErrorLengthMax);
-    const limit = sandboxLimitFromMessage(message);
+    const text = fullText.slice(0, designFunctionErrorLengthMax);
+    const limit = exceededSandboxLimitFromMessage(message);
     if (limit === 'time')
       return new SandboxFault('time', `it takes longer than ${this.#limits.timeMsMax / 1_000} seconds`);
     if (limit === 'memory') {

@@ -27,7 +27,7 @@ import type { ClientSocket } from './memory/client-socket.ts';
 import { CompressionLimiter } from './memory/compression-limiter.ts';
 import { ResponseMemoryLimiter } from './memory/response-memory.ts';
 import { rejectCrossOriginWrite } from './request/browser-guard.ts';
-import { dispatchRequest } from './request/router.ts';
+import { dispatchHttpRequest } from './request/router.ts';
 import { httpRoutes } from './routes.ts';
 import { destroySocketWithError } from './server/client-errors.ts';
 import { rejectOversizedHeaders } from './server/header-size.ts';
@@ -149,7 +149,7 @@ function handleRequest(
       throw failure('bad_request', 'A request needs a Host header.');
     rejectOversizedHeaders(request, shared.services.http.limits.headerBytesMax);
     rejectCrossOriginWrite(exchange);
-    const pending = dispatchRequest(httpRoutes, exchange);
+    const pending = dispatchHttpRequest(httpRoutes, exchange);
     if (pending !== undefined) pending.catch((error: unknown) => respondToThrownError(exchange, error));
   } catch (error) {
     respondToThrownError(exchange, error);

@@ -71,7 +71,7 @@ import {
   handleListDatabaseMembers,
   handleListSharedDatabases,
   handleRevokeInvitation,
-  handleSetUserRight,
+  handleSetUserDatabaseRight,
 } from './endpoints/sharing.ts';
 import { handleSignUp } from './endpoints/sign-up.ts';
 import { handleCancelStrategySwitch } from './endpoints/switching.ts';
@@ -82,11 +82,11 @@ import { handleMangoExplain } from './mango/explain.ts';
 import { handleMangoFind } from './mango/find.ts';
 import { handleDeleteIndex, handleListIndexes, handlePostIndex } from './mango/index-endpoints.ts';
 import type {
-  DatabaseEndpoint,
-  DocumentEndpoint,
+  DatabaseLevelEndpoint,
+  DocumentLevelEndpoint,
   EndpointsByMethod,
   HttpRouteTable,
-  ServerEndpoint,
+  ServerLevelEndpoint,
 } from './request/router.ts';
 
 function methodsOf<Endpoint extends { readonly level: string; readonly handle: unknown }>(
@@ -96,19 +96,19 @@ function methodsOf<Endpoint extends { readonly level: string; readonly handle: u
   return new Map(Object.entries(handlers).map(([method, handle]) => [method, { level, handle }]));
 }
 
-const server = methodsOf<ServerEndpoint>;
-const database = methodsOf<DatabaseEndpoint>;
-const document = methodsOf<DocumentEndpoint>;
+const server = methodsOf<ServerLevelEndpoint>;
+const database = methodsOf<DatabaseLevelEndpoint>;
+const document = methodsOf<DocumentLevelEndpoint>;
 
 /** A setting needs a higher level to change it than to read it. */
 function settingEndpoint(
-  show: DatabaseEndpoint['handle'],
-  change: DatabaseEndpoint['handle'],
-): EndpointsByMethod<DatabaseEndpoint> {
+  show: DatabaseLevelEndpoint['handle'],
+  change: DatabaseLevelEndpoint['handle'],
+): EndpointsByMethod<DatabaseLevelEndpoint> {
   return new Map([...database('list', { GET: show }), ...database('database_admin', { PUT: change })]);
 }
 
-function refusingEndpoint(...why: Parameters<typeof failure>): EndpointsByMethod<DatabaseEndpoint> {
+function refusingEndpoint(...why: Parameters<typeof failure>): EndpointsByMethod<DatabaseLevelEndpoint> {
   const refuse = (): never => {
     throw failure(...why);
   };
@@ -127,8 +127,8 @@ function throwMissing(): never {
   throw failure('not_found', 'missing');
 }
 
-function listEndpoint(scope: AllDocsScope): EndpointsByMethod<DatabaseEndpoint> {
-  const list: DatabaseEndpoint['handle'] = (exchange, target) => handleAllDocs(exchange, target, scope);
+function listEndpoint(scope: AllDocsScope): EndpointsByMethod<DatabaseLevelEndpoint> {
+  const list: DatabaseLevelEndpoint['handle'] = (exchange, target) => handleAllDocs(exchange, target, scope);
   return database('list', { GET: list, POST: list });
 }
 
@@ -195,7 +195,7 @@ export const httpRoutes: HttpRouteTable = {
       '_people',
       new Map([
         ...database('list', { GET: handleListDatabaseMembers }),
-        ...database('signed_in', { PUT: handleSetUserRight }),
+        ...database('signed_in', { PUT: handleSetUserDatabaseRight }),
       ]),
     ],
     ['_invitations', database('signed_in', { PUT: handleCreateInvitation, DELETE: handleRevokeInvitation })],

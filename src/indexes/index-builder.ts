@@ -16,9 +16,9 @@ import {
 import { renderDocumentParts } from '../document/document.ts';
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { isThreadEndedByRequest } from '../runtime/thread.ts';
+import { didRequestKillWorkerThread } from '../runtime/thread.ts';
 import type { IndexDefinition, IndexerTask, IndexUpdateMode, ReduceFunctionSource } from '../services/indexes.ts';
-import { type MappedDocumentRevision, requireUnderMapFailureLimit } from './map-failures.ts';
+import { type MapFunctionFailedRevision, requireUnderMapFailureLimit } from './map-failures.ts';
 import { type IndexThreadClient, indexedReplicaIdentityOf } from './thread-client.ts';
 import {
   type DocumentToIndex,
@@ -26,7 +26,7 @@ import {
   type IndexRequestOfKind,
   type IndexThreadRequest,
   isCustomReduceFunction,
-  parseDocumentRevision,
+  revisionOfDocumentToIndex,
 } from './thread-messages.ts';
 
 const batchDocumentsMax = 200;
@@ -169,9 +169,9 @@ export class IndexBuilder {
         if (state !== undefined) return state;
       }
     } catch (error) {
-      if (isThreadEndedByRequest(error)) {
+      if (didRequestKillWorkerThread(error)) {
         const named = batch.documents.filter(({ id }) => id === error.lastSign);
-        const newlyBlamed = named.map((one) => [one.id, parseDocumentRevision(one)] as const);
+        const newlyBlamed = named.map((one) => [one.id, revisionOfDocumentToIndex(one)] as const);
         this.#blamed.set(name, new Map([...(blamed ?? []), ...newlyBlamed]));
       }
       throw error;
@@ -183,7 +183,7 @@ export class IndexBuilder {
     if (!this.#thread.isRunning) await this.#thread.begin();
     const request = { kind: 'open', database: indexedReplicaIdentityOf(database), definition } as const;
     return this.#thread.request<IndexBuildState>(database, request).catch((error: unknown) => {
-      if (!isThreadEndedByRequest(error)) throw error;
+      if (!didRequestKillWorkerThread(error)) throw error;
       throw failure(
         'compilation_error',
         'The function does not come to an end, or takes too much memory, before it sees a document.',
@@ -205,8 +205,8 @@ function nameOf(database: Database, definition: IndexDefinition): string {
 }
 
 /** Documents that have another revision now, or none. */
-function changedSince(database: Database, documents: readonly MappedDocumentRevision[]): readonly string[] {
-  const isChanged = ({ id, revision }: MappedDocumentRevision) => {
+function changedSince(database: Database, documents: readonly MapFunctionFailedRevision[]): readonly string[] {
+  const isChanged = ({ id, revision }: MapFunctionFailedRevision) => {
     const outcome = database.read(id);
     return outcome.kind !== 'found' || outcome.document.revision !== revision;
   };

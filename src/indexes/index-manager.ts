@@ -15,15 +15,15 @@ import { failure } from '../errors/errors.ts';
 import { defaultSandboxLimits, type SandboxLimits } from '../functions/sandbox.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { isThreadEndedByRequest } from '../runtime/thread.ts';
+import { didRequestKillWorkerThread } from '../runtime/thread.ts';
 import type {
   IndexDefinition,
   IndexerTask,
+  IndexOpenOptions,
   IndexService,
   IndexSnapshot,
   IndexStats,
   IndexUpdateMode,
-  OpenIndexOptions,
   ReducedViewRow,
   ReduceFunctionSource,
 } from '../services/indexes.ts';
@@ -153,7 +153,7 @@ export class IndexManager implements IndexService {
     database: Database,
     definition: IndexDefinition,
     update: IndexUpdateMode,
-    { requester, design = [], reduce }: OpenIndexOptions = {},
+    { requester, design = [], reduce }: IndexOpenOptions = {},
   ): Promise<IndexSnapshot> {
     this.#thread.requesters.set(database, requester);
     if (design.length < 2 || update === 'false') return this.#openOne(database, definition, update, reduce);
@@ -226,6 +226,6 @@ export class IndexManager implements IndexService {
 }
 
 function tooSlowReduce(error: unknown): never {
-  if (!isThreadEndedByRequest(error)) throw error;
+  if (!didRequestKillWorkerThread(error)) throw error;
   throw failure('function_failed', 'The reduce function does not come to an end, or takes too much memory.');
 }

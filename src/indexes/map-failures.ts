@@ -10,10 +10,10 @@ export interface MapFunctionFailures {
   readonly failures: number;
   readonly lastFailure: { readonly id: string; readonly reason: string } | undefined;
   /** Documents for which the function took too long or too much memory. */
-  readonly overLimit: readonly MappedDocumentRevision[];
+  readonly overLimit: readonly MapFunctionFailedRevision[];
 }
 
-export interface MappedDocumentRevision {
+export interface MapFunctionFailedRevision {
   readonly id: string;
   readonly revision: string;
 }

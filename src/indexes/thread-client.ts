@@ -7,7 +7,7 @@ import type { Database } from '../database/database.ts';
 import { failure, isErrorCode } from '../errors/errors.ts';
 import type { SandboxLimits } from '../functions/sandbox.ts';
 import { FairThreadQueue } from '../runtime/fair-thread-queue.ts';
-import { isThreadEndedByRequest, ThreadEnded, WorkerThread } from '../runtime/thread.ts';
+import { didRequestKillWorkerThread, ThreadEndedError, WorkerThread } from '../runtime/thread.ts';
 import type { ReduceFunctionSource } from '../services/indexes.ts';
 import {
   type IndexedReplicaIdentity,
@@ -54,7 +54,7 @@ export class IndexThreadClient {
   /** Starts the thread. If its start fails, it would fail again, so the error is final. */
   async begin(): Promise<void> {
     await this.request(undefined, { kind: 'begin' }).catch((error: unknown) => {
-      throw isThreadEndedByRequest(error) ? toClientError(error) : error;
+      throw didRequestKillWorkerThread(error) ? toClientError(error) : error;
     });
   }
 
@@ -71,9 +71,9 @@ export class IndexThreadClient {
       return await this.#queue.run(database?.name ?? '', ask, options);
     } catch (error) {
       const isClosed = (error as IndexThreadError).isClosed === true;
-      if (isClosed || error instanceof ThreadEnded) this.#onReset();
-      if (isClosed) throw new ThreadEnded(false, {});
-      throw error instanceof ThreadEnded ? error : toClientError(error);
+      if (isClosed || error instanceof ThreadEndedError) this.#onReset();
+      if (isClosed) throw new ThreadEndedError(false, {});
+      throw error instanceof ThreadEndedError ? error : toClientError(error);
     }
   }
 
@@ -83,7 +83,8 @@ export class IndexThreadClient {
       try {
         return await ask();
       } catch (error) {
-        if (!(error instanceof ThreadEnded) || this.#isClosed || attempt === attemptsMax) throw toClientError(error);
+        if (!(error instanceof ThreadEndedError) || this.#isClosed || attempt === attemptsMax)
+          throw toClientError(error);
       }
     }
   }
@@ -130,7 +131,7 @@ function runsUserCode(request: IndexThreadRequest): boolean {
 }
 
 function toClientError(error: unknown): unknown {
-  if (error instanceof ThreadEnded) {
+  if (error instanceof ThreadEndedError) {
     const why = error.cause instanceof Error ? error.cause.message : 'a function took too long';
     return failure('service_unavailable', `The index could not be read: ${why}. Ask again.`);
   }

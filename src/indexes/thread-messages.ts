@@ -12,7 +12,7 @@ import type { MapFunctionFailures } from './map-failures.ts';
 export const indexTimeSliceMs = 150;
 
 /** Tells the main thread that the thread is alive, and what it works on. */
-export type ReportIndexProgress = (progress: unknown) => void;
+export type IndexProgressCallback = (progress: unknown) => void;
 
 /** The replica of a database that an index follows. If the incarnation or the number changes, it is another database. */
 export interface IndexedReplicaIdentity {
@@ -35,7 +35,7 @@ export interface DocumentToIndex {
 }
 
 /** The revision of a document; empty when it was deleted. */
-export function parseDocumentRevision({ text }: DocumentToIndex): string {
+export function revisionOfDocumentToIndex({ text }: DocumentToIndex): string {
   return text === undefined ? '' : (JSON.parse(text) as { readonly _rev: string })._rev;
 }
 

@@ -22,18 +22,22 @@ import type {
 import type { ActiveTask, ReplicaOwnerReplacement } from '../services/node-services.ts';
 import type { ReplicationStrategy } from '../services/strategy.ts';
 import type { AntiEntropyScheduler } from './anti-entropy/anti-entropy-scheduler.ts';
-import { fetchCopiesFromOwners } from './anti-entropy/owner-copies.ts';
+import { fetchRepairCopiesFromOwners } from './anti-entropy/owner-copies.ts';
 import type { ReplicaBootstrapper } from './anti-entropy/replica-bootstrapper.ts';
 import { findOwnerReplacementBlocker } from './core/owner-replacement.ts';
 import { applyQuorumOverrides } from './core/presets.ts';
 import type { HintStore } from './hints/hint-store.ts';
-import { type ReplicaSet, ReplicaSetRegistry, type ReplicaSetRegistryOptions } from './owners/replica-sets.ts';
+import {
+  type LeaderlessReplicaSet,
+  LeaderlessReplicaSetRegistry,
+  type LeaderlessReplicaSetRegistryOptions,
+} from './owners/replica-sets.ts';
 import {
   antiEntropyToActiveTask,
-  bootstrapToActiveTask,
   collectReplicaReadiness,
   listReplicaStatuses,
-  reportedPhiMax,
+  replicaBootstrapToActiveTask,
+  reportedFailureDetectorPhiMax,
 } from './owners/replica-status.ts';
 import { purgeOnAllReplicas } from './purge.ts';
 import { runQuorumRead } from './quorums/quorum-reads.ts';
@@ -43,32 +47,32 @@ import { createQuorumReadPorts, createQuorumWritePorts, type QuorumRoundComponen
 import type { QuorumWritePorts } from './quorums/write-round.ts';
 
 /** The parts that exist once everything is open. */
-export interface LeaderlessComponents extends QuorumRoundComponents {
+export interface LeaderlessStrategyComponents extends QuorumRoundComponents {
   readonly hints: HintStore;
   readonly transport: PeerRequester;
   readonly antiEntropy: AntiEntropyScheduler;
   readonly bootstrapper: ReplicaBootstrapper;
 }
 
-export interface LeaderlessStrategyOptions extends ReplicaSetRegistryOptions {
+export interface LeaderlessStrategyOptions extends LeaderlessReplicaSetRegistryOptions {
   /** Changes settings on all nodes. */
   readonly changeSettings: QuorumWritePathContext['changeSettings'];
 }
 
 export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrategy {
-  readonly sets: ReplicaSetRegistry;
+  readonly sets: LeaderlessReplicaSetRegistry;
   readonly #options: LeaderlessStrategyOptions;
   #readRepairs = 0;
-  #parts: LeaderlessComponents | undefined;
+  #parts: LeaderlessStrategyComponents | undefined;
   #readPorts: QuorumReadPorts | undefined;
   #writePorts: QuorumWritePorts | undefined;
 
   constructor(options: LeaderlessStrategyOptions) {
     this.#options = options;
-    this.sets = new ReplicaSetRegistry(options);
+    this.sets = new LeaderlessReplicaSetRegistry(options);
   }
 
-  begin(parts: LeaderlessComponents): void {
+  begin(parts: LeaderlessStrategyComponents): void {
     this.#parts = parts;
     this.#writePorts = createQuorumWritePorts(parts, this.sets);
     const onRepair = () => {
@@ -127,7 +131,7 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
 
   readonly copies: RepairCopyFetcher = async ({ name }, damaged) => {
     const ids = damaged.map(({ id }) => id);
-    return fetchCopiesFromOwners(this.#requireOpen(this.#parts), this.#setOf(name), ids);
+    return fetchRepairCopiesFromOwners(this.#requireOpen(this.#parts), this.#setOf(name), ids);
   };
 
   fetchMissing({ name }: Database, missing: ReadonlyMap<string, readonly string[]>): Promise<void> {
@@ -177,7 +181,7 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
     throw failure('service_unavailable', reason);
   }
 
-  #requestReadiness(set: ReplicaSet, nodes: readonly string[]): ReturnType<typeof collectReplicaReadiness> {
+  #requestReadiness(set: LeaderlessReplicaSet, nodes: readonly string[]): ReturnType<typeof collectReplicaReadiness> {
     return collectReplicaReadiness(set, nodes, { ...this.#requireOpen(this.#parts), members: this.sets.members() });
   }
 
@@ -202,7 +206,7 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
     const at = { node: this.sets.self, nowMs: clock.now() };
     const bootstrapTasks = this.sets.bootstrapping().flatMap((set) => {
       const progress = bootstrapper.progress(set);
-      return progress === undefined ? [] : [bootstrapToActiveTask(set.database.name, progress, at)];
+      return progress === undefined ? [] : [replicaBootstrapToActiveTask(set.database.name, progress, at)];
     });
     return [...bootstrapTasks, ...antiEntropy.activeRounds().map((round) => antiEntropyToActiveTask(round, at))];
   }
@@ -214,11 +218,11 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
       hints: { ...hints.counters() },
       rounds: antiEntropy.counts(),
       readRepairs: this.#readRepairs,
-      phi: new Map(liveness.health().map(({ peer, phi }) => [peer, Math.min(phi, reportedPhiMax)])),
+      phi: new Map(liveness.health().map(({ peer, phi }) => [peer, Math.min(phi, reportedFailureDetectorPhiMax)])),
     };
   }
 
-  async #purge(set: ReplicaSet, request: ReadonlyMap<string, readonly string[]>): Promise<PurgeOutcome> {
+  async #purge(set: LeaderlessReplicaSet, request: ReadonlyMap<string, readonly string[]>): Promise<PurgeOutcome> {
     const { liveness, transport } = this.#requireOpen(this.#parts);
     const purgeLocally = () =>
       set.database.submit((batch) => applyPurgeRequest(batch, request, set.database.batchContext));
@@ -234,7 +238,7 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
     });
   }
 
-  #setOf(database: string): ReplicaSet {
+  #setOf(database: string): LeaderlessReplicaSet {
     const set = this.sets.of(database);
     if (set === undefined) throw databaseNotFoundError();
     return set;

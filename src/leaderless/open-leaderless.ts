@@ -6,7 +6,7 @@
 
 import type { Databases } from '../database/databases.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
-import { peerMessages } from '../peers/messages.ts';
+import { peerMessageRegistry } from '../peers/messages.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { LifecycleComponent } from '../runtime/lifecycle.ts';
 import type { Logger } from '../runtime/logger.ts';
@@ -22,11 +22,11 @@ import type { FailureDetectorOptions } from './core/failure-detector.ts';
 import { defaultHintedHandoffLimits, HintDeliveryScheduler, type HintedHandoffLimits } from './core/hint-scheduler.ts';
 import { createFullTokenBucket, type TokenBucketRate } from './core/token-bucket.ts';
 import { openHintStore } from './hints/hint-store.ts';
-import { createHint, HintedHandoff } from './hints/hinted-handoff.ts';
-import type { LeaderlessComponents, LeaderlessStrategy } from './leaderless-strategy.ts';
+import { createHandoffHint, HintedHandoff } from './hints/hinted-handoff.ts';
+import type { LeaderlessStrategy, LeaderlessStrategyComponents } from './leaderless-strategy.ts';
 import { AttachmentSender } from './messages/attachment-transfer.ts';
 import { restrictTransportToMembers } from './messages/members-only.ts';
-import { waitForNewDatabases } from './messages/new-databases.ts';
+import { waitForCatalogToCatchUp } from './messages/new-databases.ts';
 import { RemoteRevisionApplier } from './messages/remote-revision-applier.ts';
 import { ReplicaRequestRouter } from './messages/replica-request-router.ts';
 import { ReplicaRpcClient } from './messages/replica-rpc-client.ts';
@@ -34,7 +34,7 @@ import { ReplicaRpcServer } from './messages/replica-rpc-server.ts';
 import type { ReceivedReplicaInsert } from './messages/revision-codec.ts';
 import { ReplicaRevisionSender } from './messages/revision-sender.ts';
 import { PeerLivenessMonitor } from './owners/liveness-monitor.ts';
-import type { ReplicaSetRegistry } from './owners/replica-sets.ts';
+import type { LeaderlessReplicaSetRegistry } from './owners/replica-sets.ts';
 import { reportLocalReplicaReadiness } from './owners/replica-status.ts';
 
 export interface LeaderlessNodeSettings {
@@ -80,7 +80,7 @@ export interface OpenLeaderlessOptions {
   readonly log: Logger;
   readonly onDefect: (error: unknown) => void;
   /** Absent where no log creates databases. */
-  readonly cluster?: Parameters<typeof waitForNewDatabases>[0];
+  readonly cluster?: Parameters<typeof waitForCatalogToCatchUp>[0];
   /** See ReplicaBootstrapperOptions. */
   readonly isReplaying: () => boolean;
   /** See AntiEntropySchedulerOptions. */
@@ -104,7 +104,7 @@ export async function openLeaderlessStrategy(
     databaseOf: (identity) => sets.databaseOf(identity),
     mayRead: (identity, node) => sets.mayRead(identity, node),
     isOwner: (identity, node) => sets.isOwner(identity, node),
-    waitForNewDatabases: async () => options.cluster && waitForNewDatabases(options.cluster, options.clock),
+    waitForNewDatabases: async () => options.cluster && waitForCatalogToCatchUp(options.cluster, options.clock),
     storeFallbackHints: (arrivals) => storeFallbackHints(arrivals, sets, handoff),
   });
   const router = new ReplicaRequestRouter({
@@ -116,7 +116,7 @@ export async function openLeaderlessStrategy(
   });
   strategy.begin(parts);
   router.listen(options.inbox);
-  options.inbox.handleNotice(peerMessages.replicaHeartbeat, (from) => liveness.recordHeartbeat(from));
+  options.inbox.handleNotice(peerMessageRegistry.replicaHeartbeat, (from) => liveness.recordHeartbeat(from));
   return {
     start() {
       for (const part of [liveness, handoff, antiEntropy, bootstrapper]) part.start();
@@ -133,7 +133,7 @@ export async function openLeaderlessStrategy(
   };
 }
 
-interface OpenComponents extends LeaderlessComponents {
+interface OpenComponents extends LeaderlessStrategyComponents {
   readonly attachments: AttachmentSender;
 }
 
@@ -213,13 +213,13 @@ async function openComponents({ sets }: LeaderlessStrategy, options: OpenLeaderl
 /** Stores hints for the owners of these revisions: a fallback node counts only once they are durable. */
 function storeFallbackHints(
   arrivals: readonly ReceivedReplicaInsert[],
-  sets: ReplicaSetRegistry,
+  sets: LeaderlessReplicaSetRegistry,
   handoff: HintedHandoff,
 ): Promise<'stored' | 'refused'> {
   const hints = arrivals.flatMap(({ identity, owner, revision }) => {
     const set = sets.byIdentity(identity);
     if (set === undefined || owner === undefined || owner === sets.self) return [];
-    return [createHint(owner, set, revision.id, revision.revision)];
+    return [createHandoffHint(owner, set, revision.id, revision.revision)];
   });
   return handoff.storeHints(hints);
 }

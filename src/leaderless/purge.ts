@@ -6,8 +6,8 @@
 import type { PurgeOutcome } from '../database/model.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import { failure } from '../errors/errors.ts';
-import { type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
-import { replicaControlMessage } from './messages/control-messages.ts';
+import { type PeerRequester, trySendPeerRequest } from '../peers/typed-requests.ts';
+import { replicaControlPeerRequest } from './messages/control-messages.ts';
 import type { PeerLivenessMonitor } from './owners/liveness-monitor.ts';
 
 export interface ReplicaPurgeOptions {
@@ -54,7 +54,7 @@ async function purgeOn(
   { identity, request, transport }: ReplicaPurgeOptions,
 ): Promise<PurgeOutcome | undefined> {
   const message = { op: 'purge', identity, request: [...request] } as const;
-  const response = await tryRequestPeer(transport, node, replicaControlMessage, message);
+  const response = await trySendPeerRequest(transport, node, replicaControlPeerRequest, message);
   return response?.kind === 'purged' ? new Map(response.purged) : undefined;
 }
 

@@ -5,7 +5,7 @@
 
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { GroupLogPosition, LeaderLocation, LeadershipServices } from '../services/node-services.ts';
+import type { LeaderLocation, LeadershipServices, RaftGroupLogPosition } from '../services/node-services.ts';
 import { leaderEpochAtIndex } from './group/raft/leader-epochs.ts';
 import { asLogIndex } from './group/raft/log-entry.ts';
 import type { RaftGroup } from './group/raft-group.ts';
@@ -73,11 +73,11 @@ export class RaftLeaderTracker implements LeadershipServices {
     return this.#group.stalenessMs();
   }
 
-  visiblePosition(): GroupLogPosition {
+  visiblePosition(): RaftGroupLogPosition {
     return this.#group.statusSummary().visible;
   }
 
-  async waitForPosition({ index, term }: GroupLogPosition, timeoutMs: number): Promise<void> {
+  async waitForPosition({ index, term }: RaftGroupLogPosition, timeoutMs: number): Promise<void> {
     await this.#group.appliedThrough(index, timeoutMs);
     const epoch = leaderEpochAtIndex(this.#group.status().epochs, asLogIndex(index));
     if ((epoch?.term ?? 0) !== term)

@@ -3,7 +3,7 @@
 import { majoritySizeOf } from '../replication/quorum.ts';
 import type { RaftGroupStatus } from '../services/node-services.ts';
 import type { RaftMemberStatus, RaftNodeStatus } from './group/raft-group.ts';
-import { formatRemovedNodeMessage } from './group/removal.ts';
+import { formatNodeWasRemovedText } from './group/removal.ts';
 
 export function toPublicClusterStatus(status: RaftNodeStatus): RaftGroupStatus {
   const { applied, awaitsAdmission, commit, epochs, id, leader, members, removal, role, split, term } = status;
@@ -20,7 +20,7 @@ export function toPublicClusterStatus(status: RaftNodeStatus): RaftGroupStatus {
     leftBehind: namesLeftBehind(status),
     split,
     kind: removal ? undefined : members.find((member) => member.id === id)?.kind,
-    removal: removal && { ...removal, advice: formatRemovedNodeMessage(id, removal) },
+    removal: removal && { ...removal, advice: formatNodeWasRemovedText(id, removal) },
     hasQuorum: hasQuorum(status),
     quorum: quorumOf(members),
     epochs,

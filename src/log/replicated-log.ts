@@ -13,17 +13,17 @@
 import type { Databases } from '../database/databases.ts';
 import { failure } from '../errors/errors.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
-import { peerMessages } from '../peers/messages.ts';
+import { peerMessageRegistry } from '../peers/messages.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { RaftGroupDatabases } from './catalog/group-databases.ts';
 import { DamagedReplicaRefetcher, type DamagedReplicaRefetcherContext } from './damaged-replica-refetcher.ts';
 import { clusterRaftGroupNumber, regionRaftGroupNumber } from './group/group-numbers.ts';
 import type { RaftGroupRouter } from './group/group-router.ts';
 import { openRaftGroup, type RaftGroup, type RaftGroupOptions } from './group/raft-group.ts';
-import { formatRemovedNodeMessage } from './group/removal.ts';
+import { formatNodeWasRemovedText } from './group/removal.ts';
 import { raftGroupDefaults } from './group/settings.ts';
 import type { RaftLeaderTrackerContext } from './leader-tracker.ts';
-import { clusterSnapshotMessage, regionSnapshotMessage } from './state-transfer/snapshot-codec.ts';
+import { clusterSnapshotPeerRequest, regionSnapshotPeerRequest } from './state-transfer/snapshot-codec.ts';
 import { SnapshotFetcher, type SnapshotFetcherContext } from './state-transfer/snapshot-fetcher.ts';
 import { SnapshotServer, snapshotServerDefaults } from './state-transfer/snapshot-server.ts';
 import { RaftCommandProposer } from './writes/command-proposer.ts';
@@ -32,14 +32,14 @@ import { DocumentEditForwarder, type DocumentEditForwarderContext } from './writ
 const logs = {
   cluster: {
     number: clusterRaftGroupNumber,
-    snapshots: clusterSnapshotMessage,
-    edits: peerMessages.clusterEdits,
+    snapshots: clusterSnapshotPeerRequest,
+    edits: peerMessageRegistry.clusterEdits,
     whileClosed: 'The node is starting.',
   },
   region: {
     number: regionRaftGroupNumber,
-    snapshots: regionSnapshotMessage,
-    edits: peerMessages.regionEdits,
+    snapshots: regionSnapshotPeerRequest,
+    edits: peerMessageRegistry.regionEdits,
     whileClosed: 'This node is entering its region; try again.',
   },
 };
@@ -113,7 +113,7 @@ export class ReplicatedLog {
   /** Why the group has removed this node, and what to do; undefined while it is a member. */
   removal(): string | undefined {
     const { removal } = this.group.statusSummary();
-    return removal && formatRemovedNodeMessage(this.group.status().id, removal);
+    return removal && formatNodeWasRemovedText(this.group.status().id, removal);
   }
 
   /** See {@link DocumentEditForwarder.forward}. */

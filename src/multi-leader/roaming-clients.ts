@@ -21,7 +21,7 @@ import { type LocalDocument, putLocalDocumentIfNewer } from '../database/local-d
 import type { PeerInbox } from '../peers/inbox.ts';
 import { type DecodedValueOf, json } from '../peers/json-shapes.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import { declarePeerRequest, tryRequestPeer } from '../peers/typed-requests.ts';
+import { declarePeerRequest, trySendPeerRequest } from '../peers/typed-requests.ts';
 import { revisionsMissingInReplica } from '../replicator/local-endpoint.ts';
 import type { RevisionsByDocumentId } from '../replicator/replication-endpoint.ts';
 import type { RoamingClientService } from '../services/node-services.ts';
@@ -41,7 +41,7 @@ const messageShape = json.object({
   caughtUp: json.string.optional(),
 });
 
-const checkpointMessage = declarePeerRequest('checkpoint', {
+const checkpointPeerRequest = declarePeerRequest('checkpoint', {
   request: messageShape,
   response: messageShape,
   // Longer than any healthy node of a region needs, and short enough for a client that waits.
@@ -61,7 +61,7 @@ export class RoamingClientSync implements RoamingClientService {
 
   constructor(options: RoamingClientSyncOptions) {
     this.#options = options;
-    options.inbox.handleRequest(checkpointMessage, (_, message) => this.#serve(message));
+    options.inbox.handleRequest(checkpointPeerRequest, (_, message) => this.#serve(message));
   }
 
   async fetchMissing(database: Database, wanted: RevisionsByDocumentId): Promise<void> {
@@ -118,7 +118,7 @@ export class RoamingClientSync implements RoamingClientService {
 
   /** Undefined when the peer does not answer in time. */
   #request(peer: string, message: Message): Promise<Message | undefined> {
-    return tryRequestPeer(this.#options.transport, peer, checkpointMessage, message);
+    return trySendPeerRequest(this.#options.transport, peer, checkpointPeerRequest, message);
   }
 
   /** Undefined for a database whose local documents a log replicates. */

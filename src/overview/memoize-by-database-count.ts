@@ -9,7 +9,7 @@ const cacheMsPerDatabase = 0.5;
  * The more databases there are, the longer a value is kept, so open consoles take a small share of the node's time. A
  * node with few databases computes the value each time.
  */
-export function memoizeByDatabaseCount<Value>(
+export function memoizeWithTtlByDatabaseCount<Value>(
   { clock, databases }: { readonly clock: Clock; readonly databases: { names(): readonly string[] } },
   compute: () => Value,
 ): () => Value {

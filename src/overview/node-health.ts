@@ -8,14 +8,14 @@ import type { Clock } from '../runtime/ports.ts';
 import { awaitWithTimeout } from '../runtime/timeouts.ts';
 import type { NodeServices } from '../services/node-services.ts';
 import type {
-  CountedAckRequirement,
+  AckRequirementWithDatabaseCount,
   DatabaseCountAndNames,
   DatabasesWithSameOwners,
   NodeHealth,
   WriteAckRequirement,
 } from './core/overview.ts';
 import { listedDatabaseNamesMax } from './core/replica-shortfalls.ts';
-import { memoizeByDatabaseCount } from './memoize-by-database-count.ts';
+import { memoizeWithTtlByDatabaseCount } from './memoize-by-database-count.ts';
 
 const diskMsMax = 100;
 const noDatabases: DatabaseCountAndNames = { databases: 0, names: [] };
@@ -29,7 +29,7 @@ interface NodeHealthContext {
 export function createNodeHealthReader({ clock, services, transport }: NodeHealthContext): () => Promise<NodeHealth> {
   const { leaderless, node, replications } = services;
   let unfinishedRestores: ReadonlySet<string> = new Set();
-  const counted = memoizeByDatabaseCount({ clock, databases: services.databases }, () => ({
+  const counted = memoizeWithTtlByDatabaseCount({ clock, databases: services.databases }, () => ({
     ...countDatabases(services),
     ...copiesOf(services),
     ...incompleteIn(services, unfinishedRestores),
@@ -87,7 +87,7 @@ function countDatabases(
 ): Pick<NodeHealth, 'changes' | 'databases' | 'needs' | 'open_conflicts'> {
   const { databases } = services;
   const counts: Partial<Record<ReplicationStrategyName, number>> = {};
-  const needs = new Map<string, CountedAckRequirement>();
+  const needs = new Map<string, AckRequirementWithDatabaseCount>();
   let conflicts = 0;
   let changes = 0;
   for (const name of databases.names()) {

@@ -7,10 +7,10 @@
 
 import type { PeerInbox } from '../peers/inbox.ts';
 import { json } from '../peers/json-shapes.ts';
-import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
+import { declarePeerRequest, type PeerRequester, trySendPeerRequest } from '../peers/typed-requests.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { awaitWithTimeout } from '../runtime/timeouts.ts';
-import type { NodeReportOptions } from '../services/monitoring.ts';
+import type { NodeStatusReportOptions } from '../services/monitoring.ts';
 import type { NodeServices } from '../services/node-services.ts';
 import type { ClusterEvent } from './core/events.ts';
 import type { ClusterOverview, ClusterOverviewNode, NodeHealth, NodeStatusReport } from './core/overview.ts';
@@ -18,8 +18,8 @@ import type { ClusterOverview, ClusterOverviewNode, NodeHealth, NodeStatusReport
 const waitMs = 300;
 const reportAgeMsMax = 2_500;
 
-const reportMessage = declarePeerRequest('report', {
-  request: json.objectOf<NodeReportOptions>({ limit: json.number.optional(), events: json.number.optional() }),
+const reportPeerRequest = declarePeerRequest('report', {
+  request: json.objectOf<NodeStatusReportOptions>({ limit: json.number.optional(), events: json.number.optional() }),
   // Clients get these parts as they came. An odd value must not hide a node from its operator.
   response: json.objectOf<NodeStatusReport>({
     cluster: json.partOf<NodeStatusReport['cluster']>({}),
@@ -34,12 +34,12 @@ interface OverviewCollectorContext extends Pick<NodeServices, 'node' | 'region'>
   readonly inbox: PeerInbox;
   readonly transport: PeerRequester;
   readonly clock: Clock;
-  readonly own: (options: NodeReportOptions) => Promise<NodeStatusReport>;
+  readonly own: (options: NodeStatusReportOptions) => Promise<NodeStatusReport>;
 }
 
 interface ReportOutcome {
   readonly report: NodeStatusReport | undefined;
-  readonly limit: NodeReportOptions['limit'];
+  readonly limit: NodeStatusReportOptions['limit'];
   readonly endedAt: number;
 }
 
@@ -49,10 +49,10 @@ export class ClusterOverviewCollector {
 
   constructor(context: OverviewCollectorContext) {
     this.#context = context;
-    context.inbox.handleRequest(reportMessage, (_, options) => context.own(options));
+    context.inbox.handleRequest(reportPeerRequest, (_, options) => context.own(options));
   }
 
-  readonly overview = async (options: NodeReportOptions): Promise<ClusterOverview> => {
+  readonly overview = async (options: NodeStatusReportOptions): Promise<ClusterOverview> => {
     const { clock, node, own } = this.#context;
     const report = await own(options);
     const { nodes: members, split } = report.cluster;
@@ -69,9 +69,9 @@ export class ClusterOverviewCollector {
     };
   };
 
-  async #peerEntry(name: string, url: string | null, options: NodeReportOptions): Promise<ClusterOverviewNode> {
+  async #peerEntry(name: string, url: string | null, options: NodeStatusReportOptions): Promise<ClusterOverviewNode> {
     const { clock, node, region, transport } = this.#context;
-    const pending = tryRequestPeer(transport, name, reportMessage, options).then((report) => {
+    const pending = trySendPeerRequest(transport, name, reportPeerRequest, options).then((report) => {
       const outcome = { report, limit: options.limit, endedAt: clock.monotonic() };
       this.#last.set(name, outcome);
       return outcome;
@@ -91,7 +91,7 @@ export class ClusterOverviewCollector {
   }
 
   /** A report with more ack policies will do, so `tercet status` does not take the last one away from a console. */
-  #recent(name: string, { limit = Infinity }: NodeReportOptions): ReportOutcome | undefined {
+  #recent(name: string, { limit = Infinity }: NodeStatusReportOptions): ReportOutcome | undefined {
     const last = this.#last.get(name);
     if (last === undefined || (last.limit ?? Infinity) < limit) return undefined;
     return this.#context.clock.monotonic() - last.endedAt < reportAgeMsMax ? last : undefined;

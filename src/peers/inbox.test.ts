@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { PeerInbox } from './inbox.ts';
-import { type PeerMessageSpec, peerMessages } from './messages.ts';
+import { type PeerMessageSpec, peerMessageRegistry } from './messages.ts';
 import { PeerRefusal } from './peer-acceptor.ts';
 
 function inboxWithout(left?: PeerMessageSpec): PeerInbox {
   const inbox = new PeerInbox('n1');
-  for (const message of Object.values(peerMessages).filter((one) => one !== left)) {
+  for (const message of Object.values(peerMessageRegistry).filter((one) => one !== left)) {
     if (message.form === 'notice') inbox.handleNotice(message, () => {});
     else inbox.handleRequest(message, () => Uint8Array.of(message.kind));
   }
@@ -25,17 +25,20 @@ it('refuses an unknown kind in the words that nodes of 0.3.0 look for', () => {
 });
 
 it('does not start while a kind has no handler', () => {
-  for (const [name, message] of Object.entries(peerMessages)) expect(() => inboxWithout(message).start()).toThrow(name);
+  for (const [name, message] of Object.entries(peerMessageRegistry))
+    expect(() => inboxWithout(message).start()).toThrow(name);
 });
 
 it('refuses a second handler', () => {
-  expect(() => inboxWithout().handleRequest(peerMessages.feedProgress, () => undefined)).toThrow('only one handler');
-  expect(() => inboxWithout().handleNotice(peerMessages.raftMessage, () => {})).toThrow('only one handler');
+  expect(() => inboxWithout().handleRequest(peerMessageRegistry.feedProgress, () => undefined)).toThrow(
+    'only one handler',
+  );
+  expect(() => inboxWithout().handleNotice(peerMessageRegistry.raftMessage, () => {})).toThrow('only one handler');
 });
 
 it('names for each kind a file that handles it', () => {
-  for (const [name, { by }] of Object.entries(peerMessages))
+  for (const [name, { by }] of Object.entries(peerMessageRegistry))
     expect(readFileSync(new URL(`../${by}`, import.meta.url), 'utf8')).toMatch(
-      new RegExp(`[mM]essages\\.${name}|${name}Message`),
+      new RegExp(`[mM]essages\\.${name}|${name}PeerRequest`),
     );
 });

@@ -1,9 +1,9 @@
 /** Dispatches each message that the peer transport receives to the subsystem that has registered for its kind. */
 
 import { assert } from '../errors/errors.ts';
-import { type PeerMessageSpec, peerMessages } from './messages.ts';
+import { type PeerMessageSpec, peerMessageRegistry } from './messages.ts';
 import { type PeerMessageHandler, PeerRefusal, type PeerRequestHandler } from './peer-acceptor.ts';
-import { servePeerRequest, type TypedPeerRequest } from './typed-requests.ts';
+import { type PeerRequestDeclaration, servePeerRequest } from './typed-requests.ts';
 
 export type PeerRequestSpec = PeerMessageSpec & { readonly form: 'request' };
 
@@ -29,12 +29,12 @@ export class PeerInbox {
 
   /** The handler of a declared message gets a checked value. That of a row in messages.ts gets the bytes. */
   handleRequest<Request, Response>(
-    message: TypedPeerRequest<Request, Response>,
+    message: PeerRequestDeclaration<Request, Response>,
     handler: NoInfer<PeerInboxRequestHandler<Request, Response>>,
   ): void;
   handleRequest(message: PeerRequestSpec, handler: PeerInboxRequestHandler): void;
   handleRequest(
-    message: PeerRequestSpec | TypedPeerRequest<Uint8Array, Uint8Array>,
+    message: PeerRequestSpec | PeerRequestDeclaration<Uint8Array, Uint8Array>,
     handler: PeerInboxRequestHandler,
   ): void {
     const { kind } = message;
@@ -62,7 +62,7 @@ export class PeerInbox {
 
   /** Keeps a node from starting that would leave a kind of message unanswered. */
   start(): void {
-    for (const [name, { by, form, kind }] of Object.entries(peerMessages))
+    for (const [name, { by, form, kind }] of Object.entries(peerMessageRegistry))
       assert(this.#handlers[form].has(kind), `${by} registers a handler for the message ${name}`);
   }
 

@@ -3,7 +3,7 @@
  * Senders look up their kind here, and PeerInbox checks at the start that each kind has a handler.
  *
  * To add one, give it a row here, declare its shapes beside its users (typed-requests.ts), and register its handler with the node's
- * inbox (inbox.ts). A binary message needs no declaration: it is sent with `peerMessages.NAME.kind`, and its codec checks it.
+ * inbox (inbox.ts). A binary message needs no declaration: it is sent with `peerMessageRegistry.NAME.kind`, and its codec checks it.
  *
  * Releases work together during an upgrade, so a number keeps its meaning for ever. 32 and 34 are retired, and numbers from 240 on
  * belong to the transport (peer-frames.ts). A node drops a notice that it does not know, and refuses such a request.
@@ -19,7 +19,7 @@ export interface PeerMessageSpec {
   readonly by: string;
 }
 
-export const peerMessages = {
+export const peerMessageRegistry = {
   /** A message between the Raft cores of the cluster's group: votes, entries, heartbeats. */
   raftMessage: { kind: 16, form: 'notice', body: 'binary', by: 'log/group/group-router.ts' },
   /** A request beside Raft: a greeting, a request to join, a change of members or of the leader. */
@@ -114,7 +114,7 @@ export const peerMessages = {
   regionLacks: { kind: 126, form: 'request', body: 'json', by: 'multi-leader/regions/missed-switches.ts' },
 } as const satisfies Record<string, PeerMessageSpec>;
 
-type Rows = typeof peerMessages;
+type Rows = typeof peerMessageRegistry;
 export type TypedPeerRequestName = {
   [Name in keyof Rows]: Rows[Name]['body'] extends 'binary' ? never : Name;
 }[keyof Rows];

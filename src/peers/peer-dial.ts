@@ -10,12 +10,12 @@ import { defaultTlsConnectOptions, type TlsConnectOptionsSource } from '../runti
 import { explainTlsError } from '../runtime/tls-errors.ts';
 import {
   explainPeerAuthFailure,
-  handshakeRequestTarget,
   handshakeResponseToSign,
   offersRetiredPeerProtocol,
   type PeerAuthenticator,
   type PeerHandshakeParameters,
   peerAuthHeaderName,
+  peerHandshakeRequestUrlPath,
   peerJustStartedErrorCode,
 } from './peer-handshake.ts';
 import {
@@ -62,7 +62,7 @@ function offer(
   onOutcome: (outcome: PeerDialOutcome) => void,
 ): () => void {
   const { url, handshake, prover, clock, connectMsMax, tlsOptions = defaultTlsConnectOptions } = options;
-  const target = handshakeRequestTarget(handshake);
+  const target = peerHandshakeRequestUrlPath(handshake);
   const proof = prover.prove({ method: 'GET', target });
   const request = (url.startsWith('https:') ? requestHttps : requestHttp)(`${url}${target}`, {
     agent: false,

@@ -17,9 +17,9 @@ import {
 import { packFramesIntoBuffers } from './peer-frames.ts';
 import {
   formatHandshakeAcceptance,
-  handshakeRequestTarget,
   handshakeResponseToSign,
   peerAuthHeaderName,
+  peerHandshakeRequestUrlPath,
 } from './peer-handshake.ts';
 
 afterEach(closePeerNodes);
@@ -37,7 +37,7 @@ async function knock(
   n1: PeerTestNode,
   { target, proof, upgrade }: Invited = {},
 ): Promise<{ socket: Socket; answer: string }> {
-  const path = target ?? handshakeRequestTarget({ from: 'n2', to: 'n1', ...run });
+  const path = target ?? peerHandshakeRequestUrlPath({ from: 'n2', to: 'n1', ...run });
   const lines = [
     `GET ${path} HTTP/1.1`,
     'Host: n1',
@@ -97,14 +97,14 @@ test('who is not meant, not known or of another version is refused with the reas
   expect(await reasonOf(n1, { upgrade: 'tercet-peer/9' })).toContain(
     '426 This node speaks tercet-peer/3, tercet-peer/2',
   );
-  expect(await reasonOf(n1, asN2(handshakeRequestTarget({ from: 'n2', to: 'n3', ...run })))).toContain(
+  expect(await reasonOf(n1, asN2(peerHandshakeRequestUrlPath({ from: 'n2', to: 'n3', ...run })))).toContain(
     '409 This is n1, not "n3"',
   );
-  expect(await reasonOf(n1, asN2(handshakeRequestTarget({ from: 'n3', to: 'n1', ...run })))).toContain(
+  expect(await reasonOf(n1, asN2(peerHandshakeRequestUrlPath({ from: 'n3', to: 'n1', ...run })))).toContain(
     '401 The proof is that',
   );
   expect(await reasonOf(n1, { target: '/calendar' })).toContain('404 Peers are met at /_peer');
-  const target = handshakeRequestTarget({ from: 'n4', to: 'n1', ...run });
+  const target = peerHandshakeRequestUrlPath({ from: 'n4', to: 'n1', ...run });
   const unknownPeer = { target, proof: createTestAuthenticator('n4').prove({ method: 'GET', target }) };
   expect(await reasonOf(n1, unknownPeer)).toContain('403 n1 does not know a peer n4');
 });
@@ -166,7 +166,7 @@ test.each([
 test('a node of 0.3.0 gets streams both ways, also at a new address', async () => {
   const n2 = await startReleased(['tercet-peer/2', 'tercet-peer/1', 'tercet-peer/pulse']);
   const n1 = await startPeerNode('n1', { peers: ['n2'] });
-  const target = handshakeRequestTarget({ from: 'n2', to: 'n1', at: n2.url, ...run });
+  const target = peerHandshakeRequestUrlPath({ from: 'n2', to: 'n1', at: n2.url, ...run });
   await retryUntilPassing(async () => {
     const { socket, answer } = await knock(n1, { target, upgrade: releasedOffer });
     socket.destroy();
@@ -188,7 +188,7 @@ test('an invitation that was overheard is of no use a second time', async () => 
   const n1 = await startPeerNode('n1', { peers: ['n2'] });
   const proof = createTestAuthenticator('n2').prove({
     method: 'GET',
-    target: handshakeRequestTarget({ from: 'n2', to: 'n1', ...run }),
+    target: peerHandshakeRequestUrlPath({ from: 'n2', to: 'n1', ...run }),
   });
   const { socket, answer } = await knock(n1, { proof });
   expect(answer).toContain('101');
@@ -230,7 +230,7 @@ const rows = [
 
 test.each(rows)('$name instead of frames closes that stream and nothing else', async ({ bytes }) => {
   const { n1, n2 } = await startLinkedPair({ n1: { peers: ['n3'] } });
-  const target = handshakeRequestTarget({ from: 'n3', to: 'n1', ...run });
+  const target = peerHandshakeRequestUrlPath({ from: 'n3', to: 'n1', ...run });
   const { socket } = await knock(n1, { target, proof: createTestAuthenticator('n3').prove({ method: 'GET', target }) });
   socket.write(bytes);
   await retryUntilPassing(() => expect(socket.destroyed).toBe(true));

@@ -63,7 +63,7 @@ export interface PeerHandshakeParameters {
   readonly at?: string | undefined;
 }
 
-export function handshakeRequestTarget({ at, from, to, cluster, process }: PeerHandshakeParameters): string {
+export function peerHandshakeRequestUrlPath({ at, from, to, cluster, process }: PeerHandshakeParameters): string {
   return `${peerPath}?${new URLSearchParams({ from, to, cluster, process, ...(at !== undefined && { at }) })}`;
 }
 

@@ -29,7 +29,7 @@ import {
 } from './peer-frames.ts';
 import type { PeerAuthenticator } from './peer-handshake.ts';
 import type { PeerTransportLimits } from './peer-limits.ts';
-import { type FrameDeliveryOrder, PeerStream, type QueuedPeerFrame } from './peer-stream.ts';
+import { type PeerFrameDeliveryOrder, PeerStream, type QueuedPeerFrame } from './peer-stream.ts';
 import { oldestPeerProtocol } from './peer-versions.ts';
 
 export type PeerLinkState =
@@ -181,7 +181,7 @@ export class PeerLink {
     );
   }
 
-  send(kind: number, body: PeerMessageBytes, order: FrameDeliveryOrder): PeerSendOutcome {
+  send(kind: number, body: PeerMessageBytes, order: PeerFrameDeliveryOrder): PeerSendOutcome {
     const outgoing = this.#offer({ kind, id: 0, body }, order);
     return typeof outgoing === 'string' ? outgoing : 'sent';
   }
@@ -218,7 +218,7 @@ export class PeerLink {
     });
   }
 
-  #offer(frame: OutgoingPeerFrame, order: FrameDeliveryOrder): QueuedPeerFrame | Exclude<PeerSendOutcome, 'sent'> {
+  #offer(frame: OutgoingPeerFrame, order: PeerFrameDeliveryOrder): QueuedPeerFrame | Exclude<PeerSendOutcome, 'sent'> {
     if (messageByteLength(frame.body) > this.#options.limits.frameBytesMax) return 'too_large';
     if (this.#stream === undefined || this.#state.kind !== 'up' || this.#isClosed) return 'link_down';
     return this.#stream.offer(frame, order) ?? 'queue_full';

@@ -55,7 +55,7 @@ export interface QueuedPeerFrame extends OutgoingPeerFrame {
 }
 
 /** `kept`: a frame does not arrive before any that was given to the stream earlier. */
-export type FrameDeliveryOrder = 'kept' | 'any';
+export type PeerFrameDeliveryOrder = 'kept' | 'any';
 
 export interface PeerStreamOptions {
   readonly socket: Socket;
@@ -128,7 +128,7 @@ export class PeerStream {
    * Queues a frame. Undefined: it does not fit, or the stream is ending. The body must not change afterwards.
    * @param order `any`: it may overtake long frames that were offered earlier
    */
-  offer(frame: OutgoingPeerFrame, order: FrameDeliveryOrder): QueuedPeerFrame | undefined {
+  offer(frame: OutgoingPeerFrame, order: PeerFrameDeliveryOrder): QueuedPeerFrame | undefined {
     const bytes = messageByteLength(frame.body);
     const waiting = this.#isForLong(bytes, order) ? this.#longBytes : this.#queuedBytes;
     const fits = waiting === 0 || waiting + costOf({ bytes }) <= this.#options.limits.queueBytesMax;
@@ -136,7 +136,7 @@ export class PeerStream {
   }
 
   /** As `offer`, without the limit: for responses, which are in memory anyway, and whose number is limited elsewhere. */
-  push({ kind, id, body }: OutgoingPeerFrame, order: FrameDeliveryOrder): QueuedPeerFrame | undefined {
+  push({ kind, id, body }: OutgoingPeerFrame, order: PeerFrameDeliveryOrder): QueuedPeerFrame | undefined {
     if (this.#closing !== 'no') return undefined;
     const bytes = messageByteLength(body);
     let outgoing: QueuedPeerFrame;
@@ -221,7 +221,7 @@ export class PeerStream {
     }
   }
 
-  #isForLong(bytes: number, order: FrameDeliveryOrder): boolean {
+  #isForLong(bytes: number, order: PeerFrameDeliveryOrder): boolean {
     return bytes > shortBytesMax || (order === 'kept' && this.#long.length + this.#fragments.length > 0);
   }
 

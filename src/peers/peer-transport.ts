@@ -28,7 +28,7 @@ import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import { HeartbeatSender, type HeartbeatTarget } from './heartbeat/heartbeat-sender.ts';
 import { PeerAcceptor, type PeerMessageHandler, type PeerRequestHandler } from './peer-acceptor.ts';
 import type { PeerMessageBytes } from './peer-frames.ts';
-import { handshakeRequestTarget, peerAuthHeaderName } from './peer-handshake.ts';
+import { peerAuthHeaderName, peerHandshakeRequestUrlPath } from './peer-handshake.ts';
 import { defaultPeerTransportLimits, type PeerTransportLimits } from './peer-limits.ts';
 import {
   type PeerAddress,
@@ -38,7 +38,7 @@ import {
   PeerRequestError,
   type PeerSendOutcome,
 } from './peer-link.ts';
-import type { FrameDeliveryOrder } from './peer-stream.ts';
+import type { PeerFrameDeliveryOrder } from './peer-stream.ts';
 import { heartbeatOnlyPeerProtocol } from './peer-versions.ts';
 
 export interface PeerTransportOptions extends Omit<PeerEndpointOptions, 'limits'> {
@@ -73,7 +73,7 @@ export interface PeerTransport {
   addPeer(peer: PeerAddress): void;
   removePeer(name: string): Promise<void>;
   /** Returns at once. The bytes must not change afterwards. By default the order of messages is kept. */
-  send(peer: string, kind: number, bytes: PeerMessageBytes, order?: FrameDeliveryOrder): PeerSendOutcome;
+  send(peer: string, kind: number, bytes: PeerMessageBytes, order?: PeerFrameDeliveryOrder): PeerSendOutcome;
   /** @throws PeerRequestError, which says whether the peer certainly did not begin it */
   request(
     peer: string,
@@ -130,7 +130,7 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
   });
   function heartbeatTargetOf([peer, { address, url }]: readonly [string, PeerLink]): readonly HeartbeatTarget[] {
     if (address === undefined) return [];
-    const target = handshakeRequestTarget({ from: options.self, to: peer, cluster: options.cluster, process });
+    const target = peerHandshakeRequestUrlPath({ from: options.self, to: peer, cluster: options.cluster, process });
     const proof = options.prover.prove({ method: 'GET', target });
     const headers = { Connection: 'Upgrade', Upgrade: heartbeatOnlyPeerProtocol, [peerAuthHeaderName]: proof };
     return [{ peer, url: url + target, address, headers }];

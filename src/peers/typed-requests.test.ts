@@ -3,7 +3,7 @@ import { closePeerNodes, startLinkedPair, textToBuffer } from '../../test/suppor
 import { failure } from '../errors/errors.ts';
 import { PeerInbox, type PeerInboxRequestHandler } from './inbox.ts';
 import { json } from './json-shapes.ts';
-import { declarePeerRequest, requestPeer, tryRequestPeer } from './typed-requests.ts';
+import { declarePeerRequest, sendPeerRequest, trySendPeerRequest } from './typed-requests.ts';
 
 afterEach(closePeerNodes);
 
@@ -21,7 +21,7 @@ function pairWith(handler: PeerInboxRequestHandler<Ids, Ids>, served = message) 
 test('a handler and a sender get values, also with fields of a later release', async () => {
   const { n1, n2 } = await pairWith((from, request) => ({ ...request, ids: [from, ...request.ids] }));
   const request = { ids: ['a'], later: true };
-  expect(await requestPeer(n1.transport, 'n2', message, request)).toEqual({ ids: ['n1', 'a'], later: true });
+  expect(await sendPeerRequest(n1.transport, 'n2', message, request)).toEqual({ ids: ['n1', 'a'], later: true });
   expect([...n1.defects, ...n2.defects]).toEqual([]);
 });
 
@@ -39,14 +39,16 @@ test('a malformed request reaches no handler, and its receiver logs it', async (
 
 test('a malformed response counts as none, and its receiver logs it', async () => {
   const { n1 } = await startLinkedPair({ n2: { onRequest: () => textToBuffer('{"ids":7}') } });
-  expect(await tryRequestPeer(n1.transport, 'n2', message, { ids: [] })).toBeUndefined();
+  expect(await trySendPeerRequest(n1.transport, 'n2', message, { ids: [] })).toBeUndefined();
   const reason = 'n2 sent a malformed response to regionLacks: body.ids is not an array';
   expect(n1.defects).toMatchObject([{ delivery: 'unknown', message: reason }]);
 });
 
 test('a handler without a part in the matter refuses the request like an unknown one', async () => {
   const { n1, n2 } = await pairWith(() => undefined);
-  await expect(requestPeer(n1.transport, 'n2', message, { ids: [] })).rejects.toThrow('does not know requests of kind');
+  await expect(sendPeerRequest(n1.transport, 'n2', message, { ids: [] })).rejects.toThrow(
+    'does not know requests of kind',
+  );
   expect(n2.defects).toEqual([]);
 });
 
@@ -55,5 +57,5 @@ test.each([
   [message, 'failed_there'],
 ] as const)('an operating error is a refusal only if the request may be repeated (%#)', async (served, kind) => {
   const { n1 } = await pairWith(() => Promise.reject(failure('no_leader')), served);
-  await expect(requestPeer(n1.transport, 'n2', message, { ids: [] })).rejects.toMatchObject({ kind });
+  await expect(sendPeerRequest(n1.transport, 'n2', message, { ids: [] })).rejects.toMatchObject({ kind });
 });

@@ -2,16 +2,16 @@
  * Declares a request between nodes with its types, sends it, and checks what arrives at both ends. Every part that exchanges JSON
  * with a peer goes through this file:
  *
- *     const reportMessage = declarePeerRequest('report', { request: json.object({ … }), response: …, timeoutMs: 1_200 });
- *     inbox.handleRequest(reportMessage, (from, request) => response);
- *     const response = await requestPeer(transport, 'n2', reportMessage, request);
+ *     const reportPeerRequest = declarePeerRequest('report', { request: json.object({ … }), response: …, timeoutMs: 1_200 });
+ *     inbox.handleRequest(reportPeerRequest, (from, request) => response);
+ *     const response = await sendPeerRequest(transport, 'n2', reportPeerRequest, request);
  *
  * 1. Neither a handler nor a sender sees a value that does not fit the declaration.
  * 2. The node that gets such a value logs an error, which names the message, the peer and the field. The request then fails.
  */
 
 import type { MessageCodec } from './json-shapes.ts';
-import { peerMessages, type TypedPeerRequestName } from './messages.ts';
+import { peerMessageRegistry, type TypedPeerRequestName } from './messages.ts';
 import { PeerRefusal, toPeerRefusal } from './peer-acceptor.ts';
 import { MalformedMessageError } from './peer-frames.ts';
 import { PeerRequestError } from './peer-link.ts';
@@ -19,7 +19,7 @@ import type { PeerTransport } from './peer-transport.ts';
 
 export type PeerRequester = Pick<PeerTransport, 'request' | 'reportMalformed'>;
 
-export interface TypedPeerRequest<Request, Response> {
+export interface PeerRequestDeclaration<Request, Response> {
   readonly name: TypedPeerRequestName;
   readonly kind: number;
   readonly request: MessageCodec<Request>;
@@ -38,16 +38,16 @@ export const copiedBytesCodec: MessageCodec<Uint8Array> = {
 
 export function declarePeerRequest<Request, Response>(
   name: TypedPeerRequestName,
-  declaration: Omit<TypedPeerRequest<Request, Response>, 'name' | 'kind'>,
-): TypedPeerRequest<Request, Response> {
-  return { name, kind: peerMessages[name].kind, ...declaration };
+  declaration: Omit<PeerRequestDeclaration<Request, Response>, 'name' | 'kind'>,
+): PeerRequestDeclaration<Request, Response> {
+  return { name, kind: peerMessageRegistry[name].kind, ...declaration };
 }
 
 /** @throws PeerRequestError, also for a malformed response */
-export async function requestPeer<Request, Response>(
+export async function sendPeerRequest<Request, Response>(
   transport: PeerRequester,
   peer: string,
-  message: TypedPeerRequest<Request, Response>,
+  message: PeerRequestDeclaration<Request, Response>,
   request: NoInfer<Request>,
   timeoutMs = message.timeoutMs,
 ): Promise<Response> {
@@ -63,18 +63,18 @@ export async function requestPeer<Request, Response>(
   }
 }
 
-/** Does the same as {@link requestPeer}. Undefined: the peer refuses, fails, or does not answer in time. */
-export function tryRequestPeer<Request, Response>(
-  ...call: Parameters<typeof requestPeer<Request, Response>>
+/** Does the same as {@link sendPeerRequest}. Undefined: the peer refuses, fails, or does not answer in time. */
+export function trySendPeerRequest<Request, Response>(
+  ...call: Parameters<typeof sendPeerRequest<Request, Response>>
 ): Promise<Response | undefined> {
-  return requestPeer(...call).catch((error: unknown) =>
+  return sendPeerRequest(...call).catch((error: unknown) =>
     error instanceof PeerRequestError ? undefined : Promise.reject(error),
   );
 }
 
 /** @throws PeerRefusal for a malformed request. Its cause is a MalformedMessageError, so the transport logs it (peer-acceptor.ts). */
 export async function servePeerRequest<Request, Response>(
-  message: TypedPeerRequest<Request, Response>,
+  message: PeerRequestDeclaration<Request, Response>,
   { bytes, from }: { readonly bytes: Uint8Array; readonly from: string },
   handler: (request: Request) => Response | Promise<Response>,
 ): Promise<Uint8Array> {

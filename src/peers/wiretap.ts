@@ -1,6 +1,6 @@
 /** Wraps the peer transport so that write traces (src/traces) can observe the messages to and from other nodes. */
 
-import { peerMessages } from './messages.ts';
+import { peerMessageRegistry } from './messages.ts';
 import type { PeerMessageBytes } from './peer-frames.ts';
 import type { PeerTransport, PeerTransportOptions } from './peer-transport.ts';
 
@@ -20,7 +20,7 @@ export interface PeerWiretap {
 }
 
 /** Such a request waits for the next write, so it may be older than the listener that wants its response. */
-const longPollKind = peerMessages.streamUpdates.kind;
+const longPollKind = peerMessageRegistry.streamUpdates.kind;
 
 export function tapPeerTransport(tap: PeerWiretap, transport: PeerTransport): PeerTransport {
   return {

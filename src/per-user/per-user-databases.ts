@@ -13,7 +13,7 @@ import { leaderWaitTimeoutMs } from '../config/config.ts';
 import { type PerUserConfigSection, resolvePerUserConfig } from '../config/per-user-settings.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
-import { peerMessages } from '../peers/messages.ts';
+import { peerMessageRegistry } from '../peers/messages.ts';
 import { toPeerRefusal } from '../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
@@ -57,11 +57,11 @@ export class PerUserDatabases implements PerUserDatabaseServices {
       return new Uint8Array(0);
     };
     context.inbox.handleRequest(
-      peerMessages.userDatabase,
+      peerMessageRegistry.userDatabase,
       toHandler((user) => this.provisioner.provision(user)),
     );
     context.inbox.handleRequest(
-      peerMessages.personDatabase,
+      peerMessageRegistry.personDatabase,
       toHandler((person) => this.provisioner.provisionTokenUser(person)),
     );
   }
@@ -152,7 +152,7 @@ export class PerUserDatabases implements PerUserDatabaseServices {
     const leader = await cluster.leader(0);
     if (leader.kind !== 'there')
       return person ? this.provisioner.provisionTokenUser(user) : this.provisioner.provision(user);
-    const { kind } = person ? peerMessages.personDatabase : peerMessages.userDatabase;
+    const { kind } = person ? peerMessageRegistry.personDatabase : peerMessageRegistry.userDatabase;
     await transport.request(leader.name, kind, Buffer.from(user), {
       timeoutMs: leaderWaitTimeoutMs,
     });

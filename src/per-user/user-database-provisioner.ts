@@ -15,7 +15,11 @@
  *    database is missing or nobody has written its settings.
  */
 
-import { readUserChanges, UserChangesTask, type UserChangesTaskContext } from '../access/user-changes-task.ts';
+import {
+  readUserChanges,
+  UsersFeedBackgroundTask,
+  type UsersFeedBackgroundTaskContext,
+} from '../access/user-changes-task.ts';
 import { userDocumentIdPrefix } from '../access/user-documents.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { limits } from '../config/config.ts';
@@ -26,7 +30,7 @@ import { adminsOnlySecurity } from '../database/settings.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import { DocumentIdLocks } from '../log/writes/document-id-locks.ts';
 import { forEachConcurrently } from '../runtime/bounded-concurrency.ts';
-import type { SharingCommands } from '../services/sharing.ts';
+import type { DatabaseSharingCommands } from '../services/sharing.ts';
 import {
   addUserToSecurity,
   type PerUserDatabaseOwnerRight,
@@ -54,15 +58,15 @@ interface Checkpoint {
   readonly earlier?: Pick<Checkpoint, 'rules' | 'sequence'>;
 }
 
-export interface UserDatabaseProvisionerContext extends UserChangesTaskContext {
+export interface UserDatabaseProvisionerContext extends UsersFeedBackgroundTaskContext {
   readonly cluster: Pick<Cluster, 'createDatabase' | 'deleteDatabase' | 'log' | 'onLeaderChange'>;
-  readonly changes: Pick<SharingCommands, 'changeSecurity'>;
+  readonly changes: Pick<DatabaseSharingCommands, 'changeSecurity'>;
   readonly section: () => PerUserConfigSection;
   /** The usual settings of a strategy for the present members. */
   readonly replicationOf: (strategy: string) => ReplicationStrategyChoice;
 }
 
-export class UserDatabaseProvisioner extends UserChangesTask<UserDatabaseProvisionerContext> {
+export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabaseProvisionerContext> {
   readonly #locks = new DocumentIdLocks();
 
   constructor(context: UserDatabaseProvisionerContext) {

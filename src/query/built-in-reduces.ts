@@ -4,7 +4,7 @@
 
 import type { JsonObject } from '../document/json/json-values.ts';
 import { failure } from '../errors/errors.ts';
-import { compareCollatedStrictly } from './collation.ts';
+import { compareCollatedWithTieBreak } from './collation.ts';
 
 export interface ReduceInputRow {
   readonly id: string;
@@ -57,8 +57,8 @@ const last: ViewReducer = {
 function ranking(name: string, length: number, direction: 1 | -1): ViewReducer {
   const ranked = (values: readonly unknown[]) =>
     values
-      .toSorted((a, b) => direction * compareCollatedStrictly(a, b))
-      .filter((value, at, all) => at === 0 || compareCollatedStrictly(value, all[at - 1]) !== 0)
+      .toSorted((a, b) => direction * compareCollatedWithTieBreak(a, b))
+      .filter((value, at, all) => at === 0 || compareCollatedWithTieBreak(value, all[at - 1]) !== 0)
       .slice(0, length);
   return {
     name,

@@ -28,7 +28,7 @@ export function compareCollated(a: unknown, b: unknown): number {
 }
 
 /** As {@link compareCollated}, but 0 only for the same value: code units decide between strings that collate alike. */
-export function compareCollatedStrictly(a: unknown, b: unknown): number {
+export function compareCollatedWithTieBreak(a: unknown, b: unknown): number {
   return compare(a, b, compareTexts);
 }
 

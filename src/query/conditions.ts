@@ -14,7 +14,11 @@
 import { parseFieldPath, valueAtFieldPath } from '../document/json/field-paths.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { badRequestError } from '../errors/errors.ts';
-import { badOperatorArgumentError, compileValueOperator, type FieldValueMatcher } from './selector-operators.ts';
+import {
+  badOperatorArgumentError,
+  compileSelectorValueOperator,
+  type FieldValueMatcher,
+} from './selector-operators.ts';
 
 export type DocumentMatcher = (document: unknown) => boolean;
 
@@ -81,7 +85,7 @@ function compileOperator(name: string, argument: unknown, context: ConditionCont
   const holds =
     quantifier(name, argument, context) ??
     pattern(name, argument, context) ??
-    compileValueOperator(name, argument, isId ? 'code_units' : 'collated');
+    compileSelectorValueOperator(name, argument, isId ? 'code_units' : 'collated');
   if (holds === undefined) throw badRequestError(`Invalid operator: ${name}`, 'invalid_operator');
   return (document) => {
     const value = valueAtFieldPath(document, path);

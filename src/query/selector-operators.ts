@@ -3,7 +3,7 @@
 import { badRequestError, type TercetError } from '../errors/errors.ts';
 import { compareCodeUnits } from './code-units.ts';
 import { createCollatedSetLookup } from './collated-set.ts';
-import { type CollationMode, compareCollated, compareCollatedStrictly } from './collation.ts';
+import { type CollationMode, compareCollated, compareCollatedWithTieBreak } from './collation.ts';
 
 /** Called only for fields that exist. */
 export type FieldValueMatcher = (value: unknown) => boolean;
@@ -13,7 +13,7 @@ export type FieldValueMatcher = (value: unknown) => boolean;
  * @param order `code_units` for document ids, which the store keeps in that order
  * @throws TercetError `bad_arg`
  */
-export function compileValueOperator(
+export function compileSelectorValueOperator(
   name: string,
   argument: unknown,
   order: CollationMode,
@@ -83,8 +83,8 @@ function containingAll(list: readonly unknown[]): FieldValueMatcher {
   const whole = list.length === 1 && Array.isArray(list[0]) ? list[0] : undefined;
   return (value) => {
     if (!Array.isArray(value) || list.length === 0) return false;
-    if (whole !== undefined && compareCollatedStrictly(value, whole) === 0) return true;
-    return list.every((item) => value.some((element) => compareCollatedStrictly(element, item) === 0));
+    if (whole !== undefined && compareCollatedWithTieBreak(value, whole) === 0) return true;
+    return list.every((item) => value.some((element) => compareCollatedWithTieBreak(element, item) === 0));
   };
 }
 

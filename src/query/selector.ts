@@ -120,11 +120,11 @@ export interface CompiledSelector {
 export function compileSelector(selector: unknown): DocumentMatcher {
   estimateSelectorCost(selector);
   // Documents are parsed by JavaScript, which rounds long numbers, so the selector's numbers are rounded too.
-  return compileCheckedSelector(exactNumbersToDoubles(selector)).matches;
+  return compileCostCheckedSelector(exactNumbersToDoubles(selector)).matches;
 }
 
 /** @param selector one that {@link estimateSelectorCost} accepts, with plain numbers */
-export function compileCheckedSelector(selector: unknown): CompiledSelector {
+export function compileCostCheckedSelector(selector: unknown): CompiledSelector {
   const work = { steps: 0 };
   const matches = compileSelectorCondition(selector, {
     path: [],

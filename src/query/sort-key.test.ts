@@ -4,8 +4,8 @@ import { dirname, join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { loadCollationTable } from '../indexes/thread/collation.ts';
-import { compareCollatedStrictly } from './collation.ts';
-import { SortKeyEncoder, sortKeyGroupPrefixEnd, sortKeyValueEnd } from './sort-key.ts';
+import { compareCollatedWithTieBreak } from './collation.ts';
+import { SortKeyEncoder, sortKeyGroupPrefixEndOffset, sortKeyValueEndOffset } from './sort-key.ts';
 import { TextCollationEncoder } from './text-collation.ts';
 
 const keys = new SortKeyEncoder(new TextCollationEncoder(loadCollationTable()));
@@ -101,7 +101,7 @@ describe('the order of values', () => {
     const value = fc.jsonValue({ maxDepth: 3 }).filter((one) => !JSON.stringify(one).includes('{'));
     fc.assert(
       fc.property(value, value, (a, b) => {
-        const expected = Math.sign(compareCollatedStrictly(a, b));
+        const expected = Math.sign(compareCollatedWithTieBreak(a, b));
         // Texts that differ only in code units have the same key.
         if (compare(a, b) !== 0) expect(compare(a, b)).toBe(expected);
       }),
@@ -110,9 +110,9 @@ describe('the order of values', () => {
 
   it('keeps what begins alike together', () => {
     const key = keys.encode(['a', 7, ['b']]);
-    expect(sortKeyValueEnd(key, 0)).toBe(key.length);
-    expect(key.subarray(0, sortKeyGroupPrefixEnd(key, 0, 2))).toEqual(keys.encode(['a', 7]).subarray(0, -1));
-    expect(sortKeyGroupPrefixEnd(key, 0, undefined)).toBe(key.length);
-    expect(sortKeyGroupPrefixEnd(keys.encode('a'), 0, 1)).toBe(keys.encode('a').length);
+    expect(sortKeyValueEndOffset(key, 0)).toBe(key.length);
+    expect(key.subarray(0, sortKeyGroupPrefixEndOffset(key, 0, 2))).toEqual(keys.encode(['a', 7]).subarray(0, -1));
+    expect(sortKeyGroupPrefixEndOffset(key, 0, undefined)).toBe(key.length);
+    expect(sortKeyGroupPrefixEndOffset(keys.encode('a'), 0, 1)).toBe(keys.encode('a').length);
   });
 });

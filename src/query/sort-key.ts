@@ -108,7 +108,7 @@ export class SortKeyEncoder {
 }
 
 /** The end of the value that begins at `at`. */
-export function sortKeyValueEnd(key: Uint8Array, at: number): number {
+export function sortKeyValueEndOffset(key: Uint8Array, at: number): number {
   switch (key[at]) {
     case kinds.null:
     case kinds.false:
@@ -124,7 +124,7 @@ export function sortKeyValueEnd(key: Uint8Array, at: number): number {
       return key.indexOf(end, at) + 1;
     default: {
       let inside = at + 1;
-      while (key[inside] !== end) inside = sortKeyValueEnd(key, inside);
+      while (key[inside] !== end) inside = sortKeyValueEndOffset(key, inside);
       return inside + 1;
     }
   }
@@ -134,14 +134,14 @@ export function sortKeyValueEnd(key: Uint8Array, at: number): number {
  * The end of the part of a key that all rows of its group share.
  * @param level number of array elements that count; undefined: the whole key
  */
-export function sortKeyGroupPrefixEnd(key: Uint8Array, at: number, level: number | undefined): number {
+export function sortKeyGroupPrefixEndOffset(key: Uint8Array, at: number, level: number | undefined): number {
   const isArray = key[at] === kinds.array || key[at] === rawKinds.array;
-  if (!isArray || level === undefined) return sortKeyValueEnd(key, at);
+  if (!isArray || level === undefined) return sortKeyValueEndOffset(key, at);
   let inside = at + 1;
   for (let left = level; left > 0; left--) {
     // A shorter array forms a group of its own.
     if (key[inside] === end) return inside + 1;
-    inside = sortKeyValueEnd(key, inside);
+    inside = sortKeyValueEndOffset(key, inside);
   }
   return inside;
 }

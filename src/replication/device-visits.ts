@@ -26,39 +26,39 @@ export interface DeviceReplicaVisit {
   readonly ms: number;
 }
 
-export type SessionDataLocation = 'here' | 'coming' | 'out_of_reach' | 'nowhere';
+export type SessionDataReachability = 'here' | 'coming' | 'out_of_reach' | 'nowhere';
 
-export interface DeviceVisitHistory {
+export interface DeviceReplicaVisitHistory {
   /** The latest one first, and at most one for each feed. */
   readonly visits: readonly DeviceReplicaVisit[];
   /** Since this time the device waits only for nodes that are out of reach. */
   readonly strandedMs?: number | undefined;
 }
 
-export interface DeviceSyncDecision {
+export interface SyncAfterReplicaChangeDecision {
   readonly kind: 'covered' | 'waits' | 'compares';
   /** The visits to other replicas that still matter. */
-  readonly trail: DeviceVisitHistory;
+  readonly trail: DeviceReplicaVisitHistory;
 }
 
-export const deviceVisitsMax = 5;
+export const deviceReplicaVisitsMax = 5;
 /** A node that restarts is back in touch within this time. */
 const strandedMsMax = 10_000;
 
-export function sessionPositionOfVisit({ chapter, feed, place }: DeviceReplicaVisit): SessionFeedPosition {
+export function sessionPositionOfReplicaVisit({ chapter, feed, place }: DeviceReplicaVisit): SessionFeedPosition {
   return { kind: 'place', feed, through: place, chapter };
 }
 
 /** @param locations where the data of each visit is. The trail has only visits to other replicas */
-export function decideDeviceSync(
-  trail: DeviceVisitHistory,
-  locations: readonly SessionDataLocation[],
+export function decideSyncAfterReplicaChange(
+  trail: DeviceReplicaVisitHistory,
+  locations: readonly SessionDataReachability[],
   nowMs: number,
-): DeviceSyncDecision {
+): SyncAfterReplicaChangeDecision {
   const visits = trail.visits.filter((_, at) => locations[at] !== 'here');
   if (visits.length === 0) return { kind: 'covered', trail: { visits } };
   // The visit to this replica needs a slot, too (invariant 1).
-  if (visits.length < deviceVisitsMax) {
+  if (visits.length < deviceReplicaVisitsMax) {
     if (locations.includes('coming')) return { kind: 'waits', trail: { visits } };
     // The clock of another node may be ahead.
     const strandedMs = Math.min(trail.strandedMs ?? nowMs, nowMs);

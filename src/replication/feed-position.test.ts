@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import {
   feedPositionsInToken,
+  feedResumeSequenceOf,
   formatFeedPosition,
   laterLogPosition,
   parseSinceToken,
-  resumeSequenceOf,
 } from './feed-position.ts';
 
 test.each([
@@ -27,8 +27,8 @@ test('a token says where its reader is in the feeds of several replicas, and eac
   const token = formatFeedPosition({ incarnation: here, place: 42 }, [{ incarnation: there, place: 40 }]);
   expect(token).toBe(`42-${here}~40-${there}`);
   const named = feedPositionsInToken(parseSinceToken(token));
-  expect(resumeSequenceOf(named, { incarnation: here, place: 50 })).toBe(42);
-  expect(resumeSequenceOf(named, { incarnation: there, place: 50 })).toBe(40);
+  expect(feedResumeSequenceOf(named, { incarnation: here, place: 50 })).toBe(42);
+  expect(feedResumeSequenceOf(named, { incarnation: there, place: 50 })).toBe(40);
 });
 
 test('the chapter of a log belongs to the sequence before it, and stands where earlier releases pass over it', () => {
@@ -45,7 +45,7 @@ test.each([
   ['of a replica that is not named', { incarnation: 'c3d0'.repeat(4), place: 50 }],
   ['past the end of the feed, as after a restored backup', { incarnation: here, place: 41 }],
 ])('a position %s is the beginning', (_name, now) => {
-  expect(resumeSequenceOf(feedPositionsInToken(parseSinceToken(`42-${here}`)), now)).toBe(0);
+  expect(feedResumeSequenceOf(feedPositionsInToken(parseSinceToken(`42-${here}`)), now)).toBe(0);
 });
 
 test.each(['23-g1AAAACReJzLYWBgYMpg', '23-g1AAAAC~7-x', '17'])('%s of another product names no position', (token) => {

@@ -48,7 +48,7 @@ const BETWEEN_FEEDS = /~(?!c[0-9a-f])/;
 const OTHER = /^(\d{1,15})-(.+)$/;
 
 /** More than the nodes of a cluster, and few enough that a token stays a short text. */
-export const positionsPerTokenMax = 8;
+export const feedPositionsPerTokenMax = 8;
 
 export function formatFeedPosition(position: FeedPosition, others: readonly FeedPosition[] = []): string {
   return [position, ...others].map(formatOnePosition).join('~');
@@ -65,7 +65,7 @@ export function parseSinceToken(text: string): ParsedSinceToken {
   const match = TOKEN.exec(text);
   if (match === null) return { kind: 'malformed' };
   const [feed = '', ...rest] = (match[2] ?? '').split(BETWEEN_FEEDS);
-  const others = rest.slice(0, positionsPerTokenMax).flatMap((part): FeedPosition[] => {
+  const others = rest.slice(0, feedPositionsPerTokenMax).flatMap((part): FeedPosition[] => {
     const [, place, named = ''] = OTHER.exec(part) ?? [];
     const position = parseFeedPart(named, Number(place));
     return position === undefined ? [] : [position];
@@ -93,7 +93,7 @@ export function feedPositionsInToken(token: ParsedSinceToken): readonly FeedPosi
  * forgot it), rewinds to 0.
  * @param here the end of the feed
  */
-export function resumeSequenceOf(
+export function feedResumeSequenceOf(
   named: readonly FeedPosition[],
   here: FeedPosition,
   chapters: readonly FeedChapter[] = [],

@@ -45,5 +45,5 @@ export type FeedProgressRequest = CopyProgressRequest | LeavingNodeRequest;
 
 /** With more changes to go, a node counts as far behind. */
 export const caughtUpLagChangesMax = 2_000;
-export const copyProgressTimeoutMs = 5_000;
+export const copyProgressRequestTimeoutMs = 5_000;
 export const copyProgressPollMs = 50;

@@ -27,7 +27,7 @@
 import {
   caughtUpLagChangesMax,
   copyProgressPollMs,
-  copyProgressTimeoutMs,
+  copyProgressRequestTimeoutMs,
   type DatabaseFeedProgress,
   type FeedProgressRequest,
   type FeedProgressResponse,
@@ -223,8 +223,11 @@ const noResponseBlocker = (node: string): NodeRemovalBlocker => ({
 });
 const namesOf = (rows: readonly { readonly database: string }[]) => rows.map(({ database }) => database);
 const observe = (afterMs: number) => perform({ kind: 'look', afterMs });
-const requestExtents = (nodes: readonly string[], request: FeedProgressRequest, timeoutMs = copyProgressTimeoutMs) =>
-  perform({ kind: 'ask', nodes, request, timeoutMs });
+const requestExtents = (
+  nodes: readonly string[],
+  request: FeedProgressRequest,
+  timeoutMs = copyProgressRequestTimeoutMs,
+) => perform({ kind: 'ask', nodes, request, timeoutMs });
 
 function* perform<Effect extends NodeRemovalEffect>(
   effect: Effect,
@@ -278,14 +281,14 @@ export class LeavingNodeWriteGate {
 }
 
 /** The voters of the leaving node's region: all, the others that are members of the cluster, and those of them that do not answer. */
-export type RegionVoters = Readonly<Record<'all' | 'away' | 'staying', readonly string[]>>;
+export type LeavingNodeRegionVoters = Readonly<Record<'all' | 'away' | 'staying', readonly string[]>>;
 
 /** Whether every write of the region is on a node that stays: some majority has the write, and each majority has one that stays. */
-export function doRegionWritesSurviveRemoval({ all, staying }: RegionVoters): boolean {
+export function doRegionWritesSurviveRemoval({ all, staying }: LeavingNodeRegionVoters): boolean {
   return staying.length > 0 && staying.length * 2 >= all.length;
 }
 
 /** Invariant 4. */
-export function isNeededForRegionQuorum(node: string, { all, away, staying }: RegionVoters): boolean {
+export function isNeededForRegionQuorum(node: string, { all, away, staying }: LeavingNodeRegionVoters): boolean {
   return all.includes(node) && away.length > 0 && staying.length - away.length < majoritySizeOf(staying.length);
 }

@@ -22,15 +22,15 @@ export type PostSwitchReplicaPlan =
    */
   | { readonly takes: 'copy' | 'nothing'; readonly old: 'deleted' | 'moves_in' };
 
-export interface ReplicaStateAtSwitch {
+export interface ReplicaStateAtStrategySwitch {
   readonly own: FeedPosition;
   readonly copy?: FeedPosition | undefined;
   /** Whether the new strategy gives this node a replica. */
   readonly isHolder: boolean;
 }
 
-export function planReplicaAfterSwitch(
-  { copy, isHolder, own }: ReplicaStateAtSwitch,
+export function planReplicaAfterStrategySwitch(
+  { copy, isHolder, own }: ReplicaStateAtStrategySwitch,
   { at, gathered }: Pick<SwitchCutoverCommand, 'at' | 'gathered'>,
 ): PostSwitchReplicaPlan {
   const isBase = (held: FeedPosition | undefined) =>

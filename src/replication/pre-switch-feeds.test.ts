@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
-  downsampleSequenceMappings,
+  downsamplePreSwitchSequenceMappings,
   type PreSwitchFeed,
-  type SwitchSequenceMapping,
-  translatePreSwitchPosition,
+  type PreSwitchSequenceMapping,
+  translatePreSwitchFeedPosition,
 } from './pre-switch-feeds.ts';
 
 const chapters = [
@@ -31,24 +31,25 @@ test.each([
   ['other', 3, 'ff', undefined],
   ['foreign', 3, 'a1', undefined],
 ])('a reader of %s at %d in the chapter %s goes on after %s', (incarnation, place, chapter, expected) => {
-  expect(translatePreSwitchPosition([base, other], { incarnation, place, chapter })).toBe(expected);
+  expect(translatePreSwitchFeedPosition([base, other], { incarnation, place, chapter })).toBe(expected);
 });
 
 test('few landmarks stay, and no reader repeats more than half of what lies ahead of it', () => {
   const pages = fc.array(fc.integer({ min: 1, max: 300 }), { minLength: 1, maxLength: 20 });
   fc.assert(
     fc.property(pages, (lengths) => {
-      let landmarks: readonly SwitchSequenceMapping[] = [];
+      let landmarks: readonly PreSwitchSequenceMapping[] = [];
       let end = 0;
       for (const length of lengths) {
-        const page = Array.from({ length }, (_, at): SwitchSequenceMapping => [end + at + 1, end + at + 1]);
-        landmarks = downsampleSequenceMappings([...landmarks, ...page]);
+        const page = Array.from({ length }, (_, at): PreSwitchSequenceMapping => [end + at + 1, end + at + 1]);
+        landmarks = downsamplePreSwitchSequenceMappings([...landmarks, ...page]);
         end += length;
       }
       expect(landmarks.length).toBeLessThan(50);
       const feeds = [{ incarnation: 'other', chapters: [], landmarks }];
       const places = Array.from({ length: end }, (_, at) => at + 1);
-      const repeated = (place: number) => place - translatePreSwitchPosition(feeds, { incarnation: 'other', place })!;
+      const repeated = (place: number) =>
+        place - translatePreSwitchFeedPosition(feeds, { incarnation: 'other', place })!;
       expect(places.filter((place) => repeated(place) < 0 || repeated(place) > (end - place) / 2)).toEqual([]);
     }),
     { numRuns: 30 },

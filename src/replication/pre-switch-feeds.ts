@@ -15,7 +15,7 @@
 import { type FeedChapter, isPositionInFeed } from './feed-chapters.ts';
 import type { FeedPosition } from './feed-position.ts';
 
-export type SwitchSequenceMapping = readonly [own: number, inBase: number];
+export type PreSwitchSequenceMapping = readonly [own: number, inBase: number];
 
 export interface PreSwitchFeed {
   readonly incarnation: string;
@@ -23,7 +23,7 @@ export interface PreSwitchFeed {
   /** The last sequence of the base. Absent for another feed, which copies may have lengthened after its last write. */
   readonly end?: number;
   /** Absent for the base. Both sequences grow from one to the next. */
-  readonly landmarks?: readonly SwitchSequenceMapping[];
+  readonly landmarks?: readonly PreSwitchSequenceMapping[];
 }
 
 /** The former feed of this position, if the present feed has all changes that it had up to there. */
@@ -35,7 +35,7 @@ export function findPreSwitchFeed(feeds: readonly PreSwitchFeed[], position: Fee
 }
 
 /** The sequence of the present feed after which the reader of a former one goes on. Undefined: the position is of no such feed. */
-export function translatePreSwitchPosition(
+export function translatePreSwitchFeedPosition(
   feeds: readonly PreSwitchFeed[],
   position: FeedPosition,
 ): number | undefined {
@@ -45,18 +45,21 @@ export function translatePreSwitchPosition(
 }
 
 /** Records the next change of the base, with its sequence in the own feed and in the base's. It keeps invariant 1. */
-export function addSequenceMapping(landmarks: SwitchSequenceMapping[], [own, inBase]: SwitchSequenceMapping): void {
+export function addPreSwitchSequenceMapping(
+  landmarks: PreSwitchSequenceMapping[],
+  [own, inBase]: PreSwitchSequenceMapping,
+): void {
   const seen = landmarks.at(-1)?.[0] ?? 0;
   if (own <= seen) landmarks.pop();
   landmarks.push([Math.max(seen, own), inBase]);
 }
 
 /** Drops landmarks, the more the older they are: a reader repeats at most half as many changes as lie ahead of it anyway. */
-export function downsampleSequenceMappings(
-  landmarks: readonly SwitchSequenceMapping[],
-): readonly SwitchSequenceMapping[] {
+export function downsamplePreSwitchSequenceMappings(
+  landmarks: readonly PreSwitchSequenceMapping[],
+): readonly PreSwitchSequenceMapping[] {
   const end = landmarks.at(-1)?.[1] ?? 0;
-  const kept: SwitchSequenceMapping[] = [];
+  const kept: PreSwitchSequenceMapping[] = [];
   for (const [at, landmark] of landmarks.entries()) {
     const [before, next] = [kept.at(-1)?.[1], landmarks[at + 1]?.[1]];
     if (before === undefined || next === undefined || next - before > (end - next) / 2) kept.push(landmark);

@@ -60,18 +60,22 @@ export function isBootstrapStage(stage: NodeReadinessStage): stage is 'replaying
 }
 
 /** Whether the node copies from other leaders. An empty node that will get its region's snapshot would copy everything twice. */
-export function mayPullFromLeaders(stage: NodeReadinessStage, place: RegionJoinState): boolean {
+export function mayStartMultiLeaderPull(stage: NodeReadinessStage, place: RegionJoinState): boolean {
   return stage !== 'replaying' && !(stage === 'copying' && place === 'outside');
 }
 
-export interface NodeStartupFacts {
+export interface InitialReadinessStageInput {
   /** The stage that the disk names. A disk names one only while the node bootstraps. */
   readonly stored: NodeReadinessStage | undefined;
   readonly hasAppliedLog: boolean;
   readonly hasPeers: boolean;
 }
 
-export function initialReadinessStage({ hasAppliedLog, hasPeers, stored }: NodeStartupFacts): NodeReadinessStage {
+export function initialReadinessStage({
+  hasAppliedLog,
+  hasPeers,
+  stored,
+}: InitialReadinessStageInput): NodeReadinessStage {
   if (stored !== undefined) return stored;
   if (hasAppliedLog) return 'returning';
   return hasPeers ? 'replaying' : 'whole';
@@ -92,7 +96,7 @@ export interface BootstrapSource {
   readonly mayHaveGroup: boolean;
 }
 
-export interface ReadinessProgressFacts {
+export interface NextReadinessStageInput {
   readonly sinceStartMs: number;
   /** Whether the node has applied everything that the cluster's log had at the node's start. */
   readonly isCatalogCurrent: boolean;
@@ -106,7 +110,7 @@ export interface ReadinessProgressFacts {
   readonly sources: readonly BootstrapSource[] | undefined;
 }
 
-export function nextReadinessStage(stage: NodeReadinessStage, facts: ReadinessProgressFacts): NodeReadinessStage {
+export function nextReadinessStage(stage: NodeReadinessStage, facts: NextReadinessStageInput): NodeReadinessStage {
   const { hasPulledDatabases, isCatalogCurrent, knowsLeader, sinceStartMs, sources } = facts;
   switch (stage) {
     case 'replaying':

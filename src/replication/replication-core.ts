@@ -47,21 +47,21 @@ export interface ClockTickEvent {
 }
 
 /** An event that a core is told. `Request` has the requests of the node around it. */
-export type ReplicationCoreEvent<Message, Request> =
+export type ReplicationStateMachineEvent<Message, Request> =
   | ClockTickEvent
   | { readonly kind: 'received'; readonly from: NodeId; readonly message: Message }
   | { readonly kind: 'persisted'; readonly ticket: number }
   | Request;
 
 /** An effect that a core wants. `Notice` has the messages to the node around it. */
-export type ReplicationCoreEffect<Message, Write, Entry, Notice> =
+export type ReplicationStateMachineEffect<Message, Write, Entry, Notice> =
   | { readonly kind: 'persist'; readonly ticket: number; readonly write: Write }
   | { readonly kind: 'send'; readonly to: NodeId; readonly message: Message }
   /** These entries cannot be lost any more: make them visible. They follow the entries of the `apply` before. */
   | { readonly kind: 'apply'; readonly entries: readonly Entry[] }
   | Notice;
 
-export interface ReplicationCore<Event, Effect> {
+export interface ReplicationStateMachine<Event, Effect> {
   step(event: Event): readonly Effect[];
   /** Throws when the core broke a rule of its own. */
   checkInvariants(): void;

@@ -11,7 +11,7 @@ export interface ReplicatedRevisionCounts {
 }
 
 /** The state of copying one database, for people and for the removal of a node. */
-export interface DatabaseCopyProgress {
+export interface MultiLeaderCopyProgress {
   /** Sequences of the source: received, committed here, and in the checkpoint. Undefined while the source has not confirmed them. */
   readonly read: string | undefined;
   readonly through: string | undefined;

@@ -19,13 +19,13 @@ import type { ReplicationStrategyName } from '../config/strategies.ts';
 import type { FeedPosition } from './feed-position.ts';
 
 /** The part of a database's replication that a switch depends on. */
-export interface StrategyPlacement {
+export interface ReplicationStrategyAndOwners {
   readonly strategy: ReplicationStrategyName;
   /** Undefined: every member with documents has a replica. */
   readonly owners?: readonly { readonly node: string }[] | undefined;
 }
 
-export interface StrategySwitchState<To extends StrategyPlacement = StrategyPlacement> {
+export interface StrategySwitchState<To extends ReplicationStrategyAndOwners = ReplicationStrategyAndOwners> {
   /** The index of the `prepare` in force. It names the switch, and the copies that nodes make for it. */
   readonly prepared: number;
   readonly to: To;
@@ -49,7 +49,7 @@ export interface SwitchCutoverCommand {
 }
 
 /** The log's commands also name the database, and its `succeed` names the new identity. */
-export type StrategySwitchCommand<To extends StrategyPlacement = StrategyPlacement> =
+export type StrategySwitchCommand<To extends ReplicationStrategyAndOwners = ReplicationStrategyAndOwners> =
   /** `replaces`: the switch with this `prepared` begins anew, because its base or its copies are of no use. */
   | { readonly kind: 'prepare'; readonly to: To; readonly base: string; readonly replaces?: number }
   | { readonly kind: 'close'; readonly prepared: number }
@@ -58,7 +58,7 @@ export type StrategySwitchCommand<To extends StrategyPlacement = StrategyPlaceme
   | { readonly kind: 'cancel'; readonly prepared: number; readonly reason?: string }
   | SwitchCutoverCommand;
 
-export type SwitchCommandOutcome<To extends StrategyPlacement = StrategyPlacement> =
+export type StrategySwitchCommandOutcome<To extends ReplicationStrategyAndOwners = ReplicationStrategyAndOwners> =
   | { readonly kind: 'ignored' }
   | { readonly kind: 'changed'; readonly state: StrategySwitchState<To> }
   | { readonly kind: 'cancelled' }
@@ -67,11 +67,11 @@ export type SwitchCommandOutcome<To extends StrategyPlacement = StrategyPlacemen
 const ignored = { kind: 'ignored' } as const;
 
 /** @param index of the command's entry in the log */
-export function applySwitchCommand<To extends StrategyPlacement>(
+export function applyStrategySwitchCommand<To extends ReplicationStrategyAndOwners>(
   state: StrategySwitchState<To> | undefined,
   command: StrategySwitchCommand<To>,
   index: number,
-): SwitchCommandOutcome<To> {
+): StrategySwitchCommandOutcome<To> {
   if (command.kind === 'prepare') {
     if (command.replaces !== state?.prepared) return ignored;
     const { base, to } = command;
@@ -92,10 +92,12 @@ export function applySwitchCommand<To extends StrategyPlacement>(
   }
 }
 
-function changed<To extends StrategyPlacement>(state: StrategySwitchState<To>): SwitchCommandOutcome<To> {
+function changed<To extends ReplicationStrategyAndOwners>(
+  state: StrategySwitchState<To>,
+): StrategySwitchCommandOutcome<To> {
   return { kind: 'changed', state };
 }
 
-export function isReplicaHolder({ owners }: StrategyPlacement, node: string): boolean {
+export function isReplicaHolder({ owners }: ReplicationStrategyAndOwners, node: string): boolean {
   return owners?.some((owner) => owner.node === node) ?? true;
 }

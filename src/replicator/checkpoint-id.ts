@@ -22,7 +22,7 @@ export interface ReplicationCheckpointIds {
  * The id of the `_local` documents, for the filter function that the source has now. A replication of the cluster has further
  * ids: those under which a node may have run it as its own.
  */
-export async function computeCheckpointIds(
+export async function computeReplicationCheckpointIds(
   request: ReplicationRequest,
   { digest, localIdentity }: { readonly localIdentity: string; readonly digest: DigestFunction },
   source: ReplicationEndpoint,

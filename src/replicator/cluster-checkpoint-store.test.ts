@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { openTestDatabases, writeDocument } from '../../test/support/memory-database.ts';
-import { ClusterCheckpointStore } from './cluster-checkpoint-store.ts';
+import { ClusterReplicatorCheckpoints } from './cluster-checkpoint-store.ts';
 import type { ReplicationCheckpoint } from './core/checkpoint.ts';
 
 const checkpoint: ReplicationCheckpoint = {
@@ -17,7 +17,7 @@ test("a target's checkpoint counts only at a replica that has the writes, and on
   const [here, lost] = [await databases.create('inbox'), await databases.create('replica-of-a-lost-node')];
   await writeDocument(lost, 'copied', {});
   const endpoint = { newestSequence: async () => lost.currentSequence() };
-  const checkpoints = new ClusterCheckpointStore({ databases, name: 'inbox', endpoint, isTarget: true });
+  const checkpoints = new ClusterReplicatorCheckpoints({ databases, name: 'inbox', endpoint, isTarget: true });
   await checkpoints.readCheckpoint('id');
   await checkpoints.writeCheckpoint('id', checkpoint, new AbortController().signal);
 

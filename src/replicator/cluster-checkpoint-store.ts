@@ -21,19 +21,19 @@ import {
   type ReplicationEndpoint,
 } from './replication-endpoint.ts';
 
-export interface ClusterCheckpointStoreOptions {
+export interface ClusterReplicatorCheckpointsOptions {
   readonly databases: Databases;
   readonly name: string;
   readonly endpoint: Pick<ReplicationEndpoint, 'newestSequence'>;
   readonly isTarget: boolean;
 }
 
-export class ClusterCheckpointStore implements ReplicationCheckpointStore {
-  readonly #options: ClusterCheckpointStoreOptions;
+export class ClusterReplicatorCheckpoints implements ReplicationCheckpointStore {
+  readonly #options: ClusterReplicatorCheckpointsOptions;
   /** The identity that the database had when the checkpoint was read. */
   #identity: string | undefined;
 
-  constructor(options: ClusterCheckpointStoreOptions) {
+  constructor(options: ClusterReplicatorCheckpointsOptions) {
     this.#options = options;
   }
 

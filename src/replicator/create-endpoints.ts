@@ -4,17 +4,21 @@ import { isPullReplicated } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import type { ReplicationStrategyChoice } from '../database/model.ts';
 import { defaultReplicationStrategy } from '../database/replication-default.ts';
-import { lateRevisionsHeader } from '../database/writing/late-revision.ts';
+import { deposedLeaderRevisionsHeader } from '../database/writing/late-revision.ts';
 import type { DigestFunction } from '../document/graph/revision.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import type { DesignFunctionService } from '../services/design-functions.ts';
 import type { ReadinessService } from '../services/readiness.ts';
-import { ClusterCheckpointStore } from './cluster-checkpoint-store.ts';
+import { ClusterReplicatorCheckpoints } from './cluster-checkpoint-store.ts';
 import type { RemoteDatabaseAddress } from './http-client.ts';
 import { HttpReplicationEndpoint } from './http-endpoint.ts';
 import { LocalReplicationEndpoint } from './local-endpoint.ts';
 import type { ReplicationCheckpointStore, ReplicationEndpoint } from './replication-endpoint.ts';
-import { endpointIdentityOf, type ReplicationEndpointSpec, type ReplicationRequest } from './replication-request.ts';
+import {
+  type ReplicationEndpointSpec,
+  type ReplicationRequest,
+  replicationEndpointIdentityOf,
+} from './replication-request.ts';
 
 export interface ReplicationEndpointsContext {
   readonly databases: Databases;
@@ -52,7 +56,7 @@ export function createReplicationEndpoints(
     endpoint: ReplicationEndpoint,
   ): ReplicationCheckpointStore =>
     spec.kind === 'local' && request.ofCluster !== undefined
-      ? new ClusterCheckpointStore({
+      ? new ClusterReplicatorCheckpoints({
           databases: context.databases,
           name: spec.name,
           endpoint,
@@ -94,7 +98,7 @@ function createEndpoint(
   spec: ReplicationEndpointSpec,
   { request, context, isTarget }: EndpointOptions,
 ): ReplicationEndpoint {
-  const identity = endpointIdentityOf(spec, context.localIdentity);
+  const identity = replicationEndpointIdentityOf(spec, context.localIdentity);
   const selection = isTarget ? {} : request.selection;
   const create = isTarget && request.createTarget;
   const { connectionsMax, idleMs } = request;
@@ -107,7 +111,7 @@ function createEndpoint(
   const { source } = request;
   const isMove = isTarget && source.kind === 'local' && 'movesInto' in databases.replication(source.name);
   // A single-leader database takes the documents of a replica that moves in as late writes, which displace nothing.
-  const headers: RemoteDatabaseAddress['headers'] = isMove ? { [lateRevisionsHeader]: 'true' } : {};
+  const headers: RemoteDatabaseAddress['headers'] = isMove ? { [deposedLeaderRevisionsHeader]: 'true' } : {};
   if (url !== undefined) return overHttp({ url, headers, prove: context.peerHeaders });
   const createDatabase = create ? (led?.create ?? localDatabaseCreator(databases)) : undefined;
   return new LocalReplicationEndpoint({ databases, functions, name: spec.name, identity, selection, createDatabase });

@@ -11,26 +11,26 @@ import type { Clock } from '../runtime/ports.ts';
 import type {
   ReplicationEndpoint,
   RevisionInTransit,
+  RevisionSkippedByReplication,
   RevisionsByDocumentId,
-  SkippedRevision,
 } from './replication-endpoint.ts';
 
 const triesMax = 4;
 
-export interface DocumentRetryContext {
+export interface ReplicationDocumentRetryContext {
   readonly source: Pick<ReplicationEndpoint, 'fetchDocuments'>;
   readonly target: Pick<ReplicationEndpoint, 'writeDocuments'>;
   readonly clock: Clock;
   readonly pauses: { readonly firstMs: number; readonly maxMs: number };
   /** Called for every revision that is skipped. */
-  readonly onRefused: (refusal: SkippedRevision) => void;
+  readonly onRefused: (refusal: RevisionSkippedByReplication) => void;
   readonly signal: AbortSignal;
 }
 
 /** Writes all documents that can be written. Returns how many were written and how many were skipped. */
 export async function writeDocumentsWithRetries(
   documents: readonly RevisionInTransit[],
-  retryContext: DocumentRetryContext,
+  retryContext: ReplicationDocumentRetryContext,
 ): Promise<{ readonly written: number; readonly refused: number }> {
   const { target, onRefused, signal } = retryContext;
   let written = 0;
@@ -59,13 +59,13 @@ export async function writeDocumentsWithRetries(
 /** Fetches all revisions that can be fetched, in chunks. Each chunk has the number of skipped revisions. */
 export async function* fetchDocumentsWithRetries(
   wanted: RevisionsByDocumentId,
-  retryContext: DocumentRetryContext,
+  retryContext: ReplicationDocumentRetryContext,
 ): AsyncIterable<{ readonly documents: readonly RevisionInTransit[]; readonly refused: number }> {
   const { source, onRefused, signal } = retryContext;
   let waiting = wanted;
   for (let tries = 1; waiting.size > 0; tries++) {
     const isLast = tries === triesMax;
-    const failed: SkippedRevision[] = [];
+    const failed: RevisionSkippedByReplication[] = [];
     for await (const chunk of source.fetchDocuments(waiting, signal)) {
       signal.throwIfAborted();
       const skipped = isLast ? [...chunk.refused, ...chunk.failed] : chunk.refused;
@@ -78,14 +78,19 @@ export async function* fetchDocumentsWithRetries(
   }
 }
 
-export function toRevisionsByDocument(named: readonly Omit<SkippedRevision, 'reason'>[]): RevisionsByDocumentId {
+export function toRevisionsByDocument(
+  named: readonly Omit<RevisionSkippedByReplication, 'reason'>[],
+): RevisionsByDocumentId {
   const wanted = new Map<string, string[]>();
   for (const { id, revision } of named) wanted.set(id, [...(wanted.get(id) ?? []), revision]);
   return wanted;
 }
 
 /** Ends early, with an error, when the attempt is abandoned. */
-async function pauseBeforeRetry(tries: number, { clock, pauses, signal }: DocumentRetryContext): Promise<void> {
+async function pauseBeforeRetry(
+  tries: number,
+  { clock, pauses, signal }: ReplicationDocumentRetryContext,
+): Promise<void> {
   await new Promise<void>((resolve) => {
     const done = () => {
       cancel();

@@ -6,7 +6,7 @@ import { createReplicationEndpoints, type ReplicationEndpointsContext } from './
 import { classifyReplicationError, type ReplicationEndpoint } from './replication-endpoint.ts';
 import type { ReplicationRequest } from './replication-request.ts';
 
-export const endpointProbeMsMax = 10_000;
+export const replicationEndpointProbeMsMax = 10_000;
 
 /** Copies and creates nothing. The result has the error of each endpoint that cannot be opened. */
 export async function probeReplicationEndpoints(
@@ -24,7 +24,7 @@ export async function probeReplicationEndpoints(
         return { error, reason };
       },
     );
-  const [source, ofTarget] = await withTimeoutSignal(context.clock, endpointProbeMsMax, (signal) =>
+  const [source, ofTarget] = await withTimeoutSignal(context.clock, replicationEndpointProbeMsMax, (signal) =>
     Promise.all([faultOf(endpoints.source, signal), faultOf(endpoints.target, signal)]),
   ).finally(endpoints.close);
   const target = request.createTarget && ofTarget?.error === 'db_not_found' ? undefined : ofTarget;

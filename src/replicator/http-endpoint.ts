@@ -17,17 +17,17 @@ import {
   checkpointChangedError,
   type FetchedRevisionsChunk,
   malformedResponseError,
-  missingFilterError,
+  missingReplicationFilterError,
   type ReplicationEndpoint,
   ReplicationEndpointError,
   type ReplicationFilterOptions,
+  type ReplicationTargetWriteReport,
   type RevisionInTransit,
+  type RevisionSkippedByReplication,
   type RevisionsByDocumentId,
-  type SkippedRevision,
   type SourceChangeRow,
   type SourceChangesPage,
   type SourceChangesRequest,
-  type TargetWriteReport,
 } from './replication-endpoint.ts';
 
 /** Changes feeds send heartbeats three times within `idleMs`. */
@@ -140,7 +140,7 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
         : { method: 'POST', path, body: Buffer.from(JSON.stringify(body)), signal },
     );
     if (response.status === 404 && selection.filter !== undefined) {
-      throw missingFilterError(address.url, selection.filter.name);
+      throw missingReplicationFilterError(address.url, selection.filter.name);
     }
     this.#client.requireSuccess(response, 'reading changes');
     return readChangesPage(response.body, request.limit);
@@ -178,7 +178,7 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
     return this.#fetcher.fetch(wanted, signal);
   }
 
-  writeDocuments(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<TargetWriteReport> {
+  writeDocuments(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<ReplicationTargetWriteReport> {
     return this.#pusher.push(documents, signal);
   }
 
@@ -243,7 +243,7 @@ function readChangesPage(body: unknown, limit: number): SourceChangesPage {
   if (!isJsonObject(body) || !Array.isArray(body.results))
     throw malformedResponseError('_changes is answered without results');
   if (body.results.length > limit) throw malformedResponseError('_changes is answered by more rows than asked for');
-  const refused: SkippedRevision[] = [];
+  const refused: RevisionSkippedByReplication[] = [];
   const rows = body.results.map((row) => readRow(row, refused));
   const { pending } = body;
   return {
@@ -255,7 +255,7 @@ function readChangesPage(body: unknown, limit: number): SourceChangesPage {
 }
 
 /** Revisions whose names are out of range go to `refused`. A text that is no revision makes the page invalid. */
-function readRow(row: unknown, refused: SkippedRevision[]): SourceChangeRow {
+function readRow(row: unknown, refused: RevisionSkippedByReplication[]): SourceChangeRow {
   if (!isJsonObject(row) || typeof row.id !== 'string' || !Array.isArray(row.changes))
     throw malformedResponseError('a row is malformed');
   const revisions: string[] = [];

@@ -14,14 +14,14 @@ import {
 import {
   AttachmentReadError,
   type FetchedRevisionsChunk,
-  isEndpointWideError,
   isPermanentDocumentError,
+  isReplicationEndpointWideError,
   malformedResponseError,
   type RevisionInTransit,
+  type RevisionSkippedByReplication,
   type RevisionsByDocumentId,
-  type SkippedRevision,
 } from './replication-endpoint.ts';
-import { type OpenSourceAttachmentStream, parseFetchedRevisions } from './revision-json.ts';
+import { parseFetchedRevisions, type SourceAttachmentStreamOpener } from './revision-json.ts';
 
 /** The size that one chunk should have, in bytes of documents. */
 const chunkBytesWanted = 2_000_000;
@@ -117,7 +117,7 @@ export class HttpRevisionFetcher {
     return parseFetchedRevisions(values, this.#openAttachment);
   }
 
-  readonly #openAttachment: OpenSourceAttachmentStream = ({ id, revision, name, form }, signal) => {
+  readonly #openAttachment: SourceAttachmentStreamOpener = ({ id, revision, name, form }, signal) => {
     const path = `/${encodeDocumentIdForUrl(id)}/${name.split('/').map(encodeSegment).join('/')}?rev=${revision}`;
     const request = { method: 'GET', path, signal } as const;
     const encoding = form === 'gzip' ? form : 'identity';
@@ -138,7 +138,7 @@ const documentRefusalStatuses: ReadonlySet<number> = new Set([400, 406, 413, 414
 
 const emptyChunk: FetchedRevisionsChunk = { documents: [], refused: [], failed: [] };
 
-function skippedBecause(reason: string): (wanted: WantedRevision) => SkippedRevision {
+function skippedBecause(reason: string): (wanted: WantedRevision) => RevisionSkippedByReplication {
   return ({ id, rev }) => ({ id, revision: rev, reason });
 }
 
@@ -173,12 +173,12 @@ function nextChunkSize(documents: readonly RevisionInTransit[], current: number)
   return Math.max(1, Math.min(fitting, current * 2, chunkRevisionsMax));
 }
 
-function readBulkGet(body: unknown, openAttachment: OpenSourceAttachmentStream): FetchedRevisionsChunk {
+function readBulkGet(body: unknown, openAttachment: SourceAttachmentStreamOpener): FetchedRevisionsChunk {
   if (!isJsonObject(body) || !Array.isArray(body.results))
     throw malformedResponseError('_bulk_get is answered without results');
   const found: unknown[] = [];
-  const refused: SkippedRevision[] = [];
-  const failed: SkippedRevision[] = [];
+  const refused: RevisionSkippedByReplication[] = [];
+  const failed: RevisionSkippedByReplication[] = [];
   for (const result of body.results) {
     if (!isJsonObject(result) || !Array.isArray(result.docs))
       throw malformedResponseError('_bulk_get is answered by a malformed result');
@@ -196,12 +196,13 @@ function readBulkGet(body: unknown, openAttachment: OpenSourceAttachmentStream):
 function readErrorRow(
   id: unknown,
   error: unknown,
-  lists: { readonly refused: SkippedRevision[]; readonly failed: SkippedRevision[] },
+  lists: { readonly refused: RevisionSkippedByReplication[]; readonly failed: RevisionSkippedByReplication[] },
 ): void {
   const { error: code, rev, reason } = isJsonObject(error) ? error : {};
   if (code === 'not_found' || code === 'missing' || code === undefined) return;
   const message = `reading the document was answered ${String(code)}, ${String(reason)}`.slice(0, 500);
   const isNamed = typeof id === 'string' && typeof rev === 'string';
-  if (!isNamed || typeof code !== 'string' || isEndpointWideError(code)) throw malformedResponseError(message);
+  if (!isNamed || typeof code !== 'string' || isReplicationEndpointWideError(code))
+    throw malformedResponseError(message);
   (isPermanentDocumentError(code) ? lists.refused : lists.failed).push({ id, revision: rev, reason: message });
 }

@@ -11,12 +11,12 @@ import {
   type AttachmentInTransit,
   isPermanentDocumentError,
   malformedResponseError,
+  type ReplicationTargetWriteReport,
   type RevisionInTransit,
   readAttachmentCheckingLength,
-  type TargetWriteReport,
 } from './replication-endpoint.ts';
 import { serializeRevisionInTransit } from './revision-json.ts';
-import { WriteResultCollector } from './write-result-collector.ts';
+import { ReplicationWriteFailureCollector } from './write-result-collector.ts';
 
 /** A document whose attachments have at most this many bytes together is sent with others, its attachments as base64. */
 const inlineBytesMax = 262_144;
@@ -32,8 +32,8 @@ export class HttpRevisionPusher {
     this.#client = client;
   }
 
-  async push(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<TargetWriteReport> {
-    const results = new WriteResultCollector();
+  async push(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<ReplicationTargetWriteReport> {
+    const results = new ReplicationWriteFailureCollector();
     let waiting: BulkRow[] = [];
     let bytes = 0;
     for (const document of documents) {
@@ -58,7 +58,11 @@ export class HttpRevisionPusher {
   }
 
   /** Halves a request that is refused as a whole, until the refused document is alone. */
-  async #pushBulk(rows: readonly BulkRow[], results: WriteResultCollector, signal: AbortSignal): Promise<void> {
+  async #pushBulk(
+    rows: readonly BulkRow[],
+    results: ReplicationWriteFailureCollector,
+    signal: AbortSignal,
+  ): Promise<void> {
     const body = bulkBody(rows.map((row) => row.json));
     const response = await this.#client.json({ method: 'POST', path: '/_bulk_docs', body, signal });
     if (!contentRefusalStatuses.has(response.status) || (response.status !== 413 && (await this.#refusesAll(signal)))) {
@@ -80,7 +84,11 @@ export class HttpRevisionPusher {
     return contentRefusalStatuses.has(response.status);
   }
 
-  async #pushAlone(document: RevisionInTransit, results: WriteResultCollector, signal: AbortSignal): Promise<void> {
+  async #pushAlone(
+    document: RevisionInTransit,
+    results: ReplicationWriteFailureCollector,
+    signal: AbortSignal,
+  ): Promise<void> {
     const boundary = randomUUID();
     const isMultipart = this.takesMultipart;
     const response = await results.unlessUnreadable(document, () =>
@@ -128,7 +136,7 @@ function bulkBody(documents: readonly Buffer[]): Buffer {
   return Buffer.concat(parts);
 }
 
-function readRows(body: unknown, sent: readonly BulkRow[], results: WriteResultCollector): void {
+function readRows(body: unknown, sent: readonly BulkRow[], results: ReplicationWriteFailureCollector): void {
   if (!Array.isArray(body)) throw malformedResponseError('_bulk_docs is not answered by an array');
   for (const row of body) {
     if (!isJsonObject(row) || row.error === undefined || row.error === null) continue;

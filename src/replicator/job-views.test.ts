@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { buildPullReplicationRequest } from '../multi-leader/links/replication-peer.ts';
-import { computeReplicationMetrics, type StreamedDatabaseStatus } from './job-views.ts';
+import { computeReplicationMetrics, type MultiLeaderStreamJobStatus } from './job-views.ts';
 
 /** A link that has read everything but `pending` changes; undefined: its peer cannot be asked. */
-function linkTo(name: string, pending: number | undefined): StreamedDatabaseStatus {
+function linkTo(name: string, pending: number | undefined): MultiLeaderStreamJobStatus {
   const request = buildPullReplicationRequest({ name, url: `http://${name}` }, 'notes');
-  return { request, origin: { kind: 'peer', name }, progress: { pending, lagMs: 0 } } as StreamedDatabaseStatus;
+  return { request, origin: { kind: 'peer', name }, progress: { pending, lagMs: 0 } } as MultiLeaderStreamJobStatus;
 }
 
 test('links whose peer cannot be asked come first, then those with most to copy', () => {

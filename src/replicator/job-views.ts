@@ -1,6 +1,6 @@
 /** Formats the replicator's jobs for `/_scheduler/jobs`, `/_scheduler/docs`, `/_active_tasks` and the metrics. */
 
-import type { DatabaseCopyProgress } from '../replication/stream-progress.ts';
+import type { MultiLeaderCopyProgress } from '../replication/stream-progress.ts';
 import type { ReplicationLinkMetrics, ReplicationMetrics } from '../services/node-services.ts';
 import { replicationRunOf } from './core/replicator-attempt.ts';
 import type { ReplicatorState } from './core/replicator-model.ts';
@@ -13,12 +13,12 @@ type ListedJobFields = Pick<
 >;
 
 /** One database of the stream from a peer. Clients see it as a replication of its own. */
-export interface StreamedDatabaseStatus extends ListedJobFields {
+export interface MultiLeaderStreamJobStatus extends ListedJobFields {
   readonly origin: { readonly kind: 'peer'; readonly name: string };
-  readonly progress: DatabaseCopyProgress;
+  readonly progress: MultiLeaderCopyProgress;
 }
 
-type ListedReplication = ScheduledReplicationJob | StreamedDatabaseStatus;
+type ListedReplication = ScheduledReplicationJob | MultiLeaderStreamJobStatus;
 
 /** Formats milliseconds since 1970 as CouchDB's scheduler does: `2017-04-29T05:01:37Z`. */
 export function formatIsoSeconds(wallMs: number): string {
@@ -26,7 +26,7 @@ export function formatIsoSeconds(wallMs: number): string {
 }
 
 /** A database name, or a URL without credentials. */
-export function endpointDisplayName(endpoint: ReplicationEndpointSpec): string {
+export function replicationEndpointDisplayName(endpoint: ReplicationEndpointSpec): string {
   return endpoint.kind === 'local' ? endpoint.name : `${endpoint.url}/`;
 }
 
@@ -35,8 +35,8 @@ export function toSchedulerJobRow(job: ListedReplication, node: string): object 
     database: job.origin.kind === 'document' ? '_replicator' : null,
     id: job.id,
     pid: pidOf(job),
-    source: endpointDisplayName(job.request.source),
-    target: endpointDisplayName(job.request.target),
+    source: replicationEndpointDisplayName(job.request.source),
+    target: replicationEndpointDisplayName(job.request.target),
     user: null,
     doc_id: job.origin.kind === 'document' ? job.origin.id : null,
     ...(job.origin.kind === 'peer' ? { peer: job.origin.name } : {}),
@@ -86,12 +86,12 @@ function counters(state: ReplicatorState): object {
   };
 }
 
-function streamedInfo(streamed: StreamedDatabaseStatus): object {
+function streamedInfo(streamed: MultiLeaderStreamJobStatus): object {
   const { error } = streamed.progress;
   return error === undefined ? { ...streamedCounters(streamed), ...refusalsView(streamed) } : { error };
 }
 
-function streamedCounters({ progress: { pending, read, saved, counts, through } }: StreamedDatabaseStatus): object {
+function streamedCounters({ progress: { pending, read, saved, counts, through } }: MultiLeaderStreamJobStatus): object {
   return {
     revisions_checked: counts.checked,
     missing_revisions_found: counts.missing,
@@ -110,7 +110,7 @@ function streamedEvents({
   progress: { error },
   startedAt,
   updatedAt,
-}: StreamedDatabaseStatus): readonly ReplicationJobEvent[] {
+}: MultiLeaderStreamJobStatus): readonly ReplicationJobEvent[] {
   const crashed = error === undefined ? [] : [{ kind: 'crashed', at: updatedAt, reason: error } as const];
   return [...crashed, { kind: 'started', at: startedAt }, { kind: 'added', at: addedAt }];
 }
@@ -126,8 +126,8 @@ export function toActiveTaskRow(job: ListedReplication, node: string) {
     database: job.origin.kind === 'document' ? '_replicator' : null,
     doc_id: job.origin.kind === 'document' ? job.origin.id : null,
     replication_id: job.id,
-    source: endpointDisplayName(job.request.source),
-    target: endpointDisplayName(job.request.target),
+    source: replicationEndpointDisplayName(job.request.source),
+    target: replicationEndpointDisplayName(job.request.target),
     user: null,
     continuous: job.request.continuous,
     checkpoint_interval: job.request.checkpointIntervalMs,
@@ -153,7 +153,7 @@ export function computeReplicationMetrics(jobs: readonly ListedReplication[], st
   for (const scheduled of jobs) {
     if ('progress' in scheduled) {
       const { error, lagMs, pending } = scheduled.progress;
-      const database = endpointDisplayName(scheduled.request.target);
+      const database = replicationEndpointDisplayName(scheduled.request.target);
       links.push({ database, peer: scheduled.origin.name, pending, lagMs: Math.ceil(lagMs), error });
     } else states[schedulerDocStateOf(scheduled)] += 1;
   }

@@ -28,19 +28,19 @@ import {
   checkpointChangedError,
   type FetchedRevisionsChunk,
   isDesignFunctionError,
-  missingFilterError,
+  missingReplicationFilterError,
   type ReplicationEndpoint,
   ReplicationEndpointError,
   type ReplicationFilterOptions,
+  type ReplicationTargetWriteReport,
   type RevisionInTransit,
   type RevisionsByDocumentId,
   readAttachmentCheckingLength,
   type SourceChangeRow,
   type SourceChangesPage,
   type SourceChangesRequest,
-  type TargetWriteReport,
 } from './replication-endpoint.ts';
-import { WriteResultCollector } from './write-result-collector.ts';
+import { ReplicationWriteFailureCollector } from './write-result-collector.ts';
 
 /** After this many documents, other work of the node may run. */
 const chunkDocuments = 100;
@@ -164,7 +164,10 @@ export class LocalReplicationEndpoint implements ReplicationEndpoint {
     if (documents.length > 0) yield { documents, refused: [], failed: [] };
   }
 
-  async writeDocuments(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<TargetWriteReport> {
+  async writeDocuments(
+    documents: readonly RevisionInTransit[],
+    signal: AbortSignal,
+  ): Promise<ReplicationTargetWriteReport> {
     const target = this.#database();
     const taken = target.keepsFieldVersions ? documents : documents.map(withoutFieldVersions);
     return writeRevisionsToReplica(target, taken, { author: replicationsAuthor, signal });
@@ -237,7 +240,7 @@ async function localFilter(
     return functions.filter(database, parseChangesFilterName(filter.name, query.get('view')), request);
   } catch (error) {
     const isMissing = error instanceof TercetError && error.code === 'not_found';
-    throw isMissing ? missingFilterError(name, filter.name) : error;
+    throw isMissing ? missingReplicationFilterError(name, filter.name) : error;
   }
 }
 
@@ -277,7 +280,7 @@ interface InsertOptions {
   readonly author: WriteAuthor | undefined;
   /** See DatabaseWriteOptions. */
   readonly isGathered?: true | undefined;
-  readonly results: WriteResultCollector;
+  readonly results: ReplicationWriteFailureCollector;
   readonly signal: AbortSignal;
   /** Whether to reuse contents that leaves of the document already have here, instead of reading them again. */
   readonly reuse: boolean;
@@ -288,8 +291,8 @@ export async function writeRevisionsToReplica(
   target: Database,
   documents: readonly RevisionInTransit[],
   options: Pick<InsertOptions, 'author' | 'isGathered' | 'signal'>,
-): Promise<TargetWriteReport> {
-  const results = new WriteResultCollector();
+): Promise<ReplicationTargetWriteReport> {
+  const results = new ReplicationWriteFailureCollector();
   const missing = await insertAll(target, documents, { ...options, results, reuse: true });
   // Attachments that should have been reused were replaced and compacted in the meantime.
   if (missing.length > 0) await insertAll(target, missing, { ...options, results, reuse: false });

@@ -4,13 +4,13 @@ import { isJsonObject } from '../document/json/json-values.ts';
 import { failure } from '../errors/errors.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
 import { json } from '../peers/json-shapes.ts';
-import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
+import { declarePeerRequest, type PeerRequester, trySendPeerRequest } from '../peers/typed-requests.ts';
 import type { ActiveTask, Principal, ReplicatorService } from '../services/node-services.ts';
-import { endpointProbeMsMax, probeReplicationEndpoints } from './endpoint-probe.ts';
+import { probeReplicationEndpoints, replicationEndpointProbeMsMax } from './endpoint-probe.ts';
 import {
   computeReplicationMetrics,
-  endpointDisplayName,
-  type StreamedDatabaseStatus,
+  type MultiLeaderStreamJobStatus,
+  replicationEndpointDisplayName,
   toActiveTaskRow,
   toSchedulerJobRow,
 } from './job-views.ts';
@@ -20,7 +20,7 @@ import {
   replicationRunnerRoleOf,
   replicatorDatabaseName,
 } from './replication-assignment.ts';
-import type { SkippedRevision } from './replication-endpoint.ts';
+import type { RevisionSkippedByReplication } from './replication-endpoint.ts';
 import type { ReplicationJobResult } from './replication-job.ts';
 import { globalNodeIdentity, parseReplicationRequest, type ReplicationRequest } from './replication-request.ts';
 import {
@@ -36,10 +36,12 @@ export interface NodeReplicatorOptions
   readonly inbox: PeerInbox;
   readonly transport: PeerRequester;
   /** Called for every revision that is skipped, for the log. */
-  readonly onRefused: (skipped: SkippedRevision & { readonly source: string; readonly target: string }) => void;
+  readonly onRefused: (
+    skipped: RevisionSkippedByReplication & { readonly source: string; readonly target: string },
+  ) => void;
 }
 
-type ListStreamedDatabases = () => readonly StreamedDatabaseStatus[];
+type ListStreamedDatabases = () => readonly MultiLeaderStreamJobStatus[];
 
 /** The rows that a node has of the lasting replications that it runs. */
 interface ReplicationLists {
@@ -48,7 +50,7 @@ interface ReplicationLists {
   readonly tasks: readonly ActiveTask[];
 }
 
-const replicationsMessage = declarePeerRequest('replications', {
+const replicationsPeerRequest = declarePeerRequest('replications', {
   /** Has either `list` and `withEnded`, or the document of a replication whose endpoints the node is to try. */
   request: json.object({
     list: json.oneOf('documents', 'jobs', 'tasks').optional(),
@@ -84,22 +86,22 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
     timeSliceMs: 60_000,
     onRefused: ({ request }, refusal) =>
       options.onRefused({
-        source: endpointDisplayName(request.source),
-        target: endpointDisplayName(request.target),
+        source: replicationEndpointDisplayName(request.source),
+        target: replicationEndpointDisplayName(request.target),
         ...refusal,
       }),
   });
   const documents = new ReplicatorDatabaseWatcher({ ...options, scheduler });
   let streamed: ListStreamedDatabases = () => [];
   const allJobs = () => [...scheduler.jobs(), ...streamed()];
-  const jobsOf = (jobs: readonly (ScheduledReplicationJob | StreamedDatabaseStatus)[]) =>
+  const jobsOf = (jobs: readonly (ScheduledReplicationJob | MultiLeaderStreamJobStatus)[]) =>
     jobs.map((job) => toSchedulerJobRow(job, self));
-  const tasksOf = (jobs: readonly (ScheduledReplicationJob | StreamedDatabaseStatus)[]) =>
+  const tasksOf = (jobs: readonly (ScheduledReplicationJob | MultiLeaderStreamJobStatus)[]) =>
     jobs.flatMap((job) => toActiveTaskRow(job, self) ?? []);
   const probeLocally = (body: ReplicatorDocumentBody) =>
     probeReplicationEndpoints(parseReplicationRequest(body), { ...options, localIdentity });
 
-  inbox.handleRequest(replicationsMessage, (_, { list, probeEndpoints, withEnded = false }) => {
+  inbox.handleRequest(replicationsPeerRequest, (_, { list, probeEndpoints, withEnded = false }) => {
     if (probeEndpoints !== undefined) return probeLocally(probeEndpoints);
     if (list === 'documents') return { documents: documents.ownRows({ withEnded }) };
     const documentJobs = scheduler.jobs().filter(({ origin }) => origin.kind === 'document');
@@ -112,7 +114,8 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
     const withEnded = !databases.has(replicatorDatabaseName);
     const nodes = withEnded ? new Set(cluster.status().members.map(({ name }) => name)) : documents.otherRunners();
     const peers = [...nodes].filter((node) => node !== self && isInTouch(node));
-    const requestRows = (node: string) => tryRequestPeer(transport, node, replicationsMessage, { list, withEnded });
+    const requestRows = (node: string) =>
+      trySendPeerRequest(transport, node, replicationsPeerRequest, { list, withEnded });
     return (await Promise.all(peers.map(requestRows))).flatMap((response): ReplicationLists[List][number][] => [
       ...(response?.[list] ?? []),
     ]);
@@ -130,9 +133,10 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
       if (replicationRunnerRoleOf(named, options) !== 'none') return probeLocally(body);
       // Another node may reach other servers than this one.
       const runner = named ?? cluster.status().leader;
-      const timeoutMs = endpointProbeMsMax + replicationsMessage.timeoutMs;
+      const timeoutMs = replicationEndpointProbeMsMax + replicationsPeerRequest.timeoutMs;
       const response =
-        runner && (await tryRequestPeer(transport, runner, replicationsMessage, { probeEndpoints: body }, timeoutMs));
+        runner &&
+        (await trySendPeerRequest(transport, runner, replicationsPeerRequest, { probeEndpoints: body }, timeoutMs));
       if (response) return response;
       throw failure(
         'service_unavailable',

@@ -32,12 +32,12 @@ export interface AttachmentInTransit {
   readonly digest: string;
   readonly revpos: number;
   /** Streams the content from the source. Throws a {@link AttachmentReadError} when only this content cannot be read. */
-  readonly open: OpenAttachmentStream;
+  readonly open: AttachmentStreamOpener;
   /** The compressed content, if a client of CouchDB sent it so. CouchDB keeps that form, and `digest` is of it. */
-  readonly gzip?: { readonly length: number; readonly open: OpenAttachmentStream };
+  readonly gzip?: { readonly length: number; readonly open: AttachmentStreamOpener };
 }
 
-export type OpenAttachmentStream = (signal: AbortSignal) => AsyncIterable<Uint8Array>;
+export type AttachmentStreamOpener = (signal: AbortSignal) => AsyncIterable<Uint8Array>;
 
 export interface SourceChangeRow {
   readonly id: string;
@@ -50,7 +50,7 @@ export interface SourceChangesPage {
   /** The number of changes after these, before filtering, if the source reports it. */
   readonly pending: number | undefined;
   /** Revisions with malformed names, which no node could be asked for. */
-  readonly refused: readonly SkippedRevision[];
+  readonly refused: readonly RevisionSkippedByReplication[];
 }
 
 export interface SourceChangesRequest {
@@ -69,26 +69,26 @@ export interface ReplicationFilterOptions {
 }
 
 /** A revision that one endpoint cannot read or the other does not accept, with a reason for people. */
-export interface SkippedRevision {
+export interface RevisionSkippedByReplication {
   readonly id: string;
   readonly revision: string;
   readonly reason: string;
 }
 
-export interface TargetWriteReport {
+export interface ReplicationTargetWriteReport {
   readonly written: number;
   /** Refused for good by a validation rule or a limit, so trying again would not help. */
-  readonly refused: readonly SkippedRevision[];
+  readonly refused: readonly RevisionSkippedByReplication[];
   /** Revisions that could not be written although others could. Trying again may help. */
-  readonly failed: readonly SkippedRevision[];
+  readonly failed: readonly RevisionSkippedByReplication[];
 }
 
 export interface FetchedRevisionsChunk {
   readonly documents: readonly RevisionInTransit[];
   /** Revisions that break a rule or limit for documents of this node, and can never be stored. */
-  readonly refused: readonly SkippedRevision[];
+  readonly refused: readonly RevisionSkippedByReplication[];
   /** Revisions that could not be read although others could. Trying again may help. */
-  readonly failed: readonly SkippedRevision[];
+  readonly failed: readonly RevisionSkippedByReplication[];
 }
 
 export type RevisionsByDocumentId = ReadonlyMap<string, readonly string[]>;
@@ -122,7 +122,7 @@ export interface ReplicationEndpoint {
   missingRevisions(named: RevisionsByDocumentId, signal: AbortSignal): Promise<RevisionsByDocumentId>;
   /** Gives the documents in chunks of bounded size. Revisions that this endpoint has lost since are left out. */
   fetchDocuments(wanted: RevisionsByDocumentId, signal: AbortSignal): AsyncIterable<FetchedRevisionsChunk>;
-  writeDocuments(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<TargetWriteReport>;
+  writeDocuments(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<ReplicationTargetWriteReport>;
   ensureFullCommit(signal: AbortSignal): Promise<void>;
   close(): void;
 }
@@ -168,7 +168,7 @@ export function malformedResponseError(reason: string): ReplicationEndpointError
   return new ReplicationEndpointError('transient', 'bad_reply', reason);
 }
 
-export function missingFilterError(displayName: string, filter: string): ReplicationEndpointError {
+export function missingReplicationFilterError(displayName: string, filter: string): ReplicationEndpointError {
   return new ReplicationEndpointError('fatal', 'bad_request', `${displayName} has no filter ${filter}`);
 }
 
@@ -229,7 +229,7 @@ const endpointWideErrors: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether an error for one document is caused by a problem of the whole endpoint, not of the document. */
-export function isEndpointWideError(error: string): boolean {
+export function isReplicationEndpointWideError(error: string): boolean {
   return endpointWideErrors.has(error);
 }
 

@@ -14,14 +14,18 @@ import type {
   ReplicatorState,
 } from './core/replicator-model.ts';
 import type { ReplicationEndpoints } from './create-endpoints.ts';
-import { type DocumentRetryContext, fetchDocumentsWithRetries, writeDocumentsWithRetries } from './document-retries.ts';
+import {
+  fetchDocumentsWithRetries,
+  type ReplicationDocumentRetryContext,
+  writeDocumentsWithRetries,
+} from './document-retries.ts';
 import {
   type ClassifiedReplicationError,
   classifyReplicationError,
   type ReplicationEndpoint,
   ReplicationEndpointError,
   type RevisionInTransit,
-  type SkippedRevision,
+  type RevisionSkippedByReplication,
   type SourceChangeRow,
 } from './replication-endpoint.ts';
 import { hasSequenceReached } from './sequences.ts';
@@ -54,7 +58,7 @@ export interface ReplicationJobOptions {
   /** Called for every fault. The core decides what follows. */
   readonly onFault: (fault: ClassifiedReplicationError) => void;
   /** Called for every revision that is skipped. */
-  readonly onRefused: (refusal: SkippedRevision) => void;
+  readonly onRefused: (refusal: RevisionSkippedByReplication) => void;
 }
 
 export interface ReplicationJobResult {
@@ -317,7 +321,7 @@ export class ReplicationJob {
     return { kind: 'written', batch: number, documentsWritten: written, documentWriteFailures: refused };
   }
 
-  #retryContext(signal: AbortSignal): DocumentRetryContext {
+  #retryContext(signal: AbortSignal): ReplicationDocumentRetryContext {
     const { source, target } = this.#openEndpoints;
     const { clock, onRefused, replicator } = this.#options;
     return { source, target, clock, onRefused, pauses: replicator.backOff, signal };

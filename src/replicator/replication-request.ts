@@ -110,7 +110,7 @@ export function toClusterReplicationRequest(
 ): ReplicationRequest {
   const named = (endpoint: ReplicationEndpointSpec): ReplicationEndpointSpec =>
     endpoint.kind === 'local'
-      ? { ...endpoint, identity: endpointIdentityOf(endpoint, globalNodeIdentity(clusterUuid, '')) }
+      ? { ...endpoint, identity: replicationEndpointIdentityOf(endpoint, globalNodeIdentity(clusterUuid, '')) }
       : endpoint;
   const nodeIdentities = nodes.map((node) => globalNodeIdentity(clusterUuid, node));
   return {
@@ -134,8 +134,8 @@ export function replicationIdOf(
   const { documentIds, selector, filter, winningRevisionsOnly } = request.selection;
   return computeReplicationId(
     {
-      source: endpointIdentityOf(request.source, localIdentity),
-      target: endpointIdentityOf(request.target, localIdentity),
+      source: replicationEndpointIdentityOf(request.source, localIdentity),
+      target: replicationEndpointIdentityOf(request.target, localIdentity),
       documentIds,
       selector: selector === undefined ? undefined : canonicalJson(selector, limits.jsonDepthMax),
       filter: filter?.name,
@@ -147,7 +147,7 @@ export function replicationIdOf(
 }
 
 /** The stable name of an endpoint in replication ids. */
-export function endpointIdentityOf(endpoint: ReplicationEndpointSpec, localIdentity: string): string {
+export function replicationEndpointIdentityOf(endpoint: ReplicationEndpointSpec, localIdentity: string): string {
   if (endpoint.identity !== undefined) return endpoint.identity;
   return endpoint.kind === 'local' ? `${localIdentity}/${endpoint.name}` : endpoint.url;
 }

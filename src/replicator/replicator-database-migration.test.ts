@@ -7,7 +7,10 @@ import { failure } from '../errors/errors.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
 import { createLogger } from '../runtime/pino-logger.ts';
 import { systemClock } from '../runtime/system-clock.ts';
-import { ReplicatorDatabaseMigration, type ReplicatorMigrationContext } from './replicator-database-migration.ts';
+import {
+  ReplicatorDatabaseMigration,
+  type ReplicatorDatabaseMigrationContext,
+} from './replicator-database-migration.ts';
 
 async function openShared(): Promise<Databases> {
   const databases = await openTestDatabases();
@@ -17,7 +20,7 @@ async function openShared(): Promise<Databases> {
 }
 
 /** The nodes share one set of databases, in which each sees only its own renamed one. */
-function startNode(databases: Databases, self: string, own: Partial<ReplicatorMigrationContext> = {}) {
+function startNode(databases: Databases, self: string, own: Partial<ReplicatorDatabaseMigrationContext> = {}) {
   const follow: Databases['follow'] = (listener) => databases.follow((name) => name.endsWith(self) && listener(name));
   const node = new ReplicatorDatabaseMigration({
     self,
@@ -74,7 +77,7 @@ test('each stored replication arrives once and a deleted one stays away, whereve
       }
     }
     const left = [...drawn];
-    const edit: ReplicatorMigrationContext['edit'] = async (wanted) => {
+    const edit: ReplicatorDatabaseMigrationContext['edit'] = async (wanted) => {
       const fate = left.pop() ?? 'written';
       if (fate === 'lost') throw failure('not_leader');
       const [outcome] = await shared.edit([wanted]);

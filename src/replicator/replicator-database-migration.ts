@@ -38,7 +38,7 @@ const renamedPrefix = 'replicator-local-';
 const movedMarkerId = '_local/moved';
 const retryMs = 500;
 
-export interface ReplicatorMigrationContext {
+export interface ReplicatorDatabaseMigrationContext {
   readonly self: string;
   readonly databases: Databases;
   readonly cluster: Pick<ClusterServices, 'hasDocuments' | 'onLeaderChange' | 'readBarrier'>;
@@ -52,11 +52,11 @@ export interface ReplicatorMigrationContext {
 }
 
 export class ReplicatorDatabaseMigration extends BackgroundTask {
-  readonly #context: ReplicatorMigrationContext;
+  readonly #context: ReplicatorDatabaseMigrationContext;
   readonly #waiting = new Set<string>();
   #stops: readonly (() => void)[] = [];
 
-  constructor(context: ReplicatorMigrationContext) {
+  constructor(context: ReplicatorDatabaseMigrationContext) {
     const { clock, onDefect } = context;
     const log = createThrottledLogger(context.log, clock);
     super({

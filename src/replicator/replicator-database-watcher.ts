@@ -19,7 +19,12 @@ import { parseLosslessJson } from '../document/json/lossless-json.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { TimerGroup } from '../runtime/timer-group.ts';
-import { endpointDisplayName, formatIsoSeconds, schedulerDocStateOf, schedulerJobInfoOf } from './job-views.ts';
+import {
+  formatIsoSeconds,
+  replicationEndpointDisplayName,
+  schedulerDocStateOf,
+  schedulerJobInfoOf,
+} from './job-views.ts';
 import {
   explainUnavailablePinnedNode,
   pinnedReplicationNodeOf,
@@ -322,8 +327,8 @@ export class ReplicatorDatabaseWatcher {
       database: replicatorDatabaseName,
       doc_id: id,
       id: jobId ?? null,
-      source: request === undefined ? null : endpointDisplayName(request.source),
-      target: request === undefined ? null : endpointDisplayName(request.target),
+      source: request === undefined ? null : replicationEndpointDisplayName(request.source),
+      target: request === undefined ? null : replicationEndpointDisplayName(request.target),
       source_proxy: null,
       target_proxy: null,
       state: ended?.state ?? (job === undefined ? waiting : schedulerDocStateOf(job)),

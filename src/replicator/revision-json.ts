@@ -11,7 +11,7 @@ import {
   type FetchedRevisionsChunk,
   malformedResponseError,
   type RevisionInTransit,
-  type SkippedRevision,
+  type RevisionSkippedByReplication,
 } from './replication-endpoint.ts';
 
 const documentLimits = {
@@ -25,7 +25,7 @@ const documentLimits = {
 const quotedCharactersMax = 200;
 
 /** Opens the content of one attachment of a revision at the source, or the compressed bytes that the source stores. */
-export type OpenSourceAttachmentStream = (
+export type SourceAttachmentStreamOpener = (
   of: {
     readonly id: string;
     readonly revision: string;
@@ -42,7 +42,7 @@ export type AttachmentJsonFormatter = (attachment: AttachmentInTransit) => Reado
  * @throws TercetError when it breaks a rule for documents
  * @throws ReplicationEndpointError when it lacks fields that replication needs
  */
-function parseRevisionInTransit(value: unknown, openAttachment: OpenSourceAttachmentStream): RevisionInTransit {
+function parseRevisionInTransit(value: unknown, openAttachment: SourceAttachmentStreamOpener): RevisionInTransit {
   const parsed = parseDocument(value, documentLimits);
   const { id, revision, path } = parsed;
   if (id === undefined || revision === undefined || path === undefined)
@@ -63,7 +63,7 @@ function readStubs(
   value: unknown,
   id: string,
   revision: Revision,
-  openAttachment: OpenSourceAttachmentStream,
+  openAttachment: SourceAttachmentStreamOpener,
 ): readonly AttachmentInTransit[] {
   const stubs = (value as { readonly _attachments?: unknown })._attachments;
   if (stubs === undefined) return [];
@@ -121,10 +121,10 @@ export function serializeRevisionInTransit(
  */
 export function parseFetchedRevisions(
   values: readonly unknown[],
-  openAttachment: OpenSourceAttachmentStream,
+  openAttachment: SourceAttachmentStreamOpener,
 ): FetchedRevisionsChunk {
   const documents = new Map<string, RevisionInTransit>();
-  const refused: SkippedRevision[] = [];
+  const refused: RevisionSkippedByReplication[] = [];
   for (const value of values) {
     try {
       const document = parseRevisionInTransit(value, openAttachment);

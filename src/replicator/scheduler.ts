@@ -7,9 +7,9 @@
  */
 
 import type { Clock, RandomSource } from '../runtime/ports.ts';
-import { computeCheckpointIds } from './checkpoint-id.ts';
+import { computeReplicationCheckpointIds } from './checkpoint-id.ts';
 import { createReplicationEndpoints, type ReplicationEndpointsContext } from './create-endpoints.ts';
-import type { ClassifiedReplicationError, SkippedRevision } from './replication-endpoint.ts';
+import type { ClassifiedReplicationError, RevisionSkippedByReplication } from './replication-endpoint.ts';
 import { ReplicationJob, type ReplicationJobResult } from './replication-job.ts';
 import { type ReplicationRequest, replicationIdOf } from './replication-request.ts';
 
@@ -40,7 +40,7 @@ export interface ScheduledReplicationJob {
   readonly errorCount: number;
   readonly lastFault: ClassifiedReplicationError | undefined;
   /** The last revisions that were skipped, newest first. */
-  readonly refusals: readonly SkippedRevision[];
+  readonly refusals: readonly RevisionSkippedByReplication[];
 }
 
 type MutableJob = { -readonly [Field in keyof ScheduledReplicationJob]: ScheduledReplicationJob[Field] } & {
@@ -54,7 +54,7 @@ export interface ReplicationSchedulerOptions extends ReplicationEndpointsContext
   readonly random: RandomSource;
   readonly onDefect: (error: unknown) => void;
   /** Called for skipped revisions, for the log. When a job skips many, only for the first ones. */
-  readonly onRefused: (job: ScheduledReplicationJob, refusal: SkippedRevision) => void;
+  readonly onRefused: (job: ScheduledReplicationJob, refusal: RevisionSkippedByReplication) => void;
   /** The number of jobs that run at once. */
   readonly jobsMax: number;
   /** The time that a continuous job may run while others wait. */
@@ -78,8 +78,8 @@ const requestFailuresMax = 4;
 export type RecentSkippedRevisions = Pick<MutableJob, 'refusals' | 'refusalCount'>;
 
 /** Records a skipped revision, and returns whether the log should name it. A repeated attempt may report the same one again. */
-export function recordSkippedRevision(recent: RecentSkippedRevisions, refusal: SkippedRevision): boolean {
-  const isSame = ({ id, revision }: SkippedRevision) => id === refusal.id && revision === refusal.revision;
+export function recordSkippedRevision(recent: RecentSkippedRevisions, refusal: RevisionSkippedByReplication): boolean {
+  const isSame = ({ id, revision }: RevisionSkippedByReplication) => id === refusal.id && revision === refusal.revision;
   if (recent.refusals.some(isSame)) return false;
   recent.refusals = [refusal, ...recent.refusals].slice(0, listedRefusalsMax);
   recent.refusalCount += 1;
@@ -211,7 +211,7 @@ export class ReplicationScheduler {
     const { request, origin } = job;
     const isAwaited = origin.kind === 'request' && !request.continuous;
     const running = new ReplicationJob({
-      checkpointIds: (source, signal) => computeCheckpointIds(request, this.#options, source, signal),
+      checkpointIds: (source, signal) => computeReplicationCheckpointIds(request, this.#options, source, signal),
       createEndpoints: () => createReplicationEndpoints(request, this.#options),
       replicator: {
         continuous: request.continuous,

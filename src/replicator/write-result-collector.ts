@@ -2,17 +2,17 @@
 
 import {
   AttachmentReadError,
-  isEndpointWideError,
   isPermanentDocumentError,
+  isReplicationEndpointWideError,
   ReplicationEndpointError,
+  type ReplicationTargetWriteReport,
   type RevisionInTransit,
-  type SkippedRevision,
-  type TargetWriteReport,
+  type RevisionSkippedByReplication,
 } from './replication-endpoint.ts';
 
-export class WriteResultCollector {
-  readonly #refused: SkippedRevision[] = [];
-  readonly #failed: SkippedRevision[] = [];
+export class ReplicationWriteFailureCollector {
+  readonly #refused: RevisionSkippedByReplication[] = [];
+  readonly #failed: RevisionSkippedByReplication[] = [];
   #rowsFailed = 0;
 
   refuse({ id, revision }: RevisionInTransit, reason: string): void {
@@ -28,7 +28,7 @@ export class WriteResultCollector {
    * @throws ReplicationEndpointError when the error shows a problem of the whole target
    */
   rowFailed(document: RevisionInTransit, error: string, reason: string): void {
-    if (isEndpointWideError(error))
+    if (isReplicationEndpointWideError(error))
       throw new ReplicationEndpointError('transient', 'failed', `the target could not write a document: ${reason}`);
     if (isPermanentDocumentError(error)) {
       this.refuse(document, reason);
@@ -66,7 +66,7 @@ export class WriteResultCollector {
     }
   }
 
-  report(documents: number): TargetWriteReport {
+  report(documents: number): ReplicationTargetWriteReport {
     const written = documents - this.#refused.length - this.#failed.length;
     return { written, refused: this.#refused, failed: this.#failed };
   }

@@ -3,7 +3,7 @@
  * makes the addon's calls of Node fail halfway, and LevelDB's addon then ends the whole process: it leaves an iterator
  * open, or reads memory that was never written.
  *
- * So such a thread is terminated only inside {@link runInterruptibly} work. Elsewhere it exits by itself at its next safepoint: between
+ * So such a thread is terminated only inside {@link runAllowingThreadTermination} work. Elsewhere it exits by itself at its next safepoint: between
  * two events, or where such work begins. One number in shared memory decides the race between the two sides.
  */
 
@@ -30,7 +30,7 @@ export function enableThreadSafepoints(state: ThreadSafepointState): void {
 }
 
 /** Runs synchronous work that may never return, such as a user's function. The work must call no addon. */
-export function runInterruptibly<Result>(work: () => Result): Result {
+export function runAllowingThreadTermination<Result>(work: () => Result): Result {
   if (own === undefined) return work();
   const outer = enter(own, states.interruptible);
   try {

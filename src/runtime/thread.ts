@@ -10,7 +10,7 @@ import { announceThreadStop, createSafepointState, type ThreadSafepointState } f
  * The thread ended before it answered. The work for the request may have been done or not. Only the request that the thread was
  * working on gets the `cause`.
  */
-export class ThreadEnded extends Error {
+export class ThreadEndedError extends Error {
   /** Whether the thread was ended because this request took too long. */
   readonly isTooSlow: boolean;
   /** The last sign of life that the thread gave for this request. */
@@ -24,8 +24,8 @@ export class ThreadEnded extends Error {
 }
 
 /** Whether the thread ended because of this request, which took too long or all memory. */
-export function isThreadEndedByRequest(error: unknown): error is ThreadEnded {
-  return error instanceof ThreadEnded && (error.isTooSlow || error.cause !== undefined);
+export function didRequestKillWorkerThread(error: unknown): error is ThreadEndedError {
+  return error instanceof ThreadEndedError && (error.isTooSlow || error.cause !== undefined);
 }
 
 export interface WorkerThreadOptions {
@@ -83,11 +83,11 @@ export class WorkerThread<ThreadRequest> {
 
   /**
    * Requests are answered in order. The time of a request counts from when the thread begins it, or from the last sign of life.
-   * @throws ThreadEnded; or the error of the thread's side, as plain data
+   * @throws ThreadEndedError; or the error of the thread's side, as plain data
    */
   async request<Result>(request: ThreadRequest, timeMsMax = Number.POSITIVE_INFINITY): Promise<Result> {
     while (this.#stopping !== undefined) await this.#stopping;
-    if (this.#isClosed) throw new ThreadEnded(false, {});
+    if (this.#isClosed) throw new ThreadEndedError(false, {});
     const worker = this.#ensureWorker();
     this.#number += 1;
     const number = this.#number;
@@ -171,7 +171,7 @@ export class WorkerThread<ThreadRequest> {
     const pending = [...this.#pending.values()];
     this.#pending.clear();
     for (const [index, { lastSign, reject }] of pending.entries())
-      reject(new ThreadEnded(isTooSlow && index === 0, { lastSign, ...(index === 0 && { cause }) }));
+      reject(new ThreadEndedError(isTooSlow && index === 0, { lastSign, ...(index === 0 && { cause }) }));
   }
 }
 

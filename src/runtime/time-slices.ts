@@ -47,7 +47,7 @@ export function yieldIfTimeSliceOver(tenant: Tenant): Promise<void> | undefined 
  * Whether events have kept the event loop from its next round for several slices, as thousands of requests do that arrive together.
  * The first call in a round begins its slice.
  */
-export function isEventLoopOverdue(): boolean {
+export function isEventLoopLagging(): boolean {
   const now = performance.now();
   return now > endOfSlice(now) + 4 * sliceMs;
 }

@@ -9,17 +9,17 @@ import { parseLosslessJson, stringifyLosslessJson } from '../document/json/lossl
 import { type CoveringIndexFields, findCoveringIndexFields } from '../query/mango/covering-index.ts';
 import { fieldsReadBySelector, normalizeSelector } from '../query/mango/normal-selector.ts';
 import {
-  findMissingIndexFields,
   type IndexUnusableReason,
-  indexableFields,
+  indexableSelectorFields,
   indexUnusableReasonOf,
   type MangoIndex,
   planQuery,
   type QueryPlan,
   type QueryPlannerInput,
   rankCandidateIndexes,
+  suggestIndexFieldsForQuery,
 } from '../query/mango/planner.ts';
-import { type CompiledSelector, compileCheckedSelector } from '../query/selector.ts';
+import { type CompiledSelector, compileCostCheckedSelector } from '../query/selector.ts';
 
 /** The parts of a query beside its selector that decide on the plan. */
 export type QueryPlanOptions = Omit<QueryPlannerInput, 'selector'>;
@@ -50,7 +50,7 @@ export class SelectorEvaluator {
   /** @param selector one that estimateSelectorCost accepts, with plain numbers */
   constructor(selector: JsonObject) {
     this.#selector = selector;
-    this.#compiled = compileCheckedSelector(selector);
+    this.#compiled = compileCostCheckedSelector(selector);
   }
 
   patternSteps(): number {
@@ -75,7 +75,7 @@ export class SelectorEvaluator {
   }
 
   missingIndexes(sort: readonly string[]): readonly (readonly string[])[] {
-    return findMissingIndexFields({ selector: this.normal(), sort });
+    return suggestIndexFieldsForQuery({ selector: this.normal(), sort });
   }
 
   covering(fields: readonly string[]): CoveringIndexFields | undefined {
@@ -84,7 +84,7 @@ export class SelectorEvaluator {
 
   analysis({ indexes, order }: PlanningInput): QueryExplainAnalysis {
     const selector = this.normal();
-    const indexable = new Set(indexableFields(selector));
+    const indexable = new Set(indexableSelectorFields(selector));
     const unfit = indexes.map((index) => indexUnusableReasonOf({ ...order, selector }, index));
     const fit = indexes.filter((_, place) => unfit[place] === undefined);
     const places = new Map(indexes.map((index, place) => [index, place]));
@@ -103,14 +103,14 @@ export class SelectorEvaluator {
   }
 }
 
-export type SelectorTaskName = keyof SelectorEvaluator;
+export type SelectorEvaluatorMethodName = keyof SelectorEvaluator;
 
 export interface SelectorThreadRequest {
   /** Names the selector. */
   readonly number: number;
   /** Only sent when the thread does not have it. */
   readonly selector?: JsonObject;
-  readonly task: SelectorTaskName;
+  readonly task: SelectorEvaluatorMethodName;
   readonly input: unknown;
 }
 
@@ -120,6 +120,10 @@ export type SelectorThreadResponse =
   /** The main thread would take too long to receive the result. */
   | { readonly kind: 'too_large' };
 
-export function runSelectorTask(evaluator: SelectorEvaluator, task: SelectorTaskName, input: unknown): unknown {
+export function runSelectorTask(
+  evaluator: SelectorEvaluator,
+  task: SelectorEvaluatorMethodName,
+  input: unknown,
+): unknown {
   return evaluator[task](input as never);
 }

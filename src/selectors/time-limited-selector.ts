@@ -16,7 +16,7 @@ import type { CoveringIndexFields } from '../query/mango/covering-index.ts';
 import { type IndexScan, type MangoIndex, matchesIndexName, type QueryPlan } from '../query/mango/planner.ts';
 import { estimateSelectorCost, type SelectorCostEstimate } from '../query/selector.ts';
 import { FairThreadQueue } from '../runtime/fair-thread-queue.ts';
-import { ThreadEnded, WorkerThread } from '../runtime/thread.ts';
+import { ThreadEndedError, WorkerThread } from '../runtime/thread.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../runtime/time-slices.ts';
 import {
   type ProjectedFieldPaths,
@@ -24,7 +24,7 @@ import {
   type QueryPlanOptions,
   runSelectorTask,
   SelectorEvaluator,
-  type SelectorTaskName,
+  type SelectorEvaluatorMethodName,
   type SelectorThreadRequest,
   type SelectorThreadResponse,
 } from './selector-evaluator.ts';
@@ -122,7 +122,7 @@ export class TimeLimitedSelector {
     return { steps: stepsOfPlanning * size * conditions * count };
   }
 
-  async #run<Name extends SelectorTaskName>(
+  async #run<Name extends SelectorEvaluatorMethodName>(
     task: Name,
     input: Parameters<SelectorEvaluator[Name]>[0],
     { bytes = 0, steps }: Cost,
@@ -135,7 +135,7 @@ export class TimeLimitedSelector {
     return runSelectorTask(this.#localEvaluator, task, input) as Result;
   }
 
-  async #runInThread(task: SelectorTaskName, input: unknown): Promise<unknown> {
+  async #runInThread(task: SelectorEvaluatorMethodName, input: unknown): Promise<unknown> {
     const number = this.#number;
     for (let isKnown = true; ; isKnown = false) {
       // Loading the thread may take long on a slow machine, so a request without work waits for that.
@@ -164,7 +164,7 @@ interface Cost {
 }
 
 function responseOfError(error: unknown): SelectorThreadResponse {
-  if (!(error instanceof ThreadEnded)) {
+  if (!(error instanceof ThreadEndedError)) {
     const { code, reason } = error as { readonly code?: string; readonly reason?: string };
     throw code !== undefined && isErrorCode(code) ? failure(code, reason) : error;
   }

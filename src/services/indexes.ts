@@ -83,7 +83,7 @@ export type ReducedViewRow =
 /** The indexes of one design document of one database. Queries pass the same list for as long as the document stays the same. */
 export type DesignDocumentIndexes = readonly IndexDefinition[];
 
-export interface OpenIndexOptions {
+export interface IndexOpenOptions {
   /** The function that queries of this index use, which is then ready for the next of them after a long update. */
   readonly reduce?: ReduceFunctionSource | undefined;
   /** The design document through which the index is read. Its other indexes are updated, too. */
@@ -104,7 +104,7 @@ export interface IndexService {
     database: Database,
     definition: IndexDefinition,
     update: IndexUpdateMode,
-    options?: OpenIndexOptions,
+    options?: IndexOpenOptions,
   ): Promise<IndexSnapshot>;
   /** Deletes the indexes of a database that none of these definitions describes. */
   cleanUp(database: Database, used: readonly IndexDefinition[]): Promise<void>;

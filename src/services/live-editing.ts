@@ -8,7 +8,7 @@ import type { Tenant } from '../runtime/time-slices.ts';
 import type { Principal } from './node-services.ts';
 
 /** A connection on which a client wants to edit a document together with others. */
-export interface IncomingEditorConnection {
+export interface IncomingLiveEditorConnection {
   readonly request: IncomingMessage;
   /** Gives the connection away, with the bytes that came behind the request. */
   readonly takeOver: () => { readonly socket: Duplex; readonly head: Buffer };
@@ -30,7 +30,7 @@ export interface AccessChangeListener {
 }
 
 /** Tokens for editors that can send no other credentials. `path` has the segments of the address that a token opens. */
-export interface EditorTokenService {
+export interface LiveEditorTokenService {
   /** The token is empty for a user without a name, who needs none. */
   issue(user: Principal, path: readonly string[]): { readonly token: string; readonly lifeSeconds: number };
   /** Undefined for a text of another form, which may be meant for a proxy. @throws TercetError `unauthorized` */
@@ -51,5 +51,5 @@ export interface LiveEditingService {
    * Opens the document, and then takes the connection over.
    * @throws TercetError when that is not possible. The caller then still has the connection, and answers.
    */
-  join(database: Database, id: string, editor: IncomingEditorConnection): Promise<void>;
+  join(database: Database, id: string, editor: IncomingLiveEditorConnection): Promise<void>;
 }

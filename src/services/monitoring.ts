@@ -5,7 +5,7 @@ import type { ClusterOverview } from '../overview/core/overview.ts';
 import type { ReplicaShortfalls } from '../overview/core/replica-shortfalls.ts';
 import type { TracedDocument, WriteTrace, WriteTraceStep } from '../traces/core/trace.ts';
 
-export interface NodeReportOptions {
+export interface NodeStatusReportOptions {
   /** The most databases whose ack policies each node lists. Undefined: all. */
   readonly limit?: number | undefined;
   /** How many of its last events each node adds. */
@@ -29,7 +29,7 @@ export interface WriteTraceService {
 }
 
 export interface ClusterMonitoringService {
-  overview(options: NodeReportOptions): Promise<ClusterOverview>;
+  overview(options: NodeStatusReportOptions): Promise<ClusterOverview>;
   /** The databases that cannot be read or lack copies, by a fresh overview. */
   shortfalls(): Promise<ReplicaShortfalls | undefined>;
   readonly events: ClusterEventFeed;

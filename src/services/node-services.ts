@@ -15,7 +15,7 @@ import type { StoreHealth } from '../store/store.ts';
 import type { DesignFunctionService } from './design-functions.ts';
 import type { IndexService } from './indexes.ts';
 import type { LeaderlessServices } from './leaderless-services.ts';
-import type { EditorTokenService, LiveEditingService } from './live-editing.ts';
+import type { LiveEditingService, LiveEditorTokenService } from './live-editing.ts';
 import type { ClusterMonitoringService, WriteTraceService } from './monitoring.ts';
 import type { ReadinessService } from './readiness.ts';
 import type { SessionConsistencyService } from './sessions.ts';
@@ -80,7 +80,7 @@ export interface AccessControl {
     password: string,
     remoteAddress: string,
   ): Promise<{ principal: Principal; setCookie: string }>;
-  readonly editorTokens: EditorTokenService;
+  readonly editorTokens: LiveEditorTokenService;
   /** Absent on a node without identity providers. */
   readonly providers?: (() => readonly IdentityProviderState[]) | undefined;
   /**
@@ -192,7 +192,7 @@ export interface ReplicationLinkMetrics {
   readonly error: string | undefined;
 }
 
-export interface GroupLogPosition {
+export interface RaftGroupLogPosition {
   readonly term: number;
   readonly index: number;
 }
@@ -276,11 +276,11 @@ export interface ClusterMembershipService {
   promote(name: string, replaced?: string, partner?: string): Promise<AddedClusterMember>;
   remove(name: string): Promise<void>;
   /** Changes nothing, and runs on any node. */
-  planRemoval(name: string): Promise<NodeRemovalPlan>;
+  planRemoval(name: string): Promise<NodeRemovalQuorumPreview>;
 }
 
 /** The group after a removal: its voters, the majority of them, and how many of them answer. */
-export interface NodeRemovalPlan {
+export interface NodeRemovalQuorumPreview {
   readonly voters: number;
   readonly needed: number;
   readonly inTouch: number;
@@ -310,12 +310,12 @@ export interface NodeRemovalService {
   precheck(node: string): Promise<'copied' | 'silent' | TercetError>;
 }
 
-export interface CopyProgressService {
+export interface ReplicationLagService {
   /** The databases of which this node lacks many changes that other nodes have. */
   laggingDatabases(): readonly LaggingDatabase[];
 }
 
-export interface ReplicaOwnersService {
+export interface LeaderlessOwnersService {
   /** How many owners each leaderless database gets when the cluster has enough voters, by its name. */
   wanted(): ReadonlyMap<string, number>;
   /**
@@ -351,13 +351,13 @@ export interface LeadershipServices {
   /** The greatest possible age of the applied state; undefined when it is unknown. */
   stalenessMs(): number | undefined;
   /** All readable data comes from entries up to this position. Some of these entries may not be applied yet. */
-  visiblePosition(): GroupLogPosition;
+  visiblePosition(): RaftGroupLogPosition;
   /**
    * Resolves once the position is applied here. When the entry at the position's index has another term, the position
    * was never committed, and never will be.
    * @throws TercetError `service_unavailable` when that takes longer than `timeoutMs`
    */
-  waitForPosition(position: GroupLogPosition, timeoutMs: number): Promise<void>;
+  waitForPosition(position: RaftGroupLogPosition, timeoutMs: number): Promise<void>;
 }
 
 /** The region of a node, whose log carries the content of multi-leader databases there. */
@@ -468,8 +468,8 @@ export interface NodeServices {
   readonly userDatabases?: PerUserDatabaseServices;
   readonly sharing?: DatabaseSharingServices;
   readonly departures?: NodeRemovalService;
-  readonly copyProgress?: CopyProgressService;
-  readonly owners?: ReplicaOwnersService;
+  readonly copyProgress?: ReplicationLagService;
+  readonly owners?: LeaderlessOwnersService;
   readonly region?: RegionServices;
   readonly readiness?: ReadinessService;
   readonly traces?: WriteTraceService;

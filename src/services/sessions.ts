@@ -2,7 +2,7 @@
 
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit } from '../database/model.ts';
-import type { SessionDataLocation } from '../replication/device-visits.ts';
+import type { SessionDataReachability } from '../replication/device-visits.ts';
 import type { SessionPosition } from '../replication/session-positions.ts';
 
 export interface SessionConsistencyService {
@@ -19,7 +19,7 @@ export interface SessionConsistencyService {
     wait: 'for_holders' | 'briefly',
   ): Promise<readonly SessionPosition[] | undefined>;
   /** Waits briefly, like `reach`, and tells where the data of the position is then. */
-  locate(database: Database, position: SessionPosition): Promise<SessionDataLocation>;
+  locate(database: Database, position: SessionPosition): Promise<SessionDataReachability>;
   /** Compares a leaderless replica with the others soon if positions name its feed, so that their session can go on without it. */
   spread(database: Database, positions: readonly SessionPosition[]): void;
   /**

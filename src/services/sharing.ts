@@ -25,7 +25,7 @@ export interface SharingInvitation {
   readonly expires: string;
 }
 
-export interface SharedDatabaseEntry {
+export interface SharedDatabaseListEntry {
   readonly name: string;
   readonly template: string;
   readonly right: DatabaseRight;
@@ -35,7 +35,7 @@ export interface SharedDatabaseEntry {
  * Changes of rights. They run on the cluster's leader only, and check the rights of `by` themselves.
  * @throws TercetError `not_leader`, `forbidden`, `not_found`, `conflict`, `too_many_requests`, ...
  */
-export interface SharingCommands {
+export interface DatabaseSharingCommands {
   /** Creates a database from the template that its name begins with. */
   create(database: string, by: SharingPrincipal): Promise<void>;
   delete(database: string, by: SharingPrincipal): Promise<void>;
@@ -59,7 +59,7 @@ export interface SharingCommands {
 }
 
 export interface DatabaseSharingServices {
-  readonly changes: SharingCommands;
+  readonly changes: DatabaseSharingCommands;
   /** The rules for the documents of `_templates`. */
   readonly templateHooks: DocumentAccessHooks;
   /** The templates from which people can create databases. @throws TercetError while this node cannot read them */
@@ -75,7 +75,7 @@ export interface DatabaseSharingServices {
   /** Whether the name is that of a database which this person would create from a template. */
   isMadeBy(database: string, person: SharingPrincipal): boolean;
   /** The shared databases that name the person or one of the person's roles. Reads no other database. */
-  databasesOf(person: UserNameAndRoles): readonly SharedDatabaseEntry[];
+  databasesOf(person: UserNameAndRoles): readonly SharedDatabaseListEntry[];
   /** False while this node cannot read the rights of some database, so that lists may lack it. */
   readonly knowsAll: boolean;
   /** Calls back when the person's databases or the templates have changed. The returned function stops that. */

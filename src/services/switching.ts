@@ -11,7 +11,7 @@ export interface StrategySwitchServices {
    * @param target default: the switch that is under way
    * @throws TercetError `bad_request`, `not_found`
    */
-  survey(database: string, target?: ActiveStrategySwitch['to']): Promise<StrategySwitchSurvey>;
+  survey(database: string, target?: ActiveStrategySwitch['to']): Promise<StrategySwitchProgressSurvey>;
   /**
    * On the leader: resolves with the id of the switch once it has begun.
    * @throws TercetError `bad_request`, `conflict`, `precondition_failed`, `insufficient_storage`, `not_leader`
@@ -23,7 +23,7 @@ export interface StrategySwitchServices {
 
 export type StrategySwitchRequest = Pick<ActiveStrategySwitch, 'resolver' | 'to'>;
 
-export interface StrategySwitchSurvey {
+export interface StrategySwitchProgressSurvey {
   /** With the owners of a leaderless database. */
   readonly to: ActiveStrategySwitch['to'];
   /** The incarnation of the base. Undefined: no node that could be the base answers. */
@@ -52,7 +52,7 @@ export interface ChangesFeedSource {
 }
 
 /** Copies the revisions of the other feeds of a database into the base of its switch. */
-export interface StrategySwitchGatherer {
+export interface StrategySwitchRevisionGatherer {
   /** Gathers these feeds, besides those that were named before. A feed is read from the node that was named last. */
   follow(sources: readonly ChangesFeedSource[]): void;
   /** How far the base is behind the feeds that were named last, and why it does not get on. */

@@ -12,7 +12,7 @@
 import { leaderWaitTimeoutMs } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit } from '../database/model.ts';
-import type { SessionDataLocation } from '../replication/device-visits.ts';
+import type { SessionDataReachability } from '../replication/device-visits.ts';
 import type { SessionPosition } from '../replication/session-positions.ts';
 import { sleepOnClock } from '../runtime/sleep.ts';
 import type { SessionConsistencyService } from '../services/sessions.ts';
@@ -21,8 +21,8 @@ import {
   type SessionDataAvailability,
   SessionPeerRequests,
   type SessionPeerRequestsContext,
-  sessionLeafRevisionsMessage,
-  sessionPositionsMessage,
+  sessionLeafRevisionsPeerRequest,
+  sessionPositionsPeerRequest,
 } from './session-peer-requests.ts';
 
 const writeWaitMs = 1_000;
@@ -41,7 +41,7 @@ interface Inquiry {
 }
 
 interface SearchResult {
-  readonly where: SessionDataLocation;
+  readonly where: SessionDataReachability;
   /** See `SessionConsistencyService.reach`. */
   readonly positions?: readonly SessionPosition[];
 }
@@ -82,7 +82,7 @@ export class SessionConsistencyManager implements SessionConsistencyService {
     return (await this.#search(...args)).positions;
   }
 
-  async locate(database: Database, position: SessionPosition): Promise<SessionDataLocation> {
+  async locate(database: Database, position: SessionPosition): Promise<SessionDataReachability> {
     return (await this.#search(database, position, 'briefly')).where;
   }
 
@@ -124,7 +124,7 @@ export class SessionConsistencyManager implements SessionConsistencyService {
   ): Promise<void> {
     if (open.has(peer) || responses.get(peer)?.kind === 'holds') return;
     open.add(peer);
-    const response = await this.#requests.request(peer, sessionPositionsMessage, database, positions);
+    const response = await this.#requests.request(peer, sessionPositionsPeerRequest, database, positions);
     const mustFetch = response?.kind === 'holds' && database.leaderless !== undefined;
     responses.set(peer, mustFetch && !(await this.#rounds.compare(database, peer)) ? undefined : response);
     open.delete(peer);
@@ -139,7 +139,7 @@ export class SessionConsistencyManager implements SessionConsistencyService {
     const requestLeaves = async (peer: string) => {
       for (let at = 0; at < ids.length; at += idsPerRequestMax) {
         const some = ids.slice(at, at + idsPerRequestMax);
-        const response = await this.#requests.request(peer, sessionLeafRevisionsMessage, database, some);
+        const response = await this.#requests.request(peer, sessionLeafRevisionsPeerRequest, database, some);
         if (response === undefined) return 'silent';
         for (const [id, leaves] of response) wanted.set(id, wanted.get(id)!.concat(leaves));
       }

@@ -9,8 +9,8 @@ import type { PeerInbox } from '../peers/inbox.ts';
 import { type DecodedValueOf, type JsonShape, json } from '../peers/json-shapes.ts';
 import { PeerRefusal } from '../peers/peer-acceptor.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import { declarePeerRequest, type TypedPeerRequest, tryRequestPeer } from '../peers/typed-requests.ts';
-import { sessionPositionOfVisit } from '../replication/device-visits.ts';
+import { declarePeerRequest, type PeerRequestDeclaration, trySendPeerRequest } from '../peers/typed-requests.ts';
+import { sessionPositionOfReplicaVisit } from '../replication/device-visits.ts';
 import type { SessionPosition } from '../replication/session-positions.ts';
 import type { LeaderlessServices } from '../services/leaderless-services.ts';
 
@@ -22,7 +22,7 @@ export interface SessionPeerRequestsContext {
   readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
 }
 
-export type SessionDataAvailability = DecodedValueOf<typeof sessionPositionsMessage.response>;
+export type SessionDataAvailability = DecodedValueOf<typeof sessionPositionsPeerRequest.response>;
 
 interface RequestEnvelope<Payload> {
   readonly name: string;
@@ -56,11 +56,11 @@ const availability = json.union('kind', {
 const idsWithLeaves = json.array(json.tuple(json.string, json.strings));
 
 /** The positions all stand for the same data. */
-export const sessionPositionsMessage = declarePeerRequest(
+export const sessionPositionsPeerRequest = declarePeerRequest(
   'sessionPositions',
   declarationOf(json.array(position), availability),
 );
-export const sessionLeafRevisionsMessage = declarePeerRequest(
+export const sessionLeafRevisionsPeerRequest = declarePeerRequest(
   'sessionLeafRevisions',
   declarationOf(json.strings, idsWithLeaves),
 );
@@ -70,8 +70,8 @@ export class SessionPeerRequests {
 
   constructor(context: SessionPeerRequestsContext) {
     this.#context = context;
-    this.#registerHandler(sessionPositionsMessage, { kind: 'lacks' }, (...args) => this.localAvailability(...args));
-    this.#registerHandler(sessionLeafRevisionsMessage, [], leavesOf);
+    this.#registerHandler(sessionPositionsPeerRequest, { kind: 'lacks' }, (...args) => this.localAvailability(...args));
+    this.#registerHandler(sessionLeafRevisionsPeerRequest, [], leavesOf);
   }
 
   isInTouch(peer: string): boolean {
@@ -81,13 +81,13 @@ export class SessionPeerRequests {
   /** Undefined: the peer does not answer in time. */
   async request<Payload, Result>(
     peer: string,
-    message: TypedPeerRequest<RequestEnvelope<Payload>, Result>,
+    message: PeerRequestDeclaration<RequestEnvelope<Payload>, Result>,
     { name }: Database,
     payload: NoInfer<Payload>,
   ): Promise<Result | undefined> {
     if (!this.isInTouch(peer)) return undefined;
     const envelope = { name, identity: this.#identityOf(name), question: payload };
-    return tryRequestPeer(this.#context.transport, peer, message, envelope);
+    return trySendPeerRequest(this.#context.transport, peer, message, envelope);
   }
 
   /** @param positions all stand for the same data @throws TercetError when the region has no leader */
@@ -113,12 +113,12 @@ export class SessionPeerRequests {
     const namesChapter = positions.some((position) => position.kind !== 'holders' && position.chapter !== undefined);
     return {
       kind: 'holds',
-      within: namesChapter ? sessionPositionOfVisit(database.feed.visit()) : database.feed.visiblePosition(),
+      within: namesChapter ? sessionPositionOfReplicaVisit(database.feed.visit()) : database.feed.visiblePosition(),
     };
   }
 
   #registerHandler<Payload, Result>(
-    message: TypedPeerRequest<RequestEnvelope<Payload>, Result>,
+    message: PeerRequestDeclaration<RequestEnvelope<Payload>, Result>,
     withoutReplica: NoInfer<Result>,
     work: (database: Database, payload: Payload) => Promise<NoInfer<Result>>,
   ): void {

@@ -1,14 +1,14 @@
 /** The service for databases that users share. HTTP handlers and write checks ask it for templates, people, limits. */
 
 import { grantedDatabaseRight } from '../access/database-security.ts';
-import type { TemplateValidationFunction } from '../database/admission/write-validator.ts';
+import type { DatabaseTemplateValidationFunction } from '../database/admission/write-validator.ts';
 import type { Database } from '../database/database.ts';
 import { templatesDatabaseName } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { DocumentAccessHooks } from '../services/node-services.ts';
 import type {
   DatabaseSharingServices,
-  SharedDatabaseEntry,
+  SharedDatabaseListEntry,
   SharingInvitation,
   SharingPrincipal,
   UserNameAndRoles,
@@ -19,17 +19,17 @@ import {
   type DeletedAccountCleanupContext,
 } from './deleted-account-cleanup.ts';
 import { LeaderSharingCommands, type LeaderSharingCommandsContext } from './leader-sharing-commands.ts';
-import { readDatabasesBeingReplaced } from './restore-replacements.ts';
+import { readDatabasesReplacedByRestore } from './restore-replacements.ts';
 import { listOpenInvitations } from './rights.ts';
 import { SharedDatabaseIndex } from './shared-database-index.ts';
 import {
-  creatorNameHashOf,
+  databaseCreatorNameHashOf,
   isDatabaseTemplateName,
-  perUserTemplateName,
+  perUserDatabaseTemplateName,
   splitSharedDatabaseName,
 } from './shared-database-names.ts';
 import {
-  createTemplateDocumentHooks,
+  createSharingTemplateDocumentHooks,
   type DatabaseTemplate,
   DatabaseTemplateCache,
   databaseTemplateDefaults,
@@ -60,7 +60,7 @@ export class DatabaseSharing implements DatabaseSharingServices {
     const isDeleted = (person: string) => accountDeletionRevisionOf(person, context) !== undefined;
     this.changes = new LeaderSharingCommands({ ...context, index, isDeleted, templates });
     this.deletedAccountCleanup = new DeletedAccountCleanup({ ...context, index, changes: this.changes });
-    this.templateHooks = createTemplateDocumentHooks(replicationOf);
+    this.templateHooks = createSharingTemplateDocumentHooks(replicationOf);
     databases.onUpdate(({ name }) => {
       if (name === templatesDatabaseName) for (const watcher of this.#watchers) watcher();
     });
@@ -87,9 +87,10 @@ export class DatabaseSharing implements DatabaseSharingServices {
       .split('-', 32)
       .map((_, at, words) => words.slice(0, at + 1).join('-'))
       .findLast(
-        (name) => isDatabaseTemplateName(name) && name !== perUserTemplateName && this.#template(name) !== undefined,
+        (name) =>
+          isDatabaseTemplateName(name) && name !== perUserDatabaseTemplateName && this.#template(name) !== undefined,
       );
-    return template && `${template}-${creatorNameHashOf(creator)}-`;
+    return template && `${template}-${databaseCreatorNameHashOf(creator)}-`;
   }
 
   mayBeShared(database: string): boolean {
@@ -99,11 +100,11 @@ export class DatabaseSharing implements DatabaseSharingServices {
   }
 
   isMadeBy(database: string, { name }: SharingPrincipal): boolean {
-    return name !== undefined && splitSharedDatabaseName(database)?.creatorHash === creatorNameHashOf(name);
+    return name !== undefined && splitSharedDatabaseName(database)?.creatorHash === databaseCreatorNameHashOf(name);
   }
 
-  databasesOf(person: UserNameAndRoles): readonly SharedDatabaseEntry[] {
-    const replaced = [...readDatabasesBeingReplaced(this.#context.databases)].flatMap(([name, security]) => {
+  databasesOf(person: UserNameAndRoles): readonly SharedDatabaseListEntry[] {
+    const replaced = [...readDatabasesReplacedByRestore(this.#context.databases)].flatMap(([name, security]) => {
       const [template, right] = [splitSharedDatabaseName(name)?.template, grantedDatabaseRight(person, security)];
       const isBeingReplaced = template !== undefined && this.templateOf(name) === undefined;
       return isBeingReplaced && right !== 'none' ? [{ name, template, right }] : [];
@@ -134,14 +135,14 @@ export class DatabaseSharing implements DatabaseSharingServices {
 
   /** The size that a template gives to the databases of users. 0: any size. Undefined: no template says. */
   userBytesMax(): number | undefined {
-    return this.#readableTemplate(perUserTemplateName)?.bytesMax;
+    return this.#readableTemplate(perUserDatabaseTemplateName)?.bytesMax;
   }
 
   /** The function that a database has from its template. */
-  inheritedBy(database: string): TemplateValidationFunction {
+  inheritedBy(database: string): DatabaseTemplateValidationFunction {
     const name = this.templateOf(database);
     if (name === undefined && !this.#mayHaveUserTemplate(database)) return undefined;
-    const template = this.#template(name ?? perUserTemplateName);
+    const template = this.#template(name ?? perUserDatabaseTemplateName);
     if (template === undefined) return name === undefined ? undefined : 'missing';
     return template === 'unreadable' ? 'missing' : template.design;
   }

@@ -8,7 +8,11 @@
  *    afterwards stays.
  */
 
-import { readUserChanges, UserChangesTask, type UserChangesTaskContext } from '../access/user-changes-task.ts';
+import {
+  readUserChanges,
+  UsersFeedBackgroundTask,
+  type UsersFeedBackgroundTaskContext,
+} from '../access/user-changes-task.ts';
 import { userDocumentIdPrefix } from '../access/user-documents.ts';
 import type { Database } from '../database/database.ts';
 import { templatesDatabaseName } from '../database/databases.ts';
@@ -18,14 +22,14 @@ import type { SharedDatabaseIndex } from './shared-database-index.ts';
 const recordPrefix = '_local/tercet-sharing:';
 const retryMs = 5_000;
 
-export interface DeletedAccountCleanupContext extends UserChangesTaskContext {
+export interface DeletedAccountCleanupContext extends UsersFeedBackgroundTaskContext {
   readonly index: SharedDatabaseIndex;
   readonly changes: LeaderSharingCommands;
   /** Whether somebody can sign in under this name without a document in `_users`. */
   readonly signsInOtherwise: (name: string) => boolean;
 }
 
-export class DeletedAccountCleanup extends UserChangesTask<DeletedAccountCleanupContext> {
+export class DeletedAccountCleanup extends UsersFeedBackgroundTask<DeletedAccountCleanupContext> {
   #since = '0';
 
   constructor(context: DeletedAccountCleanupContext) {

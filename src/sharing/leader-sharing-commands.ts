@@ -24,21 +24,26 @@ import { failure, TercetError } from '../errors/errors.ts';
 import { DocumentIdLocks } from '../log/writes/document-id-locks.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { ClientJsonDocument } from '../services/node-services.ts';
-import type { DatabaseRight, SharingCommands, SharingInvitation, SharingPrincipal } from '../services/sharing.ts';
-import { readDatabasesBeingReplaced } from './restore-replacements.ts';
+import type {
+  DatabaseRight,
+  DatabaseSharingCommands,
+  SharingInvitation,
+  SharingPrincipal,
+} from '../services/sharing.ts';
+import { readDatabasesReplacedByRestore } from './restore-replacements.ts';
 import {
   addSharingInvitation,
-  changeMemberRight,
-  initialSecurityForCreator,
+  changeSharedDatabaseMemberRight,
+  initialSharedDatabaseSecurity,
   listAllInvitations,
   redeemSharingInvitation,
-  removeDepartedMember,
+  removeDeletedUserFromSharing,
   requireDatabaseManager,
   withdrawSharingInvitation,
 } from './rights.ts';
 import type { SharedDatabaseIndex } from './shared-database-index.ts';
 import {
-  creatorNameHashOf,
+  databaseCreatorNameHashOf,
   type SharedDatabaseNameParts,
   sha256HexOfText,
   splitSharedDatabaseName,
@@ -65,7 +70,7 @@ export interface LeaderSharingCommandsContext {
   readonly clock: Pick<Clock, 'monotonic' | 'now'>;
 }
 
-export class LeaderSharingCommands implements SharingCommands {
+export class LeaderSharingCommands implements DatabaseSharingCommands {
   readonly #context: LeaderSharingCommandsContext;
   /** A person's limits count many databases. */
   readonly #personLocks = new DocumentIdLocks();
@@ -79,12 +84,12 @@ export class LeaderSharingCommands implements SharingCommands {
   async create(name: string, by: SharingPrincipal): Promise<void> {
     const { cluster, databases, index, replicationOf } = this.#context;
     const [parsed, creator] = [splitSharedDatabaseName(name), by.name];
-    if (creator === undefined || parsed?.creatorHash !== creatorNameHashOf(creator))
+    if (creator === undefined || parsed?.creatorHash !== databaseCreatorNameHashOf(creator))
       throw failure('forbidden', "A new database needs the digest of your own name behind its template's name.");
     this.#enforceRateLimit(by);
     const create = async () => {
       this.#requireAccount(by);
-      if (readDatabasesBeingReplaced(databases).has(name)) throw beingRestoredError();
+      if (readDatabasesReplacedByRestore(databases).has(name)) throw beingRestoredError();
       const isBegun = databases.has(name);
       if (isBegun && !isUnfinished(databases.get(name))) throw failure('file_exists');
       const template = this.#templateFor(parsed, by);
@@ -93,7 +98,7 @@ export class LeaderSharingCommands implements SharingCommands {
         throw failure('forbidden', reason);
       }
       this.#requireCapacityFor(creator);
-      const security = initialSecurityForCreator(creator);
+      const security = initialSharedDatabaseSecurity(creator);
       const { choice, resolver } = replicationOf(template.replication);
       if (!isBegun) await cluster.createDatabase(name, choice);
       await cluster.changeSettings(name, { security, ...(resolver && settingsForConflictResolver(resolver)) });
@@ -114,7 +119,7 @@ export class LeaderSharingCommands implements SharingCommands {
   async invite(
     name: string,
     by: SharingPrincipal,
-    { days, id, right, uses }: Parameters<SharingCommands['invite']>[2],
+    { days, id, right, uses }: Parameters<DatabaseSharingCommands['invite']>[2],
   ): Promise<SharingInvitation> {
     const security = await this.#change(name, by, undefined, (before) => {
       this.#requireShared(name, before, by);
@@ -146,13 +151,13 @@ export class LeaderSharingCommands implements SharingCommands {
   async setRight(
     name: string,
     by: SharingPrincipal,
-    change: Parameters<SharingCommands['setRight']>[2],
+    change: Parameters<DatabaseSharingCommands['setRight']>[2],
   ): Promise<void> {
     let isNamed = false;
     await this.#change(name, by, change.name, (before) => {
       isNamed = listGrantedRights(before, 'names').has(change.name);
       if (!by.isAdmin || change.right === 'manage') this.#requireShared(name, before, by);
-      return changeMemberRight(before, by, change);
+      return changeSharedDatabaseMemberRight(before, by, change);
     });
     // The name may be a slip, and then the person who was meant still has his right.
     if (change.right === 'none' && !isNamed && change.name !== by.name)
@@ -177,7 +182,7 @@ export class LeaderSharingCommands implements SharingCommands {
         await this.#afterReadBarrier(name, async () => {
           if (!isDue() || index.templateOf(name) === undefined) return;
           const database = databases.get(name);
-          const security = removeDepartedMember(database.security(), person);
+          const security = removeDeletedUserFromSharing(database.security(), person);
           if (security === undefined) await cluster.deleteDatabase(name);
           else if (security !== database.security()) await database.setSecurity(security);
         });
@@ -185,7 +190,7 @@ export class LeaderSharingCommands implements SharingCommands {
     });
   }
 
-  changeSecurity(database: Database, next: Parameters<SharingCommands['changeSecurity']>[1]): Promise<void> {
+  changeSecurity(database: Database, next: Parameters<DatabaseSharingCommands['changeSecurity']>[1]): Promise<void> {
     return this.#withDatabaseLock(database.name, async () => {
       const security = next(database.security());
       if (security !== undefined) await database.setSecurity(security);

@@ -14,7 +14,7 @@ import type { SecurityObject } from '../database/model.ts';
 export const restoreReplacementsDocumentId = '_local/tercet-replacing';
 
 /** The rights of each database that is being replaced. An admin may have written anything here, so other forms name nobody. */
-export function readDatabasesBeingReplaced(databases: Databases): ReadonlyMap<string, SecurityObject> {
+export function readDatabasesReplacedByRestore(databases: Databases): ReadonlyMap<string, SecurityObject> {
   const record =
     databases.has(templatesDatabaseName) &&
     databases.get(templatesDatabaseName).readLocal(restoreReplacementsDocumentId);

@@ -10,12 +10,12 @@ import { TercetError } from '../errors/errors.ts';
 import { type GrantableRight, grantableRights, type SharingPrincipal } from '../services/sharing.ts';
 import {
   addSharingInvitation,
-  changeMemberRight,
-  initialSecurityForCreator,
+  changeSharedDatabaseMemberRight,
+  initialSharedDatabaseSecurity,
   listAllInvitations,
   listOpenInvitations,
   redeemSharingInvitation,
-  removeDepartedMember,
+  removeDeletedUserFromSharing,
   withdrawSharingInvitation,
 } from './rights.ts';
 
@@ -143,9 +143,9 @@ function next(security: SecurityObject, step: Step, nowMs: number): SecurityObje
     case 'join':
       return redeemSharingInvitation(security, personOf(step.by), step.id, nowMs);
     case 'set':
-      return changeMemberRight(security, personOf(step.by), step);
+      return changeSharedDatabaseMemberRight(security, personOf(step.by), step);
     case 'depart':
-      return removeDepartedMember(security, step.name);
+      return removeDeletedUserFromSharing(security, step.name);
   }
 }
 
@@ -156,7 +156,7 @@ test('any requests give the answers, rights and invitations of the model, and ne
   const seen = new Set<string>();
   const property = fc.property(fc.array(anyStep, { maxLength: 40, size: 'max' }), (steps) => {
     const model = new Model();
-    let security = initialSecurityForCreator('anna');
+    let security = initialSharedDatabaseSecurity('anna');
     for (const [nowMs, step] of steps.entries()) {
       let outcome: Outcome = 'done';
       try {
@@ -192,7 +192,7 @@ test('any requests give the answers, rights and invitations of the model, and ne
 const [anna, root] = [personOf('anna'), personOf('root')];
 
 test('takes people and invitations up to their limits, and names the limit beyond', () => {
-  let security = initialSecurityForCreator('anna');
+  let security = initialSharedDatabaseSecurity('anna');
   for (let count = 0; count < limits.sharedInvitationsMax; count++)
     security = addSharingInvitation(security, anna, invitationOf(`${count}`, 'write', limits.sharedPeopleMax, 1), 0);
   const further = invitationOf('further', 'read', 1, 2);
@@ -203,16 +203,21 @@ test('takes people and invitations up to their limits, and names the limit beyon
   for (let count = 1; count < limits.sharedPeopleMax; count++)
     security = redeemSharingInvitation(security, personOf(`${count}`), '0', 0);
   expect(() => redeemSharingInvitation(security, personOf('late'), '0', 0)).toThrow('sharedPeopleMax');
-  expect(() => changeMemberRight(security, root, { name: 'late', right: 'read' })).toThrow('sharedPeopleMax');
-  expect(effectiveDatabaseRight(personOf('1'), changeMemberRight(security, anna, { name: '1', right: 'read' }))).toBe(
-    'read',
+  expect(() => changeSharedDatabaseMemberRight(security, root, { name: 'late', right: 'read' })).toThrow(
+    'sharedPeopleMax',
   );
+  expect(
+    effectiveDatabaseRight(
+      personOf('1'),
+      changeSharedDatabaseMemberRight(security, anna, { name: '1', right: 'read' }),
+    ),
+  ).toBe('read');
 });
 
 test('remembers the invitations that ended last, and they take no place of open ones', () => {
   const numbered = (count: number) => invitationOf(`${count}`, 'read', 1, count + 1);
   const early = invitationOf('early', 'read', 1, 1_000);
-  let security = addSharingInvitation(initialSecurityForCreator('anna'), anna, early, 0);
+  let security = addSharingInvitation(initialSharedDatabaseSecurity('anna'), anna, early, 0);
   for (let count = 0; count < 100; count++) security = addSharingInvitation(security, anna, numbered(count), count);
   security = withdrawSharingInvitation(security, anna, 'early');
   expect(listAllInvitations(security)).toHaveLength(41);
@@ -221,13 +226,13 @@ test('remembers the invitations that ended last, and they take no place of open 
 
 test('a role that manages lets the last named manager go, and keeps the database of a deleted account', () => {
   const security = {
-    ...initialSecurityForCreator('anna'),
+    ...initialSharedDatabaseSecurity('anna'),
     members: { names: ['anna'], roles: ['staff'] },
     tercet_managers: { names: ['anna'], roles: ['staff'] },
   };
   for (const after of [
-    changeMemberRight(security, anna, { name: 'anna', right: 'none' }),
-    removeDepartedMember(security, 'anna')!,
+    changeSharedDatabaseMemberRight(security, anna, { name: 'anna', right: 'none' }),
+    removeDeletedUserFromSharing(security, 'anna')!,
   ])
     expect([effectiveDatabaseRight(anna, after), effectiveDatabaseRight({ ...anna, roles: ['staff'] }, after)]).toEqual(
       ['none', 'manage'],
@@ -236,7 +241,10 @@ test('a role that manages lets the last named manager go, and keeps the database
 
 test('a manager whom an admin has taken out of `members` has no right', () => {
   expect(
-    effectiveDatabaseRight(anna, { ...initialSecurityForCreator('anna'), members: { names: [], roles: ['_admin'] } }),
+    effectiveDatabaseRight(anna, {
+      ...initialSharedDatabaseSecurity('anna'),
+      members: { names: [], roles: ['_admin'] },
+    }),
   ).toBe('none');
 });
 

@@ -17,7 +17,7 @@
 
 import {
   effectiveDatabaseRight,
-  includesAccessRight,
+  isAccessRightAtLeast,
   isPublicDatabase,
   listGrantedRights,
   toSecurityGroup,
@@ -41,13 +41,13 @@ export function hasDatabaseManagers(security: SecurityObject): boolean {
   return security.tercet_managers !== undefined;
 }
 
-export function initialSecurityForCreator(creator: string): SecurityObject {
+export function initialSharedDatabaseSecurity(creator: string): SecurityObject {
   requireValidName(creator);
   return withRight(adminsOnlySecurity, creator, 'manage');
 }
 
 export function requireDatabaseManager(security: SecurityObject, by: SharingPrincipal): void {
-  if (!includesAccessRight(effectiveDatabaseRight(by, security), 'manage'))
+  if (!isAccessRightAtLeast(effectiveDatabaseRight(by, security), 'manage'))
     throw failure('forbidden', 'You do not manage this database.');
 }
 
@@ -94,7 +94,7 @@ export function redeemSharingInvitation(
   nowMs: number,
 ): SecurityObject {
   const used = listOpenInvitations(security, nowMs).find((invitation) => invitation.id === id);
-  if (includesAccessRight(effectiveDatabaseRight(by, security), used?.right ?? 'read')) return security;
+  if (isAccessRightAtLeast(effectiveDatabaseRight(by, security), used?.right ?? 'read')) return security;
   if (used === undefined || by.name === undefined)
     throw failure('forbidden', 'The invitation is wrong, has ended or is used up.');
   requireCapacityFor(security, by.name);
@@ -119,13 +119,13 @@ function endInvitations(
 
 // --- people
 
-export function changeMemberRight(
+export function changeSharedDatabaseMemberRight(
   security: SecurityObject,
   by: SharingPrincipal,
   { name, right }: { readonly name: string; readonly right: GrantableRight | 'none' },
 ): SecurityObject {
   const before = listGrantedRights(security, 'names').get(name) ?? 'none';
-  const isByChoice = by.name === name && includesAccessRight(before, right);
+  const isByChoice = by.name === name && isAccessRightAtLeast(before, right);
   if (!isByChoice) requireDatabaseManager(security, by);
   if (before === right) return isByChoice ? security : withoutInvitationsAbove(security, right);
   if (isPublicDatabase(security))
@@ -138,7 +138,8 @@ export function changeMemberRight(
   const after = withRight(security, name, right);
   if (!by.isAdmin && before === 'manage' && !isManaged(after))
     throw failure('conflict', 'The last manager cannot leave. Make somebody else a manager, or delete the database.');
-  const endsInvitations = includesAccessRight(before, right) && (!isByChoice || includesAccessRight(before, 'manage'));
+  const endsInvitations =
+    isAccessRightAtLeast(before, right) && (!isByChoice || isAccessRightAtLeast(before, 'manage'));
   return endsInvitations ? withoutInvitations(after) : after;
 }
 
@@ -146,20 +147,20 @@ export function changeMemberRight(
  * Takes out a person whose account is gone. Nobody can be asked for a successor, so the earliest writer follows the last manager.
  * A reader was not trusted to write, and does not follow. Undefined: nobody is left.
  */
-export function removeDepartedMember(security: SecurityObject, name: string): SecurityObject | undefined {
+export function removeDeletedUserFromSharing(security: SecurityObject, name: string): SecurityObject | undefined {
   const before = listGrantedRights(security, 'names').get(name);
   if (before === undefined) return security;
   const after = withRight(security, name, 'none');
   const others = listGrantedRights(after, 'names');
   if (others.size === 0 && listGrantedRights(after, 'roles').size === 0) return undefined;
-  if (!includesAccessRight(before, 'manage')) return after;
+  if (!isAccessRightAtLeast(before, 'manage')) return after;
   const successor = isManaged(after) ? undefined : after.members.names[0];
   return withoutInvitations(successor === undefined ? after : withRight(after, successor, 'manage'));
 }
 
 function isManaged(security: SecurityObject): boolean {
   const all = [...listGrantedRights(security, 'names').values(), ...listGrantedRights(security, 'roles').values()];
-  return all.some((right) => includesAccessRight(right, 'manage'));
+  return all.some((right) => isAccessRightAtLeast(right, 'manage'));
 }
 
 /** Gives a name exactly this right. A name that stays in a group keeps its place there. */
@@ -170,7 +171,7 @@ function withRight(security: SecurityObject, name: string, right: Exclude<Databa
   });
   const optional = (key: 'tercet_managers' | 'tercet_readers', isIn: boolean) =>
     isIn || security[key] !== undefined ? { [key]: set(toSecurityGroup(security[key]), isIn) } : {};
-  const members = set(security.members, includesAccessRight(right, 'write'));
+  const members = set(security.members, isAccessRightAtLeast(right, 'write'));
   return {
     ...security,
     admins: set(security.admins, false),
@@ -187,7 +188,7 @@ function withoutInvitations(security: SecurityObject): SecurityObject {
 
 /** A person may have given up a right just before a manager takes it, in order to come back by an invitation. */
 function withoutInvitationsAbove(security: SecurityObject, right: DatabaseRight): SecurityObject {
-  return endInvitations(security, (invitation) => !includesAccessRight(right, invitation.right));
+  return endInvitations(security, (invitation) => !isAccessRightAtLeast(right, invitation.right));
 }
 
 function requireCapacityFor(security: SecurityObject, name: string): void {

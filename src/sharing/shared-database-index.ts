@@ -7,7 +7,7 @@ import { higherAccessRight, listGrantedRights } from '../access/database-securit
 import type { Databases } from '../database/databases.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { TercetError } from '../errors/errors.ts';
-import type { DatabaseRight, SharedDatabaseEntry, UserNameAndRoles } from '../services/sharing.ts';
+import type { DatabaseRight, SharedDatabaseListEntry, UserNameAndRoles } from '../services/sharing.ts';
 import { hasDatabaseManagers } from './rights.ts';
 import { type SharedDatabaseNameParts, splitSharedDatabaseName } from './shared-database-names.ts';
 
@@ -44,7 +44,7 @@ export class SharedDatabaseIndex {
     return entry?.security && entry.template;
   }
 
-  databasesOf(person: UserNameAndRoles): readonly SharedDatabaseEntry[] {
+  databasesOf(person: UserNameAndRoles): readonly SharedDatabaseListEntry[] {
     const found = new Map<string, DatabaseRight>();
     for (const key of keysOf(person))
       for (const [name, right] of this.#rights.get(key) ?? [])

@@ -12,7 +12,7 @@ const templateName = new RegExp(`^${template}$`);
 const databaseName = new RegExp(`^(${template})-([0-9a-f]{32})-[a-z0-9_-]{1,64}$`);
 
 /** The template that applies to the databases of users. Nobody creates databases from it. */
-export const perUserTemplateName = 'userdb';
+export const perUserDatabaseTemplateName = 'userdb';
 
 export interface SharedDatabaseNameParts {
   readonly template: string;
@@ -25,11 +25,11 @@ export function isDatabaseTemplateName(name: string): boolean {
 
 export function splitSharedDatabaseName(database: string): SharedDatabaseNameParts | undefined {
   const [, template, creatorHash] = databaseName.exec(database) ?? [];
-  if (template === undefined || creatorHash === undefined || template === perUserTemplateName) return undefined;
+  if (template === undefined || creatorHash === undefined || template === perUserDatabaseTemplateName) return undefined;
   return { template, creatorHash };
 }
 
-export function creatorNameHashOf(person: string): string {
+export function databaseCreatorNameHashOf(person: string): string {
   return sha256HexOfText(person).slice(0, 32);
 }
 

@@ -13,7 +13,7 @@ import { failure } from '../errors/errors.ts';
 import { formatUnknownNameMessage } from '../errors/nearest-name.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
 import type { ClientJsonDocument, DocumentAccessHooks } from '../services/node-services.ts';
-import { isDatabaseTemplateName, perUserTemplateName } from './shared-database-names.ts';
+import { isDatabaseTemplateName, perUserDatabaseTemplateName } from './shared-database-names.ts';
 
 export const databaseTemplateDefaults = { bytesMax: 50_000_000, databasesMax: 20 };
 
@@ -33,7 +33,7 @@ export interface DatabaseTemplate {
 }
 
 /** @param checkReplication throws for settings with which no database can be created */
-export function createTemplateDocumentHooks(
+export function createSharingTemplateDocumentHooks(
   checkReplication: (replication: ClientJsonDocument) => unknown,
 ): DocumentAccessHooks {
   return {
@@ -63,7 +63,7 @@ function parseTemplate(document: ClientJsonDocument): Omit<DatabaseTemplate, 'de
       'bad_request',
       'The id of a template is _design/ and up to 32 of a-z, 0-9, _ and -, with a letter first.',
     );
-  const known = name === perUserTemplateName ? commonFields : [...commonFields, ...creationFields];
+  const known = name === perUserDatabaseTemplateName ? commonFields : [...commonFields, ...creationFields];
   const unknown = Object.keys(document).find((field) => !field.startsWith('_') && !known.includes(field));
   if (unknown !== undefined)
     throw failure('bad_request', formatUnknownNameMessage('field of this template', unknown, known));
@@ -110,7 +110,7 @@ export class DatabaseTemplateCache {
     const query = { startKey: prefix, endKey: '_design0', inclusiveEnd: false };
     for await (const rows of this.#database()?.allDocuments(query) ?? [])
       names.push(...rows.map(({ id }) => id.slice(prefix.length)));
-    return names.filter((name) => name !== perUserTemplateName);
+    return names.filter((name) => name !== perUserDatabaseTemplateName);
   }
 
   #database(): Database | undefined {

@@ -14,14 +14,14 @@ import type { DatabaseWriteOptions, DatabaseWritePath } from '../database/writin
 import { failure, TercetError } from '../errors/errors.ts';
 import type { ReplicatedLogContext, ReplicatedLogHandle } from '../log/replicated-log.ts';
 import { RaftLogWritePath } from '../log/writes/raft-log-write-path.ts';
-import { requestPeer } from '../peers/typed-requests.ts';
+import { sendPeerRequest } from '../peers/typed-requests.ts';
 import type { ReplicationStrategy } from '../services/strategy.ts';
 import { RecoveredWriteReceiver } from './recovery/recovered-write-receiver.ts';
 import { recoverDeposedLeaderWrites } from './recovery/recovered-write-sender.ts';
 import {
   type DeposedLeaderWrite,
   type DeposedLeaderWriteResponse,
-  deposedLeaderWritesMessage,
+  deposedLeaderWritesPeerRequest,
 } from './recovery/recovery-codec.ts';
 
 export interface SingleLeaderStrategyContext
@@ -76,9 +76,9 @@ export class SingleLeaderStrategy implements ReplicationStrategy {
       const leader = await cluster.leader(leaderWaitTimeoutMs);
       if (leader.kind === 'none' || leader.kind === 'removed') throw failure('no_leader');
       if (leader.kind === 'here') return receiver.take(write);
-      return requestPeer(transport, leader.name, deposedLeaderWritesMessage, write);
+      return sendPeerRequest(transport, leader.name, deposedLeaderWritesPeerRequest, write);
     }
-    inbox.handleRequest(deposedLeaderWritesMessage, (_, write) => receiver.take(write));
+    inbox.handleRequest(deposedLeaderWritesPeerRequest, (_, write) => receiver.take(write));
     return async (entries, epoch) =>
       recoverDeposedLeaderWrites({ catalog, databases, store, log, sendToLeader }, entries, {
         epoch,

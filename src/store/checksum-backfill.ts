@@ -9,9 +9,9 @@
  * is being written, readers look up the boundary before and after they read.
  */
 
-import { type CommitRecord, commitRecordKey, decodeCommitRecord } from './commit-record.ts';
+import { decodeStoreCommitRecord, type StoreCommitRecord, storeCommitRecordKey } from './commit-record.ts';
 import { successorKey } from './keys.ts';
-import { fullValueOfPut, type StorePutOperation } from './large-values.ts';
+import { fullValueOfStorePut, type StorePutOperation } from './large-values.ts';
 import { type LevelDb, type LevelDbReadView, readRawLevelDbValue } from './leveldb-open.ts';
 import { compareStoreKeys } from './sorted-key-value-map.ts';
 import type { StoreOperation } from './store.ts';
@@ -22,7 +22,7 @@ const batchEntriesMax = 2_000;
 const batchBytes = 1_048_576;
 
 /** The first key without a checksum; undefined when all values have one. */
-export type ChecksumBackfillBoundary = CommitRecord['noChecksumFrom'];
+export type ChecksumBackfillBoundary = StoreCommitRecord['noChecksumFrom'];
 
 export interface ChecksumBackfillBatch {
   readonly operations: readonly StoreOperation[];
@@ -48,7 +48,7 @@ export async function encodeLargeStoredValue(
   boundary: ChecksumBackfillBoundary,
 ): Promise<Uint8Array> {
   const { key, tail, value } = put;
-  if (!hasChecksum(key, boundary)) return fullValueOfPut(put);
+  if (!hasChecksum(key, boundary)) return fullValueOfStorePut(put);
   return appendChecksumYielding(key, tail === undefined ? [value] : [value, tail]);
 }
 
@@ -62,20 +62,20 @@ export function decodeStoredValue(
 }
 
 /** The boundary in the last visible batch, or in the last one before a snapshot was taken. */
-export function readChecksumBoundary(level: LevelDb, view?: LevelDbReadView): ChecksumBackfillBoundary {
-  const stored = readRawLevelDbValue(level, commitRecordKey, view);
-  return stored && decodeCommitRecord(stored, true)?.noChecksumFrom;
+export function readChecksumBackfillBoundary(level: LevelDb, view?: LevelDbReadView): ChecksumBackfillBoundary {
+  const stored = readRawLevelDbValue(level, storeCommitRecordKey, view);
+  return stored && decodeStoreCommitRecord(stored, true)?.noChecksumFrom;
 }
 
 /** Reads while a batch that moves the boundary may become visible. Returns the boundary that held for the read. */
-export function readWithChecksumBoundary<Result>(
+export function readWithChecksumBackfillBoundary<Result>(
   level: LevelDb,
   read: () => Result,
   discard: (result: Result) => void,
 ): { readonly result: Result; readonly boundary: ChecksumBackfillBoundary } {
-  for (let boundary = readChecksumBoundary(level); ; ) {
+  for (let boundary = readChecksumBackfillBoundary(level); ; ) {
     const result = read();
-    const now = readChecksumBoundary(level);
+    const now = readChecksumBackfillBoundary(level);
     if (isSameBoundary(boundary, now)) return { result, boundary };
     discard(result);
     boundary = now;

@@ -10,40 +10,40 @@
 import { appendChecksum, verifyAndStripChecksum } from './value-checksums.ts';
 
 /** The empty key. Callers cannot use it, because their keys have at least one byte. */
-export const commitRecordKey = new Uint8Array(0);
+export const storeCommitRecordKey = new Uint8Array(0);
 
 const numberBytes = 8;
 /** The smallest key that callers can use. */
 const firstKey = Uint8Array.of(0);
 
-export interface CommitRecord {
+export interface StoreCommitRecord {
   readonly number: bigint;
   /** Values of this key and of later ones have no checksum yet; undefined when all values have one. */
   readonly noChecksumFrom: Uint8Array | undefined;
 }
 
-export function encodeCommitRecord({ number, noChecksumFrom }: CommitRecord): Uint8Array {
+export function encodeStoreCommitRecord({ number, noChecksumFrom }: StoreCommitRecord): Uint8Array {
   const bytes = Buffer.alloc(numberBytes + (noChecksumFrom?.length ?? 0));
   bytes.writeBigUInt64BE(number);
   if (noChecksumFrom !== undefined) bytes.set(noChecksumFrom, numberBytes);
-  return appendChecksum(commitRecordKey, bytes);
+  return appendChecksum(storeCommitRecordKey, bytes);
 }
 
 /**
  * Undefined when the bytes are no commit record.
  * @param mayBeFormat1 whether the store may still have values without checksums
  */
-export function decodeCommitRecord(stored: Uint8Array, mayBeFormat1: boolean): CommitRecord | undefined {
+export function decodeStoreCommitRecord(stored: Uint8Array, mayBeFormat1: boolean): StoreCommitRecord | undefined {
   if (stored.length === numberBytes && mayBeFormat1) {
-    return { number: commitNumberOf(stored), noChecksumFrom: firstKey };
+    return { number: storeCommitNumberOf(stored), noChecksumFrom: firstKey };
   }
-  const bytes = verifyAndStripChecksum(commitRecordKey, stored);
+  const bytes = verifyAndStripChecksum(storeCommitRecordKey, stored);
   if (bytes === undefined || bytes.length < numberBytes) return undefined;
   const noChecksumFrom = bytes.length === numberBytes ? undefined : bytes.slice(numberBytes);
-  return { number: commitNumberOf(bytes), noChecksumFrom };
+  return { number: storeCommitNumberOf(bytes), noChecksumFrom };
 }
 
 /** The commit number of a record of either format. */
-export function commitNumberOf(record: Uint8Array): bigint {
+export function storeCommitNumberOf(record: Uint8Array): bigint {
   return new DataView(record.buffer, record.byteOffset).getBigUint64(0);
 }

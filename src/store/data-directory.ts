@@ -70,9 +70,9 @@ export async function openDataDirectory(
   const storePath = join(path, 'level');
   try {
     await createDurably(path);
-    const text = await undefinedIfMissing(readFile(join(path, 'FORMAT'), 'utf8'));
+    const text = await undefinedIfFileMissing(readFile(join(path, 'FORMAT'), 'utf8'));
     if (text !== undefined) return directoryOf(path, parseFormatOrThrow(text, path), options.createdBy);
-    if ((await undefinedIfMissing(stat(storePath))) !== undefined) {
+    if ((await undefinedIfFileMissing(stat(storePath))) !== undefined) {
       throw new DataDirectoryError(
         'damaged',
         `The data directory ${path} holds data but its FORMAT file is missing, so it is not known which version wrote it. ` +
@@ -260,7 +260,7 @@ export async function fsyncDirectory(path: string): Promise<void> {
 }
 
 /** The result of a call of the file system; undefined if its path does not exist. */
-export function undefinedIfMissing<Result>(call: Promise<Result>): Promise<Result | undefined> {
+export function undefinedIfFileMissing<Result>(call: Promise<Result>): Promise<Result | undefined> {
   return call.catch((error: unknown) => (systemErrorCodeOf(error) === 'ENOENT' ? undefined : Promise.reject(error)));
 }
 

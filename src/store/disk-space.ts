@@ -12,7 +12,7 @@ const chunkBytes = 1_048_576;
  * free space first, so that it does not fill an almost full disk at every try.
  * @throws errors of the file system: ENOSPC, EIO …
  */
-export async function probeDiskSpace(directory: string, bytes: number): Promise<void> {
+export async function probeDiskWithTestWrite(directory: string, bytes: number): Promise<void> {
   const { bavail, bsize } = await statfs(directory);
   if (bavail * bsize < bytes) {
     throw Object.assign(new Error(`no space left: ${bavail * bsize} bytes are free, ${bytes} are needed`), {

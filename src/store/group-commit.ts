@@ -14,7 +14,7 @@
 
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
-import { putValueLength } from './large-values.ts';
+import { valueLengthOfStorePut } from './large-values.ts';
 import type { StoreCommitOptions, StoreOperation } from './store.ts';
 
 interface PendingCommit {
@@ -121,7 +121,7 @@ function allOf(group: readonly PendingCommit[]): readonly StoreOperation[] {
 function bytesOf(operations: readonly StoreOperation[]): number {
   let bytes = 0;
   for (const operation of operations) {
-    bytes += operation.key.byteLength + (operation.kind === 'put' ? putValueLength(operation) : 0);
+    bytes += operation.key.byteLength + (operation.kind === 'put' ? valueLengthOfStorePut(operation) : 0);
   }
   return bytes;
 }

@@ -13,7 +13,7 @@
 
 import { randomInt } from 'node:crypto';
 import { TercetError } from '../errors/errors.ts';
-import { databaseKeyPrefixBytes, readUint48BE } from './keys.ts';
+import { databaseKeyPrefixLength, readUint48BE } from './keys.ts';
 import { compareStoreKeys } from './sorted-key-value-map.ts';
 import type { StoreEntry, StoreKeyRange, StoreOperation } from './store.ts';
 
@@ -86,7 +86,7 @@ export class KeyExistenceFilter {
   }
 
   #filterOf(key: Uint8Array): RangeFilter | undefined {
-    return this.#filters.size === 0 || key.length < databaseKeyPrefixBytes
+    return this.#filters.size === 0 || key.length < databaseKeyPrefixLength
       ? undefined
       : this.#filters.get(readUint48BE(key, 0));
   }
@@ -196,7 +196,7 @@ const seed = randomInt(2 ** 31);
 
 function hashOf(key: Uint8Array): number {
   let hash = seed;
-  for (let at = databaseKeyPrefixBytes; at < key.length; at += 1) {
+  for (let at = databaseKeyPrefixLength; at < key.length; at += 1) {
     hash = Math.imul(hash ^ key[at]!, 0x5bd1e995);
     hash ^= hash >>> 15;
   }

@@ -69,7 +69,7 @@ const UNCONFIRMED = 0x55;
 const SWITCH_COPY = 0x59;
 
 /** Bytes before the part that depends on the kind: 'D', u32 database number, kind. */
-export const databaseKeyPrefixBytes = 6;
+export const databaseKeyPrefixLength = 6;
 const NO_UTF8 = 0xff;
 
 export const databaseKeyKinds = {
@@ -128,23 +128,23 @@ export const regionRecordKey: Uint8Array = Uint8Array.of(REGION);
 
 export const bootstrapStageKey: Uint8Array = Uint8Array.of(STAGE);
 
-export function unconfirmedWritesKey(identity: string): Uint8Array {
+export function unconfirmedWritesMarkerKey(identity: string): Uint8Array {
   return prefixed(UNCONFIRMED, encoder.encode(identity));
 }
 
-export const unconfirmedWritesKeyRange = keysBeginningWith(UNCONFIRMED);
+export const unconfirmedWritesMarkerKeyRange = keysBeginningWith(UNCONFIRMED);
 
-export function parseUnconfirmedWritesKey(key: Uint8Array): string {
+export function parseUnconfirmedWritesMarkerKey(key: Uint8Array): string {
   return decoder.decode(key.subarray(1));
 }
 
-export function switchCopyKey(prepared: number): Uint8Array {
+export function strategySwitchCopyKey(prepared: number): Uint8Array {
   const key = prefixed(SWITCH_COPY, new Uint8Array(6));
   writeUint48BE(key, 1, prepared);
   return key;
 }
 
-export const switchCopyKeyRange = keysBeginningWith(SWITCH_COPY);
+export const strategySwitchCopyKeyRange = keysBeginningWith(SWITCH_COPY);
 
 export const dynamicSettingsKey: Uint8Array = Uint8Array.of(DYNAMIC_SETTINGS);
 
@@ -209,7 +209,7 @@ export class DatabaseKeyBuilder {
     for (let index = 0; index < text.length; index++) {
       const unit = text.charCodeAt(index);
       if (unit > 0x7f) return this.#withTail(kind, encoder.encode(text));
-      key[databaseKeyPrefixBytes + index] = unit;
+      key[databaseKeyPrefixLength + index] = unit;
     }
     return key;
   }
@@ -217,7 +217,7 @@ export class DatabaseKeyBuilder {
   /** A key whose last part is a number below 2^48: sequence, conflict, bucket, purge, and those of the Merkle tree. */
   ofNumber(kind: KeyKind, value: number): Uint8Array {
     const key = this.#blank(kind, 6);
-    writeUint48BE(key, databaseKeyPrefixBytes, value);
+    writeUint48BE(key, databaseKeyPrefixLength, value);
     return key;
   }
 
@@ -244,10 +244,10 @@ export class DatabaseKeyBuilder {
    */
   bucketIds(firstBucket: number, number: number): Uint8Array {
     const key = this.#blank(databaseKeyKinds.bucketIds, 9);
-    key[databaseKeyPrefixBytes] = firstBucket >>> 8;
-    key[databaseKeyPrefixBytes + 1] = firstBucket;
-    key[databaseKeyPrefixBytes + 2] = NO_UTF8;
-    writeUint48BE(key, databaseKeyPrefixBytes + 3, number);
+    key[databaseKeyPrefixLength] = firstBucket >>> 8;
+    key[databaseKeyPrefixLength + 1] = firstBucket;
+    key[databaseKeyPrefixLength + 2] = NO_UTF8;
+    writeUint48BE(key, databaseKeyPrefixLength + 3, number);
     return key;
   }
 
@@ -282,9 +282,9 @@ export class DatabaseKeyBuilder {
 
   /** The key in this database that has the given suffix; see {@link stripDatabaseKeyPrefix}. */
   ofSuffix(suffix: Uint8Array): Uint8Array {
-    const key = Buffer.allocUnsafe(databaseKeyPrefixBytes - 1 + suffix.length);
+    const key = Buffer.allocUnsafe(databaseKeyPrefixLength - 1 + suffix.length);
     key.set(this.#prefix);
-    key.set(suffix, databaseKeyPrefixBytes - 1);
+    key.set(suffix, databaseKeyPrefixLength - 1);
     return key;
   }
 
@@ -304,72 +304,74 @@ export class DatabaseKeyBuilder {
   }
 
   #blank(kind: number, tailBytes: number): Uint8Array {
-    const key = Buffer.allocUnsafe(databaseKeyPrefixBytes + tailBytes);
+    const key = Buffer.allocUnsafe(databaseKeyPrefixLength + tailBytes);
     key.set(this.#prefix);
-    key[databaseKeyPrefixBytes - 1] = kind;
+    key[databaseKeyPrefixLength - 1] = kind;
     return key;
   }
 
   #withTail(kind: number, tail: Uint8Array): Uint8Array {
     const key = this.#blank(kind, tail.length);
-    key.set(tail, databaseKeyPrefixBytes);
+    key.set(tail, databaseKeyPrefixLength);
     return key;
   }
 }
 
 /** A key without its database: the kind, and the part that depends on the kind. */
 export function stripDatabaseKeyPrefix(key: Uint8Array): Uint8Array {
-  return key.subarray(databaseKeyPrefixBytes - 1);
+  return key.subarray(databaseKeyPrefixLength - 1);
 }
 
 /** The number of the database that has this key; undefined for a key of the node itself. */
 export function databaseNumberOfKey(key: Uint8Array): number | undefined {
-  if (key[0] !== DATABASE || key.length < databaseKeyPrefixBytes) return undefined;
+  if (key[0] !== DATABASE || key.length < databaseKeyPrefixLength) return undefined;
   return new DataView(key.buffer, key.byteOffset).getUint32(1);
 }
 
 export function databaseKeyKindOf(key: Uint8Array): number | undefined {
-  return key[databaseKeyPrefixBytes - 1];
+  return key[databaseKeyPrefixLength - 1];
 }
 
 /** The text that ends a key of kind head or local. */
 export function documentIdOfKey(key: Uint8Array): string {
-  return decoder.decode(key.subarray(databaseKeyPrefixBytes));
+  return decoder.decode(key.subarray(databaseKeyPrefixLength));
 }
 
 /** The number that ends a key of kind sequence, conflict, bucket or purge. */
-export function trailingNumberOfKey(key: Uint8Array): number {
-  return readUint48BE(key, databaseKeyPrefixBytes);
+export function trailingNumberOfStoreKey(key: Uint8Array): number {
+  return readUint48BE(key, databaseKeyPrefixLength);
 }
 
 /** Bucket and id of a key that an earlier build wrote under the kind bucketIds; undefined for a present one. */
-export function parseLegacyBucketIdKey(key: Uint8Array): { readonly bucket: number; readonly id: string } | undefined {
-  if (key[databaseKeyPrefixBytes + 2] === NO_UTF8) return undefined;
-  const bucket = (key[databaseKeyPrefixBytes]! << 8) | key[databaseKeyPrefixBytes + 1]!;
-  return { bucket, id: decoder.decode(key.subarray(databaseKeyPrefixBytes + 2)) };
+export function parseLegacyMerkleBucketIdKey(
+  key: Uint8Array,
+): { readonly bucket: number; readonly id: string } | undefined {
+  if (key[databaseKeyPrefixLength + 2] === NO_UTF8) return undefined;
+  const bucket = (key[databaseKeyPrefixLength]! << 8) | key[databaseKeyPrefixLength + 1]!;
+  return { bucket, id: decoder.decode(key.subarray(databaseKeyPrefixLength + 2)) };
 }
 
 /** The number that ends a key of kind bucketIds; undefined for a key of an earlier build. */
-export function numberOfBucketIdsKey(key: Uint8Array): number | undefined {
-  return key[databaseKeyPrefixBytes + 2] === NO_UTF8 ? readUint48BE(key, databaseKeyPrefixBytes + 3) : undefined;
+export function trailingNumberOfMerkleBucketIdsKey(key: Uint8Array): number | undefined {
+  return key[databaseKeyPrefixLength + 2] === NO_UTF8 ? readUint48BE(key, databaseKeyPrefixLength + 3) : undefined;
 }
 
 export function idDigestOfGraveKey(key: Uint8Array): string {
-  return toHex(key.subarray(databaseKeyPrefixBytes));
+  return toHex(key.subarray(databaseKeyPrefixLength));
 }
 
 /** Id and revision of the key of a body, of field versions, or of a revision in quarantine. */
 export function parseRevisionKey(key: Uint8Array): { readonly id: string; readonly revision: string } {
-  const { text, end } = unescapeId(key, databaseKeyPrefixBytes);
+  const { text, end } = unescapeId(key, databaseKeyPrefixLength);
   return { id: text, revision: decoder.decode(key.subarray(end)) };
 }
 
 export function blobDigestOfKey(key: Uint8Array): string {
-  return toHex(key.subarray(databaseKeyPrefixBytes));
+  return toHex(key.subarray(databaseKeyPrefixLength));
 }
 
 export function chunkSetIdOfKey(key: Uint8Array): string {
-  return toHex(key.subarray(databaseKeyPrefixBytes, key.length - 4));
+  return toHex(key.subarray(databaseKeyPrefixLength, key.length - 4));
 }
 
 export function chunkIndexOfKey(key: Uint8Array): number {

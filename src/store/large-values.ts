@@ -16,10 +16,10 @@ export function isLargeStoreValue({ length }: Uint8Array): boolean {
   return length > largeBytesMin;
 }
 
-export function putValueLength({ tail, value }: StorePutOperation): number {
+export function valueLengthOfStorePut({ tail, value }: StorePutOperation): number {
   return value.length + (tail?.length ?? 0);
 }
 
-export function fullValueOfPut({ tail, value }: StorePutOperation): Uint8Array {
+export function fullValueOfStorePut({ tail, value }: StorePutOperation): Uint8Array {
   return tail === undefined ? value : Buffer.concat([value, tail]);
 }

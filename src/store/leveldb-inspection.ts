@@ -23,13 +23,13 @@
 
 import { open, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { commitNumberOf, commitRecordKey } from './commit-record.ts';
+import { storeCommitNumberOf, storeCommitRecordKey } from './commit-record.ts';
 import { type ByteCorrection, readInt32LE } from './crc32c.ts';
 import {
   DataDirectoryError,
   type DataDirectoryState,
   mayLackValueChecksums,
-  undefinedIfMissing,
+  undefinedIfFileMissing,
 } from './data-directory.ts';
 import { type LevelDbLogRecord, parseLevelDbLog, repairLevelDbLog } from './leveldb-log.ts';
 import { type LevelDbManifest, parseLevelDbManifest } from './leveldb-manifest.ts';
@@ -117,7 +117,7 @@ export async function repairLevelDbFiles(
  * Cuts the newest log behind commit `lastCommit` and makes that durable, so that no later commit can return at the
  * next start. The database must not write meanwhile.
  */
-export async function truncateLevelDbLog(storePath: string, lastCommit: bigint): Promise<void> {
+export async function truncateLevelDbLogAfterCommit(storePath: string, lastCommit: bigint): Promise<void> {
   const newest = logsIn(await namesIn(storePath)).at(-1);
   if (newest === undefined) return;
   const path = join(storePath, newest.name);
@@ -249,7 +249,7 @@ function commitNumberIn({ data }: LevelDbLogRecord): bigint | undefined {
   if (data.length < 23 || data[12] !== 1 || data[13] !== 0) return undefined;
   const isShort = data[14]! < 0x80;
   if (isShort && data[14]! < 8) return undefined;
-  return commitNumberOf(data.subarray(isShort ? 15 : 16));
+  return storeCommitNumberOf(data.subarray(isShort ? 15 : 16));
 }
 
 /**
@@ -265,7 +265,7 @@ function isIntactBatch(data: Uint8Array, hasChecksums: boolean): boolean {
     if (key === undefined || data[at]! > put || (data[at] === put && value === undefined)) return false;
     // In a store that is being upgraded, the commit record always has a checksum, although other values may have none. In
     // format 1 it has none.
-    const hasChecksum = hasChecksums || (key.bytes.length === commitRecordKey.length && value?.bytes.length !== 8);
+    const hasChecksum = hasChecksums || (key.bytes.length === storeCommitRecordKey.length && value?.bytes.length !== 8);
     if (value !== undefined && hasChecksum && verifyAndStripChecksum(key.bytes, value.bytes) === undefined)
       return false;
     at = value?.end ?? key.end;
@@ -291,5 +291,5 @@ function logsIn(names: readonly string[]): { readonly name: string; readonly num
 }
 
 async function namesIn(storePath: string): Promise<string[]> {
-  return (await undefinedIfMissing(readdir(storePath))) ?? [];
+  return (await undefinedIfFileMissing(readdir(storePath))) ?? [];
 }

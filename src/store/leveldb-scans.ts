@@ -14,7 +14,7 @@
  * fill the memory with chunks that wait for the event loop.
  */
 
-import { commitRecordKey } from './commit-record.ts';
+import { storeCommitRecordKey } from './commit-record.ts';
 import type { LevelDb, LevelDbIterator, LevelDbReadView } from './leveldb-open.ts';
 import type { StoreKeyRange } from './store.ts';
 
@@ -172,7 +172,7 @@ class LevelDbScan {
     const from = last !== undefined && !reverse ? last : undefined;
     const isFromStart = range.from.byteLength === 0;
     return this.#level.iterator({
-      ...(from !== undefined ? { gt: from } : isFromStart ? { gt: commitRecordKey } : { gte: range.from }),
+      ...(from !== undefined ? { gt: from } : isFromStart ? { gt: storeCommitRecordKey } : { gte: range.from }),
       lt: last !== undefined && reverse ? last : range.to,
       reverse,
       values: !keysOnly,

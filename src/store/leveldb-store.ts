@@ -41,10 +41,15 @@ import {
   encodeLargeStoredValue,
   encodeStoredValue,
   nextChecksumBackfillBatch,
-  readChecksumBoundary,
-  readWithChecksumBoundary,
+  readChecksumBackfillBoundary,
+  readWithChecksumBackfillBoundary,
 } from './checksum-backfill.ts';
-import { type CommitRecord, commitRecordKey, decodeCommitRecord, encodeCommitRecord } from './commit-record.ts';
+import {
+  decodeStoreCommitRecord,
+  encodeStoreCommitRecord,
+  type StoreCommitRecord,
+  storeCommitRecordKey,
+} from './commit-record.ts';
 import { damagedValueError, describeStoreKey } from './damaged-values.ts';
 import {
   asDataDirectoryError,
@@ -56,7 +61,7 @@ import {
   openDataDirectory,
   systemErrorCodeOf,
 } from './data-directory.ts';
-import { probeDiskSpace, removeDiskProbeFile } from './disk-space.ts';
+import { probeDiskWithTestWrite, removeDiskProbeFile } from './disk-space.ts';
 import { DiskStallMonitor, formatStallDuration } from './disk-stall-monitor.ts';
 import { GroupCommit } from './group-commit.ts';
 import { KeyExistenceFilter } from './key-existence-filter.ts';
@@ -66,7 +71,7 @@ import {
   inspectLevelDbFiles,
   type LevelDbInspection,
   repairLevelDbFiles,
-  truncateLevelDbLog,
+  truncateLevelDbLogAfterCommit,
 } from './leveldb-inspection.ts';
 import {
   damagedDataDirectoryError,
@@ -191,7 +196,7 @@ async function openInspected(
 
 interface Opened {
   readonly inspection: LevelDbInspection;
-  readonly lastCommit: CommitRecord;
+  readonly lastCommit: StoreCommitRecord;
   readonly settings: Settings;
 }
 
@@ -216,7 +221,7 @@ class LevelDbBackedStore implements LevelDbStore {
    */
   #view: LevelDbReadView | undefined;
   /** The last acknowledged commit. */
-  #lastCommit: CommitRecord;
+  #lastCommit: StoreCommitRecord;
   /** The values that an unanswered write replaced. They are restored if the log cannot be cut before it. */
   #replaced: readonly Stored[] | undefined;
   /** Whether the next batch should also add checksums to values of format 1. */
@@ -338,7 +343,7 @@ class LevelDbBackedStore implements LevelDbStore {
     const commit = { number: number + 1n, noChecksumFrom: boundary };
     // A chained batch, because the array form clones every operation and takes ten times as long on the main thread.
     const batch = this.#level.batch();
-    batch.put(commitRecordKey, encodeCommitRecord(commit));
+    batch.put(storeCommitRecordKey, encodeStoreCommitRecord(commit));
     if (backfill !== undefined) await putAll(batch, backfill.operations, boundary);
     const putting = putAll(batch, operations, boundary);
     if (putting !== undefined) await putting;
@@ -374,8 +379,9 @@ class LevelDbBackedStore implements LevelDbStore {
   /** Reads, and gives the boundary that held for the read: keys before it have values with checksums. */
   #read<Result>(level: LevelDb, read: () => Result, discard: (result: Result) => void) {
     try {
-      if (this.#isBackfilling && this.#view === undefined) return readWithChecksumBoundary(level, read, discard);
-      if (this.#isBackfilling) return { result: read(), boundary: readChecksumBoundary(level, this.#view) };
+      if (this.#isBackfilling && this.#view === undefined)
+        return readWithChecksumBackfillBoundary(level, read, discard);
+      if (this.#isBackfilling) return { result: read(), boundary: readChecksumBackfillBoundary(level, this.#view) };
       return { result: read(), boundary: this.#lastCommit.noChecksumFrom };
     } catch (error) {
       throw this.#readFailure(error);
@@ -398,7 +404,7 @@ class LevelDbBackedStore implements LevelDbStore {
     this.#health = health;
     this.#settings.report(`writes are refused: ${health.cause} (${health.detail})`);
     try {
-      await truncateLevelDbLog(this.#settings.storePath, this.#lastCommit.number);
+      await truncateLevelDbLogAfterCommit(this.#settings.storePath, this.#lastCommit.number);
       return writeRefusedError(health);
     } catch (cutError) {
       this.#settings.report(`the failed write could not be cut off the log (${messageOf(cutError)})`);
@@ -454,13 +460,13 @@ class LevelDbBackedStore implements LevelDbStore {
     const { storePath, writeBufferBytes } = this.#settings;
     // Opening writes the contents of up to two logs into tables, and a MANIFEST. The database stays open until there
     // is space for that, because reads would fail without it.
-    await probeDiskSpace(storePath, 2 * writeBufferBytes + 2_097_152);
+    await probeDiskWithTestWrite(storePath, 2 * writeBufferBytes + 2_097_152);
     await this.#scansEnded();
     await this.#level?.close();
     this.#level = undefined;
     this.#view = undefined;
     // While closing, LevelDB may write bytes of the failed write that it still held in memory.
-    await truncateLevelDbLog(storePath, this.#lastCommit.number);
+    await truncateLevelDbLogAfterCommit(storePath, this.#lastCommit.number);
     const level = await openLevelDb(storePath, { writeBufferBytes });
     try {
       await this.#undoUncutWrite(level);
@@ -482,7 +488,7 @@ class LevelDbBackedStore implements LevelDbStore {
     }
     const commit = { number: found + 1n, noChecksumFrom };
     const batch = level.batch();
-    batch.put(commitRecordKey, encodeCommitRecord(commit));
+    batch.put(storeCommitRecordKey, encodeStoreCommitRecord(commit));
     for (const { key, stored } of this.#replaced) {
       if (stored === undefined) batch.del(key);
       else batch.put(key, stored);
@@ -600,10 +606,10 @@ function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-function lastCommitIn(level: LevelDb, { directory }: Settings): CommitRecord | undefined {
-  const stored = level.getSync(commitRecordKey);
+function lastCommitIn(level: LevelDb, { directory }: Settings): StoreCommitRecord | undefined {
+  const stored = level.getSync(storeCommitRecordKey);
   if (stored === undefined) return { number: 0n, noChecksumFrom: undefined };
-  return decodeCommitRecord(stored, mayLackValueChecksums(directory.state));
+  return decodeStoreCommitRecord(stored, mayLackValueChecksums(directory.state));
 }
 
 /** Undefined also when the disk cannot read these values: the writes in the same batch do not depend on them. */

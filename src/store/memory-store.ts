@@ -18,7 +18,7 @@ import { damagedValueError } from './damaged-values.ts';
 import { DiskStallMonitor } from './disk-stall-monitor.ts';
 import { GroupCommit } from './group-commit.ts';
 import { storeKeyToString } from './keys.ts';
-import { fullValueOfPut, type StorePutOperation } from './large-values.ts';
+import { fullValueOfStorePut, type StorePutOperation } from './large-values.ts';
 import { SortedKeyValueMap } from './sorted-key-value-map.ts';
 import type {
   KeyValueStore,
@@ -206,5 +206,5 @@ function readOnlyBecause(error: TercetError): StoreHealth {
 
 /** Callers may reuse their buffers once a commit has resolved, so the store keeps copies. */
 function ownEntry(put: StorePutOperation): StoreEntry {
-  return { key: put.key.slice(), value: fullValueOfPut(put).slice() };
+  return { key: put.key.slice(), value: fullValueOfStorePut(put).slice() };
 }

@@ -10,7 +10,7 @@ import type { Logger } from '../runtime/logger.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { TracedDocument } from './core/trace.ts';
 import { WriteTraceRecording } from './trace-recording.ts';
-import { decodeTracedFrame, writesInLogEntries } from './traced-frames.ts';
+import { decodeTracedFrame, tracedWritesInLogEntries } from './traced-frames.ts';
 
 const recordingsMax = 100;
 /** Covers the usual time limit of an acknowledgement. The node reads each frame twice meanwhile. */
@@ -69,7 +69,7 @@ export class WriteTraceRecorder {
     if (this.#listening.size === 0) return onPersisted;
     return (error) => {
       const writes = once(() =>
-        batch.flatMap((each) => ('entries' in each ? writesInLogEntries(group, each.entries) : [])),
+        batch.flatMap((each) => ('entries' in each ? tracedWritesInLogEntries(group, each.entries) : [])),
       );
       if (error === undefined) this.#notifyRecordings((recording, at) => recording.onLogPersisted(at, writes()));
       onPersisted(error);

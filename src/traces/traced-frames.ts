@@ -9,8 +9,12 @@ import { decodeRaftEnvelope } from '../log/group/envelope-codec.ts';
 import { unwrapRaftGroupFrame } from '../log/group/group-router.ts';
 import type { RaftLogEntry } from '../log/group/raft/log-entry.ts';
 import { decodeForwardedEditResponses, decodeForwardedEdits } from '../log/writes/forwarded-edit-codec.ts';
-import { decodeLeafRevisions, type EncodedChangeRows, leaderStreamMessages } from '../multi-leader/stream/codec.ts';
-import { peerMessages } from '../peers/messages.ts';
+import {
+  decodeLeafRevisions,
+  type EncodedChangeRows,
+  multiLeaderStreamPeerRequests,
+} from '../multi-leader/stream/codec.ts';
+import { peerMessageRegistry } from '../peers/messages.ts';
 import { concatMessageBuffers } from '../peers/peer-frames.ts';
 import type { TappedPeerFrame } from '../peers/wiretap.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
@@ -49,20 +53,23 @@ export function decodeTracedFrame({ bytes, kind, peer, requestBytes }: TappedPee
   const request = () => concatMessageBuffers(requestBytes ?? bytes);
   const response = () => requestBytes && concatMessageBuffers(bytes);
   switch (kind) {
-    case peerMessages.raftMessage.kind:
-    case peerMessages.numberedGroupNotice.kind:
+    case peerMessageRegistry.raftMessage.kind:
+    case peerMessageRegistry.numberedGroupNotice.kind:
       return requestBytes === undefined ? contentsOfGroupMessage(kind, request(), peer) : nothing;
-    case peerMessages.clusterEdits.kind:
-    case peerMessages.regionEdits.kind:
+    case peerMessageRegistry.clusterEdits.kind:
+    case peerMessageRegistry.regionEdits.kind:
       return { writes: writesInEdits(request(), response()) };
-    case peerMessages.replicaInsert.kind:
+    case peerMessageRegistry.replicaInsert.kind:
       return { writes: writesInInserts(request(), response()) };
-    case peerMessages.streamUpdates.kind:
+    case peerMessageRegistry.streamUpdates.kind:
       return requestBytes === undefined ? nothing : { writes: writesInStreamUpdates(response()!) };
-    case peerMessages.streamBatch.kind:
-    case peerMessages.streamRevisions.kind: {
+    case peerMessageRegistry.streamBatch.kind:
+    case peerMessageRegistry.streamRevisions.kind: {
       if (requestBytes === undefined) return nothing;
-      const codec = leaderStreamMessages[kind === peerMessages.streamBatch.kind ? 'streamBatch' : 'streamRevisions'];
+      const codec =
+        multiLeaderStreamPeerRequests[
+          kind === peerMessageRegistry.streamBatch.kind ? 'streamBatch' : 'streamRevisions'
+        ];
       return {
         writes: writesInRows(codec.request.decode(request()).database, codec.response.decode(response()!).parts),
       };
@@ -72,7 +79,7 @@ export function decodeTracedFrame({ bytes, kind, peer, requestBytes }: TappedPee
   }
 }
 
-export function writesInLogEntries(group: number, entries: readonly RaftLogEntry[]): readonly TracedWrite[] {
+export function tracedWritesInLogEntries(group: number, entries: readonly RaftLogEntry[]): readonly TracedWrite[] {
   return entries.flatMap(({ body, index, term }) => {
     const command = body.kind === 'data' ? decodeRaftCommand(body.data) : undefined;
     if (command?.kind !== 'write') return [];
@@ -83,13 +90,13 @@ export function writesInLogEntries(group: number, entries: readonly RaftLogEntry
 
 function contentsOfGroupMessage(outerKind: number, bytes: Uint8Array, peer: string): TracedFrameContents {
   const { group, kind, body } = unwrapRaftGroupFrame(outerKind, bytes);
-  if (kind !== peerMessages.raftMessage.kind) return nothing;
+  if (kind !== peerMessageRegistry.raftMessage.kind) return nothing;
   const { message } = decodeRaftEnvelope(body, { fromName: peer, toName: peer });
   const { term } = message;
   if (message.kind === 'append_accepted')
     return { writes: [], progress: { kind: 'accepted', group, index: message.match, term } };
   if (!('commit' in message)) return nothing;
-  const writes = writesInLogEntries(group, 'entries' in message ? message.entries : []);
+  const writes = tracedWritesInLogEntries(group, 'entries' in message ? message.entries : []);
   return {
     writes: writes.map((write) => ({ ...write, kind: 'append' })),
     progress: { kind: 'commit', group, index: message.commit, term },
@@ -134,7 +141,7 @@ function writesInInserts(
 }
 
 function writesInStreamUpdates(bytes: Uint8Array): readonly TracedWriteInFrame[] {
-  const { json, parts } = leaderStreamMessages.streamUpdates.response.decode(bytes);
+  const { json, parts } = multiLeaderStreamPeerRequests.streamUpdates.response.decode(bytes);
   const left = [...parts];
   return json.databases.flatMap(({ batch, database }) => writesInRows(database, left.splice(0, batch?.rows ?? 0)));
 }

@@ -6,7 +6,7 @@
 
 import type { PeerInbox } from '../peers/inbox.ts';
 import { type DecodedValueOf, json } from '../peers/json-shapes.ts';
-import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
+import { declarePeerRequest, type PeerRequester, trySendPeerRequest } from '../peers/typed-requests.ts';
 import type { RandomSource } from '../runtime/ports.ts';
 import type { WriteTraceService } from '../services/monitoring.ts';
 import { assembleWriteTrace } from './core/assembly.ts';
@@ -32,8 +32,8 @@ interface WriteTracerContext extends TraceRecorderContext {
   readonly random: RandomSource;
 }
 
-type TraceRequest = DecodedValueOf<typeof traceMessage.request>;
-type TraceResponse = DecodedValueOf<typeof traceMessage.response>;
+type TraceRequest = DecodedValueOf<typeof tracePeerRequest.request>;
+type TraceResponse = DecodedValueOf<typeof tracePeerRequest.response>;
 
 const subjectFields = { database: json.string, document: json.string };
 const clockOffset = json.object({ ahead: json.number, uncertainty: json.number });
@@ -47,7 +47,7 @@ const nodeRecord = json.objectOf<NodeTraceRecord>({
 });
 
 /** With `begin` the node records, and tells its time. Without it the node gives its record. */
-const traceMessage = declarePeerRequest('trace', {
+const tracePeerRequest = declarePeerRequest('trace', {
   request: json.object({ id: json.string, begin: json.object(subjectFields).optional() }),
   response: json.object({ now: json.number.optional(), record: nodeRecord.optional() }),
   timeoutMs: 1_000,
@@ -63,7 +63,7 @@ export class WriteTracer implements WriteTraceService {
     this.#context = context;
     this.#recorder = new WriteTraceRecorder(context);
     this.watchPersist = this.#recorder.watchPersist;
-    context.inbox.handleRequest(traceMessage, (_, request) => this.#respond(request));
+    context.inbox.handleRequest(tracePeerRequest, (_, request) => this.#respond(request));
   }
 
   async begin(subject: TracedDocument): Promise<string> {
@@ -119,6 +119,6 @@ export class WriteTracer implements WriteTraceService {
 
   /** Empty: the peer is silent. */
   async #request(peer: string, request: TraceRequest): Promise<TraceResponse> {
-    return (await tryRequestPeer(this.#context.transport, peer, traceMessage, request)) ?? {};
+    return (await trySendPeerRequest(this.#context.transport, peer, tracePeerRequest, request)) ?? {};
   }
 }

@@ -1,9 +1,9 @@
 /** Builds authentication and per-user databases for node.ts, and connects them to `_users` and to the cluster. */
 
 import { createHmac } from 'node:crypto';
-import { createAccessControl } from '../access/access-control.ts';
+import { createAccessControl } from '../access/authentication.ts';
 import { isDatabaseAdmin, isDatabaseMember, requireDatabaseMember } from '../access/database-security.ts';
-import type { DynamicSettings } from '../access/dynamic-settings.ts';
+import type { DynamicClusterConfig } from '../access/dynamic-settings.ts';
 import { parseIdentityProviders } from '../access/identity-providers.ts';
 import type { JwksCacheContext } from '../access/jwks-cache.ts';
 import { JwtVerifier } from '../access/jwt-verifier.ts';
@@ -26,7 +26,7 @@ import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import type { AccessControl } from '../services/node-services.ts';
 import type { DatabaseSharing } from '../sharing/database-sharing.ts';
 import { splitSharedDatabaseName } from '../sharing/shared-database-names.ts';
-import { parseReplicationForCluster } from './sharing.ts';
+import { parseDatabaseReplicationSettings } from './sharing.ts';
 
 interface AccessContext {
   readonly clock: Clock;
@@ -39,7 +39,7 @@ interface AccessContext {
   readonly sharing: DatabaseSharing;
   readonly stage: ReadinessStageTracker;
   readonly tokens: JwtVerifier | undefined;
-  readonly written: DynamicSettings;
+  readonly written: DynamicClusterConfig;
   readonly userDatabases: PerUserDatabases;
 }
 
@@ -104,7 +104,7 @@ export function createPerUserDatabases(
     signUpByOption,
     changes: sharing.changes,
     templateBytesMax: () => sharing.userBytesMax(),
-    replicationOf: (strategy) => parseReplicationForCluster({ strategy }, cluster).choice,
+    replicationOf: (strategy) => parseDatabaseReplicationSettings({ strategy }, cluster).choice,
   });
   userDatabases.warnOfUnsafeSettings();
   databases.onCommit((name) => name === '_users' && userDatabases.warnOfUnsafeSettings());

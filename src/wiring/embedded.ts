@@ -16,7 +16,7 @@ import type {
   DocumentReadOptions,
   DocumentReadOutcome,
   EditOutcome,
-  KeptAttachment,
+  KeepAttachmentEdit,
 } from '../database/model.ts';
 import type { Revision } from '../document/graph/revision.ts';
 
@@ -68,7 +68,7 @@ interface Edit {
   /** A JSON object in UTF-8. The node sorts its names, drops `_id` and `_rev`, and refuses other names that begin with an underscore. */
   readonly body: Uint8Array;
   /** The attachments of `base` that the new revision keeps. */
-  readonly attachments: readonly KeptAttachment[];
+  readonly attachments: readonly KeepAttachmentEdit[];
 }
 
 interface DeprecatedOfDatabases {

@@ -6,9 +6,9 @@ import {
   startClusterNode,
   waitForLeaderAmong,
 } from '../../test/support/single-leader-nodes.ts';
-import { readStoredRaftGroup, writeRaftGroupRecord } from '../log/group/founding.ts';
+import { readStoredRaftGroup, writeRaftGroupFoundingRecord } from '../log/group/founding.ts';
 import { clusterRaftGroupNumber } from '../log/group/group-numbers.ts';
-import { diskIdOf } from '../log/group/node-id.ts';
+import { diskIdOfNodeId } from '../log/group/node-id.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
 import { forceNewCluster } from './force-new-cluster.ts';
@@ -23,9 +23,9 @@ test('a node that was taken in anew, as its disk had lost something, leads the c
   const { store } = directory;
   const { founders } = (await readStoredRaftGroup({ store, group: clusterRaftGroupNumber }))!.record;
   const copy = { store, uuid: createTestDataDirectory().uuid };
-  await writeRaftGroupRecord(
+  await writeRaftGroupFoundingRecord(
     { store, group: clusterRaftGroupNumber },
-    { founders, isJoining: false, disk: diskIdOf(founders[0]!) },
+    { founders, isJoining: false, disk: diskIdOfNodeId(founders[0]!) },
   );
   await forceNewCluster({
     clock: systemClock,

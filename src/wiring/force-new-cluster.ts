@@ -6,7 +6,7 @@
 import { NodeAddressBook } from '../cluster/address-book.ts';
 import type { Databases } from '../database/databases.ts';
 import { assert, failure } from '../errors/errors.ts';
-import { readStoredRaftGroup, toJoinedGroupRecord, writeRaftGroupRecord } from '../log/group/founding.ts';
+import { readStoredRaftGroup, toJoinedGroupRecord, writeRaftGroupFoundingRecord } from '../log/group/founding.ts';
 import { clusterRaftGroupNumber } from '../log/group/group-numbers.ts';
 import { buildNodeId } from '../log/group/node-id.ts';
 import { PeerInbox } from '../peers/inbox.ts';
@@ -54,7 +54,7 @@ export async function forceNewCluster(context: ForceNewClusterContext): Promise<
   const record = (await readStoredRaftGroup({ store, group: clusterRaftGroupNumber }))?.record;
   assert(record !== undefined, 'a node that has led belongs to a group');
   // A group recognises its nodes by its list of founders. With another list, the nodes of the old cluster are strangers.
-  await writeRaftGroupRecord(
+  await writeRaftGroupFoundingRecord(
     { store, group: clusterRaftGroupNumber },
     toJoinedGroupRecord({ ...record, founders: [buildNodeId(self, record.disk ?? diskUuid)] }),
   );

@@ -1,7 +1,7 @@
 /** Builds the HTTP server for node.ts, and gives its handlers the node's services, settings and status. */
 
 import { join } from 'node:path';
-import type { DynamicSettings } from '../access/dynamic-settings.ts';
+import type { DynamicClusterConfig } from '../access/dynamic-settings.ts';
 import type { NodeSettings } from '../config/config.ts';
 import { createHttpApp, type HttpApp } from '../http/app.ts';
 import { corsSettingsForOrigins } from '../http/exchange/cors.ts';
@@ -21,7 +21,7 @@ interface AppContext extends PeerNetwork {
   readonly random: RandomSource;
   readonly clusterUuid: string;
   readonly store: KeyValueStore;
-  readonly written: DynamicSettings;
+  readonly written: DynamicClusterConfig;
   readonly log: Logger;
 }
 

@@ -6,7 +6,7 @@ import { ClusterEventLog } from '../overview/cluster-event-log.ts';
 import { ClusterEventMonitor } from '../overview/cluster-event-monitor.ts';
 import { replicaShortfallsInOverview } from '../overview/core/replica-shortfalls.ts';
 import type { ClusterStatusResponse } from '../overview/core/status-responses.ts';
-import { memoizeByDatabaseCount } from '../overview/memoize-by-database-count.ts';
+import { memoizeWithTtlByDatabaseCount } from '../overview/memoize-by-database-count.ts';
 import { createNodeHealthReader } from '../overview/node-health.ts';
 import { ClusterOverviewCollector } from '../overview/overview-collector.ts';
 import type { ClusterMonitoringService } from '../services/monitoring.ts';
@@ -23,7 +23,7 @@ export function createClusterMonitoring(
   { inbox, transport }: PeerNetwork,
 ): ClusterMonitoringService {
   const { clock, cluster, databases, node, random, region, replications } = parts;
-  const metrics = replications.metrics && memoizeByDatabaseCount({ clock, databases }, replications.metrics);
+  const metrics = replications.metrics && memoizeWithTtlByDatabaseCount({ clock, databases }, replications.metrics);
   const services = { ...parts, replications: { ...replications, ...(metrics && { metrics }) } };
   const events = new ClusterEventLog({ self: node.name, clock, random });
   const { poll, pollWithReplications } = new ClusterEventMonitor({ ...services, events, transport });

@@ -5,12 +5,12 @@ import type { Databases } from '../database/databases.ts';
 import { ReplicationLinks, type ReplicationLinksContext } from '../multi-leader/links/replication-links.ts';
 import type { RegionManager } from '../multi-leader/regions/region-manager.ts';
 import { MultiLeaderReplicaRegistry } from '../multi-leader/stream/replica-registry.ts';
-import { LeaderStreamServer, type LeaderStreamServerContext } from '../multi-leader/stream/stream-server.ts';
+import { MultiLeaderStreamServer, type MultiLeaderStreamServerContext } from '../multi-leader/stream/stream-server.ts';
 import type { NodeReplicator } from '../replicator/node-replicator.ts';
 
 interface LinksContext
   extends Omit<ReplicationLinksContext, 'copied' | 'others' | 'scheduler'>,
-    Pick<LeaderStreamServerContext, 'inbox' | 'random'> {
+    Pick<MultiLeaderStreamServerContext, 'inbox' | 'random'> {
   readonly addresses: NodeAddressBook;
   readonly databases: Databases;
   readonly region: RegionManager;
@@ -22,7 +22,7 @@ export function createMultiLeaderLinks(context: LinksContext) {
   const { addresses, databases, region, replications } = context;
   const { scheduler } = replications;
   const copied = new MultiLeaderReplicaRegistry(databases);
-  const source = new LeaderStreamServer({ ...context, copied, isCurrent: () => region.isCurrent });
+  const source = new MultiLeaderStreamServer({ ...context, copied, isCurrent: () => region.isCurrent });
   const links = new ReplicationLinks({ ...context, copied, scheduler, others: () => region.others() });
   replications.showStreams(() => links.streamedDatabases());
   const follow = () => links.follow(region.sources());

@@ -1,8 +1,8 @@
 /** Builds the network between nodes for node.ts: the address book, the authenticated transport and the inbox. */
 
 import {
-  createPeerProofVerifier,
-  peerProofHeader,
+  createPeerAuthProofVerifier,
+  peerAuthProofHeader,
   type SignedPeerRequest,
   signPeerRequest,
 } from '../access/peer-proof.ts';
@@ -67,7 +67,7 @@ export async function openPeerNetwork(
   const peerHeaders: PeerNetwork['peerHeaders'] = (request) =>
     peerSecret === undefined
       ? {}
-      : { [peerProofHeader]: signPeerRequest(peerSecret, name, request, ports.clock.now()) };
+      : { [peerAuthProofHeader]: signPeerRequest(peerSecret, name, request, ports.clock.now()) };
   const addresses = await openAddresses(settings, identity, { clock: ports.clock, peerHeaders, tlsOptions });
   const wiretap = { listener: undefined };
   const network = {
@@ -140,7 +140,7 @@ function createTransport(
   { clock, log, random }: Ports,
 ): PeerTransport {
   if (secret === undefined) return noopPeerTransport;
-  const { check } = createPeerProofVerifier(secret, clock);
+  const { check } = createPeerAuthProofVerifier(secret, clock);
   return createPeerTransport({
     self: name,
     cluster,

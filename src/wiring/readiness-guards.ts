@@ -16,7 +16,7 @@ import { isBootstrapStage } from '../replication/readiness.ts';
 type ReadinessGuardsContext = Omit<DatabaseDropGuardContext, 'isCutOff' | 'readBarrier'> &
   Omit<NodeReadinessGateContext, 'drops' | 'moving'> & { readonly cluster: Cluster; readonly databases: Databases };
 
-export async function openReadinessGuards(context: ReadinessGuardsContext) {
+export async function openReadinessGateAndDropGuard(context: ReadinessGuardsContext) {
   const { cluster, databases, leaderless, stage, store } = context;
   databases.holdMergesWhile((name) =>
     databases.replication(name).settings === undefined

@@ -2,11 +2,11 @@
 
 import type { Cluster } from '../cluster/cluster.ts';
 import type { NodeSettings } from '../config/config.ts';
-import { parameterSourceOfJson } from '../http/input/parameter-source.ts';
+import { requestParameterSourceOfJson } from '../http/input/parameter-source.ts';
 import {
-  parseConflictResolver,
+  parseConflictResolverSetting,
   parseReplicationSettings,
-  rejectUnknownSettings,
+  rejectUnknownReplicationSettings,
 } from '../http/input/replication-parameters.ts';
 import type { ClientJsonDocument } from '../services/node-services.ts';
 import { DatabaseSharing, type DatabaseSharingContext } from '../sharing/database-sharing.ts';
@@ -22,17 +22,17 @@ export function createDatabaseSharing({ providers }: NodeSettings, context: Cont
   return new DatabaseSharing({
     ...context,
     signsInOtherwise: (name) => hasPlainNames || context.isAdmin(name),
-    replicationOf: (replication) => parseReplicationForCluster(replication, context.cluster),
+    replicationOf: (replication) => parseDatabaseReplicationSettings(replication, context.cluster),
   });
 }
 
 /** The settings that a `replication` object gives with the present members. @throws TercetError `bad_request` */
-export function parseReplicationForCluster(replication: ClientJsonDocument, cluster: Cluster) {
-  const parameters = parameterSourceOfJson(replication);
+export function parseDatabaseReplicationSettings(replication: ClientJsonDocument, cluster: Cluster) {
+  const parameters = requestParameterSourceOfJson(replication);
   const choice = parseReplicationSettings(parameters, {
     nodes: cluster.ownersMax() ?? 1,
     defaultStrategy: 'single-leader',
   });
-  rejectUnknownSettings(replication, choice);
-  return { choice, resolver: parseConflictResolver(parameters, choice) };
+  rejectUnknownReplicationSettings(replication, choice);
+  return { choice, resolver: parseConflictResolverSetting(parameters, choice) };
 }

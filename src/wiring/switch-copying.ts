@@ -2,10 +2,10 @@
 
 import { StrategySwitchCopier, type StrategySwitchCopierContext } from '../cluster/switching/switch-copier.ts';
 import type { IndexManager } from '../indexes/index-manager.ts';
-import { replicaStreamMessage } from '../log/state-transfer/replica-stream-codec.ts';
+import { replicaStreamPeerRequest } from '../log/state-transfer/replica-stream-codec.ts';
 import { ReplicaStreamServer } from '../log/state-transfer/replica-stream-server.ts';
 import { snapshotServerDefaults } from '../log/state-transfer/snapshot-server.ts';
-import { SwitchRevisionGatherer } from '../multi-leader/gathering/switch-revision-gatherer.ts';
+import { SwitchBaseReplicaGatherer } from '../multi-leader/gathering/switch-revision-gatherer.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
 import type { NodeLifecycle } from '../runtime/lifecycle.ts';
 
@@ -17,11 +17,11 @@ interface Context extends Omit<StrategySwitchCopierContext, 'beginGathering' | '
 export function addStrategySwitchCopier(parts: NodeLifecycle, context: Context): StrategySwitchCopier {
   const { inbox, indexes } = context;
   const source = parts.add(new ReplicaStreamServer({ ...context, settings: snapshotServerDefaults }));
-  inbox.handleRequest(replicaStreamMessage, (from, request) => source.serve(from, request));
+  inbox.handleRequest(replicaStreamPeerRequest, (from, request) => source.serve(from, request));
   return parts.add(
     new StrategySwitchCopier({
       ...context,
-      beginGathering: (replica, identity) => new SwitchRevisionGatherer(context, { replica, identity }),
+      beginGathering: (replica, identity) => new SwitchBaseReplicaGatherer(context, { replica, identity }),
       indexCopy: (copy, replica) => indexes.buildLike(copy, replica),
     }),
   );

@@ -11,7 +11,7 @@ import {
   addRevision,
   emptyRevisionGraph,
   type RevisionGraph,
-  type RevisionNode,
+  type RevisionGraphNode,
 } from '../../src/document/graph/revision-graph.ts';
 
 const hexDigest = fc.array(fc.integer({ min: 0, max: 15 }), { minLength: 32, maxLength: 32 }).map((digits) => {
@@ -27,7 +27,7 @@ export interface HistoryShape {
 }
 
 /** All revisions of one document, each with its parents among those before it. */
-export function histories(shape: HistoryShape): fc.Arbitrary<readonly RevisionNode[]> {
+export function histories(shape: HistoryShape): fc.Arbitrary<readonly RevisionGraphNode[]> {
   const revision = fc.record({
     digest,
     parents: fc.array(fc.nat({ max: 1_000 }), { maxLength: shape.parentsMax }),
@@ -36,7 +36,7 @@ export function histories(shape: HistoryShape): fc.Arbitrary<readonly RevisionNo
   return fc
     .uniqueArray(revision, { maxLength: shape.revisionsMax, minLength: 1, selector: (each) => each.digest })
     .map((drafts) => {
-      const nodes: RevisionNode[] = [];
+      const nodes: RevisionGraphNode[] = [];
       for (const draft of drafts) {
         const picked = nodes.length === 0 ? [] : draft.parents.map((index) => nodes[index % nodes.length]!.revision);
         const generation = picked.reduce((highest, parent) => Math.max(highest, generationOf(parent)), 0) + 1;
@@ -53,14 +53,14 @@ export function histories(shape: HistoryShape): fc.Arbitrary<readonly RevisionNo
     });
 }
 
-export function graphOfAll(nodes: Iterable<RevisionNode>): RevisionGraph {
+export function graphOfAll(nodes: Iterable<RevisionGraphNode>): RevisionGraph {
   let graph = emptyRevisionGraph;
   for (const node of nodes) graph = addRevision(graph, node).graph;
   return graph;
 }
 
 /** Some of a history's revisions in some order; of each as much as a replica may know. */
-function knowledgeOf(history: readonly RevisionNode[]): fc.Arbitrary<readonly RevisionNode[]> {
+function knowledgeOf(history: readonly RevisionGraphNode[]): fc.Arbitrary<readonly RevisionGraphNode[]> {
   return fc.shuffledSubarray([...history]).chain((nodes) =>
     fc.tuple(...nodes.map((node) => fc.integer({ min: 0, max: node.parents.length }))).chain((known) =>
       fc.tuple(...nodes.map(() => fc.boolean())).map((stored) =>
@@ -76,7 +76,7 @@ function knowledgeOf(history: readonly RevisionNode[]): fc.Arbitrary<readonly Re
 }
 
 /** Three replicas' knowledge of one history. */
-export const threeReplicas: fc.Arbitrary<readonly (readonly RevisionNode[])[]> = histories({
+export const threeReplicas: fc.Arbitrary<readonly (readonly RevisionGraphNode[])[]> = histories({
   revisionsMax: 14,
   parentsMax: 3,
 }).chain((history) => fc.tuple(knowledgeOf(history), knowledgeOf(history), knowledgeOf(history)));

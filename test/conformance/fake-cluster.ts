@@ -1,17 +1,21 @@
 /** Cluster services that do as a test says, and databases whose writes tell of the acknowledgement that it says. */
 
 import { onBehalfOfHeader } from '../../src/access/on-behalf-of.ts';
-import { peerProofHeader, signPeerRequest } from '../../src/access/peer-proof.ts';
+import { peerAuthProofHeader, signPeerRequest } from '../../src/access/peer-proof.ts';
 import type { Databases, WritePathFactory } from '../../src/database/databases.ts';
 import type { AckSettings } from '../../src/database/model.ts';
-import type { DatabaseWriteOptions, RequestedAck, WriteAckReceipt } from '../../src/database/writing/write-path.ts';
+import type {
+  DatabaseWriteOptions,
+  RequestedAckSettings,
+  WriteAckReceipt,
+} from '../../src/database/writing/write-path.ts';
 import { failure, type TercetError } from '../../src/errors/errors.ts';
 import { buildDatabaseReplicationConfig } from '../../src/log/catalog/replication-choice.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import type {
   ClusterServices,
-  GroupLogPosition,
   LeaderLocation,
+  RaftGroupLogPosition,
   RaftGroupStatus,
 } from '../../src/services/node-services.ts';
 import { startTestApp, type TestApp, type TestAppOptions } from './http-app.ts';
@@ -26,7 +30,7 @@ export interface FakeGroup {
   /** Undefined: no leader confirms. */
   confirmedBy: 'quorum' | 'lease' | undefined;
   stalenessMs: number | undefined;
-  applied: GroupLogPosition;
+  applied: RaftGroupLogPosition;
   /** What the next writes are told. */
   receipt: Partial<WriteAckReceipt>;
   /** What edits fail with. */
@@ -36,7 +40,7 @@ export interface FakeGroup {
   isWitness: boolean;
   /** True says so only: there is nobody to take an edit to. */
   forwardsEdits: boolean;
-  readonly requestedAcks: (RequestedAck | undefined)[];
+  readonly requestedAcks: (RequestedAckSettings | undefined)[];
   readonly barriers: { count: number };
   readonly promotions: object[];
   readonly transfers: (string | undefined)[];
@@ -197,7 +201,7 @@ function fakeCluster({ name, group, databases, listeners, time }: Fake): Cluster
     replaceOwner: async () => undefined,
     ...leadership(group),
     peerHeaders: (request) => ({
-      [peerProofHeader]: signPeerRequest(secret, name, request, Date.now()),
+      [peerAuthProofHeader]: signPeerRequest(secret, name, request, Date.now()),
       [onBehalfOfHeader]: request.onBehalfOf,
     }),
   };

@@ -12,7 +12,7 @@ import {
   cloneYjsDoc,
   createEmptyYjsDoc,
   decodeStoredYjsState,
-  yjsDocIncludes,
+  yjsDocHasAllEditsOf,
   yjsDocToBodyFields,
 } from '../../src/document/text/shared-text.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
@@ -92,7 +92,7 @@ it.each(['the same', 'another'])(
         const wanted = lettersOf(writer.text);
         await expect.poll(() => lettersOf(watcher.text), soon).toBe(wanted);
         await expect.poll(() => storedLetters(here, id), soon).toBe(wanted);
-        await expect.poll(() => yjsDocIncludes(writer.doc, watcher.doc), soon).toBe(true);
+        await expect.poll(() => yjsDocHasAllEditsOf(writer.doc, watcher.doc), soon).toBe(true);
         expect(lettersOf(writer.text)).toBe(wanted);
       }
       for (const editor of [writer, watcher]) editor.close();

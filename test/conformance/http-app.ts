@@ -6,8 +6,8 @@ import type { Server } from 'node:http';
 import { createConnection } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createAccessControl } from '../../src/access/access-control.ts';
-import { DynamicSettings } from '../../src/access/dynamic-settings.ts';
+import { createAccessControl } from '../../src/access/authentication.ts';
+import { DynamicClusterConfig } from '../../src/access/dynamic-settings.ts';
 import { limits } from '../../src/config/config.ts';
 import { Databases, type WritePathFactory } from '../../src/database/databases.ts';
 import { DesignFunctionDispatcher } from '../../src/functions/design-function-dispatcher.ts';
@@ -112,7 +112,7 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
   }).open(options.routeWrites);
   await databases.create('_users');
   await databases.create('_replicator');
-  const settings = new DynamicSettings({ users: () => databases.get('_users'), clock });
+  const settings = new DynamicClusterConfig({ users: () => databases.get('_users'), clock });
   const access = await createAccessControl({
     settings,
     admins: new Map(Object.entries(options.admins ?? {})),

@@ -7,7 +7,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import type { NodeOptions } from '../../src/config/config.ts';
 import { Databases } from '../../src/database/databases.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { peerMessages } from '../../src/peers/messages.ts';
+import { peerMessageRegistry } from '../../src/peers/messages.ts';
 import { PeerLink } from '../../src/peers/peer-link.ts';
 import { forEachConcurrently } from '../../src/runtime/bounded-concurrency.ts';
 import { freePorts } from '../ports.ts';
@@ -64,7 +64,7 @@ async function idleWork() {
     vi.spyOn(Databases.prototype, method),
   );
   const { calls } = vi.spyOn(PeerLink.prototype, 'request').mock;
-  const regular = () => calls.filter(([kind]) => kind === peerMessages.regionStatus.kind).length;
+  const regular = () => calls.filter(([kind]) => kind === peerMessageRegistry.regionStatus.kind).length;
   await vi.waitUntil(() => regular() >= 12, waitOptions);
   const work = {
     looks: looks

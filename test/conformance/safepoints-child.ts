@@ -1,7 +1,7 @@
 /** A thread that spends nearly all of its time in calls of LevelDB's addon, and never finishes that work. */
 
 import { workerData } from 'node:worker_threads';
-import { enableThreadSafepoints, runInterruptibly } from '../../src/runtime/safepoints.ts';
+import { enableThreadSafepoints, runAllowingThreadTermination } from '../../src/runtime/safepoints.ts';
 import type { WorkerThreadData } from '../../src/runtime/thread.ts';
 import { serveThreadRequests } from '../../src/runtime/thread-server.ts';
 import { openIndexLevelDb } from '../../src/store/index-leveldb.ts';
@@ -18,7 +18,7 @@ serveThreadRequests<Work>(async (work) => {
   while (work !== 'nothing') {
     const iterators = Array.from({ length: 20 }, () => level.iterator(range));
     if (work !== 'reads')
-      runInterruptibly(() => {
+      runAllowingThreadTermination(() => {
         while (work === 'an endless function');
       });
     await Promise.all(iterators.map((iterator) => iterator.all()));

@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test,
 import { connect } from '../../src/client/client.ts';
 import { StrategySwitchCopier } from '../../src/cluster/switching/switch-copier.ts';
 import { Database } from '../../src/database/database.ts';
-import { isDatabaseSwitchedError, StrategySwitchWriteGate } from '../../src/database/write-gate.ts';
+import { isStrategySwitchedError, StrategySwitchWriteGate } from '../../src/database/write-gate.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { PeerLink } from '../../src/peers/peer-link.ts';
@@ -373,7 +373,7 @@ test('a user reads and writes the own database through its switches', { timeout:
   const during: Promise<void>[] = [];
   vi.spyOn(Database.prototype, 'retire').mockImplementation(async function (this: Database, reason) {
     await retire.call(this, reason);
-    if (this.name !== name || !isDatabaseSwitchedError(reason)) return;
+    if (this.name !== name || !isStrategySwitchedError(reason)) return;
     const arrived = vi.spyOn(PerUserDatabases.prototype, 'whenReady').mockClear();
     during.push(ask({}), ask({ method: 'POST', body: '{}' }));
     await vi.waitFor(() => expect(arrived.mock.calls.length).toBeGreaterThanOrEqual(2), waitOptions);

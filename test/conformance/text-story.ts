@@ -14,7 +14,7 @@ import {
 import {
   addRevision,
   emptyRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   type RevisionGraph,
 } from '../../src/document/graph/revision-graph.ts';
 import { addRevisionPath, derivedTombstonePathOf, revisionPathOf } from '../../src/document/graph/revision-path.ts';
@@ -258,7 +258,7 @@ export class TextStory {
 
   #bring(node: StoryNode, { parents: all, revision }: Written, parentsMax?: number): void {
     const parents = all.slice(0, parentsMax);
-    if (findRevisionNode(node.graph, revision) !== undefined) return;
+    if (findRevisionGraphNode(node.graph, revision) !== undefined) return;
     const head = { deleted: false, stored: true };
     const { graph } = addRevisionPath(node.graph, revisionPathOf(this.#graph, revision), head, digest);
     node.graph = addRevision(graph, { revision, parents, ...head }).graph;
@@ -302,7 +302,7 @@ export class TextStory {
       return true;
     }
     const bodyOf = (revision: Revision) =>
-      findRevisionNode(graph, revision)?.stored === true && !compacted.has(revision)
+      findRevisionGraphNode(graph, revision)?.stored === true && !compacted.has(revision)
         ? this.#written.get(revision)?.body
         : undefined;
     const ancestry = textMergeRule.findTextMergeAncestry(graph, live, bodyOf);

@@ -2,7 +2,7 @@
 
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { creatorNameHashOf, sha256HexOfText } from '../../src/sharing/shared-database-names.ts';
+import { databaseCreatorNameHashOf, sha256HexOfText } from '../../src/sharing/shared-database-names.ts';
 import { launchChromium } from '../end-to-end/chromium.ts';
 import { handsOn } from './hands.ts';
 import { openSite, type Site } from './site.ts';
@@ -10,7 +10,7 @@ import { inspect, signIn, visit } from './visit.ts';
 
 /** The person of a provider, with a name that is neither HTML nor a part of a path. */
 const guest = 'auth:<b>민지/?#&%';
-const list = `list-${creatorNameHashOf('anna')}-food`;
+const list = `list-${databaseCreatorNameHashOf('anna')}-food`;
 const annas = 'userdb-616e6e61';
 const invitation = (secret: string) => `/${list}/_invitations/${sha256HexOfText(secret)}`;
 

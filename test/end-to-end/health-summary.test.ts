@@ -5,8 +5,8 @@
 
 import { rm } from 'node:fs/promises';
 import { afterEach, expect, onTestFinished, type TestFunction, test } from 'vitest';
-import { englishHealthMessages } from '../../src/overview/core/health-messages.ts';
-import { type HealthSummary, summarizeClusterHealth } from '../../src/overview/core/health-summary.ts';
+import { englishClusterHealthTexts } from '../../src/overview/core/health-messages.ts';
+import { type ClusterHealthSummary, summarizeClusterHealth } from '../../src/overview/core/health-summary.ts';
 import type { ClusterOverview } from '../../src/overview/core/overview.ts';
 import { buildFailingDisk } from '../conformance/store-faults-world.ts';
 import { freePorts } from '../ports.ts';
@@ -24,11 +24,11 @@ const slow = (name: string, run: TestFunction) =>
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 type Three = readonly [TestNode, TestNode, TestNode];
 
-async function says(node: TestNode, cause: HealthSummary['cause'], effect = ''): Promise<void> {
+async function says(node: TestNode, cause: ClusterHealthSummary['cause'], effect = ''): Promise<void> {
   let text = '';
   const read = async () => {
     const overview = (await ask('GET', `${node.url}/_cluster/overview`))?.json as ClusterOverview | undefined;
-    const summary = summarizeClusterHealth(overview, englishHealthMessages, () => 'then');
+    const summary = summarizeClusterHealth(overview, englishClusterHealthTexts, () => 'then');
     text = [
       `${summary.cause}:`,
       summary.what,
@@ -41,7 +41,7 @@ async function says(node: TestNode, cause: HealthSummary['cause'], effect = ''):
   await expect.poll(read, { interval: 200 }).toMatch(new RegExp(`^${cause}: .*${effect}`));
   if (isAll) process.stdout.write(`${node.name} ${text}\n`);
   const isAllPromised = new RegExp(`All databases take writes(\\.| through [^.]*${node.name})`).test(text);
-  const remaining = text.includes(englishHealthMessages.multiLeaderWrites(node.name)) ? ['multi-leader'] : [];
+  const remaining = text.includes(englishClusterHealthTexts.multiLeaderWrites(node.name)) ? ['multi-leader'] : [];
   for (const name of isAllPromised ? strategies : remaining)
     expect((await ask('POST', `${node.url}/${name}`, {}))?.status, `${name}: ${text}`).toBe(201);
 }
@@ -71,11 +71,11 @@ test('tercet status says what the console says, from the founding to a lost majo
   await says(first, 'founding');
   const [leader, second, third] = await prepared([first, ...(await Promise.all([start('n2'), start('n3')]))]);
   await third.kill();
-  await says(second, 'silent', englishHealthMessages.writes);
+  await says(second, 'silent', englishClusterHealthTexts.writes);
   await createDatabase([leader, second], 'strict', 'strategy=single-leader&ack=sync');
   await says(second, 'silent', 'confirm writes to strict');
   await leader.kill();
-  await says(second, 'minority', englishHealthMessages.multiLeaderWrites(second.name));
+  await says(second, 'minority', englishClusterHealthTexts.multiLeaderWrites(second.name));
   const status = harness.run(['status', '--url', second.url]);
   expect([await status.exited, status.stdout()]).toEqual([1, expect.stringMatching(/^No majority in reach: /)]);
 });
@@ -108,7 +108,7 @@ slow('a frozen node, a broken link, and both sides of a cut', async () => {
   for (const node of [leader, second, third]) await says(node, 'cut');
   network.isolate(leader);
   await says(leader, 'minority', `through ${leader.name}`);
-  await says(second, 'silent', englishHealthMessages.writes);
+  await says(second, 'silent', englishClusterHealthTexts.writes);
 });
 
 slow('a silent disk, a failing disk, and another secret', async (context) => {
@@ -160,7 +160,7 @@ slow('a region that is silent, and one without a majority', async () => {
   await expect.poll(() => regionViewOf(n2)).toMatchObject({ nodes: [{ kind: 'voter' }, { kind: 'voter' }] });
   await prepared([n1, n2, n3]);
   await n3.kill();
-  await says(n1, 'regionSilent', englishHealthMessages.writes);
+  await says(n1, 'regionSilent', englishClusterHealthTexts.writes);
   await n3.start();
   await n2.kill();
   await says(n3, 'regionMinority', 'seoul');

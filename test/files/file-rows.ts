@@ -1,4 +1,4 @@
-import { nodeJsImportPlatform } from '../../src/cli/input/import-platform.ts';
+import { nodeJsImportDecodersAndDigest } from '../../src/cli/input/import-platform.ts';
 import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
 import { openImportFile } from '../../src/files/import-file.ts';
 import { ImportExportError, type ImportFileOptions } from '../../src/files/rows.ts';
@@ -23,7 +23,8 @@ export async function read(file: string | Uint8Array, options: ImportFileOptions
   };
   const say = (what: string, option: string | undefined) => found.said.push(option ? `${what} [${option}]` : what);
   try {
-    for await (const row of (await openImportFile(inChunks(file, lengths), options, nodeJsImportPlatform)).rows) {
+    for await (const row of (await openImportFile(inChunks(file, lengths), options, nodeJsImportDecodersAndDigest))
+      .rows) {
       if (row.kind === 'document') {
         const { _id, ...body } = row.document;
         found.documents.push(stringifyLosslessJson(row.document));

@@ -18,7 +18,7 @@ import type { Databases } from '../../src/database/databases.ts';
 import type { IndexFeedPosition } from '../../src/database/feed/index-feed.ts';
 import { renderDocument } from '../../src/document/document.ts';
 import { IndexManager } from '../../src/indexes/index-manager.ts';
-import { compareCollatedStrictly } from '../../src/query/collation.ts';
+import { compareCollatedWithTieBreak } from '../../src/query/collation.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import type { IndexDefinition } from '../../src/services/indexes.ts';
 import { databaseName, type IndexWorld, openFollowingWorld, openWritingWorld } from './index-worlds.ts';
@@ -89,7 +89,7 @@ async function scanned(database: Database, rowsOf: (film: Film) => readonly Row[
     for (const { document } of part)
       if (document !== undefined)
         rows.push(...rowsOf(JSON.parse(Buffer.from(renderDocument(document)).toString()) as Film));
-  return rows.sort((a, b) => compareCollatedStrictly([a.key, a.id], [b.key, b.id]));
+  return rows.sort((a, b) => compareCollatedWithTieBreak([a.key, a.id], [b.key, b.id]));
 }
 
 async function indexed(database: Database, definition: IndexDefinition): Promise<readonly Row[]> {

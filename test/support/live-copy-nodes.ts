@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import type { Database } from '../../src/database/database.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import type { DatabaseReplicationConfig } from '../../src/database/model.ts';
-import { replicaStreamMessage } from '../../src/log/state-transfer/replica-stream-codec.ts';
+import { replicaStreamPeerRequest } from '../../src/log/state-transfer/replica-stream-codec.ts';
 import { ReplicaStreamServer } from '../../src/log/state-transfer/replica-stream-server.ts';
 import { type SnapshotServerSettings, snapshotServerDefaults } from '../../src/log/state-transfer/snapshot-server.ts';
 import { PeerInbox } from '../../src/peers/inbox.ts';
@@ -58,7 +58,7 @@ export async function openReplicaStreamNode(
     settings: { ...snapshotServerDefaults, ...settings },
   });
   const inbox = new PeerInbox('peer');
-  inbox.handleRequest(replicaStreamMessage, (from, request) => source.serve(from, request));
+  inbox.handleRequest(replicaStreamPeerRequest, (from, request) => source.serve(from, request));
   return { store, databases, database, inbox, source };
 }
 

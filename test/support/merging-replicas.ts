@@ -1,11 +1,11 @@
 /** Replicas of one document for the tests of the rule `merge`. They store, copy and compact as nodes do. */
 
-import { flagBodiesCompacted, stemRevisionGraph } from '../../src/document/graph/graph-trimming.ts';
+import { flagRevisionBodiesCompacted, stemRevisionGraph } from '../../src/document/graph/graph-trimming.ts';
 import { deriveRevisionId, type Revision } from '../../src/document/graph/revision.ts';
 import {
   addRevision,
   emptyRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   isLeafRevision,
 } from '../../src/document/graph/revision-graph.ts';
 import { addRevisionPath, derivedTombstonePathOf, revisionPathOf } from '../../src/document/graph/revision-path.ts';
@@ -24,10 +24,10 @@ import {
 } from '../../src/document/merge/field-versions.ts';
 import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
 import {
-  type DocumentHistory,
+  type DocumentHistoryReader,
   fieldVersionsAfterCompaction,
+  fieldVersionsForForeignRevision,
   fieldVersionsForLocalEdit,
-  fieldVersionsForReplicated,
 } from '../../src/document/merge/traced-field-versions.ts';
 import { sha256Digest128 as digest } from '../../src/runtime/digest.ts';
 
@@ -40,7 +40,7 @@ function contentOf({ _attachments = {}, ...fields }: JsonObject): RevisionBodyAn
 
 let processes = 0;
 
-export class MergingTestReplica implements DocumentHistory {
+export class MergingTestReplica implements DocumentHistoryReader {
   readonly digest = digest;
   graph = emptyRevisionGraph;
   revisionsLimit = 1_000;
@@ -93,18 +93,18 @@ export class MergingTestReplica implements DocumentHistory {
   /** Only leaves are copied, each with its tree path. The other parents of earlier merges stay unknown. */
   pull(from: MergingTestReplica, withFieldVersions = this.#keepsFieldVersions && from.#keepsFieldVersions): this {
     for (const { deleted, derivedFrom, revision } of revisionTreeLeavesOf(from.graph, digest)) {
-      if (findRevisionNode(this.graph, revision) !== undefined && !looksLikeDerivedTombstone(revision)) continue;
+      if (findRevisionGraphNode(this.graph, revision) !== undefined && !looksLikeDerivedTombstone(revision)) continue;
       const path = derivedFrom
         ? derivedTombstonePathOf(from.graph, revision, derivedFrom)
         : revisionPathOf(from.graph, revision);
       this.graph = addRevisionPath(this.graph, path, { deleted, stored: true }, digest).graph;
       this.#contents.set(revision, from.contentOf(revision) ?? contentOf({}));
       if (looksLikeDerivedTombstone(revision)) continue;
-      const { parents } = findRevisionNode(from.graph, revision)!;
+      const { parents } = findRevisionGraphNode(from.graph, revision)!;
       if (withFieldVersions) this.graph = addRevision(this.graph, { revision, parents, deleted, stored: true }).graph;
       const given = withFieldVersions ? from.fieldVersionsOf(revision) : undefined;
       if (this.#keepsFieldVersions)
-        this.#fieldVersions.set(revision, given ?? fieldVersionsForReplicated(this, revision, this.#runs));
+        this.#fieldVersions.set(revision, given ?? fieldVersionsForForeignRevision(this, revision, this.#runs));
     }
     return this;
   }
@@ -141,7 +141,7 @@ export class MergingTestReplica implements DocumentHistory {
     for (const revision of old)
       this.#fieldVersions.set(revision, keepsOutlines ? fieldVersionsAfterCompaction(this, revision) : undefined);
     for (const revision of old) this.#contents.delete(revision);
-    this.graph = flagBodiesCompacted(this.graph, () => false);
+    this.graph = flagRevisionBodiesCompacted(this.graph, () => false);
     return this;
   }
 

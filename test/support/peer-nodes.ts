@@ -9,7 +9,7 @@ import {
   type Server as TcpServer,
 } from 'node:net';
 import { expect, vi } from 'vitest';
-import { createPeerProofVerifier, signPeerRequest } from '../../src/access/peer-proof.ts';
+import { createPeerAuthProofVerifier, signPeerRequest } from '../../src/access/peer-proof.ts';
 import type { PeerAuthenticator } from '../../src/peers/peer-handshake.ts';
 import type { PeerTransportLimits } from '../../src/peers/peer-limits.ts';
 import type { PeerLinkState } from '../../src/peers/peer-link.ts';
@@ -58,7 +58,7 @@ export async function closePeerNodes(): Promise<void> {
 }
 
 export function createTestAuthenticator(name: string, secret = 'the secret of the cluster'): PeerAuthenticator {
-  const proofs = createPeerProofVerifier(secret, systemClock);
+  const proofs = createPeerAuthProofVerifier(secret, systemClock);
   return { prove: (request) => signPeerRequest(secret, name, request, systemClock.now()), check: proofs.check };
 }
 

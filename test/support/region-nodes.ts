@@ -12,7 +12,7 @@ import { openRaftGroup } from '../../src/log/group/raft-group.ts';
 import type { RegionStatus } from '../../src/multi-leader/core/region-formation.ts';
 import { RegionManager } from '../../src/multi-leader/regions/region-manager.ts';
 import { PeerInbox } from '../../src/peers/inbox.ts';
-import { peerMessages } from '../../src/peers/messages.ts';
+import { peerMessageRegistry } from '../../src/peers/messages.ts';
 import { PeerRefusal } from '../../src/peers/peer-acceptor.ts';
 import { messageBuffersOf } from '../../src/peers/peer-frames.ts';
 import { type PeerLinkState, PeerRequestError } from '../../src/peers/peer-link.ts';
@@ -79,7 +79,7 @@ export async function openRegionNode(
       } catch (error) {
         if (!(error instanceof PeerRefusal)) throw error;
       }
-      if (kind !== peerMessages.regionStatus.kind || isRemoved)
+      if (kind !== peerMessageRegistry.regionStatus.kind || isRemoved)
         throw new PeerRequestError('link_down', 'not_delivered', `${peer} is not there`);
       return Buffer.from(JSON.stringify(node.other));
     },

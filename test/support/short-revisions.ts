@@ -1,7 +1,7 @@
 /** Short revisions for tests: `leafWithPath('2-b', '1-a')` is a leaf 2-b made from 1-a. */
 
 import { generationOf, type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
-import type { RevisionGraph, RevisionNode } from '../../src/document/graph/revision-graph.ts';
+import type { RevisionGraph, RevisionGraphNode } from '../../src/document/graph/revision-graph.ts';
 import { hashLeafRevisions } from '../../src/leaderless/core/merkle-buckets.ts';
 import type { RevisionWithPath } from '../../src/leaderless/core/replica-leaves.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
@@ -25,6 +25,6 @@ export function digestOfTestLeaves(leaves: readonly RevisionWithPath[]): string 
 }
 
 /** Live leaves other than the winner, best first. */
-export function conflictingLeavesOf(graph: RevisionGraph): readonly RevisionNode[] {
+export function conflictingLeavesOf(graph: RevisionGraph): readonly RevisionGraphNode[] {
   return graph.leaves.slice(1).filter((leaf) => !leaf.deleted);
 }

@@ -9,7 +9,7 @@ import {
 } from '../../src/log/group/raft/log-entry.ts';
 import type { RaftGroup, SnapshotFetchRequest } from '../../src/log/group/raft-group.ts';
 import {
-  clusterSnapshotMessage,
+  clusterSnapshotPeerRequest,
   type SnapshotManifest,
   type SnapshotTransferRequest,
 } from '../../src/log/state-transfer/snapshot-codec.ts';
@@ -90,11 +90,11 @@ export async function transferSnapshot(options: SnapshotTransferTestOptions): Pr
     ...shared,
     clock: systemClock,
     planInstall: (snapshot) => planClusterSnapshotInstall(shared, snapshot),
-    message: clusterSnapshotMessage,
+    message: clusterSnapshotPeerRequest,
     transport: {
       ...noopPeerTransport,
       request: async (_peer, _kind, bytes) => {
-        const request = clusterSnapshotMessage.request.decode(concatMessageBuffers(bytes));
+        const request = clusterSnapshotPeerRequest.request.decode(concatMessageBuffers(bytes));
         done.requests.push(request);
         await before?.(request);
         const response = await source.serve('n2', request);

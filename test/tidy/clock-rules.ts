@@ -134,8 +134,8 @@ export const oneClock: Rule = {
     example('src/http/feeds/feed.ts', 'request(url, { timeout: idleMs });'),
     example('src/cluster/cluster.ts', 'const deadline = performance.now() + waitMs;'),
     example('src/cluster/cluster.ts', 'const signal = AbortSignal.timeout(waitMs);'),
-    example('src/access/access-control.ts', 'const isOver = untilMs < Date.now();'),
-    example('src/access/access-control.ts', 'const madeAt = new Date();'),
+    example('src/access/authentication.ts', 'const isOver = untilMs < Date.now();'),
+    example('src/access/authentication.ts', 'const madeAt = new Date();'),
     example('src/runtime/time-slices.ts', 'setTimeout(runSlice, 1);'),
   ],
   allowed: [

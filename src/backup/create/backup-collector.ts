@@ -8,11 +8,11 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 import { fetchClusterMembers } from '../../admin/cluster-members.ts';
-import { type RunningNodeClient, RunningNodeError } from '../../admin/running-node-client.ts';
+import { NodeAdminRequestError, type RunningNodeClient } from '../../admin/running-node-client.ts';
 import { OptionsError } from '../../config/config.ts';
 import { formatCount } from '../../reporting/counts.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
-import { BackupGapTracker } from '../format/gap-tracker.ts';
+import { BackupMissingDataTracker } from '../format/gap-tracker.ts';
 import {
   type BackupHeader,
   type BackupLine,
@@ -29,16 +29,16 @@ export interface BackupSummary {
   readonly madeAt: string;
   readonly documents: number;
   readonly databases: number;
-  readonly gaps: BackupGapTracker;
+  readonly gaps: BackupMissingDataTracker;
 }
 
 type FetchResult = { readonly kind: 'answered' | 'deleted' } | { readonly kind: 'failed'; readonly reason: string };
 
-export class BackupCollector {
+export class ClusterBackupDownloader {
   readonly #node: RunningNodeClient;
   readonly #target: Writable;
   readonly #progress: CliProgressReporter;
-  readonly #gaps = new BackupGapTracker();
+  readonly #gaps = new BackupMissingDataTracker();
   /** A silent node costs a long wait, so each node is looked for once. */
   readonly #holders = new Map<string, Promise<RunningNodeClient>>();
   #firstHeader: BackupHeader | undefined;
@@ -54,7 +54,7 @@ export class BackupCollector {
     this.#progress = progress;
   }
 
-  /** @param only undefined: all databases @throws RunningNodeError when the first node fails, or no database was saved */
+  /** @param only undefined: all databases @throws NodeAdminRequestError when the first node fails, or no database was saved */
   async collect(only: string | undefined): Promise<BackupSummary> {
     for await (const line of fetchBackupLines(this.#node, only)) await this.#write(line);
     const first = this.#firstHeader!;
@@ -67,7 +67,7 @@ export class BackupCollector {
       if (fetched.kind === 'failed') missing.push({ lacks: `the database ${database}: ${fetched.reason}`, database });
     }
     if (only !== undefined && this.#databases === 0)
-      throw new RunningNodeError(
+      throw new NodeAdminRequestError(
         `Cannot read ${missing[0]?.lacks ?? this.#gaps.lacks()[0] ?? `${only}, which was deleted.`}`,
       );
     if (deleted.length + missing.length > 0) {
@@ -96,7 +96,7 @@ export class BackupCollector {
       for await (const line of fetchBackupLines(await this.#find(holder), database)) await this.#write(line);
       return { kind: 'answered' };
     } catch (error) {
-      if (!(error instanceof RunningNodeError)) throw error;
+      if (!(error instanceof NodeAdminRequestError)) throw error;
       if (error.status === 404 && error.answer?.subcode === 'no_database') return { kind: 'deleted' };
       const isBegun = !this.#gaps.awaited.has(database);
       if (this.#part.lines > 0)
@@ -152,20 +152,20 @@ export class BackupCollector {
   }
 }
 
-/** @throws RunningNodeError unless the node answers */
+/** @throws NodeAdminRequestError unless the node answers */
 async function connectToMember(name: string, seedNode: RunningNodeClient): Promise<RunningNodeClient> {
   const { nodes } = await fetchClusterMembers(seedNode, backupRequestTimeoutMs);
   const url = nodes.find((node) => node.name === name)?.url;
-  if (!url) throw new RunningNodeError('It is no member of the cluster.');
+  if (!url) throw new NodeAdminRequestError('It is no member of the cluster.');
   const node = seedNode.at(url);
   await node.json('GET', '/', { timeoutMs: backupRequestTimeoutMs }).catch((error: unknown) => {
-    const isSilent = error instanceof RunningNodeError && error.answer === undefined;
-    throw isSilent ? new RunningNodeError(`${url} does not answer.`) : error;
+    const isSilent = error instanceof NodeAdminRequestError && error.answer === undefined;
+    throw isSilent ? new NodeAdminRequestError(`${url} does not answer.`) : error;
   });
   return node;
 }
 
-/** @throws RunningNodeError */
+/** @throws NodeAdminRequestError */
 async function* fetchBackupLines(node: RunningNodeClient, database: string | undefined): AsyncGenerator<BackupLine> {
   try {
     const response = await node.send('GET', '/_backup', {
@@ -174,11 +174,11 @@ async function* fetchBackupLines(node: RunningNodeClient, database: string | und
     });
     yield* readVerifiedBackupLines(response.body!, 'part');
   } catch (error) {
-    if (error instanceof TypeError) throw new RunningNodeError(`${node.url} broke off: ${error.message}.`);
-    if (error instanceof OptionsError) throw new RunningNodeError(`${node.url}: ${error.message}`);
+    if (error instanceof TypeError) throw new NodeAdminRequestError(`${node.url} broke off: ${error.message}.`);
+    if (error instanceof OptionsError) throw new NodeAdminRequestError(`${node.url}: ${error.message}`);
     // A missing database has another subcode than a missing route.
-    if (!(error instanceof RunningNodeError) || error.answer?.subcode !== 'missing') throw error;
-    throw new RunningNodeError(
+    if (!(error instanceof NodeAdminRequestError) || error.answer?.subcode !== 'missing') throw error;
+    throw new NodeAdminRequestError(
       `${node.url} runs a release without backups. Stop the node, copy its data directory, and start it again; or name an upgraded node with --url.`,
     );
   }

@@ -3,11 +3,11 @@
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { type RunningNodeClient, RunningNodeError } from '../../admin/running-node-client.ts';
+import { NodeAdminRequestError, type RunningNodeClient } from '../../admin/running-node-client.ts';
 import { OptionsError } from '../../config/config.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
 import { systemErrorCodeOf } from '../../store/data-directory.ts';
-import { BackupCollector, type BackupSummary, backupRequestTimeoutMs } from './backup-collector.ts';
+import { type BackupSummary, backupRequestTimeoutMs, ClusterBackupDownloader } from './backup-collector.ts';
 
 interface BackupOptions {
   /** Undefined: all databases. */
@@ -17,14 +17,14 @@ interface BackupOptions {
   readonly progress: CliProgressReporter;
 }
 
-/** @throws RunningNodeError, and OptionsError when the target fails */
+/** @throws NodeAdminRequestError, and OptionsError when the target fails */
 export async function writeBackup(node: RunningNodeClient, options: BackupOptions): Promise<BackupSummary> {
   const { database, endsTarget, progress, target } = options;
   const gzip = createGzip({ level: 6 });
   const isWritten = pipeline(gzip, target, { end: endsTarget }).catch((cause: Error) => {
     throw backupWriteError(cause);
   });
-  const collecting = new BackupCollector(node, gzip, progress).collect(database);
+  const collecting = new ClusterBackupDownloader(node, gzip, progress).collect(database);
   // The first failure says why; the other one follows from it.
   const summary = await Promise.race([collecting, isWritten.then(() => collecting)]).catch((error: unknown) => {
     gzip.destroy();
@@ -48,7 +48,7 @@ export async function reportBackupCompleted(
     await node.json('POST', '/_backup', { timeoutMs: backupRequestTimeoutMs, body: { made_at: madeAt } });
     return undefined;
   } catch (error) {
-    if (!(error instanceof RunningNodeError)) throw error;
+    if (!(error instanceof NodeAdminRequestError)) throw error;
     // A node of 0.4.0 lacks the method, and has counted the backup by itself.
     return error.status === 405 ? undefined : error.message;
   }

@@ -5,7 +5,7 @@ import { type BackupHeader, type BackupLine, type BackupMissingData, parseBackup
 
 const listedGapsMax = 20;
 
-export class BackupGapTracker {
+export class BackupMissingDataTracker {
   readonly #possiblyMissing = new Set<string>();
   readonly #missing: BackupMissingData[] = [];
   readonly #awaited = new Map<string, readonly string[]>();

@@ -9,7 +9,7 @@ import { reopenAfterAbandonedRestore } from './rights-restorer.ts';
 
 const databasesAtOnce = 32;
 
-/** @param databases undefined: all that are unfinished @returns the databases that it has looked at @throws RunningNodeError */
+/** @param databases undefined: all that are unfinished @returns the databases that it has looked at @throws NodeAdminRequestError */
 export async function abandonRestores(
   node: RunningNodeClient,
   databases: readonly string[] | undefined,

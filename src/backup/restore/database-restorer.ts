@@ -11,7 +11,7 @@ import { RestoreAttachmentSpool } from './attachment-spool.ts';
 import {
   type BackupLeafMetadata,
   type BackupLeafRevision,
-  backupLeafAsEdit,
+  backupRevisionToEditJson,
   type DocumentRestoreOutcome,
   type PredictedRestoreOutcome,
   parseBackupLeafRevision,
@@ -20,10 +20,14 @@ import {
 } from './documents.ts';
 import type { RestoreJournal } from './journal.ts';
 import type { RestoreOptions } from './options.ts';
-import { createDatabaseForRestore, describeReplicationChanges, growReplicaCountsForRestore } from './replication.ts';
+import {
+  createDatabaseForRestore,
+  describeReplicationSettingsDiff,
+  growReplicaCountsForRestore,
+} from './replication.ts';
 import { type RestorePayloadDocument, type RestoreRefusalReason, RestoreRequestSender } from './request-sender.ts';
 import { DatabaseRightsRestorer, fetchSecurityIfDatabaseUsed } from './rights-restorer.ts';
-import { restoredCopyLosesTemplate, withNonMergingResolver } from './templates.ts';
+import { restoredCopyLosesTemplateRules, withoutAutoMergeOfConflicts } from './templates.ts';
 
 const batchBytesMax = 4_000_000;
 const batchDocumentsMax = 1_000;
@@ -144,7 +148,13 @@ export class DatabaseRestorer {
       // The tombstone of a merged branch is no leaf that the operator knows of.
       if (refusals[at] === undefined && looksLikeDerivedTombstone(document.revision as Revision)) continue;
       if (wanted === undefined) this.#countOutcome(document.id, first?.outcome ?? 'restored', refusals[at]);
-      else edits.push({ ...document, ...wanted, text: backupLeafAsEdit(document, wanted.present), origin: undefined });
+      else
+        edits.push({
+          ...document,
+          ...wanted,
+          text: backupRevisionToEditJson(document, wanted.present),
+          origin: undefined,
+        });
     }
     for (const [at, refusal] of (await this.#requests.write(edits, 'edits')).entries())
       this.#countOutcome(edits[at]!.id, edits[at]!.outcome, refusal);
@@ -204,13 +214,13 @@ async function prepareDatabase(node: RunningNodeClient, options: DatabaseRestore
   const { ids, name, progress, replaces, rightsReport, settings } = options;
   const path = encodeDatabaseUrlPath(name);
   const { revs_limit, purged_infos_limit } = settings;
-  const isOutside = restoredCopyLosesTemplate(settings, name);
+  const isOutside = restoredCopyLosesTemplateRules(settings, name);
   const grown = await growReplicaCountsForRestore(node, settings);
-  const replication = isOutside ? withNonMergingResolver(grown) : grown;
+  const replication = isOutside ? withoutAutoMergeOfConflicts(grown) : grown;
   const put = (at: string, value: unknown) => requestJsonWithRetry(node, 'PUT', `${path}${at}`, value);
   const notes: string[] = [];
   // The next run could not tell this, once the database is deleted.
-  const changed = replaces ? await describeReplicationChanges(node, path, replication) : undefined;
+  const changed = replaces ? await describeReplicationSettingsDiff(node, path, replication) : undefined;
   if (changed !== undefined)
     progress.print(`${name} gets the settings of the backup: ${changed}. "tercet switch" changes them.`);
   const rights = new DatabaseRightsRestorer(node, options);

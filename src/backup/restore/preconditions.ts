@@ -7,12 +7,12 @@ import { templatesDatabaseName } from '../../database/databases.ts';
 import { findMostSimilarName } from '../../errors/nearest-name.ts';
 import type { ClusterOverview } from '../../overview/core/overview.ts';
 import { formatCount } from '../../reporting/counts.ts';
-import { perUserTemplateName } from '../../sharing/shared-database-names.ts';
+import { perUserDatabaseTemplateName } from '../../sharing/shared-database-names.ts';
 import { readBackupFileLines } from '../format/backup-file.ts';
-import type { BackupGapTracker } from '../format/gap-tracker.ts';
+import type { BackupMissingDataTracker } from '../format/gap-tracker.ts';
 import { type BackupDatabaseHeader, type BackupLine, parseBackupLine } from '../format/lines.ts';
 import type { RestoreOptions } from './options.ts';
-import { requireNonMergingRestoreTarget, requireUserTemplateRestored } from './templates.ts';
+import { requireNonMergingRestoreTarget, requirePerUserTemplateForRestore } from './templates.ts';
 
 const listedNamesMax = 20;
 
@@ -21,7 +21,7 @@ export async function checkRestorePreconditions(
   path: string,
   node: RunningNodeClient,
   { as, database, ids, progress, replaces, rightsReport, withReplications }: RestoreOptions,
-  gaps: BackupGapTracker,
+  gaps: BackupMissingDataTracker,
 ): Promise<string[]> {
   const names: string[] = [];
   const unseen = new Set(ids);
@@ -42,7 +42,7 @@ export async function checkRestorePreconditions(
     if (line.kind !== 'doc') continue;
     if (names.at(-1) === templatesDatabaseName) {
       const doc = leafIn(line);
-      hasUserFunction ||= doc._id === `_design/${perUserTemplateName}` && doc.validate_doc_update !== undefined;
+      hasUserFunction ||= doc._id === `_design/${perUserDatabaseTemplateName}` && doc.validate_doc_update !== undefined;
     }
     if ((unseen.size > 0 || as !== undefined) && names.at(-1) === database) {
       const { _deleted, _id } = leafIn(line);
@@ -62,7 +62,7 @@ export async function checkRestorePreconditions(
     throw new OptionsError(`The backup lacks ${missing}`);
   if (chosen === undefined) throw noSuchDatabase(database, names);
   if (replaces) await requireUpgraded(node);
-  if (hasUserFunction) await requireUserTemplateRestored(node, chosen, as ?? database);
+  if (hasUserFunction) await requirePerUserTemplateForRestore(node, chosen, as ?? database);
   if (conflictId !== undefined && !replaces)
     await requireNonMergingRestoreTarget(node, chosen, as ?? database, conflictId);
   if (unseen.size === 0) return names.filter((name) => name === database);

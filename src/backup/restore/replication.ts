@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { encodeDatabaseUrlPath, requestJsonWithRetry } from '../../admin/database-requests.ts';
-import { ignoreErrorStatuses, type RunningNodeClient, RunningNodeError } from '../../admin/running-node-client.ts';
+import { ignoreErrorStatuses, NodeAdminRequestError, type RunningNodeClient } from '../../admin/running-node-client.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
 import { defaultReplicationFactor } from '../../leaderless/core/presets.ts';
 import { quorumsAfterAddingOwner } from '../../leaderless/core/quorum-resizing.ts';
@@ -43,13 +43,13 @@ export async function createDatabaseForRestore(
     ...(n === undefined ? [] : [[withoutCounts, 'It has the usual numbers of replicas'] as const]),
     [{ strategy, resolver }, `It has its resolver, and otherwise the usual settings of ${String(strategy)} databases`],
   ];
-  let refusal: RunningNodeError | undefined;
+  let refusal: NodeAdminRequestError | undefined;
   for (const [replication, what] of attempts) {
     try {
       await requestJsonWithRetry(node, 'PUT', encodeDatabaseUrlPath(name), { replication });
       return { isNew: true, lacks: what && `${what}: ${refusal?.message}` };
     } catch (error) {
-      if (!(error instanceof RunningNodeError)) throw error;
+      if (!(error instanceof NodeAdminRequestError)) throw error;
       if (error.answer?.status === 412) return { isNew: false };
       if (error.answer?.status !== 400 || name.startsWith('_')) throw error;
       refusal = error;
@@ -59,7 +59,7 @@ export async function createDatabaseForRestore(
 }
 
 /** Describes the settings that a replacement changes. Undefined when there are none, or when the database cannot be asked. */
-export async function describeReplicationChanges(
+export async function describeReplicationSettingsDiff(
   node: RunningNodeClient,
   path: string,
   desired: BackupReplicationSettings,

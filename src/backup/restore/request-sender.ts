@@ -6,7 +6,11 @@
 
 import { randomUUID } from 'node:crypto';
 import { adminRequestTimeoutMs } from '../../admin/database-requests.ts';
-import { type RunningNodeClient, RunningNodeError, retryWhileUnavailable } from '../../admin/running-node-client.ts';
+import {
+  NodeAdminRequestError,
+  type RunningNodeClient,
+  retryWhileUnavailable,
+} from '../../admin/running-node-client.ts';
 import { type BatchBisectionOptions, sendBisectingOnRefusal } from '../../files/batch-bisection.ts';
 import type { BackupAttachmentMetadata } from './documents.ts';
 
@@ -58,7 +62,7 @@ export class RestoreRequestSender {
     });
   }
 
-  /** Sends a request that changes nothing. @throws RunningNodeError when the node is gone, or of an older release */
+  /** Sends a request that changes nothing. @throws NodeAdminRequestError when the node is gone, or of an older release */
   async probe(): Promise<void> {
     await this.#post([], inline([], 'revisions'));
   }
@@ -70,9 +74,9 @@ export class RestoreRequestSender {
     return sendBisectingOnRefusal(rows, { ...handlers, isCausedByRows: (error) => this.#isCausedByContent(error) });
   }
 
-  /** A request without an answer was too long if an empty one gets an answer. @throws RunningNodeError when the node is gone */
+  /** A request without an answer was too long if an empty one gets an answer. @throws NodeAdminRequestError when the node is gone */
   async #isCausedByContent(error: unknown): Promise<boolean> {
-    if (!(error instanceof RunningNodeError)) return false;
+    if (!(error instanceof NodeAdminRequestError)) return false;
     if (error.status !== undefined) return error.status === 400 || error.status === 413;
     await this.probe();
     return true;
@@ -117,14 +121,14 @@ export class RestoreRequestSender {
         this.#node.json<Result>(method, `${this.#path}/_restore`, { content, timeoutMs }),
       );
     } catch (error) {
-      throw error instanceof RunningNodeError && error.status === 405 ? olderReleaseError(error) : error;
+      throw error instanceof NodeAdminRequestError && error.status === 405 ? olderReleaseError(error) : error;
     }
   }
 }
 
 /** Such a node would let its rules refuse documents, and would drop their authors and times. */
-function olderReleaseError({ answer }: RunningNodeError): RunningNodeError {
-  return new RunningNodeError(
+function olderReleaseError({ answer }: NodeAdminRequestError): NodeAdminRequestError {
+  return new NodeAdminRequestError(
     'The node that takes these documents runs a release before 0.5.0, which cannot restore them whole. Upgrade all nodes, or use "tercet restore" of that release.',
     answer,
   );

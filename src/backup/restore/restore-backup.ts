@@ -7,9 +7,9 @@
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
-import { perUserTemplateName } from '../../sharing/shared-database-names.ts';
+import { perUserDatabaseTemplateName } from '../../sharing/shared-database-names.ts';
 import { readBackupFileLines } from '../format/backup-file.ts';
-import { BackupGapTracker } from '../format/gap-tracker.ts';
+import { BackupMissingDataTracker } from '../format/gap-tracker.ts';
 import { type BackupDatabaseHeader, type BackupLine, parseBackupLine } from '../format/lines.ts';
 import { type DatabaseRestoreResult, DatabaseRestorer } from './database-restorer.ts';
 import { RestoreJournal } from './journal.ts';
@@ -28,14 +28,14 @@ export interface RestoreListener {
   end(): void;
 }
 
-/** @returns the data that the backup lacks @throws OptionsError, RunningNodeError */
+/** @returns the data that the backup lacks @throws OptionsError, NodeAdminRequestError */
 export async function restoreBackup(
   path: string,
   node: RunningNodeClient,
   options: RestoreOptions,
   report: RestoreListener,
-): Promise<BackupGapTracker> {
-  const gaps = new BackupGapTracker();
+): Promise<BackupMissingDataTracker> {
+  const gaps = new BackupMissingDataTracker();
   const names = await checkRestorePreconditions(path, node, options, gaps);
   // A node of an older release has to refuse before any database is made and closed to its members.
   await new RestoreRequestSender(node, '/_users').probe();
@@ -72,7 +72,7 @@ function restoreUserTemplate(path: string, context: RestoreContext): Promise<voi
   return restoreDatabases(readBackupFileLines(path), [templatesDatabaseName], {
     ...context,
     report: { add: () => undefined },
-    options: { ...context.options, ids: new Set([`_design/${perUserTemplateName}`]), revives: false },
+    options: { ...context.options, ids: new Set([`_design/${perUserDatabaseTemplateName}`]), revives: false },
   });
 }
 

@@ -25,7 +25,7 @@ import { isLockedByRestore } from '../../database/unfinished-restores.ts';
 import { hasDatabaseManagers } from '../../sharing/rights.ts';
 import type { BackupDatabaseHeader } from '../format/lines.ts';
 import type { RestoreJournal } from './journal.ts';
-import { templateOfBackupDatabase } from './templates.ts';
+import { sharingTemplateNameInBackup } from './templates.ts';
 
 const closedCopy: SecurityObject = { ...adminsOnlySecurity, tercet_managers: { names: [], roles: [] } };
 
@@ -62,7 +62,7 @@ export class DatabaseRightsRestorer {
     this.#isFullRestore = ids === undefined;
     this.#backedUp = withoutRestoringFlag(settings.security ?? adminsOnlySecurity);
     const isShared = hasDatabaseManagers(this.#backedUp);
-    const isClosed = name !== settings.database && (isShared || templateOfBackupDatabase(settings) !== undefined);
+    const isClosed = name !== settings.database && (isShared || sharingTemplateNameInBackup(settings) !== undefined);
     this.#kind = isClosed ? 'closed' : 'given';
     this.#security = !isClosed ? this.#backedUp : isShared ? closedCopy : adminsOnlySecurity;
   }

@@ -10,11 +10,11 @@ import { OptionsError } from '../../config/config.ts';
 import { perUserSettingDefinitions } from '../../config/per-user-settings.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import { isDatabaseNamedAfterUser, ownerOfPerUserDatabase, perUserDatabaseNameOf } from '../../per-user/ownership.ts';
-import { perUserTemplateName, splitSharedDatabaseName } from '../../sharing/shared-database-names.ts';
+import { perUserDatabaseTemplateName, splitSharedDatabaseName } from '../../sharing/shared-database-names.ts';
 import type { BackupDatabaseHeader, BackupReplicationSettings } from '../format/lines.ts';
 
 /** The template that holds under this name, in the cluster of the original. */
-export function templateOfBackupDatabase(
+export function sharingTemplateNameInBackup(
   { database, security }: BackupDatabaseHeader,
   name = database,
 ): string | undefined {
@@ -25,18 +25,18 @@ export function templateOfBackupDatabase(
     : perUserSettingDefinitions.database_prefix.defaultValue;
   return (
     splitSharedDatabaseName(name)?.template ??
-    (ownerOfPerUserDatabase(prefix, name) === undefined ? undefined : perUserTemplateName)
+    (ownerOfPerUserDatabase(prefix, name) === undefined ? undefined : perUserDatabaseTemplateName)
   );
 }
 
 /** Whether a copy under this name lacks the validation function and the quota that a template gives the original. */
-export function restoredCopyLosesTemplate(original: BackupDatabaseHeader, copy: string): boolean {
-  const template = templateOfBackupDatabase(original);
-  return template !== undefined && template !== templateOfBackupDatabase(original, copy);
+export function restoredCopyLosesTemplateRules(original: BackupDatabaseHeader, copy: string): boolean {
+  const template = sharingTemplateNameInBackup(original);
+  return template !== undefined && template !== sharingTemplateNameInBackup(original, copy);
 }
 
 /** For a copy that leaves its template, and would merge the conflicts that the template's function has kept open. */
-export function withNonMergingResolver(replication: BackupReplicationSettings): BackupReplicationSettings {
+export function withoutAutoMergeOfConflicts(replication: BackupReplicationSettings): BackupReplicationSettings {
   if (!hasMergingResolver(replication)) return replication;
   return { ...replication, resolver: replication.n === undefined ? 'keep' : 'siblings' };
 }
@@ -49,15 +49,15 @@ function hasMergingResolver({ resolver }: BackupReplicationSettings): boolean {
  * For one database of a backup whose template of users has a validation function. A cluster that never had this template
  * would merge the conflicts that the function keeps open. @throws OptionsError
  */
-export async function requireUserTemplateRestored(
+export async function requirePerUserTemplateForRestore(
   node: RunningNodeClient,
   original: BackupDatabaseHeader,
   name: string,
 ): Promise<void> {
-  if (templateOfBackupDatabase(original, name) !== perUserTemplateName) return;
+  if (sharingTemplateNameInBackup(original, name) !== perUserDatabaseTemplateName) return;
   if (!hasMergingResolver(original.replication ?? {})) return;
   // A template that an admin has deleted has a value too.
-  const keys = encodeURIComponent(JSON.stringify([`_design/${perUserTemplateName}`]));
+  const keys = encodeURIComponent(JSON.stringify([`_design/${perUserDatabaseTemplateName}`]));
   type Listed = { readonly rows: readonly { readonly value?: object }[] };
   const listed = await ignoreNotFound(
     requestJsonWithRetry<Listed>(node, 'GET', `/${templatesDatabaseName}/_all_docs?keys=${keys}`),
@@ -75,7 +75,7 @@ export async function requireNonMergingRestoreTarget(
   copy: string,
   conflictId: string,
 ): Promise<void> {
-  if (!restoredCopyLosesTemplate(original, copy)) return;
+  if (!restoredCopyLosesTemplateRules(original, copy)) return;
   const present = await ignoreNotFound(
     requestJsonWithRetry<BackupReplicationSettings>(node, 'GET', `${encodeDatabaseUrlPath(copy)}/_replication`),
   );

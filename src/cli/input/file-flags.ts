@@ -1,8 +1,8 @@
 /** Parses flags of the CLI commands `tercet import` and `tercet export`, and adds advice on flags to their errors. */
 
-import { RunningNodeError } from '../../admin/running-node-client.ts';
+import { NodeAdminRequestError } from '../../admin/running-node-client.ts';
 import { ImportExportError, type ImportExportOptionName } from '../../files/rows.ts';
-import { type CliFlagValues, unknownNameError } from './flags.ts';
+import { type CliFlagValues, unknownCliNameError } from './flags.ts';
 
 const advice: Readonly<Record<ImportExportOptionName, string>> = {
   format: '--format csv or --format json reads it all the same.',
@@ -20,14 +20,14 @@ const advice: Readonly<Record<ImportExportOptionName, string>> = {
   fields: 'Choose the fields with --fields A,B.',
 };
 
-export function appendFlagAdvice(text: string, option: ImportExportOptionName | undefined): string {
+export function appendCliFlagHintToError(text: string, option: ImportExportOptionName | undefined): string {
   return option === undefined ? text : `${text} ${advice[option]}`;
 }
 
 /** The message for an expected failure. @throws every other error */
 export function formatImportExportError(error: unknown): string {
-  if (error instanceof ImportExportError) return `tercet: ${appendFlagAdvice(error.message, error.option)}`;
-  if (error instanceof RunningNodeError) return `tercet: ${error.message}`;
+  if (error instanceof ImportExportError) return `tercet: ${appendCliFlagHintToError(error.message, error.option)}`;
+  if (error instanceof NodeAdminRequestError) return `tercet: ${error.message}`;
   throw error;
 }
 
@@ -39,7 +39,7 @@ export function parseEnumFlag<Meaning>(
 ): Meaning | undefined {
   const word = values.get(flag)?.[0];
   if (word === undefined || Object.hasOwn(meanings, word)) return word === undefined ? word : meanings[word];
-  throw unknownNameError(`value of --${flag}`, `"${word}"`, Object.keys(meanings));
+  throw unknownCliNameError(`value of --${flag}`, `"${word}"`, Object.keys(meanings));
 }
 
 export function parseCommaListFlag(values: CliFlagValues, flag: string): readonly string[] | undefined {

@@ -56,7 +56,7 @@ export function parseCommandLine(
     const flag = Object.hasOwn(table, name) ? table[name] : undefined;
     if (flag === undefined) {
       const known = Object.keys(table).map((each) => `--${each}`);
-      throw unknownNameError('flag', `--${name}`, known);
+      throw unknownCliNameError('flag', `--${name}`, known);
     }
     if (values.has(name) && flag.repeatable === undefined)
       throw new OptionsError(`--${name} is given twice: keep one.`);
@@ -77,7 +77,7 @@ export function parseCommandLine(
   return { kind: 'values', values, operands };
 }
 
-export function unknownNameError(what: string, name: string, known: readonly string[]): OptionsError {
+export function unknownCliNameError(what: string, name: string, known: readonly string[]): OptionsError {
   return new OptionsError(formatUnknownNameMessage(what, name, known));
 }
 

@@ -14,4 +14,4 @@ const decoders: TextDecoderFactory = (encoding) => {
   return (bytes) => (bytes === undefined ? decoder.end() : decoder.write(Buffer.from(bytes))) ?? '';
 };
 
-export const nodeJsImportPlatform: ImportPlatformSupport = { decoders, digest: sha256Digest128 };
+export const nodeJsImportDecodersAndDigest: ImportPlatformSupport = { decoders, digest: sha256Digest128 };

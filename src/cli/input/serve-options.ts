@@ -18,7 +18,7 @@ import { exactNumbersToDoubles } from '../../document/json/exact-number.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
 import { parseLosslessJson } from '../../document/json/lossless-json.ts';
 import { findMostSimilarName } from '../../errors/nearest-name.ts';
-import { type CliFlagTable, parseCommandLine, unknownNameError } from './flags.ts';
+import { type CliFlagTable, parseCommandLine, unknownCliNameError } from './flags.ts';
 
 export const serveSettingFlags = {
   node: { value: 'NAME', help: 'Name of this node, unique in its cluster (default n1).' },
@@ -230,7 +230,7 @@ function readEnvironment(environment: ServeOptionSources['environment']): Settin
     if (!name.startsWith('TERCET_') || environmentNames.includes(name)) continue;
     // Only an evident slip is refused, because orchestrators set variables like TERCET_SERVICE_HOST themselves.
     const isTypo = findMostSimilarName(name, environmentNames, 1) !== undefined;
-    if (isTypo) throw unknownNameError('environment variable', name, environmentNames);
+    if (isTypo) throw unknownCliNameError('environment variable', name, environmentNames);
   }
   const entries = flagNames.flatMap((flag) => {
     const value = environmentValue(environmentName(flag), environment);
@@ -267,7 +267,7 @@ function readConfigFile(path: string, readFile: ServeOptionSources['readFile']):
 function fileValue(key: string, value: unknown): readonly string[] {
   const known = flagNames.filter((name) => name !== 'config');
   if (!known.some((name) => name === key))
-    throw unknownNameError('config key', `"${key}"`, [...known, 'limits'].map(quoted));
+    throw unknownCliNameError('config key', `"${key}"`, [...known, 'limits'].map(quoted));
   if (key === 'peers' && isJsonObject(value))
     return Object.entries(value).map(([name, url]) => `${name}=${String(url)}`);
   if (key === 'providers' && typeof value !== 'string') return [JSON.stringify(value)];
@@ -285,7 +285,7 @@ function fileLimits(value: unknown): Partial<AdjustableLimits> {
   if (!isJsonObject(value)) throw new OptionsError('The config key "limits" must be an object: {"jsonDepthMax": 100}.');
   for (const [name, limit] of Object.entries(value)) {
     if (!adjustableLimits.some((known) => known === name))
-      throw unknownNameError('limit', `"${name}"`, adjustableLimits.map(quoted));
+      throw unknownCliNameError('limit', `"${name}"`, adjustableLimits.map(quoted));
     if (typeof limit !== 'number') throw new OptionsError(`The limit "${name}" must be a number.`);
   }
   return value;
@@ -345,7 +345,7 @@ function oneOf<Choice extends string>(
 ): Choice | undefined {
   if (text === undefined) return undefined;
   const choice = choices.find((known) => known === text);
-  if (choice === undefined) throw unknownNameError(flag.replaceAll('-', ' '), text, choices);
+  if (choice === undefined) throw unknownCliNameError(flag.replaceAll('-', ' '), text, choices);
   return choice;
 }
 

@@ -5,7 +5,7 @@ import { formatDiskSize } from '../../errors/format-size.ts';
 import { formatCount } from '../../reporting/counts.ts';
 import { formatTextTable } from '../../reporting/text-table.ts';
 
-export function formatSwitchProgress(present: SwitchProgress): string {
+export function formatStrategySwitchProgress(present: SwitchProgress): string {
   const { changes_to_go: toGo, hindrances: blockers, progress, setback, state, tries } = present;
   if (state === 'closed') return 'Writes wait for the last changes.';
   const copied = `${progress}% copied${toGo === null ? '' : `, ${formatCount(toGo)} changes to go`}.`;

@@ -7,7 +7,7 @@ import { isPullReplicated } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { PeerInbox } from '../../peers/inbox.ts';
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
-import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../../peers/typed-requests.ts';
+import { declarePeerRequest, type PeerRequester, trySendPeerRequest } from '../../peers/typed-requests.ts';
 import {
   awaitedBootstrapSource,
   type BootstrapSource,
@@ -18,14 +18,14 @@ import type { ClusterMember, LeadershipServices } from '../../services/node-serv
 import type { PeerCopyProgressTracker } from '../copy-progress-tracker.ts';
 import type { ReadinessStageTracker } from './stage-tracker.ts';
 
-const readinessMessage = declarePeerRequest('readiness', {
+const readinessPeerRequest = declarePeerRequest('readiness', {
   request: json.object({}),
   /** `isWhole`: the node is ready. `regions`: the last region that each node named, silent or not; null: none. */
   response: json.object({ isWhole: json.boolean, regions: json.record(json.string.nullable()) }),
   timeoutMs: 2_000,
 });
 
-type ReadinessResponse = DecodedValueOf<typeof readinessMessage.response>;
+type ReadinessResponse = DecodedValueOf<typeof readinessPeerRequest.response>;
 
 interface PeerRegionStatus {
   readonly region: string | undefined;
@@ -70,7 +70,7 @@ export class BootstrapSourcePoller {
 
   constructor(context: BootstrapSourcePollerContext) {
     this.#context = context;
-    context.inbox.handleRequest(readinessMessage, () => this.#ownResponse());
+    context.inbox.handleRequest(readinessPeerRequest, () => this.#ownResponse());
   }
 
   /** Undefined while this node does not know the members. */
@@ -82,7 +82,9 @@ export class BootstrapSourcePoller {
     const others = members().filter(({ kind, name }) => name !== self && kind !== 'witness');
     const names = [...new Set(others.map(({ name }) => name))];
     // The positions are read after these responses, so that those of a ready member cover all its data.
-    const responses = await Promise.all(names.map((name) => tryRequestPeer(transport, name, readinessMessage, {})));
+    const responses = await Promise.all(
+      names.map((name) => trySendPeerRequest(transport, name, readinessPeerRequest, {})),
+    );
     const sources = await Promise.all(
       names.map(async (name, at) => {
         const response = responses[at];

@@ -7,7 +7,7 @@
 import type { Databases } from '../../database/databases.ts';
 import { databaseNotFoundError, failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import type { PeerInbox } from '../../peers/inbox.ts';
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
@@ -16,7 +16,11 @@ import type { Clock } from '../../runtime/ports.ts';
 import { sleepOnClock } from '../../runtime/sleep.ts';
 import { awaitWithTimeout } from '../../runtime/timeouts.ts';
 import { TimerGroup } from '../../runtime/timer-group.ts';
-import { parseUnconfirmedWritesKey, unconfirmedWritesKey, unconfirmedWritesKeyRange } from '../../store/keys.ts';
+import {
+  parseUnconfirmedWritesMarkerKey,
+  unconfirmedWritesMarkerKey,
+  unconfirmedWritesMarkerKeyRange,
+} from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 
 /** How long the leader waits for nodes that do not answer its announcement. */
@@ -48,8 +52,8 @@ export interface DatabaseDropGuardContext {
 
 export async function openDatabaseDropGuard(context: DatabaseDropGuardContext): Promise<DatabaseDropGuard> {
   const stored: string[] = [];
-  for await (const entries of context.store.scan(unconfirmedWritesKeyRange, { keysOnly: true }))
-    stored.push(...entries.map(({ key }) => parseUnconfirmedWritesKey(key)));
+  for await (const entries of context.store.scan(unconfirmedWritesMarkerKeyRange, { keysOnly: true }))
+    stored.push(...entries.map(({ key }) => parseUnconfirmedWritesMarkerKey(key)));
   return new DatabaseDropGuard(context, new UnconfirmedWriteTracker(stored));
 }
 
@@ -66,11 +70,11 @@ export class DatabaseDropGuard {
   constructor(context: DatabaseDropGuardContext, writes: UnconfirmedWriteTracker) {
     this.#context = context;
     this.#writes = writes;
-    context.inbox.handleRequest(peerMessages.dropAnnouncement, async (_, bytes) => {
+    context.inbox.handleRequest(peerMessageRegistry.dropAnnouncement, async (_, bytes) => {
       await this.#onAnnouncement(Buffer.from(bytes).toString());
       return new Uint8Array();
     });
-    context.inbox.handleRequest(peerMessages.dropCheck, async (_, bytes) => {
+    context.inbox.handleRequest(peerMessageRegistry.dropCheck, async (_, bytes) => {
       const identity = Buffer.from(bytes).toString();
       await context.readBarrier().catch((cause: unknown) => {
         throw toPeerRefusal(cause);
@@ -131,7 +135,9 @@ export class DatabaseDropGuard {
     const { clock, peers, transport } = this.#context;
     const markerStored = storing.then(() => 'stored' as const);
     const requestFrom = (peer: string) =>
-      transport.request(peer, peerMessages.dropCheck.kind, Buffer.from(identity), { timeoutMs: responseTimeoutMs });
+      transport.request(peer, peerMessageRegistry.dropCheck.kind, Buffer.from(identity), {
+        timeoutMs: responseTimeoutMs,
+      });
     // The error of the disk is reported below, if no peer helps.
     const storedOrFailed = markerStored.catch(() => undefined);
     const early = await awaitWithTimeout(clock, markerWaitMsMax, storedOrFailed);
@@ -148,7 +154,9 @@ export class DatabaseDropGuard {
     const { clock, peers, transport } = this.#context;
     const notify = (peer: string) =>
       transport
-        .request(peer, peerMessages.dropAnnouncement.kind, Buffer.from(identity), { timeoutMs: responseTimeoutMs })
+        .request(peer, peerMessageRegistry.dropAnnouncement.kind, Buffer.from(identity), {
+          timeoutMs: responseTimeoutMs,
+        })
         .catch((error: unknown) => {
           // A node that has not heard the announcement decides by its markers.
           if (!(error instanceof PeerRequestError)) throw error;
@@ -176,7 +184,7 @@ export class DatabaseDropGuard {
       return;
     }
     this.#confirmLater();
-    const key = unconfirmedWritesKey(identity);
+    const key = unconfirmedWritesMarkerKey(identity);
     const storing = store.commit([{ kind: 'put', key, value: Uint8Array.of(1) }], withNextWrite);
     this.#storing.set(identity, storing);
     const end = (isDurable: boolean) => {
@@ -209,7 +217,7 @@ export class DatabaseDropGuard {
       if (this.#isClosed) return;
       const gone = this.#writes
         .confirm(round)
-        .map((identity): StoreOperation => ({ kind: 'delete', key: unconfirmedWritesKey(identity) }));
+        .map((identity): StoreOperation => ({ kind: 'delete', key: unconfirmedWritesMarkerKey(identity) }));
       if (gone.length > 0) await store.commit(gone, withNextWrite);
     } catch (cause) {
       // Without a leader, or with a disk that refuses, the markers stay. A marker too many deletes nothing.

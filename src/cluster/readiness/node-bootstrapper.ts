@@ -64,7 +64,7 @@ export class NodeBootstrapper {
   async #reachCatalog(): Promise<NextTaskRun | undefined> {
     const { cluster } = this.#context;
     // A witness passes the barrier without any database. It bootstraps if it ever becomes another kind of member.
-    const hasPassed = !this.#isOver && cluster.hasDocuments() && (await tryAwaitOperation(cluster.readBarrier()));
+    const hasPassed = !this.#isOver && cluster.hasDocuments() && (await didOperationSucceed(cluster.readBarrier()));
     if (this.#isOver) return undefined;
     this.#isCatalogCurrent = hasPassed && cluster.hasDocuments();
     if (!this.#isCatalogCurrent) return { afterMs: stepMs };
@@ -76,7 +76,7 @@ export class NodeBootstrapper {
     const { stage } = this.#context;
     if (this.#isOver) return undefined;
     const before = stage.current;
-    await tryAwaitOperation(this.#step());
+    await didOperationSucceed(this.#step());
     return stage.current === before ? { afterMs: stepMs } : 'at_once';
   }
 
@@ -85,7 +85,7 @@ export class NodeBootstrapper {
     const before = stage.current;
     const isInside = region.place === 'inside';
     const isRegionCurrent =
-      before === 'copying' && isInside && (await tryAwaitOperation(region.leadership.readBarrier()));
+      before === 'copying' && isInside && (await didOperationSucceed(region.leadership.readBarrier()));
     const survey = before === 'copying' && !isInside ? await this.#sources.survey() : undefined;
     if (this.#stageTask.isClosed) return;
     stage.awaited = survey?.awaited;
@@ -104,7 +104,7 @@ export class NodeBootstrapper {
 }
 
 /** False after an operating error, such as a missing leader or a full disk. `/readyz` names both, and the caller tries again. */
-export async function tryAwaitOperation(work: Promise<unknown>): Promise<boolean> {
+export async function didOperationSucceed(work: Promise<unknown>): Promise<boolean> {
   try {
     await work;
     return true;

@@ -6,9 +6,9 @@
 
 import type { Database } from '../../database/database.ts';
 import {
-  addSequenceMapping,
-  downsampleSequenceMappings,
-  type SwitchSequenceMapping,
+  addPreSwitchSequenceMapping,
+  downsamplePreSwitchSequenceMappings,
+  type PreSwitchSequenceMapping,
 } from '../../replication/pre-switch-feeds.ts';
 import { runInTimeSlices } from '../../runtime/time-slices.ts';
 
@@ -16,15 +16,18 @@ const rowsMax = 1_000;
 const comparing = "compares its feed with the base's";
 const unreadable = "cannot read the base's feed";
 
-export interface SwitchBaseFeedPage {
+export interface StrategySwitchBaseFeedPage {
   readonly rows: readonly (readonly [place: number, id: string, leaves: readonly string[]])[];
   /** The token for the next page. */
   readonly since: string;
 }
 
 /** Runs on the base. */
-export async function readSwitchBaseFeedPage(base: Database, since: string): Promise<SwitchBaseFeedPage> {
-  const rows: SwitchBaseFeedPage['rows'][number][] = [];
+export async function readStrategySwitchBaseFeedPage(
+  base: Database,
+  since: string,
+): Promise<StrategySwitchBaseFeedPage> {
+  const rows: StrategySwitchBaseFeedPage['rows'][number][] = [];
   let last = since;
   const tenant = `database:${base.name}` as const;
   for await (const batch of base.changes({ since, style: 'all_docs', limit: rowsMax, tenant })) {
@@ -34,10 +37,10 @@ export async function readSwitchBaseFeedPage(base: Database, since: string): Pro
   return { rows, since: last };
 }
 
-export class SwitchSequenceMapper {
+export class StrategySwitchSequenceMapper {
   /** Why the switch has to wait. It stays undefined once the mappings have come as far as they can. */
   blocker: string | undefined = comparing;
-  #mappings: readonly SwitchSequenceMapping[] = [];
+  #mappings: readonly PreSwitchSequenceMapping[] = [];
   #since = '0';
   #isReading = false;
 
@@ -45,12 +48,15 @@ export class SwitchSequenceMapper {
     return this.blocker === unreadable;
   }
 
-  get mappings(): readonly SwitchSequenceMapping[] {
+  get mappings(): readonly PreSwitchSequenceMapping[] {
     return this.#mappings;
   }
 
   /** @param read undefined: the base does not answer, or the switch is over */
-  async advance(own: Database, read: (since: string) => Promise<SwitchBaseFeedPage | undefined>): Promise<void> {
+  async advance(
+    own: Database,
+    read: (since: string) => Promise<StrategySwitchBaseFeedPage | undefined>,
+  ): Promise<void> {
     if (this.#isReading) return;
     this.#isReading = true;
     try {
@@ -68,7 +74,7 @@ export class SwitchSequenceMapper {
   }
 
   /** Returns whether all changes of the page are here. */
-  *#mapPage(own: Database, { rows }: SwitchBaseFeedPage): Generator<void, boolean> {
+  *#mapPage(own: Database, { rows }: StrategySwitchBaseFeedPage): Generator<void, boolean> {
     const mappings = [...this.#mappings];
     let isHere = true;
     for (const [baseSequence, id, leaves] of rows) {
@@ -77,10 +83,10 @@ export class SwitchSequenceMapper {
       if (!isHere) break;
       // A document with a grave has no sequence. Every reader that may go on has seen its deletion.
       const ownSequence = own.preview((batch) => batch.head(id)?.sequence ?? 0);
-      addSequenceMapping(mappings, [ownSequence, baseSequence]);
+      addPreSwitchSequenceMapping(mappings, [ownSequence, baseSequence]);
       yield;
     }
-    this.#mappings = downsampleSequenceMappings(mappings);
+    this.#mappings = downsamplePreSwitchSequenceMappings(mappings);
     return isHere;
   }
 }

@@ -19,13 +19,13 @@ import {
   releaseCaughtUpReplicaCopy,
 } from '../../log/catalog/caught-up-copies.ts';
 import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-choice.ts';
-import { LiveReplicaCopy, type LiveReplicaCopyContext } from '../../log/state-transfer/live-replica-copy.ts';
+import { LiveReplicaCopier, type LiveReplicaCopierContext } from '../../log/state-transfer/live-replica-copy.ts';
 import { databaseCountersFingerprint } from '../../log/state-transfer/snapshot-delta.ts';
 import type { FeedPosition } from '../../replication/feed-position.ts';
 import { isReplicaHolder } from '../../replication/switch-state.ts';
 import { BackgroundTask, type NextTaskRun } from '../../runtime/background-task.ts';
 import { sleepOnClock } from '../../runtime/sleep.ts';
-import type { ChangesFeedSource, StrategySwitchGatherer } from '../../services/switching.ts';
+import type { ChangesFeedSource, StrategySwitchRevisionGatherer } from '../../services/switching.ts';
 import type { FeedEndPosition, StrategySwitchNodeStatus } from './core/switch-status.ts';
 
 /** The node that gives the copy may be a follower in the base's region, and apply the last entries a moment later. */
@@ -33,10 +33,10 @@ const behindMs = 5;
 /** The second round of indexing takes the changes that came during the long first one. */
 const indexRoundsMin = 2;
 
-export interface StrategySwitchCopierContext extends LiveReplicaCopyContext {
+export interface StrategySwitchCopierContext extends LiveReplicaCopierContext {
   readonly self: string;
   readonly databases: Databases;
-  readonly beginGathering: (replica: Database, identity: string) => StrategySwitchGatherer;
+  readonly beginGathering: (replica: Database, identity: string) => StrategySwitchRevisionGatherer;
   /** Brings those indexes of a copy up to date that this node has built for its own replica. */
   readonly indexCopy: (copy: Database, replica: Database) => Promise<void>;
   readonly log: { readonly warn: (details: object, message: string) => void };
@@ -57,14 +57,14 @@ interface CopierProgress
 interface BaseWork {
   readonly prepared: number;
   readonly replica: Database;
-  readonly gathering: StrategySwitchGatherer;
+  readonly gathering: StrategySwitchRevisionGatherer;
   readonly compactionHeld: Promise<() => void>;
   isCompacting: boolean;
 }
 
 interface CopyWork {
   readonly prepared: number;
-  readonly copy: LiveReplicaCopy;
+  readonly copy: LiveReplicaCopier;
   /** Serializes the calls of `hold`, `resumeUnless` and `abandon`. */
   changes: Promise<unknown>;
   readonly indexing: BackgroundTask;
@@ -216,7 +216,7 @@ export class StrategySwitchCopier {
     const { clock } = this.#context;
     const work: CopyWork = this.#copies.get(name) ?? {
       prepared,
-      copy: new LiveReplicaCopy(this.#context, { from, name, incarnation: base }),
+      copy: new LiveReplicaCopier(this.#context, { from, name, incarnation: base }),
       changes: this.#cleaning,
       indexing: new BackgroundTask({ clock, run: () => this.#index(name, work), onFailure: this.#report }),
     };

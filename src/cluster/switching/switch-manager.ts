@@ -12,35 +12,39 @@ import { isReplicaHolder, type SwitchCutoverCommand } from '../../replication/sw
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { RandomSource } from '../../runtime/ports.ts';
-import type { StrategySwitchRequest, StrategySwitchServices, StrategySwitchSurvey } from '../../services/switching.ts';
+import type {
+  StrategySwitchProgressSurvey,
+  StrategySwitchRequest,
+  StrategySwitchServices,
+} from '../../services/switching.ts';
 import {
+  cutoverWritePauseMsForRoundTrip,
   leadStrategySwitch,
   type StrategySwitchEffect,
   type StrategySwitchLeaderView,
-  switchStatusTimeoutMs,
-  switchWritePauseMsMax,
-  writePauseMsForRoundTrip,
+  strategySwitchStatusTimeoutMs,
+  strategySwitchWritePauseMsMax,
 } from './core/switch-leader.ts';
 import {
-  chooseSwitchBaseReplica,
+  chooseStrategySwitchBaseReplica,
+  findStrategySwitchBaseNode,
   findStrategySwitchBlockers,
-  findSwitchBaseNode,
-  nodesNeedingSwitchCopy,
-  nodesRequiredForSwitch,
+  nodesNeedingStrategySwitchCopy,
+  nodesRequiredForStrategySwitch,
   type StrategySwitchStatusByNode,
   type StrategySwitchStepRequest,
   type StrategySwitchTopology,
-  switchBacklogByNode,
+  strategySwitchBacklogByNode,
 } from './core/switch-status.ts';
 import type { StrategySwitchNodeRoles } from './switch-copier.ts';
 import type { StrategySwitchStepResponse } from './switch-messages.ts';
-import { StrategySwitchParticipant, type SwitchParticipantContext } from './switch-participant.ts';
+import { StrategySwitchParticipant, type StrategySwitchParticipantContext } from './switch-participant.ts';
 
 type Target = ActiveStrategySwitch['to'];
 
-const backoffAfterDefect = { firstMs: switchWritePauseMsMax, holdsWakes: true };
+const backoffAfterDefect = { firstMs: strategySwitchWritePauseMsMax, holdsWakes: true };
 
-export interface StrategySwitchManagerContext extends SwitchParticipantContext {
+export interface StrategySwitchManagerContext extends StrategySwitchParticipantContext {
   readonly random: RandomSource;
   readonly log: Logger;
 }
@@ -86,7 +90,7 @@ export class StrategySwitchManager implements StrategySwitchServices {
     return [...this.#tasks.keys()].filter((name) => this.#context.databases.replication(name).switching);
   }
 
-  async survey(name: string, target?: Target): Promise<StrategySwitchSurvey> {
+  async survey(name: string, target?: Target): Promise<StrategySwitchProgressSurvey> {
     const { clock, cluster, databases } = this.#context;
     const { reference, switching } = databases.replication(name);
     if (reference === undefined || isSystemDatabase(name))
@@ -94,14 +98,14 @@ export class StrategySwitchManager implements StrategySwitchServices {
     const to = target === undefined ? switching?.to : cluster.placeSuccessor(name, target);
     if (to === undefined) throw noSwitchError();
     const topology = this.#topology(name, to);
-    const [nodes, sentAt] = [nodesRequiredForSwitch(topology), clock.monotonic()];
-    const statuses = await this.#request(name, nodes, { op: 'standing' }, switchStatusTimeoutMs);
+    const [nodes, sentAt] = [nodesRequiredForStrategySwitch(topology), clock.monotonic()];
+    const statuses = await this.#request(name, nodes, { op: 'standing' }, strategySwitchStatusTimeoutMs);
     const roundTripMs = statuses.size === nodes.length ? Math.round(clock.monotonic() - sentAt) : 0;
-    const base = target === undefined ? switching?.base : chooseSwitchBaseReplica(topology, statuses);
+    const base = target === undefined ? switching?.base : chooseStrategySwitchBaseReplica(topology, statuses);
     return {
       to,
       base,
-      pauseMsMax: writePauseMsForRoundTrip(roundTripMs),
+      pauseMsMax: cutoverWritePauseMsForRoundTrip(roundTripMs),
       blockers: findStrategySwitchBlockers(topology, statuses, base),
       nodes: nodesOf(topology, statuses, base ?? ''),
     };
@@ -251,11 +255,11 @@ export class StrategySwitchManager implements StrategySwitchServices {
 }
 
 function rolesIn(statuses: StrategySwitchStatusByNode, base: string): StrategySwitchNodeRoles | undefined {
-  const baseNode = findSwitchBaseNode(statuses, base);
+  const baseNode = findStrategySwitchBaseNode(statuses, base);
   const feeds = new Set([...statuses.values()].map(({ own }) => own.incarnation));
   feeds.delete(base);
   const sources = [...feeds].flatMap((incarnation) => {
-    const node = findSwitchBaseNode(statuses, incarnation);
+    const node = findStrategySwitchBaseNode(statuses, incarnation);
     return node === undefined ? [] : [{ node, incarnation }];
   });
   return baseNode === undefined ? undefined : { baseNode, sources };
@@ -273,17 +277,17 @@ function nodesOf(
   topology: StrategySwitchTopology,
   statuses: ReadonlyMap<string, StrategySwitchStepResponse>,
   base: string,
-): StrategySwitchSurvey['nodes'] {
-  const baseNode = findSwitchBaseNode(statuses, base);
-  const copying = nodesNeedingSwitchCopy(topology, statuses, base);
-  const toGo = switchBacklogByNode(topology, statuses, base);
+): StrategySwitchProgressSurvey['nodes'] {
+  const baseNode = findStrategySwitchBaseNode(statuses, base);
+  const copying = nodesNeedingStrategySwitchCopy(topology, statuses, base);
+  const toGo = strategySwitchBacklogByNode(topology, statuses, base);
   const roleOf = (node: string) => {
     if (!statuses.has(node)) return 'silent';
     if (node === baseNode) return 'base';
     if (copying.includes(node)) return 'copies';
     return isReplicaHolder(topology.to, node) ? 'keeps' : 'drops';
   };
-  return nodesRequiredForSwitch(topology).map((node) => {
+  return nodesRequiredForStrategySwitch(topology).map((node) => {
     const { copy, ...sizes } = statuses.get(node) ?? {};
     const isDropped = isReplicaHolder(topology.from, node) && !isReplicaHolder(topology.to, node);
     const isCopyComplete = (copy?.place ?? 0) > 0;

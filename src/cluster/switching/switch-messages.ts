@@ -4,7 +4,7 @@ import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { declarePeerRequest } from '../../peers/typed-requests.ts';
 import type { PreSwitchFeed } from '../../replication/pre-switch-feeds.ts';
 import { feedPositionJsonFields } from '../feed-position-fields.ts';
-import { switchStatusTimeoutMs } from './core/switch-leader.ts';
+import { strategySwitchStatusTimeoutMs } from './core/switch-leader.ts';
 import type { StrategySwitchNodeStatus } from './core/switch-status.ts';
 
 export interface StrategySwitchStepResponse extends StrategySwitchNodeStatus {
@@ -13,13 +13,13 @@ export interface StrategySwitchStepResponse extends StrategySwitchNodeStatus {
   readonly feed?: Pick<PreSwitchFeed, 'chapters' | 'landmarks'> | undefined;
 }
 
-export type SwitchStepRequestEnvelope = DecodedValueOf<typeof strategySwitchStepMessage.request>;
+export type StrategySwitchStepRequestEnvelope = DecodedValueOf<typeof strategySwitchStepPeerRequest.request>;
 
 const closed = json.number;
 const sources = json.array(json.object({ node: json.string, incarnation: json.string }));
 const positionAndCounts = json.object({ ...feedPositionJsonFields, counters: json.string });
 
-export const strategySwitchStepMessage = declarePeerRequest('strategySwitchStep', {
+export const strategySwitchStepPeerRequest = declarePeerRequest('strategySwitchStep', {
   request: json.object({
     name: json.string,
     reference: json.number,
@@ -53,11 +53,11 @@ export const strategySwitchStepMessage = declarePeerRequest('strategySwitchStep'
       })
       .optional(),
   }),
-  timeoutMs: switchStatusTimeoutMs,
+  timeoutMs: strategySwitchStatusTimeoutMs,
   isRepeatable: true,
 });
 
-export const switchBaseFeedPageMessage = declarePeerRequest('switchBaseFeedPage', {
+export const switchBaseFeedPagePeerRequest = declarePeerRequest('switchBaseFeedPage', {
   request: json.object({ name: json.string, base: json.string, since: json.string }),
   response: json.object({ rows: json.array(json.tuple(json.number, json.string, json.strings)), since: json.string }),
   timeoutMs: 10_000,

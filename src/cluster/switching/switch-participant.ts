@@ -14,7 +14,7 @@ import type { PeerInbox } from '../../peers/inbox.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { tryRequestPeer } from '../../peers/typed-requests.ts';
+import { trySendPeerRequest } from '../../peers/typed-requests.ts';
 import { feedChapterAt } from '../../replication/feed-chapters.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { awaitWithTimeout } from '../../runtime/timeouts.ts';
@@ -24,18 +24,18 @@ import { DatabaseKeyBuilder } from '../../store/keys.ts';
 import type { KeyValueStore } from '../../store/store.ts';
 import type { Cluster } from '../cluster.ts';
 import type { StrategySwitchNodeStatus, StrategySwitchStepRequest } from './core/switch-status.ts';
-import { readSwitchBaseFeedPage, SwitchSequenceMapper } from './sequence-mapper.ts';
+import { readStrategySwitchBaseFeedPage, StrategySwitchSequenceMapper } from './sequence-mapper.ts';
 import type { StrategySwitchCopier, StrategySwitchNodeRoles } from './switch-copier.ts';
 import {
+  type StrategySwitchStepRequestEnvelope,
   type StrategySwitchStepResponse,
-  type SwitchStepRequestEnvelope,
-  strategySwitchStepMessage,
-  switchBaseFeedPageMessage,
+  strategySwitchStepPeerRequest,
+  switchBaseFeedPagePeerRequest,
 } from './switch-messages.ts';
 
 const applyMsMax = 2_000;
 
-export interface SwitchParticipantContext {
+export interface StrategySwitchParticipantContext {
   readonly self: string;
   readonly store: KeyValueStore;
   readonly databases: Databases;
@@ -53,18 +53,18 @@ export interface SwitchParticipantContext {
 }
 
 export class StrategySwitchParticipant {
-  readonly #context: SwitchParticipantContext;
+  readonly #context: StrategySwitchParticipantContext;
   /** By name, for the switches whose roles this node has heard. */
-  readonly #begun = new Map<string, { readonly prepared: number; readonly mapper?: SwitchSequenceMapper }>();
+  readonly #begun = new Map<string, { readonly prepared: number; readonly mapper?: StrategySwitchSequenceMapper }>();
 
-  constructor(context: SwitchParticipantContext) {
+  constructor(context: StrategySwitchParticipantContext) {
     this.#context = context;
     const { databases, inbox } = context;
-    inbox.handleRequest(strategySwitchStepMessage, (_, envelope) => this.#handleRequest(envelope));
-    inbox.handleRequest(switchBaseFeedPageMessage, (_, { base, name, since }) => {
+    inbox.handleRequest(strategySwitchStepPeerRequest, (_, envelope) => this.#handleRequest(envelope));
+    inbox.handleRequest(switchBaseFeedPagePeerRequest, (_, { base, name, since }) => {
       const database = databases.has(name) ? databases.get(name) : undefined;
       if (database === undefined || database.incarnation !== base) throw new PeerRefusal('the base is not here');
-      return readSwitchBaseFeedPage(database, since);
+      return readStrategySwitchBaseFeedPage(database, since);
     });
     databases.follow((name) => {
       if (this.#begun.get(name)?.prepared !== databases.replication(name).switching?.prepared) this.#begun.delete(name);
@@ -74,19 +74,19 @@ export class StrategySwitchParticipant {
   /** The statuses of those nodes that answer in time. This node may be among them. */
   async requestStep(
     nodes: readonly string[],
-    envelope: SwitchStepRequestEnvelope,
+    envelope: StrategySwitchStepRequestEnvelope,
     timeoutMs: number,
   ): Promise<Map<string, StrategySwitchStepResponse>> {
     const { clock, self, transport } = this.#context;
     const requestOne = (node: string) =>
       node === self
         ? awaitWithTimeout(clock, timeoutMs, this.#handleRequest(envelope).catch(ignoreRefusal))
-        : tryRequestPeer(transport, node, strategySwitchStepMessage, envelope, timeoutMs);
+        : trySendPeerRequest(transport, node, strategySwitchStepPeerRequest, envelope, timeoutMs);
     const responses = await Promise.all(nodes.map(requestOne));
     return new Map(nodes.flatMap((node, at) => (responses[at] === undefined ? [] : [[node, responses[at]]])));
   }
 
-  async #handleRequest(envelope: SwitchStepRequestEnvelope): Promise<StrategySwitchStepResponse> {
+  async #handleRequest(envelope: StrategySwitchStepRequestEnvelope): Promise<StrategySwitchStepResponse> {
     const { cluster, databases } = this.#context;
     const { name, prepared = 0, question: request, reference, roles } = envelope;
     const closed = 'closed' in request ? request.closed : undefined;
@@ -139,12 +139,15 @@ export class StrategySwitchParticipant {
     const { copying, leaderless, onDefect, transport } = this.#context;
     const { name } = database;
     const hasReaders = database.incarnation !== base && leaderless.placementOf(name)?.isOwner !== false;
-    const begun = this.#begun.get(name) ?? { prepared, ...(hasReaders && { mapper: new SwitchSequenceMapper() }) };
+    const begun = this.#begun.get(name) ?? {
+      prepared,
+      ...(hasReaders && { mapper: new StrategySwitchSequenceMapper() }),
+    };
     this.#begun.set(name, begun);
     copying.applyRoles(name, roles);
     const read = async (since: string) =>
       this.#begun.get(name) === begun
-        ? tryRequestPeer(transport, roles.baseNode, switchBaseFeedPageMessage, { name, base, since })
+        ? trySendPeerRequest(transport, roles.baseNode, switchBaseFeedPagePeerRequest, { name, base, since })
         : undefined;
     begun.mapper?.advance(database, read).catch(ignoreRefusal).catch(onDefect);
   }

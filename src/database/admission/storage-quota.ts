@@ -22,7 +22,7 @@ import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { DocumentEdit, DocumentRevision, EditOutcome, ReplicatedRevision } from '../model.ts';
-import { type BlobQuotaReservation, blobRecordBytesMax } from '../storage/blobs.ts';
+import { type BlobQuotaReservation, blobMetadataBytesMax } from '../storage/blobs.ts';
 import { type DatabaseStorageUsage, measureStorageUsage } from '../storage/storage-usage.ts';
 
 export interface StorageQuotaRules {
@@ -173,7 +173,7 @@ export class StorageQuota {
     };
     return {
       reserve: async (document, contentBytes) => {
-        const bytes = bytesOf(document) + contentBytes + document.attachments.length * blobRecordBytesMax;
+        const bytes = bytesOf(document) + contentBytes + document.attachments.length * blobMetadataBytesMax;
         await this.#reserve(bytes);
         reserved += bytes;
         if (!this.#held.has(held)) unreserve();

@@ -9,7 +9,7 @@
 
 import type { RenderableDocument } from '../../document/document.ts';
 import { generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
-import { findRevisionNode, isLeafRevision } from '../../document/graph/revision-graph.ts';
+import { findRevisionGraphNode, isLeafRevision } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { TercetError } from '../../errors/errors.ts';
 import type { DocumentEdit, ReplicatedRevision } from '../model.ts';
@@ -17,7 +17,7 @@ import type { DocumentHead } from '../storage/records.ts';
 import {
   createAncestorAttachmentFinder,
   prepareDocumentEdit,
-  readHeadForReplication,
+  readDocumentHeadForReplication,
   type WriteApplySettings,
 } from '../writing/apply-writes.ts';
 import { readRevisionBodyInBatch, resolveAttachmentStubs } from '../writing/edited-revision.ts';
@@ -47,14 +47,14 @@ export function validationInputForEdit(
 }
 
 /** Undefined when nothing will be written, as for {@link validationInputForEdit}. */
-export function validationInputForReplicated(
+export function validationInputForReplicatedWrite(
   batch: WriteBatch,
   arrival: ReplicatedRevision,
 ): WriteValidationInput | undefined {
   const { body, deleted, id, path, revision } = arrival;
-  const head = readHeadForReplication(batch, id);
+  const head = readDocumentHeadForReplication(batch, id);
   if (head instanceof TercetError) return undefined;
-  const known = head && findRevisionNode(head.graph, revision);
+  const known = head && findRevisionGraphNode(head.graph, revision);
   if (head !== undefined && known !== undefined && (known.stored || !isLeafRevision(head.graph, revision)))
     return undefined;
   const find = createAncestorAttachmentFinder(batch, head, arrival);
@@ -80,7 +80,7 @@ function newestAncestor(
 
 /** Undefined when only the name of the revision is kept. */
 function readStoredRevision(batch: WriteBatch, head: DocumentHead, revision: Revision): RenderableDocument | undefined {
-  const node = findRevisionNode(head.graph, revision);
+  const node = findRevisionGraphNode(head.graph, revision);
   const record = node && readRevisionBodyInBatch(batch, head, revision);
   if (node === undefined || record === undefined) return undefined;
   const { attachments, body } = record;

@@ -11,11 +11,11 @@ import type { Database } from '../database.ts';
 import type { DesignDocumentText, DocumentEdit, EditOutcome, ReplicatedRevision, WriteAuthor } from '../model.ts';
 import { attachCrdtPreparerToEdits, CrdtStatePreparer } from '../text/crdt-state-preparer.ts';
 import type { MultiDocumentTransaction } from '../writing/transaction.ts';
-import { isValidationPending } from '../writing/validation-pending.ts';
+import { isWriteValidationPending } from '../writing/validation-pending.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from '../writing/write-path.ts';
 import { StorageQuota, type StorageQuotaReservation } from './storage-quota.ts';
-import { validationInputForEdit, validationInputForReplicated } from './validation-input.ts';
+import { validationInputForEdit, validationInputForReplicatedWrite } from './validation-input.ts';
 import { WriteValidator } from './write-validator.ts';
 
 export class WriteAdmissionControl {
@@ -41,7 +41,7 @@ export class WriteAdmissionControl {
     if (edits.length !== 1 || this.#database.hasValidation) return this.#editValidated(edits, options);
     // Nearly every single edit needs neither a function nor a thread, and its batch tells if it does.
     return this.#withinQuota(edits, options, (fitting) => this.#writePath.edit(fitting, options)).then((outcomes) =>
-      isValidationPending(outcomes[0]!) ? this.#editValidated(edits, options) : outcomes,
+      isWriteValidationPending(outcomes[0]!) ? this.#editValidated(edits, options) : outcomes,
     );
   }
 
@@ -83,7 +83,7 @@ export class WriteAdmissionControl {
 
   insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     return this.validator.write(revisions, {
-      buildInput: validationInputForReplicated,
+      buildInput: validationInputForReplicatedWrite,
       write: (validated) =>
         this.#withinQuota(validated, options, (fitting) => this.#writePath.insert(fitting, options)),
       whenCommitted: (ids) => this.#writePath.whenCommitted?.(ids),

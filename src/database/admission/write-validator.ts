@@ -39,7 +39,7 @@ import type {
 import { readAllDocuments } from '../reading/all-documents.ts';
 import { type DatabaseScanContext, readDocument } from '../reading/reads.ts';
 import { asBuffer } from '../storage/records.ts';
-import { isValidationPending } from '../writing/validation-pending.ts';
+import { isWriteValidationPending } from '../writing/validation-pending.ts';
 import { isDesignDocId, type WriteBatch } from '../writing/write-batch.ts';
 import { writeBatchCostMax } from '../writing/write-batch-cost.ts';
 import type { WriteValidationInput } from './validation-input.ts';
@@ -49,7 +49,7 @@ const textLengthPerCallMax = 1_000_000;
 const recentDesignsMax = 16;
 const recentDesigns: DesignDocumentText[] = [];
 
-export const designFunctionRenderOptions: DocumentRenderOptions = { revisionsMax: 20 };
+export const designFunctionDocRenderOptions: DocumentRenderOptions = { revisionsMax: 20 };
 
 /**
  * Asks functions about writes. Each text is a JSON array of a function's arguments. The answers are in the order of the
@@ -67,7 +67,7 @@ export type ValidationFunctionRunner = (
 const sortedAtOnce = 4_096;
 
 /** The function that a database has from its template. `missing`: there may be one, and this node cannot read it. */
-export type TemplateValidationFunction = DesignDocumentText | 'missing' | undefined;
+export type DatabaseTemplateValidationFunction = DesignDocumentText | 'missing' | undefined;
 
 interface AnyWrite extends ValidatableWrite {
   readonly id: string;
@@ -90,7 +90,7 @@ export class WriteValidator {
   readonly #database: Database;
   readonly #designs = new Map<string, DesignDocumentText>();
   #functions: ValidationFunctions | undefined;
-  #inherited: TemplateValidationFunction;
+  #inherited: DatabaseTemplateValidationFunction;
 
   constructor(context: DatabaseContext, database: Database, designs: readonly DesignDocumentText[]) {
     this.#context = context;
@@ -243,7 +243,7 @@ export class WriteValidator {
   #argumentsOf({ document, former }: WriteValidationInput, author: WriteAuthor): string {
     const proposed = asBuffer(renderDocument(document)).toString();
     const replaced =
-      former === undefined ? 'null' : asBuffer(renderDocument(former, designFunctionRenderOptions)).toString();
+      former === undefined ? 'null' : asBuffer(renderDocument(former, designFunctionDocRenderOptions)).toString();
     return `[${proposed},${replaced},${JSON.stringify(toCouchUserContext(this.#context.name, author))},${JSON.stringify(this.#database.security())}]`;
   }
 }
@@ -259,7 +259,7 @@ function toRepeat<Write extends AnyWrite>(
   const waiting = new Set<string>();
   return writes.filter(({ index, write: { id } }) => {
     const outcome = outcomes[index]!;
-    if (!isValidationPending(outcome))
+    if (!isWriteValidationPending(outcome))
       return waiting.has(id) && outcome.kind === 'failed' && outcome.error.code === 'missing_stub';
     waiting.add(id);
     return true;

@@ -16,25 +16,25 @@ import type {
   ResolvableLeaf,
 } from '../../document/merge/conflict-resolution.ts';
 import { mergeByLastWriteWins, resolveByLastWriteWins } from '../../document/merge/last-write-wins.ts';
-import type { DocumentHistory } from '../../document/merge/traced-field-versions.ts';
+import type { DocumentHistoryReader } from '../../document/merge/traced-field-versions.ts';
 import { liveLeafRevisionsOf } from '../../document/synced-document.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { BackgroundTask, type NextTaskRun } from '../../runtime/background-task.ts';
 import { runInTimeSlices, type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
-import { databaseKeyKinds, successorKey, trailingNumberOfKey } from '../../store/keys.ts';
+import { databaseKeyKinds, successorKey, trailingNumberOfStoreKey } from '../../store/keys.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import { type DocumentHead, decodeChangesFeedRecord } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
 import type { FinishedWriteBatch, WriteBatch } from '../writing/write-batch.ts';
 import type { DatabaseWritePath } from '../writing/write-path.ts';
-import { documentHistoryInBatch } from './batch-field-versions.ts';
+import { documentHistoryInWriteBatch } from './batch-field-versions.ts';
 import type { ConflictPolicySelector, ConflictResolutionPolicy } from './conflict-policy.ts';
-import { readAllConflictSides, readConflictSideSubsets, withLazyLeafContent } from './conflict-sides.ts';
+import { readAllConflictSides, readConflictSideSubsets, withLazyLeafRevisionBody } from './conflict-sides.ts';
 import {
-  inlineMergeWeightMax,
   isMergeBudgetError,
+  mainThreadMergeJobWeightMax,
   mergeBudgetError,
   scheduleMergeJob,
   textMergeWeightPerByte,
@@ -165,9 +165,9 @@ export class BackgroundConflictResolver extends BackgroundTask {
       for await (const entries of store.scan(unread, { keysOnly: true })) {
         for (const { key } of entries) {
           // Undefined when the document has changed since.
-          const change = store.get(keys.ofNumber(databaseKeyKinds.sequence, trailingNumberOfKey(key)));
+          const change = store.get(keys.ofNumber(databaseKeyKinds.sequence, trailingNumberOfStoreKey(key)));
           if (change !== undefined && !(await this.#visit(decodeChangesFeedRecord(change).id, pass))) return;
-          pass.lists.set(list, trailingNumberOfKey(key));
+          pass.lists.set(list, trailingNumberOfStoreKey(key));
         }
       }
     }
@@ -222,7 +222,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
     const result =
       rule === 'last-write-wins'
         ? resolveByLastWriteWins(leaves, settings.digest)
-        : mergeIfTiny(documentHistoryInBatch(batch, head, settings.digest), { leaves, rule, needed: [] });
+        : mergeIfTiny(documentHistoryInWriteBatch(batch, head, settings.digest), { leaves, rule, needed: [] });
     const hasChanged = result !== undefined && storeConflictResolution(batch, head.id, result, settings);
     if (rule === 'text') this.#oweRest(begunMs);
     return hasChanged ? undefined : { head, choices: result === undefined ? choices : choices.slice(1) };
@@ -230,17 +230,17 @@ export class BackgroundConflictResolver extends BackgroundTask {
 
   /** Tries one choice after the other, until the document has changed. */
   async #tryOutsideBatch({ choices, head }: Choices, pass: Pass): Promise<void> {
-    const { joinsAllSides: neverEnds, rule } = pass.policy;
+    const { joinsAllSides, rule } = pass.policy;
     for (const leaves of choices) {
       if (!this.#mayContinue(pass)) return;
       const merge =
-        rule === 'last-write-wins' ? undefined : await this.#merge(head, { leaves, rule, neverEnds, needed: [] });
+        rule === 'last-write-wins' ? undefined : await this.#merge(head, { leaves, rule, joinsAllSides, needed: [] });
       if (!this.#mayContinue(pass)) return;
       const isUnchanged = await this.#write(head.id, pass, (batch, now) => {
         const isSame = leavesOf(now) === leavesOf(head);
         if (!isSame && !(merge && isStaleMergeWorthStoring(now, merge))) return false;
         const settings = this.#database.applySettings();
-        const lazyLeaves = () => leaves.map((leaf) => withLazyLeafContent(batch, now, leaf));
+        const lazyLeaves = () => leaves.map((leaf) => withLazyLeafRevisionBody(batch, now, leaf));
         const result = merge ?? mergeByLastWriteWins(lazyLeaves(), settings.digest);
         return !storeConflictResolution(batch, head.id, result, settings) && isSame;
       });
@@ -252,7 +252,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
   async #merge(head: DocumentHead, request: ConflictMergeRequest): Promise<ConflictResolution> {
     const { digest } = this.#context;
     const input = this.#database.preview((batch) =>
-      buildConflictMergeInput(documentHistoryInBatch(batch, head, digest), request),
+      buildConflictMergeInput(documentHistoryInWriteBatch(batch, head, digest), request),
     );
     if (input === undefined) throw mergeBudgetError('mergeHeapMegabytesMax');
     let begunMs = 0;
@@ -308,9 +308,9 @@ function isGivenUp({ givenUp }: Pass, head: DocumentHead): boolean {
   return false;
 }
 
-function mergeIfTiny(history: DocumentHistory, request: ConflictMergeRequest): ConflictResolution | undefined {
+function mergeIfTiny(history: DocumentHistoryReader, request: ConflictMergeRequest): ConflictResolution | undefined {
   const sides = buildConflictMergeInput(history, request);
-  if (sides === undefined || weightOf(sides) > inlineMergeWeightMax) return undefined;
+  if (sides === undefined || weightOf(sides) > mainThreadMergeJobWeightMax) return undefined;
   const result = mergeConflictSides(sides);
   if (result.kind !== 'needs') return result;
   return mergeIfTiny(history, { ...request, needed: [...request.needed, ...result.revisions] });

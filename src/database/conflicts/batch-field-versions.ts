@@ -7,7 +7,7 @@
 import { randomUUID } from 'node:crypto';
 import { type DigestFunction, formatRevisionId, generationOf, type Revision } from '../../document/graph/revision.ts';
 import {
-  findRevisionNode,
+  findRevisionGraphNode,
   indexOfRevision,
   isInConflict,
   isLeafRevision,
@@ -18,10 +18,10 @@ import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import { FieldWriteIdAllocator } from '../../document/merge/edit-field-versions.ts';
 import { type RevisionBodyAndAttachments, writeIdOfRevision } from '../../document/merge/field-versions.ts';
 import {
-  type DocumentHistory,
+  type DocumentHistoryReader,
   fieldVersionsAfterCompaction,
+  fieldVersionsForForeignRevision,
   fieldVersionsForLocalEdit,
-  fieldVersionsForReplicated,
 } from '../../document/merge/traced-field-versions.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import type { DocumentHead } from '../storage/records.ts';
@@ -46,7 +46,11 @@ interface Grown {
   readonly record: RevisionBodyAndAttachments;
 }
 
-export function documentHistoryInBatch(batch: WriteBatch, head: DocumentHead, digest: DigestFunction): DocumentHistory {
+export function documentHistoryInWriteBatch(
+  batch: WriteBatch,
+  head: DocumentHead,
+  digest: DigestFunction,
+): DocumentHistoryReader {
   const contentOf = (revision: Revision) => readRevisionBodyInBatch(batch, head, revision);
   return {
     graph: head.graph,
@@ -69,7 +73,9 @@ export function fieldVersionsForIncomingRevision(
   digest: DigestFunction,
 ): string | undefined {
   if (looksLikeDerivedTombstone(grown.revision)) return undefined;
-  return withinBudget(batch, grown, digest, (history) => fieldVersionsForReplicated(history, grown.revision, writeIds));
+  return withinBudget(batch, grown, digest, (history) =>
+    fieldVersionsForForeignRevision(history, grown.revision, writeIds),
+  );
 }
 
 /**
@@ -77,7 +83,7 @@ export function fieldVersionsForIncomingRevision(
  * resolve a conflict is to write the winner and then to delete the other revisions that were read, which must still
  * work after the first step.
  */
-export function findSideContinuingRevision(
+export function findLeafAutoMergedFromRevision(
   batch: WriteBatch,
   { graph, id }: DocumentHead,
   base: Revision,
@@ -94,7 +100,7 @@ export function findSideContinuingRevision(
       left > 0 && next && fieldVersions?.includes(writeIdOfRevision(next, digest)) === false;
       left--
     )
-      next = findRevisionNode(graph, next)?.parents[0];
+      next = findRevisionGraphNode(graph, next)?.parents[0];
     return next === base;
   })?.revision;
 }
@@ -127,7 +133,7 @@ export function keepCompactedFieldVersions(
   revisions: readonly Revision[],
   digest: DigestFunction,
 ): void {
-  const history = documentHistoryInBatch(batch, head, digest);
+  const history = documentHistoryInWriteBatch(batch, head, digest);
   const costMax = batch.cost + versioningCostMax;
   for (const revision of revisions) {
     const content =
@@ -146,10 +152,10 @@ function withinBudget(
   batch: WriteBatch,
   { graph, head, record, revision }: Grown,
   digest: DigestFunction,
-  work: (history: DocumentHistory) => string | undefined,
+  work: (history: DocumentHistoryReader) => string | undefined,
 ): string | undefined {
   if (!batch.keepsFieldVersions || head === undefined || generationOf(revision) === 1) return undefined;
-  const stored = documentHistoryInBatch(batch, head, digest);
+  const stored = documentHistoryInWriteBatch(batch, head, digest);
   let cost = 0;
   const contentOf = (each: Revision) => {
     if (cost > versioningCostMax) return undefined;

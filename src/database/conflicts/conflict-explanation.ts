@@ -3,9 +3,9 @@
  * and their differences. `Database` calls it for the HTTP endpoint that shows a conflict.
  */
 
-import { commonAncestor } from '../../document/graph/ancestors.ts';
+import { findCommonAncestorRevision } from '../../document/graph/ancestors.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { findRevisionNode } from '../../document/graph/revision-graph.ts';
+import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import { liveLeafRevisionsOf } from '../../document/synced-document.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
@@ -91,10 +91,10 @@ function findSides(context: DocumentReadContext, id: string): FoundSides | undef
     if (isCompared) compared.push(contentOf(kept));
     sides.push({ revision, stamp: kept?.stamp, isCompared });
   }
-  const common = examined.length > 1 ? commonAncestor(head.graph, examined) : 'none';
+  const common = examined.length > 1 ? findCommonAncestorRevision(head.graph, examined) : 'none';
   const ancestor = common === 'none' || common === 'stemmed' ? undefined : common;
   const base = ancestor && readRevisionBody(context, head, ancestor);
-  const parents = findRevisionNode(head.graph, head.winner)?.parents ?? [];
+  const parents = findRevisionGraphNode(head.graph, head.winner)?.parents ?? [];
   const conflict = {
     winner: head.winner,
     sides,

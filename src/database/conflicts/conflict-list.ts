@@ -14,12 +14,12 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { isInConflict, type RevisionNode } from '../../document/graph/revision-graph.ts';
+import { isInConflict, type RevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import { formatFeedPosition, parseSinceToken } from '../../replication/feed-position.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { type DatabaseKeyBuilder, databaseKeyKinds, trailingNumberOfKey } from '../../store/keys.ts';
+import { type DatabaseKeyBuilder, databaseKeyKinds, trailingNumberOfStoreKey } from '../../store/keys.ts';
 import type { DatabaseContext } from '../context.ts';
 import { type DocumentHead, decodeChangesFeedRecord, decodeDocumentHead } from '../storage/records.ts';
 
@@ -58,12 +58,12 @@ export function conflictListKeyOf(
 }
 
 /** Whether somebody deleted this leaf's parent. A derived tombstone only ends a side that a merge has taken in. */
-export function isExplicitDeletion({ deleted, revision }: RevisionNode): boolean {
+export function isExplicitDeletion({ deleted, revision }: RevisionGraphNode): boolean {
   return deleted && !looksLikeDerivedTombstone(revision);
 }
 
 /** An empty value, because the key contains everything. */
-export const conflictListMarkerValue = new Uint8Array(0);
+export const conflictListEntryEmptyValue = new Uint8Array(0);
 
 export async function listConflicts(
   context: DatabaseContext,
@@ -80,7 +80,7 @@ export async function listConflicts(
     for (const { key } of entries) {
       count += 1;
       if (count > limit) break;
-      last = trailingNumberOfKey(key);
+      last = trailingNumberOfStoreKey(key);
       const row = rowAt(context, last);
       if (row !== undefined) rows.push(row);
       await yieldIfTimeSliceOver(`database:${context.name}`);

@@ -4,8 +4,8 @@
  */
 
 import { generationOf, type Revision, revisionGenerationMax } from '../../document/graph/revision.ts';
-import type { RevisionNode } from '../../document/graph/revision-graph.ts';
-import { parseStampAuthor } from '../../document/hlc-stamp.ts';
+import type { RevisionGraphNode } from '../../document/graph/revision-graph.ts';
+import { parseHlcStampAuthor } from '../../document/hlc-stamp.ts';
 import type { ConflictResolverName, ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
 import { candidateSideSetsToMerge } from '../../document/text/text-ancestry.ts';
 import { assert } from '../../errors/errors.ts';
@@ -22,7 +22,7 @@ const sidesTogether = 500;
 const bytesTogether = 16_000_000;
 const noContent: RevisionBodyRecord = { attachments: [], body: new Uint8Array(0) };
 
-export function chooseLeavesToResolve(head: DocumentHead, rule: ConflictResolverName): readonly RevisionNode[] {
+export function chooseLeavesToResolve(head: DocumentHead, rule: ConflictResolverName): readonly RevisionGraphNode[] {
   const { leaves } = head.graph;
   if (leaves.some(isOfLastGeneration)) return [];
   if (leaves.length < 2 || rule === 'last-write-wins') return leaves;
@@ -31,7 +31,7 @@ export function chooseLeavesToResolve(head: DocumentHead, rule: ConflictResolver
 
 /**
  * Reads the leaves of {@link chooseLeavesToResolve}, and may pause after each. Last-write-wins gets no bodies, because together they may not
- * fit into memory; see {@link withLazyLeafContent}.
+ * fit into memory; see {@link withLazyLeafRevisionBody}.
  * @returns nothing when a leaf has been replaced meanwhile
  */
 export function* readAllConflictSides(
@@ -54,14 +54,14 @@ export function* readAllConflictSides(
 }
 
 /** The content is read when the rule asks for it, which last-write-wins does for few leaves. */
-export function withLazyLeafContent(batch: WriteBatch, head: DocumentHead, leaf: ResolvableLeaf): ResolvableLeaf {
+export function withLazyLeafRevisionBody(batch: WriteBatch, head: DocumentHead, leaf: ResolvableLeaf): ResolvableLeaf {
   return {
     ...leaf,
     get attachments() {
-      return readResolvableLeaf(batch, head, leaf).attachments;
+      return readLeafForConflictResolution(batch, head, leaf).attachments;
     },
     get body() {
-      return readResolvableLeaf(batch, head, leaf).body;
+      return readLeafForConflictResolution(batch, head, leaf).body;
     },
   };
 }
@@ -79,33 +79,37 @@ export function readConflictSideSubsets(
   let bytes = 0;
   for (const leaf of head.graph.leaves) {
     if (leaf.deleted || live.length === sidesTogether || (live.length > 1 && bytes > bytesTogether)) break;
-    live.push(readResolvableLeaf(batch, head, leaf));
+    live.push(readLeafForConflictResolution(batch, head, leaf));
     bytes += live.at(-1)!.body.length;
   }
   const deletions = deletionsOf(head)
-    .map((leaf) => readResolvableLeaf(batch, head, leaf))
+    .map((leaf) => readLeafForConflictResolution(batch, head, leaf))
     .filter((leaf) => rule !== 'last-write-wins' || deletesDocument(leaf));
   if (live.length === 0 || live.length + deletions.length < 2 || live.some(isOfLastGeneration)) return [];
   return (rule === 'text' ? candidateSideSetsToMerge(live) : [live]).map((choice) => [...choice, ...deletions]);
 }
 
-export function readResolvableLeaf(batch: WriteBatch, head: DocumentHead, { deleted, revision }: Leaf): ResolvableLeaf {
+export function readLeafForConflictResolution(
+  batch: WriteBatch,
+  head: DocumentHead,
+  { deleted, revision }: Leaf,
+): ResolvableLeaf {
   const record = revision === head.winner ? head : batch.body(head.id, revision);
   assert(record !== undefined, 'every leaf has a body');
   const { attachments, body, stamp } = record;
   return { revision, deleted, attachments, body, stamp };
 }
 
-type Leaf = Pick<RevisionNode, 'deleted' | 'revision'>;
+type Leaf = Pick<RevisionGraphNode, 'deleted' | 'revision'>;
 
 /** The best leaves that are deletions. */
-function deletionsOf({ graph }: DocumentHead): readonly RevisionNode[] {
+function deletionsOf({ graph }: DocumentHead): readonly RevisionGraphNode[] {
   return graph.leaves.filter(isExplicitDeletion).slice(0, deletionsMax);
 }
 
 /** A tombstone without this flag may only end a losing side, beside a document that people have used ever since. */
 function deletesDocument({ stamp }: ResolvableLeaf): boolean {
-  return stamp !== undefined && parseStampAuthor(stamp).deletes === 'document';
+  return stamp !== undefined && parseHlcStampAuthor(stamp).deletes === 'document';
 }
 
 /** Such a revision cannot have a child. Only a malicious replicator can make one. */

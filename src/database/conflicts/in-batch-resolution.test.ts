@@ -168,7 +168,7 @@ describe('siblings that are too much for a batch', () => {
     const graph = parseRevisionHistory(names.join(`<${root.revision} `));
     const contentOf = (wanted: string) => all.find(({ revision }) => revision === wanted);
     const history = { graph, contentOf, fieldVersionsOf: () => undefined, digest: sha256Digest128 };
-    const merge = mergeConflictingLeaves({ rule: 'merge', leaves, history, neverEnds: true });
+    const merge = mergeConflictingLeaves({ rule: 'merge', leaves, history, joinsAllSides: true });
     const { revision, stamp } = merge.kind === 'merged' ? merge.revision : expect.unreachable();
     expect(database.read('x', { conflicts: true })).toMatchObject({
       document: { revision, stamp, conflicts: undefined },

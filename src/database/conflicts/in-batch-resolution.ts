@@ -15,9 +15,9 @@ import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import type { WriteApplySettings } from '../writing/apply-writes.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import { takeUntilBatchFull, writeBatchCostMax, writeCostWeights } from '../writing/write-batch-cost.ts';
-import { documentHistoryInBatch } from './batch-field-versions.ts';
+import { documentHistoryInWriteBatch } from './batch-field-versions.ts';
 import type { ConflictResolutionPolicy } from './conflict-policy.ts';
-import { chooseLeavesToResolve, readResolvableLeaf } from './conflict-sides.ts';
+import { chooseLeavesToResolve, readLeafForConflictResolution } from './conflict-sides.ts';
 import { revisionContentBytes } from './merge-sides.ts';
 import { storeConflictResolution } from './store-resolution.ts';
 
@@ -47,7 +47,7 @@ export function withDeferredSiblingResolution<Result>(
  * The first of the revisions that fit into a batch. Where a rule resolves siblings, those of one document stay
  * together; see {@link withDeferredSiblingResolution}.
  */
-export function takeDocumentsUntilBatchFull<Item>(
+export function takeRevisionsUntilWriteBatchFull<Item>(
   batch: WriteBatch,
   arrivals: Iterable<Item>,
   idOf: (arrival: Item) => string,
@@ -94,15 +94,15 @@ function resolveInBatch(
   policy: ConflictResolutionPolicy,
   digest: DigestFunction,
 ): ConflictResolution | undefined {
-  const { joinsAllSides: neverEnds, rule } = policy;
+  const { joinsAllSides, rule } = policy;
   const leaves: ResolvableLeaf[] = [];
   for (const side of chooseLeavesToResolve(head, rule)) {
     if (batch.cost >= finishingCostMax) return undefined;
-    leaves.push(readResolvableLeaf(batch, head, side));
+    leaves.push(readLeafForConflictResolution(batch, head, side));
   }
   if (rule !== 'merge') return mergeByLastWriteWins(leaves, digest);
   const costLeft = finishingCostMax - batch.cost;
-  const stored = documentHistoryInBatch(batch, head, digest);
+  const stored = documentHistoryInWriteBatch(batch, head, digest);
   let cost = costOfMerge(leaves, costLeft);
   const contentOf = (revision: Revision) => {
     const leaf = leaves.find((each) => each.revision === revision);
@@ -117,7 +117,7 @@ function resolveInBatch(
     return fieldVersions;
   };
   if (cost > costLeft) return undefined;
-  const merge = planLeafMerge({ rule, leaves, neverEnds, history: { ...stored, contentOf, fieldVersionsOf } });
+  const merge = planLeafMerge({ rule, leaves, joinsAllSides, history: { ...stored, contentOf, fieldVersionsOf } });
   batch.spend(Math.min(cost, costLeft));
   return cost > costLeft ? undefined : merge();
 }

@@ -7,11 +7,11 @@ import { attachCrdtState } from '../../document/text/shared-text.ts';
 import { splitYjsUpdates } from '../../document/text/split-updates.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import {
-  bodyIncludesLiveEdits,
   buildLiveDocumentBody,
-  computeEditsFromStorage,
-  computeHistoryVersionEdits,
-  computeReconnectRepairEdits,
+  computeEditorReconnectRepairs,
+  computeYjsEditsAddingTextVersion,
+  computeYjsEditsFromStoredLeaves,
+  storedBodyIncludesLiveEdits,
 } from '../text/live-document-jobs.ts';
 import { renderTextHistory } from '../text/text-history.ts';
 import { formatConflictDifferences } from './conflict-differences.ts';
@@ -27,11 +27,11 @@ export interface TextEditJobInput {
 
 const jobs = {
   splitYjsUpdates,
-  computeReconnectRepairEdits,
-  computeHistoryVersionEdits,
-  bodyIncludesLiveEdits,
+  computeReconnectRepairEdits: computeEditorReconnectRepairs,
+  computeHistoryVersionEdits: computeYjsEditsAddingTextVersion,
+  bodyIncludesLiveEdits: storedBodyIncludesLiveEdits,
   buildLiveDocumentBody,
-  computeEditsFromStorage,
+  computeEditsFromStorage: computeYjsEditsFromStoredLeaves,
   renderTextHistory,
   mergeConflictSides,
   formatConflictDifferences,

@@ -13,7 +13,7 @@ import { sha256Digest128 } from '../../runtime/digest.ts';
 import { FairThreadQueue } from '../../runtime/fair-thread-queue.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
-import { ThreadEnded, WorkerThread } from '../../runtime/thread.ts';
+import { ThreadEndedError, WorkerThread } from '../../runtime/thread.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import { Databases } from '../databases.ts';
@@ -52,7 +52,7 @@ async function openNotes() {
 }
 
 function exceedBudget() {
-  return vi.spyOn(WorkerThread.prototype, 'request').mockRejectedValue(new ThreadEnded(true, {}));
+  return vi.spyOn(WorkerThread.prototype, 'request').mockRejectedValue(new ThreadEndedError(true, {}));
 }
 
 it('alternates between tenants', async () => {

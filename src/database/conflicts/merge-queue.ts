@@ -10,7 +10,7 @@
 import { limits } from '../../config/config.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { FairThreadQueue } from '../../runtime/fair-thread-queue.ts';
-import { ThreadEnded, WorkerThread } from '../../runtime/thread.ts';
+import { ThreadEndedError, WorkerThread } from '../../runtime/thread.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import {
   executeMergeJob,
@@ -21,7 +21,7 @@ import {
 } from './merge-jobs.ts';
 
 /** The weight of a job is about the bytes of JSON that it compares. The worst job of this weight takes some tens of milliseconds. */
-export const inlineMergeWeightMax = 8_000;
+export const mainThreadMergeJobWeightMax = 8_000;
 /** The weight of a byte of a text: merging words takes much longer than comparing fields. */
 export const textMergeWeightPerByte = 4;
 const lightWeightMax = 1_000_000;
@@ -72,7 +72,7 @@ class Lane {
     try {
       return await this.#thread.request({ name, input: read().input }, limits.mergeTimeMsMax);
     } catch (error) {
-      if (!(error instanceof ThreadEnded)) throw error;
+      if (!(error instanceof ThreadEndedError)) throw error;
       if (error.isTooSlow) throw mergeBudgetError('mergeTimeMsMax');
       const { code } = (error.cause ?? {}) as NodeJS.ErrnoException;
       throw code === 'ERR_WORKER_OUT_OF_MEMORY' ? mergeBudgetError('mergeHeapMegabytesMax') : error;
@@ -102,7 +102,7 @@ export async function scheduleMergeJob<Name extends MergeJobName>(
   if (pause !== undefined) await pause;
   const first = read();
   const isInline = signal === undefined && [...inlineScopes].some((each) => each.tenant === tenant);
-  if (first.weight <= inlineMergeWeightMax || isInline) return executeMergeJob({ name, input: first.input });
+  if (first.weight <= mainThreadMergeJobWeightMax || isInline) return executeMergeJob({ name, input: first.input });
   const lane = first.weight > lightWeightMax ? heavy : light;
   const queued = lane.queue.isIdle ? { ...request, read: () => first } : request;
   return signal === undefined ? runMovable(lane, queued) : lane.run(queued, signal);

@@ -9,7 +9,10 @@ import type { Revision } from '../../document/graph/revision.ts';
 import type { ConflictResolution, ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
 import type { RevisionBodyAndAttachments } from '../../document/merge/field-versions.ts';
 import { planLeafMerge } from '../../document/merge/merge-leaves.ts';
-import { type DocumentHistory, pathToVersionedAncestor } from '../../document/merge/traced-field-versions.ts';
+import {
+  type DocumentHistoryReader,
+  pathToAncestorWithFieldVersions,
+} from '../../document/merge/traced-field-versions.ts';
 import { mergeRuleByName } from '../../document/text/text-merge-rule.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 
@@ -26,7 +29,7 @@ export interface ConflictMergeRequest {
   readonly leaves: readonly ResolvableLeaf[];
   /** The ancestors whose contents the merge has asked for. */
   readonly needed: readonly Revision[];
-  readonly neverEnds?: boolean;
+  readonly joinsAllSides?: boolean;
 }
 
 export interface ConflictMergeInput extends Omit<ConflictMergeRequest, 'needed'> {
@@ -40,14 +43,14 @@ export interface ConflictMergeInput extends Omit<ConflictMergeRequest, 'needed'>
   readonly steps: number;
 }
 
-export interface MergeNeedsAncestors {
+export interface MergeNeedsAncestorsResult {
   readonly kind: 'needs';
   readonly revisions: readonly Revision[];
 }
 
 /** Undefined when the contents are too large to be held together. */
 export function buildConflictMergeInput(
-  history: DocumentHistory,
+  history: DocumentHistoryReader,
   { needed, ...request }: ConflictMergeRequest,
 ): ConflictMergeInput | undefined {
   const { graph } = history;
@@ -65,7 +68,7 @@ export function buildConflictMergeInput(
   };
   for (const { revision } of leaves) fieldVersionsOf(revision);
   for (const { deleted, revision } of leaves)
-    if (!deleted) pathToVersionedAncestor({ graph, fieldVersionsOf }, revision);
+    if (!deleted) pathToAncestorWithFieldVersions({ graph, fieldVersionsOf }, revision);
   for (const revision of needed) {
     const content = history.contentOf(revision);
     fieldVersionsOf(revision);
@@ -89,10 +92,10 @@ export function mergeConflictSides({
   fieldVersions,
   rule,
   ...sides
-}: ConflictMergeInput): ConflictResolution | MergeNeedsAncestors {
+}: ConflictMergeInput): ConflictResolution | MergeNeedsAncestorsResult {
   const contents = new Map([...ancestors, ...sides.leaves.map((leaf) => [leaf.revision, leaf] as const)]);
   const missing = new Set<Revision>();
-  const history: DocumentHistory = {
+  const history: DocumentHistoryReader = {
     graph: decodeRevisionGraph(graph),
     digest: sha256Digest128,
     fieldVersionsOf: (revision) => fieldVersions.get(revision),

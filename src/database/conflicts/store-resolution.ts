@@ -4,7 +4,7 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { addRevision, findRevisionNode, isLeafRevision } from '../../document/graph/revision-graph.ts';
+import { addRevision, findRevisionGraphNode, isLeafRevision } from '../../document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import type { ConflictResolution, MergeRevision } from '../../document/merge/conflict-resolution.ts';
 import type { DocumentHead } from '../storage/records.ts';
@@ -56,7 +56,7 @@ export function isStaleMergeWorthStoring({ graph }: DocumentHead, resolution: Co
   // A merge may take two steps on one side.
   if (further.some((step) => step.parents[0] !== revision)) return false;
   const parents = [...first.parents, ...further.flatMap((step) => step.parents.slice(1))];
-  const isKnown = (each: Revision) => findRevisionNode(graph, each) !== undefined;
+  const isKnown = (each: Revision) => findRevisionGraphNode(graph, each) !== undefined;
   return (
     !isKnown(revision) && parents.every(isKnown) && parents.filter((each) => isLeafRevision(graph, each)).length > 1
   );

@@ -5,21 +5,29 @@
 
 import { TercetError } from '../../errors/errors.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
-import type { DatabaseStorage } from '../context.ts';
+import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
 import { decodeDocumentHeadSummary, decodeJsonRecord } from '../storage/records.ts';
 import type { DatabaseCounters } from '../writing/write-batch.ts';
 
-export function maySequenceBeVisible({ keys, store }: DatabaseStorage, place: number): boolean {
+export function maySequenceBeVisible({ keys, store }: DatabaseStoreAndKeyBuilder, place: number): boolean {
   const isCounted = (record: Uint8Array) => decodeJsonRecord<DatabaseCounters>(record).lastSequence >= place;
   return mayHold(store, keys.single(databaseKeyKinds.counters), isCounted);
 }
 
-export function mayDocumentChangeBeVisible({ keys, store }: DatabaseStorage, id: string, after: number): boolean {
+export function mayDocumentChangeBeVisible(
+  { keys, store }: DatabaseStoreAndKeyBuilder,
+  id: string,
+  after: number,
+): boolean {
   const isChanged = (record: Uint8Array) => decodeDocumentHeadSummary(record).sequence > after;
   return mayHold(store, keys.ofText(databaseKeyKinds.head, id), isChanged);
 }
 
-function mayHold(store: DatabaseStorage['store'], key: Uint8Array, holds: (record: Uint8Array) => boolean): boolean {
+function mayHold(
+  store: DatabaseStoreAndKeyBuilder['store'],
+  key: Uint8Array,
+  holds: (record: Uint8Array) => boolean,
+): boolean {
   try {
     const record = store.get(key);
     return record !== undefined && holds(record);

@@ -14,13 +14,13 @@ import type { FeedChapter } from '../../replication/feed-chapters.ts';
 import {
   type FeedPosition,
   feedPositionsInToken,
+  feedResumeSequenceOf,
   formatFeedPosition,
   parseSinceToken,
-  resumeSequenceOf,
 } from '../../replication/feed-position.ts';
 import { queueForNextTimeSlice, type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
-import { databaseKeyKinds, trailingNumberOfKey } from '../../store/keys.ts';
+import { databaseKeyKinds, trailingNumberOfStoreKey } from '../../store/keys.ts';
 import type { StoreEntry } from '../../store/store.ts';
 import type { ChangeRow, ChangesBatch, ChangesFilter, ChangesQuery, DocumentRevision } from '../model.ts';
 import {
@@ -31,7 +31,7 @@ import {
   readRevisionListedInFeed,
 } from '../reading/reads.ts';
 import { type ChangesFeedRecord, decodeChangesFeedRecord } from '../storage/records.ts';
-import { sequencesPerCountBucket } from '../writing/write-batch.ts';
+import { sequencesPerChangeCountBucket } from '../writing/write-batch.ts';
 import { mergeFeedPositions, type PeerFeedPositionTracker } from './peer-feed-positions.ts';
 
 /** A batch with this many bytes of documents is passed on, because a slow reader keeps it in memory for long. */
@@ -88,7 +88,7 @@ export function resolveChangesFeedStart(
     case 'position': {
       const named = feedPositionsInToken(token);
       const others = named.filter(({ incarnation }) => incarnation !== now.incarnation);
-      return { place: resumeSequenceOf(continued(named), now, chapters), others };
+      return { place: feedResumeSequenceOf(continued(named), now, chapters), others };
     }
     case 'malformed':
       throw failure('bad_request', "Malformed sequence supplied in 'since' parameter.");
@@ -218,7 +218,7 @@ class FeedReader {
     let rows: ChangeRow[] = [];
     let bytes = 0;
     for (const { key, value } of entries) {
-      const place = trailingNumberOfKey(key);
+      const place = trailingNumberOfStoreKey(key);
       const pause = tenant === undefined ? undefined : yieldIfTimeSliceOver(tenant);
       if (pause !== undefined) await pause;
       const record = decodeChangesFeedRecord(value);
@@ -249,7 +249,11 @@ class FeedReader {
         const { key, value } = entries[next]!;
         const record = decodeChangesFeedRecord(value);
         const leaves = this.#leafDocuments(record);
-        candidates.push({ place: trailingNumberOfKey(key), record, revisions: leaves.map(({ revision }) => revision) });
+        candidates.push({
+          place: trailingNumberOfStoreKey(key),
+          record,
+          revisions: leaves.map(({ revision }) => revision),
+        });
         for (const leaf of leaves) {
           documents.push(leaf);
           bytes += leaf.body.byteLength;
@@ -367,25 +371,25 @@ export async function countChangesAfter(
 ): Promise<number> {
   const { keys, store } = context;
   if (place >= context.position().place) return 0;
-  const bucket = Math.floor(place / sequencesPerCountBucket);
+  const bucket = Math.floor(place / sequencesPerChangeCountBucket);
   let pending = 0;
-  const bucketEnd = Math.floor(context.position().place / sequencesPerCountBucket);
+  const bucketEnd = Math.floor(context.position().place / sequencesPerChangeCountBucket);
   for (let later = bucket + 1; later <= bucketEnd; later++) pending += context.buckets.get(later) ?? 0;
   const range = keys.range(
     databaseKeyKinds.sequence,
     keys.ofNumber(databaseKeyKinds.sequence, place + 1),
-    keys.ofNumber(databaseKeyKinds.sequence, (bucket + 1) * sequencesPerCountBucket),
+    keys.ofNumber(databaseKeyKinds.sequence, (bucket + 1) * sequencesPerChangeCountBucket),
   );
   for await (const entries of store.scan(range, { keysOnly: true })) pending += entries.length;
   return pending;
 }
 
-/** The number of entries of the by-sequence index in each {@link sequencesPerCountBucket} sequences, for `pending`. */
-export async function readChangeCountBuckets(
+/** The number of entries of the by-sequence index in each {@link sequencesPerChangeCountBucket} sequences, for `pending`. */
+export async function readChangeCountsBySequenceBucket(
   context: DatabaseScanContext,
   lastSequence: number,
 ): Promise<Map<number, number>> {
-  const last = Math.floor(lastSequence / sequencesPerCountBucket);
+  const last = Math.floor(lastSequence / sequencesPerChangeCountBucket);
   const few = last < FEW_BUCKETS_MAX ? readUnlessDamaged(() => bucketsThrough(context, last)) : undefined;
   return few ?? scanBuckets(context);
 }
@@ -414,7 +418,7 @@ async function scanBuckets(context: DatabaseScanContext): Promise<Map<number, nu
     areLost = true;
   };
   for await (const entries of store.scan(keys.range(databaseKeyKinds.bucket), { onLost })) {
-    for (const { key, value } of entries) buckets.set(trailingNumberOfKey(key), countIn(value));
+    for (const { key, value } of entries) buckets.set(trailingNumberOfStoreKey(key), countIn(value));
   }
   return areLost ? countBuckets(context) : buckets;
 }
@@ -423,7 +427,7 @@ async function countBuckets({ keys, store }: DatabaseScanContext): Promise<Map<n
   const buckets = new Map<number, number>();
   for await (const entries of store.scan(keys.range(databaseKeyKinds.sequence), { keysOnly: true })) {
     for (const { key } of entries) {
-      const bucket = Math.floor(trailingNumberOfKey(key) / sequencesPerCountBucket);
+      const bucket = Math.floor(trailingNumberOfStoreKey(key) / sequencesPerChangeCountBucket);
       buckets.set(bucket, (buckets.get(bucket) ?? 0) + 1);
     }
   }

@@ -11,7 +11,7 @@
  */
 
 import { type FeedChapter, feedChapterAt, isPositionInFeed } from '../../replication/feed-chapters.ts';
-import { databaseKeyKinds, trailingNumberOfKey } from '../../store/keys.ts';
+import { databaseKeyKinds, trailingNumberOfStoreKey } from '../../store/keys.ts';
 import type { DocumentRevision } from '../model.ts';
 import {
   closeUnreadStoreScan,
@@ -93,7 +93,7 @@ export function openIndexUpdateFeed(
     for await (const chunk of entries) {
       for (const { key, value } of chunk) {
         const record = decodeChangesFeedRecord(value);
-        const at = Math.min(trailingNumberOfKey(key), place);
+        const at = Math.min(trailingNumberOfStoreKey(key), place);
         yield { id: record.id, document: documentOf(context, record), through: through(at) };
       }
     }

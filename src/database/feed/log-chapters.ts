@@ -21,7 +21,7 @@ import type { FeedPosition } from '../../replication/feed-position.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
-import type { DatabaseStorage } from '../context.ts';
+import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from '../storage/records.ts';
 
 export class LeaderTermFeedChapters {
@@ -32,7 +32,7 @@ export class LeaderTermFeedChapters {
   }
 
   /** @param present the chapter that the counters name */
-  static read({ keys, store }: DatabaseStorage, present: string | undefined): LeaderTermFeedChapters {
+  static read({ keys, store }: DatabaseStoreAndKeyBuilder, present: string | undefined): LeaderTermFeedChapters {
     if (present === undefined) return new LeaderTermFeedChapters([]);
     const record = readUnlessDamaged(() => store.get(keys.single(databaseKeyKinds.logChapters)));
     // If the disk has lost the record, the readers of earlier chapters begin again.
@@ -43,7 +43,7 @@ export class LeaderTermFeedChapters {
     return new LeaderTermFeedChapters(appendFeedChapter(this.#all, begun));
   }
 
-  operation({ keys }: DatabaseStorage): StoreOperation {
+  operation({ keys }: DatabaseStoreAndKeyBuilder): StoreOperation {
     return putJsonRecordOperation(keys.single(databaseKeyKinds.logChapters), this.#all);
   }
 

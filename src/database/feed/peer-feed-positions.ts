@@ -16,7 +16,7 @@
  * returns to a feed, it continues from its earlier place, because tokens keep the places that they once named.
  */
 
-import { type FeedPosition, positionsPerTokenMax } from '../../replication/feed-position.ts';
+import { type FeedPosition, feedPositionsPerTokenMax } from '../../replication/feed-position.ts';
 
 /** For one replica. Beyond this, only every second mapping is kept, so a reader far behind repeats a little more. */
 const mappingsMax = 400;
@@ -103,5 +103,5 @@ export function mergeFeedPositions(
     const other = furthest.get(position.incarnation);
     if (other === undefined || other.place < position.place) furthest.set(position.incarnation, position);
   }
-  return [...furthest.values()].slice(0, positionsPerTokenMax);
+  return [...furthest.values()].slice(0, feedPositionsPerTokenMax);
 }

@@ -8,7 +8,7 @@ import type { PreSwitchFeed } from '../../replication/pre-switch-feeds.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
-import type { DatabaseStorage } from '../context.ts';
+import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from '../storage/records.ts';
 
 export interface PreSwitchFeedHistory {
@@ -23,14 +23,14 @@ const none: PreSwitchFeedHistory = { feeds: [] };
 const feedsMax = 32;
 
 /** If the disk has lost the record, the readers of former feeds begin again. */
-export function readPreSwitchFeedHistory({ keys, store }: DatabaseStorage): PreSwitchFeedHistory {
+export function readPreSwitchFeedHistory({ keys, store }: DatabaseStoreAndKeyBuilder): PreSwitchFeedHistory {
   const record = readUnlessDamaged(() => store.get(keys.single(databaseKeyKinds.formerFeeds)));
   return record === undefined ? none : decodeJsonRecord(record);
 }
 
 /** Begins a new feed on the records of a base. @param ended the feeds that end, the base's first */
-export function continueFeedAfterSwitch(
-  records: DatabaseStorage,
+export function continueFeedAfterStrategySwitch(
+  records: DatabaseStoreAndKeyBuilder,
   ended: readonly PreSwitchFeed[],
 ): readonly StoreOperation[] {
   const { feeds, first = ended[0]!.incarnation } = readPreSwitchFeedHistory(records);

@@ -8,7 +8,7 @@
 
 import { isDamagedDataError } from '../../store/damaged-values.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
-import type { DatabaseStorage } from '../context.ts';
+import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
 import { type DocumentHead, decodeJsonRecord } from '../storage/records.ts';
 
 const idsMax = 1_000;
@@ -23,7 +23,7 @@ export interface RemovedDocumentsRecord {
   readonly forgottenPlace: number;
 }
 
-export function readRemovedDocumentsRecord({ keys, store }: DatabaseStorage): RemovedDocumentsRecord {
+export function readRemovedDocumentsRecord({ keys, store }: DatabaseStoreAndKeyBuilder): RemovedDocumentsRecord {
   try {
     const record = store.get(keys.single(databaseKeyKinds.vanished));
     if (record === undefined) return { purged: 0, ids: [], forgottenPlace: 0 };

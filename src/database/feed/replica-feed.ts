@@ -9,14 +9,14 @@ import { type FeedChapter, feedChapterAt, isPositionInFeed } from '../../replica
 import {
   type FeedPosition,
   feedPositionsInToken,
+  feedResumeSequenceOf,
   formatFeedPosition,
   parseSinceToken,
-  resumeSequenceOf,
 } from '../../replication/feed-position.ts';
 import {
   findPreSwitchFeed,
   type PreSwitchFeed,
-  translatePreSwitchPosition,
+  translatePreSwitchFeedPosition,
 } from '../../replication/pre-switch-feeds.ts';
 import type { SessionFeedPosition } from '../../replication/session-positions.ts';
 import type { StoreCommitOptions, StoreOperation } from '../../store/store.ts';
@@ -137,13 +137,13 @@ export class ReplicaChangesFeed {
   readThrough(sequence: string): number | undefined {
     const named = this.#continued(feedPositionsInToken(parseSinceToken(sequence)));
     if (!named.some(({ incarnation }) => incarnation === this.#incarnation)) return undefined;
-    return resumeSequenceOf(named, this.#position(), this.#chapters.all);
+    return feedResumeSequenceOf(named, this.#position(), this.#chapters.all);
   }
 
   /** Whether the reader of a former feed would miss a deletion, because this replica has forgotten it. */
   hasForgottenAfter(sequence: string): boolean {
     const [position] = feedPositionsInToken(parseSinceToken(sequence));
-    const place = position && translatePreSwitchPosition(this.#preSwitchHistory.feeds, position);
+    const place = position && translatePreSwitchFeedPosition(this.#preSwitchHistory.feeds, position);
     return place !== undefined && place < readRemovedDocumentsRecord(this.#context).forgottenPlace;
   }
 
@@ -153,7 +153,7 @@ export class ReplicaChangesFeed {
     const named = given.filter((position) => !this.#hasRewritten(position));
     const former = named.filter((position) => position.incarnation !== incarnation);
     const places = former.flatMap(
-      (position) => translatePreSwitchPosition(this.#preSwitchHistory.feeds, position) ?? [],
+      (position) => translatePreSwitchFeedPosition(this.#preSwitchHistory.feeds, position) ?? [],
     );
     return [...named, ...places.map((place) => ({ incarnation, place }))];
   }

@@ -6,7 +6,7 @@ import { sha256Digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { StoreOperation } from '../../store/store.ts';
 import type { Database } from '../database.ts';
-import { decodeBucketedIds, encodeBucketedIds, pendingBucketedIdsMax } from './bucket-ids.ts';
+import { decodeMerkleBucketDocIds, encodeMerkleBucketDocIds, pendingMerkleBucketDocIdsMax } from './bucket-ids.ts';
 
 const digest = 'a'.repeat(32);
 const bucketOfId = (id: string) => merkleBucketOf(hashDocumentId(id, sha256Digest128));
@@ -28,7 +28,7 @@ async function recordsOf(store: MemoryStore, kind: string) {
 async function openedLarge(): Promise<{ readonly store: MemoryStore; readonly database: Database }> {
   const store = createMemoryStore();
   const database = await openLeaderlessDatabase({ store });
-  const arrivals = Array.from({ length: pendingBucketedIdsMax + 1 }, (_, n) =>
+  const arrivals = Array.from({ length: pendingMerkleBucketDocIdsMax + 1 }, (_, n) =>
     replicatedRevision(`doc-${n}`, 1, [digest]),
   );
   await database.insert(arrivals.slice(1));
@@ -48,11 +48,11 @@ describe('the ids of a bucket', () => {
     fc.assert(
       fc.property(fc.array(placed, { maxLength: 5 }), fc.nat(9), (ids, headerBytes) => {
         const told = ids.filter(({ id }) => id.isWellFormed());
-        const bytes = encodeBucketedIds(told, headerBytes);
-        expect(decodeBucketedIds(bytes, headerBytes)).toEqual(told);
+        const bytes = encodeMerkleBucketDocIds(told, headerBytes);
+        expect(decodeMerkleBucketDocIds(bytes, headerBytes)).toEqual(told);
         const [first] = told;
         const alike = told.filter(({ bucket }) => bucket === first?.bucket);
-        expect(decodeBucketedIds(bytes, headerBytes, first?.bucket)).toEqual(alike);
+        expect(decodeMerkleBucketDocIds(bytes, headerBytes, first?.bucket)).toEqual(alike);
       }),
     );
   });
@@ -66,7 +66,7 @@ describe('the ids of a bucket', () => {
     expect(await idsBeside(database, 'doc-7')).not.toContain('doc-7');
     const isNamed = async () => {
       const records = await recordsOf(store, 'i');
-      return records.some(({ value }) => decodeBucketedIds(value, 0).some(({ id }) => id === 'doc-7'));
+      return records.some(({ value }) => decodeMerkleBucketDocIds(value, 0).some(({ id }) => id === 'doc-7'));
     };
     expect(await isNamed()).toBe(true);
     database.compact();
@@ -88,7 +88,7 @@ describe('the ids of a bucket', () => {
       const bytes = Buffer.from(value);
       const sums = bytes.subarray(4, 4 + 18 * bytes.readUInt32BE());
       operations.push({ kind: 'delete', key }, { kind: 'put', key: ofKind(key, 'd', key.subarray(6)), value: sums });
-      for (const { bucket, id } of decodeBucketedIds(bytes, 4 + sums.length)) {
+      for (const { bucket, id } of decodeMerkleBucketDocIds(bytes, 4 + sums.length)) {
         const place = Buffer.concat([Uint8Array.of(bucket >>> 8, bucket), Buffer.from(id)]);
         operations.push({ kind: 'put', key: ofKind(key, 'i', place), value: new Uint8Array(0) });
       }

@@ -3,7 +3,7 @@
  * anti-entropy can compare a bucket without reading the whole database.
  *
  * An id arrives in the delta of the batch that brought its document (merkle-tree.ts). Once {@link
- * pendingBucketedIdsMax} ids wait in deltas, a batch flushes them into records of 32 buckets each, and the deltas start
+ * pendingMerkleBucketDocIdsMax} ids wait in deltas, a batch flushes them into records of 32 buckets each, and the deltas start
  * empty again:
  *
  *     delta 7   … a, b     delta 8   … c          waiting; in memory in the same encoding
@@ -14,23 +14,23 @@
  */
 
 import { merkleBucketCount } from '../../leaderless/core/merkle-buckets.ts';
-import { type DatabaseKeyBuilder, databaseKeyKinds, parseLegacyBucketIdKey } from '../../store/keys.ts';
+import { type DatabaseKeyBuilder, databaseKeyKinds, parseLegacyMerkleBucketIdKey } from '../../store/keys.ts';
 import type { StoreEntry, StoreOperation } from '../../store/store.ts';
-import type { DatabaseStorage } from '../context.ts';
+import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
 
-export interface BucketedDocumentId {
+export interface MerkleBucketDocumentId {
   readonly bucket: number;
   readonly id: string;
 }
 
-/** Many ids as {@link encodeBucketedIds} writes them. An object for each id would cost more than everything else here. */
-export interface EncodedBucketedIds {
+/** Many ids as {@link encodeMerkleBucketDocIds} writes them. An object for each id would cost more than everything else here. */
+export interface EncodedMerkleBucketDocIds {
   readonly bytes: Uint8Array;
   readonly count: number;
 }
 
 /** Opening a database reads up to this many ids. Flushing them delays writes for the same time. */
-export const pendingBucketedIdsMax = 32_768;
+export const pendingMerkleBucketDocIdsMax = 32_768;
 const spanBuckets = 32;
 const spanCount = merkleBucketCount / spanBuckets;
 /** Code units below this are ASCII, and lengths below it take one byte. */
@@ -39,21 +39,21 @@ const ascii = 0x80;
 const emptyBuffer = new Uint8Array(0);
 const decoder = new TextDecoder();
 
-export class MerkleBucketIdIndex {
-  readonly #context: DatabaseStorage;
+export class MerkleBucketDocIdIndex {
+  readonly #context: DatabaseStoreAndKeyBuilder;
   /** Holds the waiting ids one after the other, and has capacity for more. */
   #buffer = emptyBuffer;
   #waitingBytes = 0;
   #waitingCount = 0;
 
   /** @param waiting the ids that the deltas contain */
-  constructor(context: DatabaseStorage, waiting: readonly EncodedBucketedIds[]) {
+  constructor(context: DatabaseStoreAndKeyBuilder, waiting: readonly EncodedMerkleBucketDocIds[]) {
     this.#context = context;
     for (const ids of waiting) this.#wait(ids);
   }
 
   /** The ids that are not flushed yet, as the deltas encode them. */
-  get waiting(): EncodedBucketedIds {
+  get waiting(): EncodedMerkleBucketDocIds {
     return { bytes: this.#buffer.subarray(0, this.#waitingBytes), count: this.#waitingCount };
   }
 
@@ -67,7 +67,7 @@ export class MerkleBucketIdIndex {
     const first = bucket - (bucket % spanBuckets);
     const scan = store.scan(keys.bucketIdsOf(first, spanBuckets));
     const ids = new Set<string>();
-    for (const { id } of decodeBucketedIds(this.waiting.bytes, 0, bucket)) ids.add(id);
+    for (const { id } of decodeMerkleBucketDocIds(this.waiting.bytes, 0, bucket)) ids.add(id);
     for await (const entries of scan) {
       for (const entry of entries) for (const { id } of bucketedIdsIn(entry, bucket)) ids.add(id);
     }
@@ -75,14 +75,14 @@ export class MerkleBucketIdIndex {
   }
 
   /** Takes over the ids of a batch that is durable now. */
-  adopt(added: EncodedBucketedIds, areFlushed: boolean): void {
+  adopt(added: EncodedMerkleBucketDocIds, areFlushed: boolean): void {
     if (!areFlushed) return this.#wait(added);
     this.#buffer = emptyBuffer;
     this.#waitingBytes = 0;
     this.#waitingCount = 0;
   }
 
-  #wait(ids: EncodedBucketedIds): void {
+  #wait(ids: EncodedMerkleBucketDocIds): void {
     if (ids.count === 0) return;
     const end = this.#waitingBytes + ids.bytes.length;
     if (end > this.#buffer.length) {
@@ -97,8 +97,8 @@ export class MerkleBucketIdIndex {
 }
 
 /** Writes ids into new records. @param number one that no record has yet, or only records that are deleted with this batch */
-export function writeBucketIdRecords(
-  ids: readonly EncodedBucketedIds[],
+export function writeMerkleBucketDocIdRecords(
+  ids: readonly EncodedMerkleBucketDocIds[],
   { keys, number }: { readonly keys: DatabaseKeyBuilder; readonly number: number },
   operations: StoreOperation[],
 ): void {
@@ -135,12 +135,15 @@ function bucketAt(bytes: Uint8Array, at: number): number {
 
 interface SpanRecords {
   readonly keys: readonly Uint8Array[];
-  readonly ids: readonly BucketedDocumentId[];
+  readonly ids: readonly MerkleBucketDocumentId[];
 }
 
 /** All records of ids, one span after the other. */
-export async function* scanBucketIdRecords({ keys, store }: DatabaseStorage): AsyncGenerator<SpanRecords> {
-  let [first, found, ids]: [number, Uint8Array[], BucketedDocumentId[]] = [0, [], []];
+export async function* scanMerkleBucketDocIdRecords({
+  keys,
+  store,
+}: DatabaseStoreAndKeyBuilder): AsyncGenerator<SpanRecords> {
+  let [first, found, ids]: [number, Uint8Array[], MerkleBucketDocumentId[]] = [0, [], []];
   for await (const entries of store.scan(keys.range(databaseKeyKinds.bucketIds))) {
     for (const entry of entries) {
       for (const bucketed of bucketedIdsIn(entry)) {
@@ -157,7 +160,7 @@ export async function* scanBucketIdRecords({ keys, store }: DatabaseStorage): As
 }
 
 /** Replaces the records of a span by one without repetitions, if that removes ids of deleted documents. */
-export function compactBucketIdRecords(
+export function compactMerkleBucketDocIdRecords(
   { ids, keys: found }: SpanRecords,
   keys: DatabaseKeyBuilder,
   exists: (id: string) => boolean,
@@ -167,12 +170,16 @@ export function compactBucketIdRecords(
   const operations: StoreOperation[] = found.map((key) => ({ kind: 'delete', key }));
   // Number 0 is free: a record with it is among those deleted here, because flushing batches always use new numbers.
   const kept = [...existing.values()];
-  writeBucketIdRecords([{ bytes: encodeBucketedIds(kept, 0), count: kept.length }], { keys, number: 0 }, operations);
+  writeMerkleBucketDocIdRecords(
+    [{ bytes: encodeMerkleBucketDocIds(kept, 0), count: kept.length }],
+    { keys, number: 0 },
+    operations,
+  );
   return operations;
 }
 
 /** `headerBytes` empty bytes, then for each id: u16 bucket · length of the id in groups of seven bits, low first · id */
-export function encodeBucketedIds(ids: readonly BucketedDocumentId[], headerBytes: number): Buffer {
+export function encodeMerkleBucketDocIds(ids: readonly MerkleBucketDocumentId[], headerBytes: number): Buffer {
   let bytesMax = headerBytes;
   for (const { id } of ids) bytesMax += 6 + 3 * id.length;
   const bytes = Buffer.allocUnsafe(bytesMax);
@@ -205,9 +212,9 @@ function writeText(bytes: Buffer, start: number, id: string): number {
   return at + bytes.write(id, at);
 }
 
-/** Decodes ids that {@link encodeBucketedIds} wrote from `start` on; with `wanted`, only those of this bucket. */
-export function decodeBucketedIds(bytes: Uint8Array, start: number, wanted?: number): BucketedDocumentId[] {
-  const ids: BucketedDocumentId[] = [];
+/** Decodes ids that {@link encodeMerkleBucketDocIds} wrote from `start` on; with `wanted`, only those of this bucket. */
+export function decodeMerkleBucketDocIds(bytes: Uint8Array, start: number, wanted?: number): MerkleBucketDocumentId[] {
+  const ids: MerkleBucketDocumentId[] = [];
   for (let at = start, end = 0; at < bytes.length; at = end) {
     const bucket = bucketAt(bytes, at);
     const { idStart, idEnd } = rangeOfId(bytes, at);
@@ -218,7 +225,7 @@ export function decodeBucketedIds(bytes: Uint8Array, start: number, wanted?: num
   return ids;
 }
 
-export function sliceEncodedBucketedIds(bytes: Uint8Array, start: number): EncodedBucketedIds {
+export function sliceEncodedMerkleBucketDocIds(bytes: Uint8Array, start: number): EncodedMerkleBucketDocIds {
   let count = 0;
   for (let at = start; at < bytes.length; at = endOfEntry(bytes, at)) count += 1;
   return { bytes: bytes.subarray(start), count };
@@ -237,8 +244,8 @@ function rangeOfId(bytes: Uint8Array, start: number): { readonly idStart: number
   return { idStart: at + 1, idEnd: at + 1 + length };
 }
 
-function bucketedIdsIn({ key, value }: StoreEntry, wanted?: number): readonly BucketedDocumentId[] {
-  const legacy = parseLegacyBucketIdKey(key);
-  if (legacy === undefined) return decodeBucketedIds(value, 0, wanted);
+function bucketedIdsIn({ key, value }: StoreEntry, wanted?: number): readonly MerkleBucketDocumentId[] {
+  const legacy = parseLegacyMerkleBucketIdKey(key);
+  if (legacy === undefined) return decodeMerkleBucketDocIds(value, 0, wanted);
   return wanted === undefined || legacy.bucket === wanted ? [legacy] : [];
 }

@@ -8,17 +8,17 @@ import type { Revision } from '../../document/graph/revision.ts';
 import {
   buildRevisionGraph,
   emptyRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   type RevisionGraph,
-  type RevisionNode,
+  type RevisionGraphNode,
 } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { earliestHlcTime } from '../../document/hlc-stamp.ts';
 import { assert } from '../../errors/errors.ts';
 import { mergeGraveGraphs, reconcileWithRemoteGrave, trimGraphForGrave } from '../../leaderless/core/graves.ts';
-import { readResolvableLeaf } from '../conflicts/conflict-sides.ts';
+import { readLeafForConflictResolution } from '../conflicts/conflict-sides.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
-import { deleteRemovedRevisionBodies, storeWinnerInHead } from '../writing/store-revision.ts';
+import { deleteRemovedRevisionBodies, storeWinnerInDocumentHead } from '../writing/store-revision.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import type { LeaderlessWriteBatch } from './leaderless-write-batch.ts';
 
@@ -99,12 +99,12 @@ function bury(batch: WriteBatch, head: DocumentHead, grave: RevisionGraph): void
   batch.setHead(head.id, undefined);
 }
 
-function quarantineLeaf(batch: WriteBatch, head: DocumentHead, leaf: RevisionNode): boolean {
+function quarantineLeaf(batch: WriteBatch, head: DocumentHead, leaf: RevisionGraphNode): boolean {
   const leaderless = leaderlessOf(batch);
   const { parents, revision } = leaf;
   return leaderless.quarantine.add({
     id: head.id,
-    ...readResolvableLeaf(batch, head, leaf),
+    ...readLeafForConflictResolution(batch, head, leaf),
     marks: batch.keepsFieldVersions ? batch.fieldVersionsOf(head.id, revision) : undefined,
     ...(parents.length > 1 && { parents }),
     path: revisionPathOf(head.graph, revision),
@@ -117,15 +117,15 @@ function joinGraveIntoDocument(batch: WriteBatch, head: DocumentHead, joined: Re
   if (joined === head.graph) return;
   const graph = withStoredLeaves(joined);
   for (const { revision } of graph.leaves) {
-    if (findRevisionNode(head.graph, revision) === undefined) batch.setBody(head.id, revision, FORGOTTEN);
+    if (findRevisionGraphNode(head.graph, revision) === undefined) batch.setBody(head.id, revision, FORGOTTEN);
   }
-  storeWinnerInHead(batch, head, graph, undefined);
+  storeWinnerInDocumentHead(batch, head, graph, undefined);
 }
 
 /** Flags the bodies of all leaves as stored. Those of forgotten tombstones are empty. */
 function withStoredLeaves(graph: RevisionGraph): RevisionGraph {
   const isLeafOf = new Set(graph.leaves);
-  const stored = (node: RevisionNode) => (node.stored || !isLeafOf.has(node) ? node : { ...node, stored: true });
+  const stored = (node: RevisionGraphNode) => (node.stored || !isLeafOf.has(node) ? node : { ...node, stored: true });
   return buildRevisionGraph(graph.nodes.map(stored));
 }
 

@@ -10,7 +10,7 @@
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
-import { graphFromTombstones } from '../../leaderless/core/graves.ts';
+import { revisionGraphFromTombstones } from '../../leaderless/core/graves.ts';
 import { hashDocumentId } from '../../leaderless/core/merkle-buckets.ts';
 import type { StoreOperation } from '../../store/store.ts';
 import type { DatabaseContext } from '../context.ts';
@@ -23,7 +23,7 @@ const versionMax = 0x2f;
 export function decodeGraveRecord(bytes: Uint8Array): RevisionGraph {
   if (bytes[0]! <= versionMax) return decodeRevisionGraph(bytes);
   const text = asBuffer(bytes).toString('latin1');
-  return graphFromTombstones(text.split(',') as Revision[]);
+  return revisionGraphFromTombstones(text.split(',') as Revision[]);
 }
 
 type GravesContext = Pick<DatabaseContext, 'digest' | 'keys' | 'store'>;

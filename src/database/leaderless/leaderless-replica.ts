@@ -21,9 +21,9 @@ import { processInWriteBatches, takeUntilBatchFull } from '../writing/write-batc
 import { applyPeerGrave, forgetDeletedDocument } from './forgetting.ts';
 import { decodeGraveRecord } from './graves.ts';
 import {
-  type LeaderlessBatchContext,
-  type LeaderlessCounters,
+  type LeaderlessDatabaseCounters,
   LeaderlessWriteBatch,
+  type LeaderlessWriteBatchContext,
 } from './leaderless-write-batch.ts';
 import type { MerkleTree } from './merkle-tree.ts';
 import { decodeQuarantinedRevision, listQuarantinedRevisions, type QuarantinedRevision } from './quarantine.ts';
@@ -44,11 +44,11 @@ export class LeaderlessReplicaState {
   /** Reads the committed state; for full-revisions.ts and overlay-reads.ts. */
   readonly committed: DatabaseContext;
   readonly #database: Database;
-  readonly #batchContext: LeaderlessBatchContext;
+  readonly #batchContext: LeaderlessWriteBatchContext;
 
   constructor(
     context: DatabaseContext,
-    resolver: LeaderlessBatchContext['resolver'],
+    resolver: LeaderlessWriteBatchContext['resolver'],
     tree: MerkleTree,
     database: Database,
   ) {
@@ -64,7 +64,7 @@ export class LeaderlessReplicaState {
     return this.#database.counters.leaderless?.isTreeStale === true;
   }
 
-  begin(counters: LeaderlessCounters | undefined): LeaderlessWriteBatch {
+  begin(counters: LeaderlessDatabaseCounters | undefined): LeaderlessWriteBatch {
     return new LeaderlessWriteBatch(this.#batchContext, counters);
   }
 
@@ -92,7 +92,7 @@ export class LeaderlessReplicaState {
     return this.#database.submit((batch) => batch.add({ kind: 'put', key, value: encoder.encode(since) }));
   }
 
-  counts(): Pick<LeaderlessCounters, 'graves' | 'quarantined' | 'quarantinedBytes'> {
+  counts(): Pick<LeaderlessDatabaseCounters, 'graves' | 'quarantined' | 'quarantinedBytes'> {
     return this.#database.counters.leaderless ?? { graves: 0, quarantined: 0, quarantinedBytes: 0 };
   }
 

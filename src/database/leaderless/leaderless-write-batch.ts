@@ -21,14 +21,19 @@ import type { LeaderlessCounterCorrection } from '../repair/recount.ts';
 import type { DocumentHead } from '../storage/records.ts';
 import type { DatabaseCounters } from '../writing/write-batch.ts';
 import { WriteBatchGraves } from './graves.ts';
-import { type MerkleDeltaRange, type MerkleTree, MerkleTreeBatchUpdate, type MerkleTreeChange } from './merkle-tree.ts';
+import {
+  type MerkleTree,
+  MerkleTreeBatchUpdate,
+  type MerkleTreeChange,
+  type UnfoldedMerkleDeltaRange,
+} from './merkle-tree.ts';
 import { WriteBatchQuarantine } from './quarantine.ts';
 
 /** Counters of databases that are leaderless, or once were. */
-export interface LeaderlessCounters {
+export interface LeaderlessDatabaseCounters {
   /** The highest stamp made or seen here. New ones are above it, even when the clock goes back or the node restarts. */
   readonly seen: HlcTime;
-  readonly deltas: MerkleDeltaRange;
+  readonly deltas: UnfoldedMerkleDeltaRange;
   /** The documents removed since the last compaction, whose ids the Merkle tree may still list. Absent: none. */
   readonly strays?: number;
   readonly graves: number;
@@ -38,7 +43,7 @@ export interface LeaderlessCounters {
   readonly isTreeStale?: true | undefined;
 }
 
-const emptyCounters: LeaderlessCounters = {
+const emptyCounters: LeaderlessDatabaseCounters = {
   seen: earliestHlcTime,
   deltas: { first: 0, next: 0 },
   graves: 0,
@@ -51,18 +56,18 @@ export function countersAfterStrategySwitch(counters: DatabaseCounters, isLeader
   const { lastSequence, leaderless, seen = earliestHlcTime } = counters;
   if (!isLeaderless) return leaderless ? { ...counters, seen: laterHlcTime(seen, leaderless.seen) } : counters;
   if (lastSequence === 0) return counters;
-  const own: LeaderlessCounters = leaderless ?? { ...emptyCounters, isTreeStale: true };
+  const own: LeaderlessDatabaseCounters = leaderless ?? { ...emptyCounters, isTreeStale: true };
   return { ...counters, leaderless: { ...own, seen: laterHlcTime(own.seen, seen) } };
 }
 
-export interface LeaderlessBatchContext extends Pick<DatabaseContext, 'digest' | 'keys' | 'node' | 'store'> {
+export interface LeaderlessWriteBatchContext extends Pick<DatabaseContext, 'digest' | 'keys' | 'node' | 'store'> {
   readonly tree: MerkleTree;
   readonly nowMs: () => number;
   readonly resolver: () => LeaderlessSettings['resolver'];
 }
 
-export interface LeaderlessBatchResult {
-  readonly counters: LeaderlessCounters;
+export interface LeaderlessWriteBatchResult {
+  readonly counters: LeaderlessDatabaseCounters;
   /** The changes for {@link MerkleTree.adopt}. */
   readonly sums: MerkleTreeChange;
   /** Whether the clock or the number of strays has changed. The batch must then be stored even if nothing else changes. */
@@ -73,8 +78,8 @@ export class LeaderlessWriteBatch {
   /** Ids of documents whose siblings were too much for this batch. */
   readonly putOff = new Set<string>();
   readonly graves: WriteBatchGraves;
-  readonly #context: LeaderlessBatchContext;
-  readonly #counters: LeaderlessCounters;
+  readonly #context: LeaderlessWriteBatchContext;
+  readonly #counters: LeaderlessDatabaseCounters;
   readonly #sums: MerkleTreeBatchUpdate;
   /** Digests of ids whose new leaves are already in the sums. */
   readonly #accounted = new Set<string>();
@@ -88,7 +93,7 @@ export class LeaderlessWriteBatch {
   #gravesMissed = 0;
   #isTreeStale: true | undefined;
 
-  constructor(context: LeaderlessBatchContext, counters: LeaderlessCounters = emptyCounters) {
+  constructor(context: LeaderlessWriteBatchContext, counters: LeaderlessDatabaseCounters = emptyCounters) {
     this.#context = context;
     this.#counters = counters;
     this.#strays = counters.strays ?? 0;
@@ -184,7 +189,7 @@ export class LeaderlessWriteBatch {
     return strays;
   }
 
-  finish(operations: StoreOperation[]): LeaderlessBatchResult {
+  finish(operations: StoreOperation[]): LeaderlessWriteBatchResult {
     const { keys } = this.#context;
     const graves = this.graves.finish(operations) + this.#gravesMissed;
     for (const [idDigest, { committed, graph }] of this.graves.changes) {

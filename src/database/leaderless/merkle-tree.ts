@@ -33,19 +33,19 @@ import {
   type DatabaseKeyBuilder,
   databaseKeyKinds,
   idDigestOfGraveKey,
-  trailingNumberOfKey,
+  trailingNumberOfStoreKey,
 } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
-import { type DatabaseScanContext, readHeadRecord } from '../reading/reads.ts';
+import { type DatabaseScanContext, readDocumentHeadRecord } from '../reading/reads.ts';
 import { decodeDocumentHead } from '../storage/records.ts';
 import {
-  type BucketedDocumentId,
-  type EncodedBucketedIds,
-  encodeBucketedIds,
-  MerkleBucketIdIndex,
-  pendingBucketedIdsMax,
-  sliceEncodedBucketedIds,
-  writeBucketIdRecords,
+  type EncodedMerkleBucketDocIds,
+  encodeMerkleBucketDocIds,
+  MerkleBucketDocIdIndex,
+  type MerkleBucketDocumentId,
+  pendingMerkleBucketDocIdsMax,
+  sliceEncodedMerkleBucketDocIds,
+  writeMerkleBucketDocIdRecords,
 } from './bucket-ids.ts';
 import { decodeGraveRecord } from './graves.ts';
 
@@ -62,7 +62,7 @@ const fewDeltasMax = 64;
 /** Holds a sum on its way between a record and a tree. */
 const oneSum = new MerkleSumArray(1);
 const noSums = new MerkleSumArray(0);
-const noIds: EncodedBucketedIds = { bytes: new Uint8Array(0), count: 0 };
+const noIds: EncodedMerkleBucketDocIds = { bytes: new Uint8Array(0), count: 0 };
 
 /** A set of parts, with one bit for each. */
 type Parts = bigint;
@@ -75,7 +75,7 @@ export class MerkleTree {
   readonly #context: DatabaseScanContext;
   readonly #sums: MerkleBucketSums;
   #stale: Parts;
-  readonly #ids: MerkleBucketIdIndex;
+  readonly #ids: MerkleBucketDocIdIndex;
   #earlierDeltas: readonly Uint8Array[];
 
   /** Use {@link openMerkleTree}. */
@@ -83,7 +83,7 @@ export class MerkleTree {
     this.#context = context;
     this.#sums = sums;
     this.#stale = stale;
-    this.#ids = new MerkleBucketIdIndex(context, ids);
+    this.#ids = new MerkleBucketDocIdIndex(context, ids);
     this.#earlierDeltas = earlierDeltas;
   }
 
@@ -104,7 +104,7 @@ export class MerkleTree {
     const entries: MerkleBucketEntry[] = [];
     for (const id of await this.#ids.of(bucket)) {
       // A document that the disk lost has no entry until a copy replaces it.
-      const head = readUnlessDamaged(() => readHeadRecord(this.#context, id));
+      const head = readUnlessDamaged(() => readDocumentHeadRecord(this.#context, id));
       if (head !== undefined) entries.push({ kind: 'document', id, leaves: this.#treeLeavesOf(id, head) });
     }
     for await (const part of store.scan(keys.gravesOf(bucket))) {
@@ -117,7 +117,7 @@ export class MerkleTree {
   async idOf(idDigest: string): Promise<string | undefined> {
     const ids = await this.#ids.of(merkleBucketOf(idDigest));
     const id = ids.find((each) => hashDocumentId(each, this.#context.digest) === idDigest);
-    return id === undefined || !readUnlessDamaged(() => readHeadRecord(this.#context, id)) ? undefined : id;
+    return id === undefined || !readUnlessDamaged(() => readDocumentHeadRecord(this.#context, id)) ? undefined : id;
   }
 
   /** Includes derived tombstones. They tell a replica that lacks a merge which branches it ended. */
@@ -140,7 +140,7 @@ export class MerkleTree {
     return this.#stale;
   }
 
-  get ids(): Pick<MerkleBucketIdIndex, 'waiting' | 'waitingCount'> {
+  get ids(): Pick<MerkleBucketDocIdIndex, 'waiting' | 'waitingCount'> {
     return this.#ids;
   }
 
@@ -170,7 +170,7 @@ export class MerkleTree {
  */
 export async function openMerkleTree(
   context: DatabaseScanContext,
-  deltas: MerkleDeltaRange | undefined,
+  deltas: UnfoldedMerkleDeltaRange | undefined,
 ): Promise<MerkleTree> {
   const opened = new OpenedSums();
   const few = deltas === undefined ? [] : fewDeltas(context, deltas);
@@ -183,7 +183,10 @@ export async function openMerkleTree(
  * The deltas of a small tree that was never folded, which are all of its records. Reading them by their keys costs a fraction of
  * three scans. Undefined for any other tree.
  */
-function fewDeltas({ keys, store }: DatabaseScanContext, { first, next }: MerkleDeltaRange): Uint8Array[] | undefined {
+function fewDeltas(
+  { keys, store }: DatabaseScanContext,
+  { first, next }: UnfoldedMerkleDeltaRange,
+): Uint8Array[] | undefined {
   if (first !== 0 || next > fewDeltasMax) return undefined;
   const found = Array.from({ length: next }, (_, number) =>
     readUnlessDamaged(() => store.get(keys.ofNumber(databaseKeyKinds.merkleDelta, number))),
@@ -195,7 +198,7 @@ function fewDeltas({ keys, store }: DatabaseScanContext, { first, next }: Merkle
 class OpenedSums {
   readonly sums = new MerkleBucketSums();
   stale: Parts = 0n;
-  readonly ids: EncodedBucketedIds[] = [];
+  readonly ids: EncodedMerkleBucketDocIds[] = [];
   readonly earlierDeltas: Uint8Array[] = [];
 
   async scan({ keys, store }: DatabaseScanContext): Promise<void> {
@@ -203,7 +206,7 @@ class OpenedSums {
     const onLost = () => {};
     for await (const entries of store.scan(keys.range(databaseKeyKinds.merklePart), { onLost })) {
       for (const { key, value } of entries) {
-        const first = trailingNumberOfKey(key) * partBuckets;
+        const first = trailingNumberOfStoreKey(key) * partBuckets;
         for (let index = 0; index < partBuckets; index++) this.#readSum(first + index, value, index * merkleSumBytes);
       }
     }
@@ -222,7 +225,7 @@ class OpenedSums {
     const count = new DataView(delta.buffer, delta.byteOffset).getUint32(0);
     const idsStart = countBytes + count * deltaEntryBytes;
     this.#readChanged(delta, countBytes, idsStart);
-    this.ids.push(sliceEncodedBucketedIds(delta, idsStart));
+    this.ids.push(sliceEncodedMerkleBucketDocIds(delta, idsStart));
   }
 
   #readChanged(delta: Uint8Array, start: number, end: number): void {
@@ -245,13 +248,13 @@ export interface MerkleTreeChange {
   readonly sums: MerkleSumArray;
   /** Whether all parts are equal to their records now. */
   readonly isFolded: boolean;
-  readonly addedIds: EncodedBucketedIds;
+  readonly addedIds: EncodedMerkleBucketDocIds;
   /** Whether no id is left in a delta now. */
   readonly areIdsFlushed: boolean;
 }
 
 /** The numbers of the deltas that are not folded: from `first` up to, but not including, `next`. */
-export interface MerkleDeltaRange {
+export interface UnfoldedMerkleDeltaRange {
   readonly first: number;
   readonly next: number;
 }
@@ -260,7 +263,7 @@ export class MerkleTreeBatchUpdate {
   readonly #tree: MerkleTree;
   readonly #digest: DigestFunction;
   readonly #slots = new Map<number, number>();
-  readonly #addedIds: BucketedDocumentId[] = [];
+  readonly #addedIds: MerkleBucketDocumentId[] = [];
   /** Allocated on first use, because most batches only find out what a write would do. */
   #sums = noSums;
   #capacity = 0;
@@ -298,20 +301,20 @@ export class MerkleTreeBatchUpdate {
   /** Adds the operations to the batch. {@link MerkleTree.adopt} needs the returned change once the batch is durable. */
   finish(
     keys: DatabaseKeyBuilder,
-    { first, next }: MerkleDeltaRange,
+    { first, next }: UnfoldedMerkleDeltaRange,
     operations: StoreOperation[],
-  ): { readonly change: MerkleTreeChange; readonly deltas: MerkleDeltaRange } {
+  ): { readonly change: MerkleTreeChange; readonly deltas: UnfoldedMerkleDeltaRange } {
     const [slots, sums, count] = [this.#slots, this.#sums, this.#addedIds.length];
     if (slots.size === 0) {
       const change = { slots, sums, isFolded: false, addedIds: noIds, areIdsFlushed: false };
       return { change, deltas: { first, next } };
     }
     const sumsBytes = countBytes + slots.size * deltaEntryBytes;
-    const delta = encodeBucketedIds(this.#addedIds, sumsBytes);
+    const delta = encodeMerkleBucketDocIds(this.#addedIds, sumsBytes);
     const addedIds = { bytes: delta.subarray(sumsBytes), count };
     const key = keys.ofNumber(databaseKeyKinds.merkleDelta, next);
     const { waitingCount } = this.#tree.ids;
-    const areIdsFlushed = waitingCount + count > pendingBucketedIdsMax;
+    const areIdsFlushed = waitingCount + count > pendingMerkleBucketDocIdsMax;
     if (next - first < deltasMax && !areIdsFlushed) {
       this.#writeSums(delta);
       operations.push({ kind: 'put', key, value: delta });
@@ -324,7 +327,7 @@ export class MerkleTreeBatchUpdate {
     }
     for (const legacyKey of this.#tree.earlierDeltas) operations.push({ kind: 'delete', key: legacyKey });
     const ids = [this.#tree.ids.waiting, addedIds];
-    if (areIdsFlushed) writeBucketIdRecords(ids, { keys, number: next }, operations);
+    if (areIdsFlushed) writeMerkleBucketDocIdRecords(ids, { keys, number: next }, operations);
     else {
       const none = new Uint8Array(countBytes);
       operations.push({ kind: 'put', key, value: Buffer.concat([none, ...ids.map(({ bytes }) => bytes)]) });

@@ -12,10 +12,10 @@ import type { AttachmentStub } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { databaseKeyKinds, parseRevisionKey, successorKey } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
-import type { DatabaseStorage } from '../context.ts';
+import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import { asBuffer } from '../storage/records.ts';
-import type { LeaderlessCounters } from './leaderless-write-batch.ts';
+import type { LeaderlessDatabaseCounters } from './leaderless-write-batch.ts';
 
 const QUARANTINE_REVISIONS_MAX = 10_000;
 const QUARANTINE_BYTES_MAX = 67_108_864;
@@ -49,7 +49,7 @@ export function decodeQuarantinedRevision(key: Uint8Array, record: Uint8Array): 
 
 /** At most `limit` revisions, in the order of ids and revisions; after `start` if it is given. */
 export async function listQuarantinedRevisions(
-  { keys, store }: DatabaseStorage,
+  { keys, store }: DatabaseStoreAndKeyBuilder,
   limit: number,
   start?: { readonly id: string; readonly revision: string },
 ): Promise<QuarantinedRevision[]> {
@@ -61,7 +61,7 @@ export async function listQuarantinedRevisions(
   return listed;
 }
 
-type QuarantineCounters = Pick<LeaderlessCounters, 'quarantined' | 'quarantinedBytes'>;
+type QuarantineCounters = Pick<LeaderlessDatabaseCounters, 'quarantined' | 'quarantinedBytes'>;
 
 interface Change {
   readonly key: Uint8Array;
@@ -71,12 +71,12 @@ interface Change {
 
 export class WriteBatchQuarantine {
   mutations = 0;
-  readonly #context: DatabaseStorage;
+  readonly #context: DatabaseStoreAndKeyBuilder;
   readonly #changes = new Map<string, Change>();
   #count: number;
   #bytes: number;
 
-  constructor(context: DatabaseStorage, counters: QuarantineCounters) {
+  constructor(context: DatabaseStoreAndKeyBuilder, counters: QuarantineCounters) {
     this.#context = context;
     this.#count = counters.quarantined;
     this.#bytes = counters.quarantinedBytes;

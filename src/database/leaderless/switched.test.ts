@@ -14,7 +14,7 @@ import {
   MerkleSumArray,
   merkleBucketOf,
 } from '../../leaderless/core/merkle-buckets.ts';
-import { toLoggedRevisions } from '../../log/writes/logged-revision.ts';
+import { toRaftLoggedRevisions } from '../../log/writes/logged-revision.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { Database } from '../database.ts';
@@ -117,7 +117,7 @@ describe('a grave in a database that is no longer leaderless', () => {
     const [leader, follower] = [await buried(), await buried()];
     const logged = leader.preview((batch) => {
       applyReplicatedRevision(batch, old, leader.applySettings());
-      return toLoggedRevisions(batch, 'a', old.revision, old.path, false);
+      return toRaftLoggedRevisions(batch, 'a', old.revision, old.path, false);
     });
     await follower.insert(logged.map((revision) => ({ ...revision, attachments: [] })));
     expect(await feedOf(follower)).toEqual([[`2-${dead}`]]);

@@ -5,9 +5,9 @@
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
-import { parseStampAuthor } from '../../document/hlc-stamp.ts';
-import { databaseKeyKinds, trailingNumberOfKey } from '../../store/keys.ts';
-import { readFullLeafRevisions } from '../reading/full-revisions.ts';
+import { parseHlcStampAuthor } from '../../document/hlc-stamp.ts';
+import { databaseKeyKinds, trailingNumberOfStoreKey } from '../../store/keys.ts';
+import { readLeafRevisionsWithHistory } from '../reading/full-revisions.ts';
 import type { DatabaseScanContext, DocumentReadContext } from '../reading/reads.ts';
 import { decodeChangesFeedRecord } from '../storage/records.ts';
 
@@ -46,7 +46,7 @@ export async function scanTombstones(
   for await (const entries of store.scan(range, { limit })) {
     for (const { key, value } of entries) {
       examined += 1;
-      last = trailingNumberOfKey(key);
+      last = trailingNumberOfStoreKey(key);
       const { deleted, id } = decodeChangesFeedRecord(value);
       if (deleted) dead.push(readTombstonedDocument(context, id, last));
     }
@@ -55,10 +55,10 @@ export async function scanTombstones(
 }
 
 function readTombstonedDocument(context: DocumentReadContext, id: string, sequence: number): TombstonedDocument {
-  const revisions = readFullLeafRevisions(context, id, 'all');
+  const revisions = readLeafRevisionsWithHistory(context, id, 'all');
   // Derived tombstones only end the branches of a merge, so they are no deletions.
   const deletions = revisions.filter(({ revision }) => !looksLikeDerivedTombstone(revision));
-  const times = deletions.map(({ stamp }) => stamp && (parseStampAuthor(stamp).arrivedMs ?? stamp.ms));
+  const times = deletions.map(({ stamp }) => stamp && (parseHlcStampAuthor(stamp).arrivedMs ?? stamp.ms));
   const isTimed = times.every((ms) => ms !== undefined);
   const deletedAtMs = isTimed ? Math.max(...times) : undefined;
   return { id, sequence, leaves: revisions.map(({ revision }) => revision), deletedAtMs };

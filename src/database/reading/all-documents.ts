@@ -8,7 +8,12 @@ import { type DatabaseKeyBuilder, databaseKeyKinds, documentIdOfKey, successorKe
 import type { StoreEntry, StoreKeyRange } from '../../store/store.ts';
 import type { AllDocumentsQuery, AllDocumentsRow } from '../model.ts';
 import { decodeDocumentHeadSummary } from '../storage/records.ts';
-import { type DatabaseScanContext, decodeWinnerWithConflicts, decodeWinningRevision, readHeadRecord } from './reads.ts';
+import {
+  type DatabaseScanContext,
+  decodeWinnerWithConflicts,
+  decodeWinningRevision,
+  readDocumentHeadRecord,
+} from './reads.ts';
 
 /** Stands for a head that the disk lost. */
 const unknownHead = { winner: '' as Revision, deleted: false };
@@ -71,7 +76,7 @@ export function readAllDocsRowsByIds(
 ): (AllDocumentsRow | undefined)[] {
   return ids.map((id) => {
     try {
-      const record = readHeadRecord(context, id);
+      const record = readDocumentHeadRecord(context, id);
       if (record === undefined) return undefined;
       const { winner, deleted } = decodeDocumentHeadSummary(record);
       return deleted ? { id, revision: winner, deleted } : row(context, { id, winner }, record, options);

@@ -9,7 +9,7 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { Database } from '../database.ts';
 import { applyDocumentEdit, applyReplicatedRevisions } from '../writing/apply-writes.ts';
-import { type FullRevision, readFullRevisionsInBatch } from './full-revisions.ts';
+import { type RevisionWithHistory, readBatchRevisionsWithHistory } from './full-revisions.ts';
 
 const [root, here, there, merge] = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(32)) as [
   ...[string, string, string, string],
@@ -22,15 +22,15 @@ const merged = {
 };
 
 /** The revisions of an edit, in the form for the other replicas. */
-async function sentBy(database: Database, base: string, isDeleted: boolean): Promise<readonly FullRevision[]> {
+async function sentBy(database: Database, base: string, isDeleted: boolean): Promise<readonly RevisionWithHistory[]> {
   return database.submit((batch) => {
     const outcome = applyDocumentEdit(batch, documentEdit('x', {}, base, isDeleted), database.applySettings());
     if (outcome.kind === 'failed') throw outcome.error;
-    return readFullRevisionsInBatch(batch, 'x', outcome.revision, sha256Digest128);
+    return readBatchRevisionsWithHistory(batch, 'x', outcome.revision, sha256Digest128);
   });
 }
 
-async function join(database: Database, revisions: readonly FullRevision[]): Promise<void> {
+async function join(database: Database, revisions: readonly RevisionWithHistory[]): Promise<void> {
   await database.submit((batch) => applyReplicatedRevisions(batch, revisions, database.applySettings()));
 }
 

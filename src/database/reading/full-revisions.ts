@@ -12,7 +12,7 @@ import {
   type Revision,
   revisionDigestOf,
 } from '../../document/graph/revision.ts';
-import { findRevisionNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { findRevisionGraphNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { derivedTombstonePathOf, revisionPathOf } from '../../document/graph/revision-path.ts';
 import {
   derivedTombstoneIdOf,
@@ -29,7 +29,7 @@ import {
   iterateOpenRevisions,
   type OpenRevisionsOptions,
   readDocumentHead,
-  readHeadRecord,
+  readDocumentHeadRecord,
 } from './reads.ts';
 
 /**
@@ -37,7 +37,7 @@ import {
  * should write all fields in one literal: objects that are built from parts cost several times as much, and so does
  * every access to them.
  */
-export interface FullRevision extends ReplicatedRevision {
+export interface RevisionWithHistory extends ReplicatedRevision {
   readonly attachments: readonly Extract<AttachmentEdit, { kind: 'stored' }>[];
 }
 
@@ -46,30 +46,30 @@ export interface FullRevision extends ReplicatedRevision {
  * they follow from the other leaves.
  */
 export function readLeafRevisionIds(context: DocumentReadContext, id: string): readonly Revision[] {
-  const record = readHeadRecord(context, id);
+  const record = readDocumentHeadRecord(context, id);
   if (record === undefined) return [];
   const sole = decodeSoleLeafRevision(record);
   if (sole !== undefined) return [sole];
   return decodeDocumentHead(id, record).graph.leaves.map((leaf) => leaf.revision);
 }
 
-/** The leaves that {@link readFullLeafRevisions} gives for `all`. */
-export function readTreeLeafRevisionIds(context: DocumentReadContext, id: string): readonly Revision[] {
+/** The leaves that {@link readLeafRevisionsWithHistory} gives for `all`. */
+export function readLeafIdsWithDerivedTombstones(context: DocumentReadContext, id: string): readonly Revision[] {
   const head = readDocumentHead(context, id);
   return head === undefined ? [] : revisionTreeLeavesOf(head.graph, context.digest).map(({ revision }) => revision);
 }
 
 /** All leaves, or the leaves that came from the given revisions. */
-export function readFullLeafRevisions(
+export function readLeafRevisionsWithHistory(
   context: DocumentReadContext,
   id: string,
   wanted: 'all' | readonly string[],
   { last, pathUntil }: Pick<OpenRevisionsOptions, 'last' | 'pathUntil'> = {},
-): readonly FullRevision[] {
+): readonly RevisionWithHistory[] {
   return [...iterateOpenRevisions(context, id, wanted, { path: true, latest: true, last, pathUntil })].flatMap(
     (leaf) =>
       leaf.kind === 'found'
-        ? [toFullRevision(leaf.document, fieldVersionsOfRevision(context, id, leaf.document.revision))]
+        ? [toRevisionWithHistory(leaf.document, fieldVersionsOfRevision(context, id, leaf.document.revision))]
         : [],
   );
 }
@@ -79,12 +79,12 @@ export function readFullLeafRevisions(
  * not know such a merge would show the merged branches as live siblings of the new revision, or merge them with it if a
  * rule resolves siblings. Empty when the body of an ordinary revision is not stored.
  */
-export function readFullRevisionsInBatch(
+export function readBatchRevisionsWithHistory(
   batch: WriteBatch,
   id: string,
   revision: Revision,
   digest: DigestFunction,
-): readonly FullRevision[] {
+): readonly RevisionWithHistory[] {
   const head = batch.head(id);
   if (head === undefined) return [];
   const { graph } = head;
@@ -107,13 +107,17 @@ const recentNodes = 32;
  * The derived tombstones of the merges on the path of `made`. The path of each tombstone is sent too, so merges on these
  * paths are included. The parents of `made` itself are sent with it.
  */
-function mergedBranchTombstones(graph: RevisionGraph, made: FullRevision, digest: DigestFunction): FullRevision[] {
+function mergedBranchTombstones(
+  graph: RevisionGraph,
+  made: RevisionWithHistory,
+  digest: DigestFunction,
+): RevisionWithHistory[] {
   const treeParents = new Set(graph.nodes.map(({ parents }) => parents[0]));
-  const tombstones = new Map<Revision, FullRevision>();
+  const tombstones = new Map<Revision, RevisionWithHistory>();
   const paths = [made.path];
   for (const { start, ids } of paths) {
     const merged = ids.slice(1, recentNodes).flatMap((each, back) => {
-      const parents = findRevisionNode(graph, formatRevisionId(start - 1 - back, each))?.parents.slice(1) ?? [];
+      const parents = findRevisionGraphNode(graph, formatRevisionId(start - 1 - back, each))?.parents.slice(1) ?? [];
       return parents.filter((parent) => !treeParents.has(parent) && !tombstones.has(parent));
     });
     for (const parent of merged) {
@@ -125,7 +129,12 @@ function mergedBranchTombstones(graph: RevisionGraph, made: FullRevision, digest
   return [...tombstones.values()];
 }
 
-function branchTombstone(graph: RevisionGraph, id: string, parent: Revision, digest: DigestFunction): FullRevision {
+function branchTombstone(
+  graph: RevisionGraph,
+  id: string,
+  parent: Revision,
+  digest: DigestFunction,
+): RevisionWithHistory {
   const revision = derivedTombstoneIdOf(parent, digest);
   return {
     id,
@@ -142,8 +151,12 @@ function branchTombstone(graph: RevisionGraph, id: string, parent: Revision, dig
 
 const emptyBody = new TextEncoder().encode('{}');
 
-function readFullRevisionInBatch(batch: WriteBatch, head: DocumentHead, revision: Revision): FullRevision | undefined {
-  const node = findRevisionNode(head.graph, revision);
+function readFullRevisionInBatch(
+  batch: WriteBatch,
+  head: DocumentHead,
+  revision: Revision,
+): RevisionWithHistory | undefined {
+  const node = findRevisionGraphNode(head.graph, revision);
   const record = node && readRevisionBodyInBatch(batch, head, revision);
   if (node === undefined || record === undefined) return undefined;
   const { body, stamp } = record;
@@ -155,14 +168,14 @@ function readFullRevisionInBatch(batch: WriteBatch, head: DocumentHead, revision
   return { id: head.id, revision, deleted, body, attachments, path, parents, stamp, marks: fieldVersions };
 }
 
-export function toFullRevision(document: DocumentRevision, fieldVersions?: string): FullRevision {
+export function toRevisionWithHistory(document: DocumentRevision, fieldVersions?: string): RevisionWithHistory {
   const { body, deleted, id, parents, revision, stamp } = document;
   const attachments = document.attachments.map(stubToStoredAttachment);
   const path = document.path ?? { start: generationOf(revision), ids: [revisionDigestOf(revision)] };
   return { id, revision, deleted, body, attachments, path, parents, stamp, marks: fieldVersions };
 }
 
-export function stubToStoredAttachment(stub: AttachmentStub): FullRevision['attachments'][number] {
+export function stubToStoredAttachment(stub: AttachmentStub): RevisionWithHistory['attachments'][number] {
   const { name, contentType, blob, digest, length, revpos } = stub;
   return { kind: 'stored', name, contentType, revpos, blob: { blob, digest, length } };
 }

@@ -5,19 +5,19 @@
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { assert } from '../../errors/errors.ts';
-import { graphFromTombstones } from '../../leaderless/core/graves.ts';
+import { revisionGraphFromTombstones } from '../../leaderless/core/graves.ts';
 import type { PausableWork } from '../../leaderless/core/pausable-work.ts';
 import { storeKeyToString } from '../../store/keys.ts';
-import { fullValueOfPut } from '../../store/large-values.ts';
+import { fullValueOfStorePut } from '../../store/large-values.ts';
 import { resolveSiblingsInBatch } from '../conflicts/in-batch-resolution.ts';
 import type { Database } from '../database.ts';
 import { applyPeerGrave } from '../leaderless/forgetting.ts';
 import { leaderlessReadContextOf } from '../leaderless/leaderless-replica.ts';
-import type { DocumentReadOptions, DocumentReadOutcome, OpenRevisionOutcome, ReplicatedRevision } from '../model.ts';
+import type { DocumentReadOptions, DocumentReadOutcome, OpenRevsReadOutcome, ReplicatedRevision } from '../model.ts';
 import { applyReplicatedRevision } from '../writing/apply-writes.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import { takeUntilBatchFull } from '../writing/write-batch-cost.ts';
-import { type DocumentReadContext, iterateOpenRevisions, readDocument, readHeadRecord } from './reads.ts';
+import { type DocumentReadContext, iterateOpenRevisions, readDocument, readDocumentHeadRecord } from './reads.ts';
 import { type DocumentRevisionHistory, readRevisionHistory } from './revision-history.ts';
 
 /** Reads documents: a database, or a reader of this file. */
@@ -28,7 +28,7 @@ export interface DocumentReader {
     id: string,
     wanted: 'all' | readonly string[],
     options?: { readonly latest?: boolean; readonly path?: boolean },
-  ): Iterable<OpenRevisionOutcome>;
+  ): Iterable<OpenRevsReadOutcome>;
 }
 
 /** The grave that another replica has of the document. */
@@ -48,7 +48,7 @@ export function* createOverlayDocumentReader(
   forgotten: PeerGrave,
 ): PausableWork<DocumentReader | 'changed'> {
   const committed = leaderlessReadContextOf(database);
-  const storedHead = () => readHeadRecord(committed, forgotten.id) ?? new Uint8Array(0);
+  const storedHead = () => readDocumentHeadRecord(committed, forgotten.id) ?? new Uint8Array(0);
   const before = Buffer.from(storedHead());
   const steps = buildReader(database, revisions, (batch) => buryInBatch(batch, forgotten));
   for (;;) {
@@ -60,7 +60,7 @@ export function* createOverlayDocumentReader(
 }
 
 /** Reads a document as if it had exactly these leaves, whatever this replica has. */
-export function createReaderOverLeaves(
+export function createDocumentReaderFromLeaves(
   database: Database,
   id: string,
   leaves: readonly ReplicatedRevision[],
@@ -95,7 +95,7 @@ function* buildReader(
   const get = (key: Uint8Array) => {
     const operation = changed.get(storeKeyToString(key));
     if (operation === undefined) return committed.store.get(key);
-    return operation.kind === 'put' ? fullValueOfPut(operation) : undefined;
+    return operation.kind === 'put' ? fullValueOfStorePut(operation) : undefined;
   };
   const context: DocumentReadContext = { ...committed, store: { get } };
   return {
@@ -108,6 +108,6 @@ function* buildReader(
 /** Hides revisions that are alive here and forgotten elsewhere, even when the quarantine is full. */
 function buryInBatch(batch: WriteBatch, { grave, id }: PeerGrave): void {
   if (batch.leaderless === undefined || grave.length === 0 || batch.head(id) === undefined) return;
-  const buried = { id, idDigest: batch.leaderless.graves.idDigest(id), graph: graphFromTombstones(grave) };
+  const buried = { id, idDigest: batch.leaderless.graves.idDigest(id), graph: revisionGraphFromTombstones(grave) };
   if (applyPeerGrave(batch, buried) === 'full') batch.setHead(id, undefined);
 }

@@ -7,7 +7,7 @@ import { oldBranchCutoffGeneration } from '../../document/graph/old-branches.ts'
 import { type DigestFunction, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
 import {
   emptyRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   indexOfRevision,
   type RevisionGraph,
 } from '../../document/graph/revision-graph.ts';
@@ -31,7 +31,7 @@ import type {
   DocumentReadOptions,
   DocumentReadOutcome,
   DocumentRevision,
-  OpenRevisionOutcome,
+  OpenRevsReadOutcome,
   RevisionInfo,
   RevsDiffResult,
 } from '../model.ts';
@@ -71,7 +71,7 @@ export function readDocument(
   id: string,
   options: DocumentReadOptions,
 ): DocumentReadOutcome {
-  const record = readHeadRecord(context, id);
+  const record = readDocumentHeadRecord(context, id);
   if (record === undefined) return { kind: 'missing' };
   if (!needsGraph(options)) {
     const { winner, deleted } = decodeDocumentHeadSummary(record);
@@ -106,7 +106,7 @@ export function readRevisionListedInFeed(
   revision: Revision,
   { conflicts, skipsReplaced }: { readonly conflicts: boolean; readonly skipsReplaced?: boolean },
 ): DocumentRevision | undefined {
-  const record = readHeadRecord(context, id);
+  const record = readDocumentHeadRecord(context, id);
   if (record === undefined) return undefined;
   if (decodeDocumentHeadSummary(record).winner === revision)
     return conflicts ? decodeWinnerWithConflicts(context, record, id) : decodeWinningRevision(record, id);
@@ -146,7 +146,7 @@ export function* iterateOpenRevisions(
   id: string,
   wanted: 'all' | readonly string[],
   options: OpenRevisionsOptions,
-): Generator<OpenRevisionOutcome> {
+): Generator<OpenRevsReadOutcome> {
   const { last } = options;
   const source = { id, head: last?.head?.id === id ? last.head : readDocumentHead(context, id) };
   if (last !== undefined) last.head = source.head;
@@ -180,18 +180,20 @@ function openNext(
   source: { readonly id: string; head: DocumentHead | undefined },
   revision: string,
   options: OpenRevisionsOptions,
-): OpenRevisionOutcome {
+): OpenRevsReadOutcome {
   const head = source.head ?? readDocumentHead(context, source.id);
   source.head = head === undefined || head.body.length > keptHeadBytesMax ? undefined : head;
-  return head === undefined ? { kind: 'missing', revision } : openRevisionFromHead(context, head, revision, options);
+  return head === undefined
+    ? { kind: 'missing', revision }
+    : readOpenRevsEntryFromHead(context, head, revision, options);
 }
 
-export function readHeadRecord({ keys, store }: RecordSource, id: string): Uint8Array | undefined {
+export function readDocumentHeadRecord({ keys, store }: RecordSource, id: string): Uint8Array | undefined {
   return store.get(keys.ofText(databaseKeyKinds.head, id));
 }
 
 export function readDocumentHead(context: RecordSource, id: string): DocumentHead | undefined {
-  const record = readHeadRecord(context, id);
+  const record = readDocumentHeadRecord(context, id);
   return record === undefined ? undefined : decodeDocumentHead(id, record);
 }
 
@@ -213,7 +215,7 @@ export function branchCutoffGenerationOf(context: DocumentReadContext, graph: Re
 
 /** The revisions in all branches of a document. A document that the disk lost has none. */
 export function countRevisions(context: DocumentReadContext, id: string): number {
-  const record = readUnlessDamaged(() => readHeadRecord(context, id));
+  const record = readUnlessDamaged(() => readDocumentHeadRecord(context, id));
   return record === undefined ? 0 : decodeRevisionCount(record);
 }
 
@@ -231,7 +233,7 @@ export function computeRevsDiff(
   const differences = new Map<string, RevsDiffResult>();
   for (const [id, revisions] of wanted) {
     // A document that the disk lost counts as missing here.
-    const record = readUnlessDamaged(() => readHeadRecord(context, id));
+    const record = readUnlessDamaged(() => readDocumentHeadRecord(context, id));
     if (record === undefined) {
       const grave = graveOf(id) ?? emptyRevisionGraph;
       const buried = revisionsMissingFromGraph(grave, revisions as readonly Revision[], context.digest);
@@ -267,12 +269,12 @@ function withoutOldTombstones(
   return revisions.filter((revision) => !(looksLikeDerivedTombstone(revision) && generationOf(revision) <= through));
 }
 
-export function openRevisionFromHead(
+export function readOpenRevsEntryFromHead(
   context: DocumentReadContext,
   head: DocumentHead,
   text: string,
   options: OpenRevisionsOptions,
-): OpenRevisionOutcome {
+): OpenRevsReadOutcome {
   const revision = parseRevision(text);
   const body = revision === undefined ? undefined : bodyOf(context, head, revision);
   if (revision === undefined || body === undefined) return { kind: 'missing', revision: text };
@@ -289,13 +291,13 @@ export function readRevisionBody(
   revision: Revision,
 ): RevisionBodyRecord | undefined {
   if (revision === head.winner) return head;
-  if (findRevisionNode(head.graph, revision)?.stored !== true) return undefined;
+  if (findRevisionGraphNode(head.graph, revision)?.stored !== true) return undefined;
   const record = context.store.get(context.keys.body(head.id, revision));
   return record && decodeRevisionBody(record);
 }
 
 function bodyOf(context: DocumentReadContext, head: DocumentHead, revision: Revision): RevisionBodyRecord | undefined {
-  if (revision === head.winner || findRevisionNode(head.graph, revision))
+  if (revision === head.winner || findRevisionGraphNode(head.graph, revision))
     return readRevisionBody(context, head, revision);
   // A derived tombstone leaves the tree when its branch goes on, but a replicator may have listed it before.
   return isDerivedTombstone(head.graph, revision, context.digest) ? DERIVED : undefined;
@@ -310,7 +312,7 @@ function toDocumentRevision(
   pathUntil?: ReadonlySet<Revision>,
 ): DocumentRevision {
   const { graph, id } = head;
-  const node = findRevisionNode(graph, revision);
+  const node = findRevisionGraphNode(graph, revision);
   const deleted = node?.deleted ?? true;
   const parents = node?.parents ?? [];
   const others = options.conflicts === true || options.deletedConflicts === true ? losingLeavesOf(context, head) : [];
@@ -340,7 +342,7 @@ function treePath(
   revision: Revision,
   until?: ReadonlySet<Revision>,
 ) {
-  const isInGraph = findRevisionNode(graph, revision) !== undefined;
+  const isInGraph = findRevisionGraphNode(graph, revision) !== undefined;
   const parent = isInGraph ? undefined : parentOfDerivedTombstone(graph, revision, context.digest);
   return parent === undefined
     ? revisionPathOf(graph, revision, until)

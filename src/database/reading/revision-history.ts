@@ -1,7 +1,7 @@
 /** Reads a document's revision graph with parents, authors and times, for the HTTP endpoint that shows its history. */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { isLeafRevision, type RevisionNode } from '../../document/graph/revision-graph.ts';
+import { isLeafRevision, type RevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import { type DocumentReadContext, readDocumentHead, readRevisionBody } from './reads.ts';
 
@@ -13,7 +13,7 @@ export interface DocumentRevisionHistory {
   /** The number of all revisions in the graph. */
   readonly count: number;
   /** Each stands before its parents. */
-  readonly revisions: readonly (RevisionNode & {
+  readonly revisions: readonly (RevisionGraphNode & {
     readonly isLeaf: boolean;
     readonly stamp: HlcStamp | undefined;
   })[];

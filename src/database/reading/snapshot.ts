@@ -15,7 +15,12 @@ import { type LocalDocument, scanLocalDocuments } from '../local-documents.ts';
 import type { DocumentRevision } from '../model.ts';
 import { type DocumentHead, decodeDocumentHead } from '../storage/records.ts';
 import { documentIdKeyRange } from './all-documents.ts';
-import { closeUnreadStoreScan, type DatabaseScanContext, iterateOpenRevisions, openRevisionFromHead } from './reads.ts';
+import {
+  closeUnreadStoreScan,
+  type DatabaseScanContext,
+  iterateOpenRevisions,
+  readOpenRevsEntryFromHead,
+} from './reads.ts';
 
 export interface DatabaseSnapshot {
   /** The leaves of each document come one after the other. Design documents come first, so a restore has their rules early. */
@@ -80,7 +85,7 @@ function* leavesOf(context: DatabaseScanContext, head: DocumentHead): Generator<
     for (const revision of wanted(areDerived)) {
       // The present head may have forgotten the leaf, after more edits than its history keeps. But it has the body of a leaf that
       // has become the winner.
-      const then = openRevisionFromHead(context, head, revision, options);
+      const then = readOpenRevsEntryFromHead(context, head, revision, options);
       const [leaf] = then.kind === 'found' ? [then] : iterateOpenRevisions(context, id, [revision], options);
       // A losing leaf that was purged in the meantime is left out.
       if (leaf?.kind !== 'found') continue;

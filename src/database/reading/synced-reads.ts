@@ -4,7 +4,7 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { parseStampAuthor } from '../../document/hlc-stamp.ts';
+import { parseHlcStampAuthor } from '../../document/hlc-stamp.ts';
 import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../document/synced-document.ts';
 import {
   branchCutoffGenerationOf,
@@ -27,7 +27,7 @@ export function readDocumentForDeviceSync(
     const record = readRevisionBody(context, head, rev);
     if (record === undefined) return undefined;
     const { attachments, body, stamp } = record;
-    const author = stamp && parseStampAuthor(stamp);
+    const author = stamp && parseHlcStampAuthor(stamp);
     return {
       rev,
       body: decoder.decode(body),

@@ -5,10 +5,10 @@
  */
 
 import { earliestHlcTime } from '../../document/hlc-stamp.ts';
-import { databaseKeyKinds, numberOfBucketIdsKey, trailingNumberOfKey } from '../../store/keys.ts';
+import { databaseKeyKinds, trailingNumberOfMerkleBucketIdsKey, trailingNumberOfStoreKey } from '../../store/keys.ts';
 import type { StoreKeyRange } from '../../store/store.ts';
 import type { DatabaseContext } from '../context.ts';
-import type { LeaderlessCounters } from '../leaderless/leaderless-write-batch.ts';
+import type { LeaderlessDatabaseCounters } from '../leaderless/leaderless-write-batch.ts';
 import { type DatabaseCounters, emptyDatabaseCounters } from '../writing/write-batch.ts';
 
 /**
@@ -25,18 +25,18 @@ export async function rebuildDatabaseCounters(context: DatabaseContext): Promise
   return { ...emptyDatabaseCounters, lastSequence, purgeSequence, leaderless };
 }
 
-async function rebuildLeaderlessCounters(context: DatabaseContext): Promise<LeaderlessCounters> {
+async function rebuildLeaderlessCounters(context: DatabaseContext): Promise<LeaderlessDatabaseCounters> {
   const { clock, keys, store } = context;
   let last = 0;
   let first = Number.POSITIVE_INFINITY;
   for await (const entries of store.scan(keys.range(databaseKeyKinds.merkleDelta), { keysOnly: true })) {
     for (const { key } of entries) {
-      first = Math.min(first, trailingNumberOfKey(key));
-      last = Math.max(last, trailingNumberOfKey(key));
+      first = Math.min(first, trailingNumberOfStoreKey(key));
+      last = Math.max(last, trailingNumberOfStoreKey(key));
     }
   }
   for await (const entries of store.scan(keys.range(databaseKeyKinds.bucketIds), { keysOnly: true })) {
-    for (const { key } of entries) last = Math.max(last, numberOfBucketIdsKey(key) ?? 0);
+    for (const { key } of entries) last = Math.max(last, trailingNumberOfMerkleBucketIdsKey(key) ?? 0);
   }
   const next = last + 1;
   return {
@@ -50,6 +50,6 @@ async function rebuildLeaderlessCounters(context: DatabaseContext): Promise<Lead
 
 async function lastNumberIn({ store }: DatabaseContext, range: StoreKeyRange): Promise<number> {
   for await (const entries of store.scan(range, { keysOnly: true, reverse: true, limit: 1 }))
-    for (const { key } of entries) return trailingNumberOfKey(key);
+    for (const { key } of entries) return trailingNumberOfStoreKey(key);
   return 0;
 }

@@ -25,10 +25,10 @@ import {
   databaseKeyKinds,
   documentIdOfKey,
   idDigestOfGraveKey,
-  trailingNumberOfKey,
+  trailingNumberOfStoreKey,
 } from '../../store/keys.ts';
 import type { StoreEntry } from '../../store/store.ts';
-import type { DatabaseStorage } from '../context.ts';
+import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
 import { decodeGraveRecord } from '../leaderless/graves.ts';
 import {
   decodeChangesFeedRecord,
@@ -37,10 +37,10 @@ import {
   decodeSoleLeafRevision,
   decodeWinnerBody,
 } from '../storage/records.ts';
-import { type DatabaseCounters, sequencesPerCountBucket } from '../writing/write-batch.ts';
+import { type DatabaseCounters, sequencesPerChangeCountBucket } from '../writing/write-batch.ts';
 
 /** The recorded numbers, as of the moment at which the scan began. */
-export interface RecountBaseline {
+export interface DatabaseRecountBaseline {
   readonly counters: DatabaseCounters;
   readonly buckets: ReadonlyMap<number, number>;
   /** The sums of the Merkle tree, if there is one. */
@@ -51,7 +51,7 @@ export interface RecountBaseline {
   readonly lost: readonly StoreEntry[];
 }
 
-export interface CounterCorrection {
+export interface DatabaseCounterCorrection {
   readonly documents: number;
   readonly openConflicts: number;
   readonly tombstones: number;
@@ -78,7 +78,7 @@ export interface DamagedDocumentHead {
 }
 
 export interface DatabaseRecountResult {
-  readonly correction: CounterCorrection;
+  readonly correction: DatabaseCounterCorrection;
   readonly lostHeads: readonly DamagedDocumentHead[];
   /** Documents whose entry in the changes feed is lost. */
   readonly unlisted: readonly { readonly id: string; readonly sequence: number }[];
@@ -102,7 +102,7 @@ const none = '0'.repeat(32);
 
 /** Scans from quarantine to the changes: one snapshot, without the bodies and attachment contents. */
 export function scanRecordsForRecount(
-  { keys, store }: DatabaseStorage,
+  { keys, store }: DatabaseStoreAndKeyBuilder,
   lost: StoreEntry[],
 ): AsyncIterable<readonly StoreEntry[]> {
   const range = { from: keys.range(databaseKeyKinds.quarantine).from, to: keys.range(databaseKeyKinds.sequence).to };
@@ -111,7 +111,7 @@ export function scanRecordsForRecount(
 
 export async function recountDatabase(
   context: RecountContext,
-  baseline: RecountBaseline,
+  baseline: DatabaseRecountBaseline,
 ): Promise<DatabaseRecountResult> {
   const count = new Recounter(context, baseline);
   for await (const entries of baseline.scan) {
@@ -127,7 +127,7 @@ function documentIdsOfHeads(entries: readonly StoreEntry[]): string[] {
 
 class Recounter {
   readonly #context: RecountContext;
-  readonly #baseline: RecountBaseline;
+  readonly #baseline: DatabaseRecountBaseline;
   readonly #buckets = new Map<number, number>();
   readonly #sums: MerkleSumArray | undefined;
   readonly #lostChanges: Map<number, Uint8Array>;
@@ -146,12 +146,12 @@ class Recounter {
   #quarantined = 0;
   #quarantinedBytes = 0;
 
-  constructor(context: RecountContext, baseline: RecountBaseline) {
+  constructor(context: RecountContext, baseline: DatabaseRecountBaseline) {
     this.#context = context;
     this.#baseline = baseline;
     this.#sums = baseline.sums && new MerkleSumArray(merkleBucketCount);
     const changes = context.lostKeys.filter((key) => databaseKeyKindOf(key) === databaseKeyKinds.sequence);
-    this.#lostChanges = new Map(changes.map((key) => [trailingNumberOfKey(key), key]));
+    this.#lostChanges = new Map(changes.map((key) => [trailingNumberOfStoreKey(key), key]));
   }
 
   add(entry: StoreEntry): void {
@@ -160,7 +160,7 @@ class Recounter {
         return this.#addHead(documentIdOfKey(entry.key), entry.value);
       case databaseKeyKinds.conflict:
         // The scan reads heads before this list, so all conflicts are known here.
-        if (!this.#conflicts.delete(trailingNumberOfKey(entry.key))) this.#strayConflicts.push(entry.key);
+        if (!this.#conflicts.delete(trailingNumberOfStoreKey(entry.key))) this.#strayConflicts.push(entry.key);
         return;
       case databaseKeyKinds.sequence:
         return this.#addChange(entry);
@@ -227,15 +227,15 @@ class Recounter {
   /** The scan reads heads before changes, so all lost heads are known here. */
   #addChange({ key, value }: StoreEntry): void {
     this.#lostIds ??= new Set(documentIdsOfHeads(this.#baseline.lost));
-    if (this.#lostIds.size === 0) return this.#list(trailingNumberOfKey(key));
+    if (this.#lostIds.size === 0) return this.#list(trailingNumberOfStoreKey(key));
     const { id, leaves } = decodeChangesFeedRecord(value);
-    if (!this.#lostIds.has(id)) return this.#list(trailingNumberOfKey(key));
+    if (!this.#lostIds.has(id)) return this.#list(trailingNumberOfStoreKey(key));
     this.#leaves.set(id, leaves);
     this.#strayChanges.push(key);
   }
 
   #list(sequence: number): void {
-    const bucket = Math.floor(sequence / sequencesPerCountBucket);
+    const bucket = Math.floor(sequence / sequencesPerChangeCountBucket);
     this.#buckets.set(bucket, (this.#buckets.get(bucket) ?? 0) + 1);
   }
 

@@ -22,7 +22,7 @@ import {
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import { readFullLeafRevisions } from '../reading/full-revisions.ts';
+import { readLeafRevisionsWithHistory } from '../reading/full-revisions.ts';
 
 const strategies = ['multi-leader', 'leaderless'] as const;
 const everything = { from: Uint8Array.of(0), to: Uint8Array.of(0xff) };
@@ -84,7 +84,7 @@ function attachmentOf(documents: readonly ReplicatedRevision[]): string {
 
 function copiesOf(database: Database, id: string): ReplicatedRevision[] {
   const { keys, store } = database.batchContext;
-  return readFullLeafRevisions({ keys, store, digest: sha256Digest128 }, id, 'all').map(
+  return readLeafRevisionsWithHistory({ keys, store, digest: sha256Digest128 }, id, 'all').map(
     ({ stamp: _, ...rest }) => rest,
   );
 }

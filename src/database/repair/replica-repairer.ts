@@ -9,10 +9,10 @@
  * Revisions that only this replica had are joined too, if their bytes are readable.
  */
 
-import { flagBodiesCompacted } from '../../document/graph/graph-trimming.ts';
+import { flagRevisionBodiesCompacted } from '../../document/graph/graph-trimming.ts';
 import { deriveRevisionId, generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
-import { findRevisionNode, isLeafRevision } from '../../document/graph/revision-graph.ts';
-import { graphFromTombstones } from '../../leaderless/core/graves.ts';
+import { findRevisionGraphNode, isLeafRevision } from '../../document/graph/revision-graph.ts';
+import { revisionGraphFromTombstones } from '../../leaderless/core/graves.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import {
   blobDigestOfKey,
@@ -30,7 +30,7 @@ import type { Database } from '../database.ts';
 import { applyPeerGrave } from '../leaderless/forgetting.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import { stubToStoredAttachment } from '../reading/full-revisions.ts';
-import { closeUnreadStoreScan, readHeadRecord } from '../reading/reads.ts';
+import { closeUnreadStoreScan, readDocumentHeadRecord } from '../reading/reads.ts';
 import {
   decodeDocumentHead,
   decodeRevisionBody,
@@ -41,8 +41,8 @@ import { applyReplicatedRevisions } from '../writing/apply-writes.ts';
 import type { DamagedDocumentState } from '../writing/write-batch.ts';
 import {
   type DamagedDocumentHead,
+  type DatabaseRecountBaseline,
   type DatabaseRecountResult,
-  type RecountBaseline,
   recountDatabase,
   scanRecordsForRecount,
 } from './recount.ts';
@@ -225,7 +225,7 @@ export class ReplicaRepairer {
       batch.replaceLost(id);
       if (batch.leaderless === undefined) return;
       const idDigest = batch.leaderless.graves.idDigest(id);
-      applyPeerGrave(batch, { id: undefined, idDigest, graph: graphFromTombstones(tombstones) });
+      applyPeerGrave(batch, { id: undefined, idDigest, graph: revisionGraphFromTombstones(tombstones) });
     });
     this.#clearDamage(id);
   }
@@ -303,8 +303,8 @@ export class ReplicaRepairer {
   }
 
   /** Reads the counters and starts the scan within a batch. No write is unfinished then, so both show the same moment. */
-  async #readBaseline(): Promise<RecountBaseline> {
-    let baseline: RecountBaseline | undefined;
+  async #readBaseline(): Promise<DatabaseRecountBaseline> {
+    let baseline: DatabaseRecountBaseline | undefined;
     await this.#database.submit(() => {
       // A batch may run again. The scan of the first run must then end.
       if (baseline !== undefined) void closeUnreadStoreScan(baseline.scan);
@@ -346,7 +346,7 @@ export class ReplicaRepairer {
     for (const end of [bytes.length, bytes.length - checksumBytes]) {
       try {
         const head = decodeDocumentHead(id, bytes.subarray(0, end));
-        const node = findRevisionNode(head.graph, head.winner);
+        const node = findRevisionGraphNode(head.graph, head.winner);
         if (node === undefined) continue;
         const { deleted, parents } = node;
         const attachmentDigests = head.attachments.map((stub) => [stub.name, stub.blob] as const);
@@ -363,7 +363,7 @@ export class ReplicaRepairer {
   }
 
   #isReadable(id: string): boolean {
-    return readUnlessDamaged(() => [readHeadRecord(this.#context, id)]) !== undefined;
+    return readUnlessDamaged(() => [readDocumentHeadRecord(this.#context, id)]) !== undefined;
   }
 
   /** Leaves whose body is lost although the head is readable, by document. */
@@ -385,7 +385,7 @@ export class ReplicaRepairer {
       if (head !== undefined && head.winner !== revision && isLeafRevision(head.graph, revision)) return true;
       batch.setBody(id, revision, undefined);
       if (head === undefined) return false;
-      const graph = flagBodiesCompacted(head.graph, (node) => node.revision !== revision);
+      const graph = flagRevisionBodiesCompacted(head.graph, (node) => node.revision !== revision);
       if (graph !== head.graph) batch.keepSequence(id, { ...head, graph });
       return false;
     });

@@ -32,7 +32,7 @@ const COMMITS_IN_FLIGHT_MAX = 4;
 const PIECES_MAX = 1_000;
 const DELETES_PER_BATCH = 1_000;
 /** At most what the record of a content takes, with its key and that of a chunk. */
-export const blobRecordBytesMax = 200;
+export const blobMetadataBytesMax = 200;
 
 interface BlobRecord {
   readonly digest: string;
@@ -188,7 +188,7 @@ export class AttachmentBlobStore {
       // The record may be here already: on the replica that stored it, and when a log is applied again after a crash.
       if (this.#intactRecord(blob)?.chunkSet === chunkSet && !this.#doomed.has(blob)) return;
       await this.#storeRecord({ blob, record: { digest, length, chunkSet }, lastChunk: [] });
-      this.#context.onStored?.(blobRecordBytesMax + length);
+      this.#context.onStored?.(blobMetadataBytesMax + length);
     } finally {
       this.#uploadEnded(chunkSet);
     }
@@ -324,7 +324,7 @@ export class AttachmentBlobStore {
       const count = Math.ceil(record.length / CHUNK_BYTES) - lastChunk.length;
       await this.#delete(Array.from({ length: count }, (_, index) => keys.chunk(record.chunkSet, index)));
     }
-    this.#context.onStored?.(blobRecordBytesMax + record.length);
+    this.#context.onStored?.(blobMetadataBytesMax + record.length);
     return { blob, digest: record.digest, length: record.length };
   }
 
@@ -545,5 +545,5 @@ class Upload {
 
 /** The bytes that a content takes together with its record. */
 export function storedBlobBytes(record: Uint8Array): number {
-  return blobRecordBytesMax + decodeJsonRecord<BlobRecord>(record).length;
+  return blobMetadataBytesMax + decodeJsonRecord<BlobRecord>(record).length;
 }

@@ -20,9 +20,9 @@ import { databaseKeyKindOf, databaseKeyKinds, documentIdOfKey, parseRevisionKey 
 import type { StoreEntry } from '../../store/store.ts';
 import { compactionKeepsFieldVersions } from '../conflicts/batch-field-versions.ts';
 import type { DatabaseContext } from '../context.ts';
-import { compactBucketIdRecords, scanBucketIdRecords } from '../leaderless/bucket-ids.ts';
+import { compactMerkleBucketDocIdRecords, scanMerkleBucketDocIdRecords } from '../leaderless/bucket-ids.ts';
 import { decodeQuarantinedRevision } from '../leaderless/quarantine.ts';
-import { type DatabaseScanContext, readHeadRecord } from '../reading/reads.ts';
+import { type DatabaseScanContext, readDocumentHeadRecord } from '../reading/reads.ts';
 import type { DatabaseSettings } from '../settings.ts';
 import { compactDocument, type WriteApplySettings } from '../writing/apply-writes.ts';
 import type { DatabaseBatchWriter } from '../writing/batch-writer.ts';
@@ -174,11 +174,11 @@ async function forgetStrayIds(context: CompactionContext): Promise<void> {
   const { keys, writer } = context;
   const strays = await writer.submit((batch) => batch.leaderless?.resetStrayCount() ?? 0);
   if (strays === 0) return;
-  const exists = (id: string) => readHeadRecord(context, id) !== undefined;
-  for await (const span of scanBucketIdRecords(context)) {
+  const exists = (id: string) => readDocumentHeadRecord(context, id) !== undefined;
+  for await (const span of scanMerkleBucketDocIdRecords(context)) {
     if (context.stopped()) return;
     await writer.submit((batch) => {
-      for (const operation of compactBucketIdRecords(span, keys, exists)) batch.add(operation);
+      for (const operation of compactMerkleBucketDocIdRecords(span, keys, exists)) batch.add(operation);
     });
   }
 }

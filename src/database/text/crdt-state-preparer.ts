@@ -10,14 +10,14 @@ import { mayNeedCrdtState } from '../../document/text/shared-text.ts';
 import type { TercetError } from '../../errors/errors.ts';
 import { executeMergeJob, type TextEditJobInput } from '../conflicts/merge-jobs.ts';
 import {
-  inlineMergeWeightMax,
   isMergeBudgetError,
+  mainThreadMergeJobWeightMax,
   scheduleMergeJob,
   textMergeWeightPerByte,
 } from '../conflicts/merge-queue.ts';
 import type { DocumentEdit } from '../model.ts';
 import { asBuffer } from '../storage/records.ts';
-import { validationPendingError } from '../writing/validation-pending.ts';
+import { writeValidationPendingError } from '../writing/validation-pending.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 
 /** The weight of the texts that each batch has worked on. */
@@ -58,7 +58,7 @@ export class CrdtStatePreparer {
       this.#wanted.push({ id, key, edit });
       this.#wantedBytes += edit.before?.length ?? 0;
     }
-    return validationPendingError;
+    return writeValidationPendingError;
   }
 
   /** Makes the states of the edits that were sent back. @param left the documents that are not written yet */
@@ -91,7 +91,7 @@ export class CrdtStatePreparer {
 /** Undefined when the batch cannot afford the state. */
 export function tryAttachCrdtStateInline(batch: WriteBatch, edit: TextEditJobInput): Uint8Array | undefined {
   const weight = (spent.get(batch) ?? 0) + weightOf(edit);
-  if (weight > inlineMergeWeightMax) return undefined;
+  if (weight > mainThreadMergeJobWeightMax) return undefined;
   spent.set(batch, weight);
   return executeMergeJob({ name: 'attachCrdtState', input: edit });
 }

@@ -19,10 +19,10 @@ import {
   type Snapshot,
   snapshot,
 } from 'yjs';
-import { commonAncestor } from '../../document/graph/ancestors.ts';
+import { findCommonAncestorRevision } from '../../document/graph/ancestors.ts';
 import { decodeRevisionGraph } from '../../document/graph/graph-codec.ts';
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
-import { emptyRevisionGraph, findRevisionNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { emptyRevisionGraph, findRevisionGraphNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import {
   isDerivedTombstone,
   parentOfDerivedTombstone,
@@ -38,10 +38,10 @@ import {
   createEmptyYjsDoc,
   decodeStoredYjsState,
   mergeYjsDocInto,
-  plainTextOfBody,
   type RevisionWithJsonBody,
   textAtYjsSnapshot,
-  yjsDocIncludes,
+  textFieldOfDocumentBody,
+  yjsDocHasAllEditsOf,
   yjsDocOfRevision,
 } from '../../document/text/shared-text.ts';
 import { type SplitYjsUpdate, splitYjsUpdates } from '../../document/text/split-updates.ts';
@@ -49,10 +49,10 @@ import { revertStaleInferredEdits } from '../../document/text/stale-inferred-edi
 import { findTextMergeAncestry } from '../../document/text/text-ancestry.ts';
 import { omitTextFields, tryMergeSharedTexts } from '../../document/text/text-merge.ts';
 import {
-  broadcastInferredEditsSince,
   inferredEditKeysOf,
-  recordBroadcastInferredEdit,
+  inferredEditsSentToEditorsSince,
   recordInferredEdit,
+  recordInferredEditSentToEditors,
   recordTextSourceRevisions,
   retainTextSourceRevisions,
   textSourceRevisionsOf,
@@ -61,7 +61,7 @@ import { addTextHistoryVersion } from '../../document/text/text-versions.ts';
 import { intersectYjsSnapshots, subtractYjsSnapshot, unionYjsSnapshots } from '../../document/text/yjs-snapshots.ts';
 import { assert } from '../../errors/errors.ts';
 import { sha256Digest128 as digest } from '../../runtime/digest.ts';
-import type { MergeNeedsAncestors } from '../conflicts/merge-sides.ts';
+import type { MergeNeedsAncestorsResult } from '../conflicts/merge-sides.ts';
 import type { RevisionBodyRecord } from '../storage/records.ts';
 
 export interface LiveDocumentLoadInput {
@@ -91,7 +91,9 @@ export interface LiveDocumentLoadResult {
   readonly visibleLeaves: readonly Revision[];
 }
 
-export function computeEditsFromStorage(input: LiveDocumentLoadInput): LiveDocumentLoadResult | MergeNeedsAncestors {
+export function computeYjsEditsFromStoredLeaves(
+  input: LiveDocumentLoadInput,
+): LiveDocumentLoadResult | MergeNeedsAncestorsResult {
   try {
     return new StoredEditsReader(input).edits();
   } catch (error) {
@@ -131,7 +133,7 @@ class StoredEditsReader {
     const leaves = live.length > 0 ? live : this.#stored(revisionTreeLeavesOf(this.#graph, digest));
     const stored = this.#relayedText(leaves) ?? this.#textOf(leaves, merged, isApart);
     // A text that comes from the editors of this live document has the line ends that they want.
-    if (!yjsDocIncludes(this.#liveDoc, stored)) normalizeLineEndings(stored);
+    if (!yjsDocHasAllEditsOf(this.#liveDoc, stored)) normalizeLineEndings(stored);
     return {
       kind: 'edits',
       edits: splitYjsUpdates([encodeStateAsUpdate(stored, encodeStateVector(this.#liveDoc))]),
@@ -163,7 +165,7 @@ class StoredEditsReader {
     recordInferredEdit(stored, merged === undefined ? known : unionYjsSnapshots([known, snapshot(merged)]), digest);
     const newKeys = [...inferredEditKeysOf(stored)].filter((key) => !inferredEdits.has(key)).sort();
     if (edits !== undefined && newKeys.length > 0)
-      recordBroadcastInferredEdit(stored, { edits, revisions }, newKeys, digest);
+      recordInferredEditSentToEditors(stored, { edits, revisions }, newKeys, digest);
     if (isApart) retainTextSourceRevisions(stored, [...revisions, ...textSourceRevisionsOf(text)]);
     recordTextSourceRevisions(stored, textSourceRevisionsOf(text), digest);
     return stored;
@@ -173,10 +175,11 @@ class StoredEditsReader {
   #relayedText(leaves: readonly RevisionWithJsonBody[]): Doc | undefined {
     const state = this.#state;
     if (state === undefined) return undefined;
-    const relayed = broadcastInferredEditsSince(this.#liveDoc, state).flatMap(({ revisions }) => revisions);
+    const relayed = inferredEditsSentToEditorsSince(this.#liveDoc, state).flatMap(({ revisions }) => revisions);
     const newLeaves = leaves.filter(({ revision }) => !this.#input.loadedLeaves.includes(revision));
     const isRelayed = ({ body, revision }: RevisionWithJsonBody) =>
-      relayed.includes(revision) && yjsDocIncludes(this.#liveDoc, decodeStoredYjsState(body) ?? createEmptyYjsDoc());
+      relayed.includes(revision) &&
+      yjsDocHasAllEditsOf(this.#liveDoc, decodeStoredYjsState(body) ?? createEmptyYjsDoc());
     return newLeaves.length > 0 && newLeaves.every(isRelayed) ? cloneYjsDoc(this.#liveDoc, state) : undefined;
   }
 
@@ -185,7 +188,9 @@ class StoredEditsReader {
     const { own } = this.#input;
     const text = this.#state && textAtYjsSnapshot(this.#liveDoc, this.#state);
     const isOwn = ({ body, revision }: RevisionWithJsonBody) =>
-      own === undefined ? plainTextOfBody(body) === text : commonAncestor(this.#graph, [own, revision]) === own;
+      own === undefined
+        ? textFieldOfDocumentBody(body) === text
+        : findCommonAncestorRevision(this.#graph, [own, revision]) === own;
     return sides.find(isOwn) ?? sides[0]!;
   }
 
@@ -212,19 +217,20 @@ class StoredEditsReader {
   #isContinuedBy(leaves: readonly RevisionWithJsonBody[]): boolean {
     const [graph, { isLastWriteWins, loadedLeaves }] = [this.#graph, this.#input];
     if (loadedLeaves.length === 0) return true;
-    if (loadedLeaves.some((revision) => findRevisionNode(graph, revision) === undefined)) return false;
+    if (loadedLeaves.some((revision) => findRevisionGraphNode(graph, revision) === undefined)) return false;
     const isMerged = graph.nodes.some(
       ({ parents, revision }) => parents.length > 1 && generationOf(revision) > generationOf(loadedLeaves[0]!),
     );
     if (isMerged && isLastWriteWins) return false;
     return loadedLeaves.some((former) =>
-      leaves.some(({ revision }) => commonAncestor(graph, [former, revision]) === former),
+      leaves.some(({ revision }) => findCommonAncestorRevision(graph, [former, revision]) === former),
     );
   }
 
   #parentOf(revision: Revision): RevisionWithJsonBody | undefined {
     const parent =
-      findRevisionNode(this.#graph, revision)?.parents[0] ?? parentOfDerivedTombstone(this.#graph, revision, digest);
+      findRevisionGraphNode(this.#graph, revision)?.parents[0] ??
+      parentOfDerivedTombstone(this.#graph, revision, digest);
     return parent && this.#read(parent);
   }
 
@@ -234,7 +240,7 @@ class StoredEditsReader {
 
   #read(revision: Revision): RevisionWithJsonBody | undefined {
     const { records } = this.#input;
-    const node = findRevisionNode(this.#graph, revision);
+    const node = findRevisionGraphNode(this.#graph, revision);
     if (node?.stored === true && !records.has(revision)) throw new MissingAncestorError(revision);
     const record = records.get(revision);
     if (record !== undefined) return { revision, body: parseBody(record.body) };
@@ -256,7 +262,7 @@ interface ReconnectInput {
 }
 
 /** The edits that take back an editor's outdated inferred edits, or repair the places where the edits of both sides meet. */
-export function computeReconnectRepairEdits({
+export function computeEditorReconnectRepairs({
   after,
   isOutdated,
   known,
@@ -282,7 +288,7 @@ interface NewVersion {
   readonly names: ReadonlyMap<number, string>;
 }
 
-export function computeHistoryVersionEdits({ by, client, names, liveState, timeMs }: NewVersion): SplitYjsUpdate {
+export function computeYjsEditsAddingTextVersion({ by, client, names, liveState, timeMs }: NewVersion): SplitYjsUpdate {
   return editsOf(openYjsDoc(liveState), (doc) => {
     doc.clientID = client;
     addTextHistoryVersion(doc, { by, timeMs, nameOf: (author) => names.get(author) });
@@ -298,12 +304,12 @@ function editsOf(doc: Doc, change: (doc: Doc) => void): SplitYjsUpdate {
   return steps;
 }
 
-export function bodyIncludesLiveEdits({
+export function storedBodyIncludesLiveEdits({
   body,
   liveState,
 }: Readonly<Record<'body' | 'liveState', Uint8Array>>): boolean {
   const stored = decodeStoredYjsState(parseBody(body));
-  return stored !== undefined && yjsDocIncludes(stored, openYjsDoc(liveState));
+  return stored !== undefined && yjsDocHasAllEditsOf(stored, openYjsDoc(liveState));
 }
 
 /** The first side with the text of the live document, and whether there are several sides, which differ in their texts alone. */

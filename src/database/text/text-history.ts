@@ -6,7 +6,7 @@
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { parseLosslessJson } from '../../document/json/lossless-json.ts';
 import { listConcurrentLineEdits } from '../../document/text/concurrent-line-edits.ts';
-import { yjsDocOfBody } from '../../document/text/shared-text.ts';
+import { yjsDocOfDocumentBody } from '../../document/text/shared-text.ts';
 import { diffTextVersions, listTextVersions, textAtVersion, type Version } from '../../document/text/text-versions.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 
@@ -24,7 +24,7 @@ export type TextHistoryResponse =
   | { readonly kind: 'no_such_version'; readonly versions: number };
 
 export function renderTextHistory({ body, from, id, rev, to }: TextHistoryRequest): TextHistoryResponse {
-  const doc = yjsDocOfBody(parseLosslessJson(body) as JsonObject, sha256Digest128);
+  const doc = yjsDocOfDocumentBody(parseLosslessJson(body) as JsonObject, sha256Digest128);
   const versions = listTextVersions(doc);
   if (to === undefined) {
     const clashes = [...listConcurrentLineEdits(doc)].map(([key, { sides }]) => ({ key, sides }));

@@ -8,12 +8,16 @@
  */
 
 import type { AttachmentStub } from '../../document/document.ts';
-import { flagBodiesCompacted, purgeLeafRevisions, stemRevisionGraph } from '../../document/graph/graph-trimming.ts';
+import {
+  flagRevisionBodiesCompacted,
+  purgeLeafRevisions,
+  stemRevisionGraph,
+} from '../../document/graph/graph-trimming.ts';
 import { deriveRevisionId, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
 import {
   addRevision,
   emptyRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   isLeafRevision,
   type RevisionGraph,
 } from '../../document/graph/revision-graph.ts';
@@ -27,14 +31,14 @@ import { checkAttachmentCountLimit, checkRevisionGraphLimits } from '../admissio
 import {
   fieldVersionsForIncomingRevision,
   fieldVersionsForNewEdit,
-  findSideContinuingRevision,
+  findLeafAutoMergedFromRevision,
   hlcStampOfDeviceMerge,
   keepCompactedFieldVersions,
 } from '../conflicts/batch-field-versions.ts';
 import { resolveSiblingsInBatch, withDeferredSiblingResolution } from '../conflicts/in-batch-resolution.ts';
 import { documentHeadFromGrave, restoreTombstonesFromGrave } from '../leaderless/forgetting.ts';
 import type { QuarantinedRevision } from '../leaderless/quarantine.ts';
-import type { DocumentEdit, EditOutcome, KeptAttachment, ReplicatedRevision } from '../model.ts';
+import type { DocumentEdit, EditOutcome, KeepAttachmentEdit, ReplicatedRevision } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import {
   buildRevisionFromEdit,
@@ -45,10 +49,10 @@ import {
   readRevisionBodyInBatch,
   resolveAttachmentStubs,
 } from './edited-revision.ts';
-import { deleteRemovedRevisionBodies, storeNewRevision, storeWinnerInHead } from './store-revision.ts';
-import { validationPendingOutcome } from './validation-pending.ts';
+import { deleteRemovedRevisionBodies, storeNewRevision, storeWinnerInDocumentHead } from './store-revision.ts';
+import { writeValidationPendingOutcome } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
-import { costOfContent, writeCostWeights } from './write-batch-cost.ts';
+import { writeCostOfDocument, writeCostWeights } from './write-batch-cost.ts';
 
 export interface WriteApplySettings extends DocumentEditSettings {
   readonly revisionsLimit: number;
@@ -70,7 +74,7 @@ export function prepareDocumentEdit(
   edit: DocumentEdit,
   settings: WriteApplySettings,
 ): EditOutcome | ValidEdit {
-  batch.spend(costOfContent(edit));
+  batch.spend(writeCostOfDocument(edit));
   if (isLocal(edit.id)) return failed(edit.id, localIsNoDocument());
   const head = batch.head(edit.id) ?? documentHeadFromGrave(batch, edit.id);
   const tooMany = checkAttachmentCountLimit(edit, head);
@@ -81,7 +85,7 @@ export function prepareDocumentEdit(
   if (repeated !== undefined) return repeated;
   const named = baseOf(head, edit);
   const isOvertaken = named === 'conflict' && edit.deleted && head !== undefined && edit.base !== undefined;
-  const base = (isOvertaken && findSideContinuingRevision(batch, head, edit.base, settings.digest)) || named;
+  const base = (isOvertaken && findLeafAutoMergedFromRevision(batch, head, edit.base, settings.digest)) || named;
   if (base === 'conflict' || !hasSeenAllSides(head, edit)) return failed(edit.id, failure('conflict'));
   const made = buildRevisionFromEdit(batch, head, { edit, base }, settings);
   return made.kind === 'failed' ? failed(edit.id, made.error) : { kind: 'valid', head, made };
@@ -90,7 +94,7 @@ export function prepareDocumentEdit(
 export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, settings: WriteApplySettings): EditOutcome {
   const prepared = prepareDocumentEdit(batch, edit, settings);
   if (prepared.kind !== 'valid') return prepared;
-  if (!batch.isValidated(edit)) return validationPendingOutcome(edit.id);
+  if (!batch.isValidated(edit)) return writeValidationPendingOutcome(edit.id);
   const { head, made } = prepared;
   const { body, parents, revision, stubs } = made;
   const grown = addRevision(head?.graph ?? emptyRevisionGraph, {
@@ -102,7 +106,8 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
   // Another replica has made the same revision in the meantime, so the base is no longer a leaf.
   if (grown.outcome === 'known') return failed(edit.id, failure('conflict'));
   // The full document can always be deleted. That adds one revision for each live leaf at most.
-  const endsLeaf = edit.deleted && head !== undefined && findRevisionNode(head.graph, parents[0]!)?.deleted === false;
+  const endsLeaf =
+    edit.deleted && head !== undefined && findRevisionGraphNode(head.graph, parents[0]!)?.deleted === false;
   const tooLong = endsLeaf ? undefined : checkRevisionGraphLimits(edit, head, grown.graph, settings);
   if (tooLong !== undefined) {
     spendPass(batch, head, writeCostWeights.comparedRevision);
@@ -142,12 +147,12 @@ export function applyReplicatedRevision(
   if (isLocal(id)) return failed(id, localIsNoDocument());
   if (!hasValidParentsAndStamp(arrival)) return failed(id, failure('bad_request', 'Malformed parents or stamp.'));
   if (arrival.stamp !== undefined) batch.seeStamp(arrival.stamp);
-  const present = readHeadForReplication(batch, id);
+  const present = readDocumentHeadForReplication(batch, id);
   if (present instanceof TercetError) return failed(id, present);
   const head =
     present ?? (batch.leaderless === undefined ? restoreTombstonesFromGrave : documentHeadFromGrave)(batch, id);
   const written: EditOutcome = { kind: 'written', id, revision };
-  const known = head === undefined ? undefined : findRevisionNode(head.graph, revision);
+  const known = head === undefined ? undefined : findRevisionGraphNode(head.graph, revision);
   if (head !== undefined && known !== undefined && (known.stored || !isLeafRevision(head.graph, revision))) {
     if (batch.isDamaged(id) && !restoreBody(batch, head, arrival)) {
       return failed(id, failure('missing_stub', 'The content of an attachment is not here.'));
@@ -161,7 +166,7 @@ export function applyReplicatedRevision(
   const attachments = resolveAttachmentStubs(batch, arrival.attachments, generationOf(revision), find);
   if (attachments.kind === 'missing') return failed(id, missingAttachmentStubError(attachments.stub));
   // This check comes second: no function can validate a revision that lacks an attachment, so it would stay pending for ever.
-  if (!batch.isValidated(arrival)) return validationPendingOutcome(id);
+  if (!batch.isValidated(arrival)) return writeValidationPendingOutcome(id);
   const isBuried = head !== undefined && batch.head(id) === undefined;
   // Replicas that have not forgotten the document yet show merged branches with derived tombstones. A grave does not
   // need them.
@@ -253,7 +258,7 @@ export function applyQuarantinedRevision(
   const buried = known === undefined ? documentHeadFromGrave(batch, id) : undefined;
   const head = known ?? buried;
   const { attachments, body, deleted, stamp } = kept;
-  if (head === undefined || findRevisionNode(head.graph, revision) === undefined) {
+  if (head === undefined || findRevisionGraphNode(head.graph, revision) === undefined) {
     joinIntoGraph(batch, head, kept, { attachments, body, stamp }, settings);
   }
   if (buried === undefined) return { kind: 'written', id, revision };
@@ -286,7 +291,7 @@ export function purgeDocumentRevisions(
   const graph = purgeLeafRevisions(head.graph, purged);
   deleteRemovedRevisionBodies(batch, head, head.graph, graph);
   if (graph.nodes.length === 0) batch.setHead(id, undefined);
-  else storeWinnerInHead(batch, head, graph, undefined);
+  else storeWinnerInDocumentHead(batch, head, graph, undefined);
   return purged;
 }
 
@@ -295,7 +300,7 @@ export function compactDocument(batch: WriteBatch, id: string, { digest, revisio
   const head = batch.head(id);
   if (head === undefined) return;
   const graph = stemRevisionGraph(
-    flagBodiesCompacted(head.graph, () => false),
+    flagRevisionBodiesCompacted(head.graph, () => false),
     revisionsLimit,
   );
   const old = head.graph.nodes.flatMap(({ revision, stored }) =>
@@ -354,12 +359,12 @@ function withParents(
   graph: RevisionGraph,
   { parents = [], revision }: Pick<ReplicatedRevision, 'parents' | 'revision'>,
 ): RevisionGraph {
-  const node = parents.length > 1 ? findRevisionNode(graph, revision) : undefined;
+  const node = parents.length > 1 ? findRevisionGraphNode(graph, revision) : undefined;
   return node === undefined ? graph : addRevision(graph, { ...node, parents }).graph;
 }
 
 /** The document's head; an error when the disk lost the document and other replicas have not been asked for it yet. */
-export function readHeadForReplication(batch: WriteBatch, id: string): DocumentHead | undefined | TercetError {
+export function readDocumentHeadForReplication(batch: WriteBatch, id: string): DocumentHead | undefined | TercetError {
   try {
     return batch.headToJoin(id);
   } catch (error) {
@@ -389,7 +394,7 @@ function completeKnown(
   const { path, revision } = arrival;
   // A grave stores neither parents nor stamps.
   if (head.sequence === 0) return undefined;
-  const known = findRevisionNode(head.graph, revision);
+  const known = findRevisionGraphNode(head.graph, revision);
   const isMergeTombstone = known?.deleted === true && looksLikeDerivedTombstone(revision);
   const compare = () => spendPass(batch, head, writeCostWeights.comparedRevision);
   if (isMergeTombstone) spendPass(batch, head);
@@ -400,7 +405,7 @@ function completeKnown(
     // This graph is stored without stemming.
     const tooLong = checkRevisionGraphLimits(arrival, head, graph, { revisionsLimit: Number.POSITIVE_INFINITY });
     if (tooLong !== undefined) return tooLong;
-    storeWinnerInHead(batch, head, graph, undefined);
+    storeWinnerInDocumentHead(batch, head, graph, undefined);
   }
   takeMissingFieldVersions(batch, graph, arrival);
   keepEarlierStamp(batch, graph === head.graph ? head : batch.head(head.id), arrival);
@@ -476,7 +481,7 @@ export function createAncestorAttachmentFinder(
   batch: WriteBatch,
   head: DocumentHead | undefined,
   { path }: ReplicatedRevision,
-): (stub: KeptAttachment) => AttachmentStub | undefined {
+): (stub: KeepAttachmentEdit) => AttachmentStub | undefined {
   if (head === undefined) return () => undefined;
   // Each ancestor is read once for all stubs, and only when a stub needs it.
   const unread = storedAncestors(head, path);
@@ -504,7 +509,7 @@ export function createAncestorAttachmentFinder(
 function* storedAncestors({ graph, winner }: DocumentHead, { ids, start }: ReplicatedRevision['path']) {
   for (const [back, id] of ids.entries()) {
     const revision = `${start - back}-${id}` as Revision;
-    if (findRevisionNode(graph, revision)?.stored === true) yield { revision, isOfAncestor: true };
+    if (findRevisionGraphNode(graph, revision)?.stored === true) yield { revision, isOfAncestor: true };
   }
   yield { revision: winner, isOfAncestor: false };
 }

@@ -13,7 +13,7 @@ import { readLocalDocumentPart } from '../../leaderless/messages/local-replica-r
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import { toFullRevision } from '../reading/full-revisions.ts';
+import { toRevisionWithHistory } from '../reading/full-revisions.ts';
 import type { ConflictResolverSetting } from '../settings.ts';
 
 const limit = 50;
@@ -29,7 +29,7 @@ function leavesOf(database: Database): ReplicatedRevision[] {
   return database
     .readOpenRevisions('one', 'all', { path: true })
     .flatMap((leaf) =>
-      leaf.kind === 'found' ? toFullRevision(leaf.document, database.fieldVersionsOf(leaf.document)) : [],
+      leaf.kind === 'found' ? toRevisionWithHistory(leaf.document, database.fieldVersionsOf(leaf.document)) : [],
     );
 }
 

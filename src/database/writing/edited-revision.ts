@@ -21,12 +21,12 @@ import {
   type Revision,
   revisionGenerationMax,
 } from '../../document/graph/revision.ts';
-import { findRevisionNode } from '../../document/graph/revision-graph.ts';
+import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import type { AttachmentEdit, DocumentEdit, EditOutcome, KeptAttachment } from '../model.ts';
+import type { AttachmentEdit, DocumentEdit, EditOutcome, KeepAttachmentEdit } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import { editMayNeedCrdtState, tryAttachCrdtStateInline } from '../text/crdt-state-preparer.ts';
-import { validationPendingError } from './validation-pending.ts';
+import { writeValidationPendingError } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
 
 /** A creation may have replaced a tombstone. At most this many tombstones with a child are tried as its base. */
@@ -82,7 +82,7 @@ export function buildRevisionFromEdit(
       ? edit.body
       : (edit.states?.bodyOf(batch, { id: edit.id, base }, text) ??
         tryAttachCrdtStateInline(batch, text) ??
-        validationPendingError);
+        writeValidationPendingError);
   if (body instanceof TercetError) return { kind: 'failed', error: body };
   const attachmentDigests = stubs.map((stub) => [stub.name, stub.blob] as const);
   const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
@@ -96,7 +96,7 @@ function stubFinder(
   before: RevisionBodyRecord | undefined,
   others: readonly Revision[],
   generation: number,
-): (wanted: KeptAttachment) => AttachmentStub | undefined {
+): (wanted: KeepAttachmentEdit) => AttachmentStub | undefined {
   const own = new Map(before?.attachments.map((stub) => [stub.name, stub]));
   /** By name and digest, and by name alone. Each side is read once, and only when a stub needs it. */
   const ofOthers = new Map<string, AttachmentStub>();
@@ -126,15 +126,19 @@ export function findIdempotentEditOutcome(
   if (edit.idempotencyKey === undefined) return undefined;
   const { graph } = head;
   for (const base of edit.base === undefined ? basesOfCreation(head) : [edit.base]) {
-    if (base !== undefined && findRevisionNode(graph, base) === undefined) continue;
+    if (base !== undefined && findRevisionGraphNode(graph, base) === undefined) continue;
     const made = buildRevisionFromEdit(batch, head, { edit, base }, settings);
-    if (made.kind === 'failed' && made.error === validationPendingError) return { ...made, id: edit.id };
-    if (made.kind === 'failed' || findRevisionNode(graph, made.revision) === undefined) continue;
+    if (made.kind === 'failed' && made.error === writeValidationPendingError) return { ...made, id: edit.id };
+    if (made.kind === 'failed' || findRevisionGraphNode(graph, made.revision) === undefined) continue;
     const { revision } = made;
     // A lost leader made the revision, and other writes overtook it before it came back. It is in the history, but the
     // document has never shown it.
-    const tombstone = lateRevisionTombstoneId(revision, { body: made.body, attachments: made.stubs }, settings.digest);
-    if (tombstone !== head.winner && findRevisionNode(graph, tombstone) !== undefined)
+    const tombstone = overtakenRevisionTombstoneId(
+      revision,
+      { body: made.body, attachments: made.stubs },
+      settings.digest,
+    );
+    if (tombstone !== head.winner && findRevisionGraphNode(graph, tombstone) !== undefined)
       return { kind: 'failed', id: edit.id, error: failure('conflict') };
     return { kind: 'written', id: edit.id, revision };
   }
@@ -142,7 +146,7 @@ export function findIdempotentEditOutcome(
 }
 
 /** The tombstone that keeps the content of an overtaken revision; see late-revision.ts. */
-export function lateRevisionTombstoneId(
+export function overtakenRevisionTombstoneId(
   revision: Revision,
   { attachments, body }: RevisionBodyRecord,
   digest: DigestFunction,
@@ -156,7 +160,7 @@ function basesOfCreation({ graph }: DocumentHead): readonly (Revision | undefine
   const bases = new Set<Revision | undefined>([undefined]);
   for (const { parents } of graph.nodes) {
     const [parent] = parents;
-    if (parent !== undefined && findRevisionNode(graph, parent)?.deleted === true) bases.add(parent);
+    if (parent !== undefined && findRevisionGraphNode(graph, parent)?.deleted === true) bases.add(parent);
     if (bases.size > RESURRECTIONS_MAX) break;
   }
   return [...bases];
@@ -169,19 +173,19 @@ export function readRevisionBodyInBatch(
   revision: Revision,
 ): RevisionBodyRecord | undefined {
   if (revision === head.winner) return head;
-  return findRevisionNode(head.graph, revision)?.stored === true ? batch.body(head.id, revision) : undefined;
+  return findRevisionGraphNode(head.graph, revision)?.stored === true ? batch.body(head.id, revision) : undefined;
 }
 
 export type ResolvedAttachmentStubs =
   | { readonly kind: 'resolved'; readonly stubs: readonly AttachmentStub[] }
-  | { readonly kind: 'missing'; readonly stub: Pick<KeptAttachment, 'name' | 'revpos'> };
+  | { readonly kind: 'missing'; readonly stub: Pick<KeepAttachmentEdit, 'name' | 'revpos'> };
 
 /** @param find returns an attachment of an earlier revision */
 export function resolveAttachmentStubs(
   batch: WriteBatch,
   edits: readonly AttachmentEdit[],
   generation: number,
-  find: (stub: KeptAttachment) => AttachmentStub | undefined,
+  find: (stub: KeepAttachmentEdit) => AttachmentStub | undefined,
 ): ResolvedAttachmentStubs {
   const stubs: AttachmentStub[] = [];
   for (const edit of edits) {
@@ -199,7 +203,7 @@ function storedStub(edit: Extract<AttachmentEdit, { kind: 'stored' }>, generatio
   return { name, contentType, ...blob, revpos: edit.revpos ?? generation };
 }
 
-export function missingAttachmentStubError({ name, revpos }: Pick<KeptAttachment, 'name' | 'revpos'>): TercetError {
+export function missingAttachmentStubError({ name, revpos }: Pick<KeepAttachmentEdit, 'name' | 'revpos'>): TercetError {
   const which = revpos === undefined ? '' : ` with revpos ${revpos}`;
   return failure(
     'missing_stub',

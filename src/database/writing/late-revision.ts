@@ -18,7 +18,7 @@
 import { generationOf, type Revision, revisionDigestOf, revisionGenerationMax } from '../../document/graph/revision.ts';
 import {
   emptyRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   isLeafRevision,
   type RevisionGraph,
   winningLeafOf,
@@ -26,23 +26,23 @@ import {
 import { assert } from '../../errors/errors.ts';
 import type { EditOutcome, ReplicatedRevision } from '../model.ts';
 import { applyReplicatedRevision, type WriteApplySettings } from './apply-writes.ts';
-import { lateRevisionTombstoneId, readRevisionBodyInBatch } from './edited-revision.ts';
+import { overtakenRevisionTombstoneId, readRevisionBodyInBatch } from './edited-revision.ts';
 import type { WriteBatch } from './write-batch.ts';
 
 /** With this header a node tells that the revisions of its request are late. */
-export const lateRevisionsHeader = 'tercet-late';
+export const deposedLeaderRevisionsHeader = 'tercet-late';
 
-export interface LateRevisionOutcome {
+export interface DeposedLeaderRevisionOutcome {
   readonly outcome: EditOutcome;
   /** The tombstone that keeps the content of an overtaken revision; undefined when it was not overtaken. */
   readonly keptBy: ReplicatedRevision | undefined;
 }
 
-export function applyLateRevision(
+export function applyDeposedLeaderRevision(
   batch: WriteBatch,
   arrival: ReplicatedRevision,
   settings: WriteApplySettings,
-): LateRevisionOutcome {
+): DeposedLeaderRevisionOutcome {
   const before = batch.head(arrival.id)?.graph ?? emptyRevisionGraph;
   const outcome = applyReplicatedRevision(batch, arrival, settings);
   const after = batch.head(arrival.id)?.graph ?? emptyRevisionGraph;
@@ -58,7 +58,7 @@ export function applyLateRevision(
 function wasOvertaken(before: RevisionGraph, after: RevisionGraph, revision: Revision): boolean {
   const winner = winningLeafOf(before);
   if (winner === undefined || isLeafRevision(before, revision) || !isLeafRevision(after, revision)) return false;
-  if (findRevisionNode(after, revision)?.deleted !== false) return false;
+  if (findRevisionGraphNode(after, revision)?.deleted !== false) return false;
   const isNewBranch = after.leaves.length > before.leaves.length;
   return isNewBranch || (winningLeafOf(after)?.revision === revision && isLeafRevision(after, winner.revision));
 }
@@ -72,7 +72,7 @@ function tombstoneOn(
   const head = batch.head(id);
   const record = head === undefined ? undefined : readRevisionBodyInBatch(batch, head, revision);
   assert(record !== undefined, 'what has just arrived has a body');
-  const tombstone = lateRevisionTombstoneId(revision, { body, attachments: record.attachments }, digest);
+  const tombstone = overtakenRevisionTombstoneId(revision, { body, attachments: record.attachments }, digest);
   const ids = [revisionDigestOf(tombstone), ...path.ids];
   return {
     ...arrival,

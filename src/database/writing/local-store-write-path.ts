@@ -9,9 +9,9 @@ import { databaseKeyKinds } from '../../store/keys.ts';
 import {
   idsToMergeAfterReplication,
   mergeReplicatedConflict,
-  takeDocumentsUntilBatchFull,
+  takeRevisionsUntilWriteBatchFull,
 } from '../conflicts/in-batch-resolution.ts';
-import type { DatabaseStorage } from '../context.ts';
+import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
 import type { Database } from '../database.ts';
 import { applyLocalDocumentUpdate } from '../local-documents.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, PurgeOutcome, ReplicatedRevision } from '../model.ts';
@@ -28,7 +28,7 @@ import type { WriteBatch } from './write-batch.ts';
 import { processInWriteBatches, writeCostWeights } from './write-batch-cost.ts';
 import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from './write-path.ts';
 
-export interface BatchStorageContext extends DatabaseStorage {
+export interface WriteBatchStorageContext extends DatabaseStoreAndKeyBuilder {
   readonly settings: () => WriteApplySettings & DatabaseSettings;
 }
 
@@ -65,7 +65,9 @@ export class LocalStoreWritePath implements DatabaseWritePath {
   }
 
   async changeSettings(change: Partial<DatabaseSettings>): Promise<void> {
-    await this.#database.submitPastGate((batch) => applySettingsChange(batch, change, this.#database.batchContext));
+    await this.#database.submitPastGate((batch) =>
+      applyDatabaseSettingsChange(batch, change, this.#database.batchContext),
+    );
   }
 
   storeBlob(content: BlobContent, bytesMax: number, { quota }: DatabaseWriteOptions): Promise<BlobReference> {
@@ -89,7 +91,7 @@ export class LocalStoreWritePath implements DatabaseWritePath {
         const stored = await this.#database.submitPastGate((batch) => {
           const made = apply(
             batch,
-            takeDocumentsUntilBatchFull(batch, chargingForBytes(batch, rest), ({ id }) => id),
+            takeRevisionsUntilWriteBatchFull(batch, chargingForBytes(batch, rest), ({ id }) => id),
           );
           taken = made.length;
           return made;
@@ -120,7 +122,7 @@ function* chargingForBytes<Write extends AnyWrite>(batch: WriteBatch, writes: re
 export function applyPurgeRequest(
   batch: WriteBatch,
   request: ReadonlyMap<string, readonly string[]>,
-  context: BatchStorageContext,
+  context: WriteBatchStorageContext,
 ): PurgeOutcome {
   const purged = new Map<string, readonly Revision[]>();
   for (const [id, texts] of request) {
@@ -133,10 +135,10 @@ export function applyPurgeRequest(
   return purged;
 }
 
-export function applySettingsChange(
+export function applyDatabaseSettingsChange(
   batch: WriteBatch,
   change: Partial<DatabaseSettings>,
-  { keys, store }: BatchStorageContext,
+  { keys, store }: WriteBatchStorageContext,
 ): void {
   const key = keys.single(databaseKeyKinds.settings);
   const pending = batch.added(key);

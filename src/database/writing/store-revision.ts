@@ -12,8 +12,8 @@ import {
 } from '../../document/graph/old-branches.ts';
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
 import {
-  countNodesAboveGeneration,
-  findRevisionNode,
+  countRevisionsAboveGeneration,
+  findRevisionGraphNode,
   isLeafRevision,
   type RevisionGraph,
   winningLeafOf,
@@ -51,7 +51,7 @@ export function storeNewRevision(
   }
   if (head.sequence === 0) removeGraveOfRevivedDocument(batch, head);
   if (graph !== grown) deleteRemovedRevisionBodies(batch, head, grown, graph);
-  storeWinnerInHead(batch, head, graph, added);
+  storeWinnerInDocumentHead(batch, head, graph, added);
   const forgets =
     (settings.forgetsBranches ?? batch.forgetsBranches) && winningLeafOf(graph)?.revision === added.revision;
   if (forgets && roundOf(added.revision) > roundOf(head.winner))
@@ -69,7 +69,7 @@ function roundOf(winner: Revision): number {
 function forgetOldBranches(batch: WriteBatch, head: DocumentHead, revisionsLimit: number): void {
   const { id } = head;
   const horizon = oldBranchCutoffGeneration(head.graph, revisionsLimit);
-  const old = head.graph.nodes.slice(countNodesAboveGeneration(head.graph.nodes, horizon));
+  const old = head.graph.nodes.slice(countRevisionsAboveGeneration(head.graph.nodes, horizon));
   if (old.length === 0) return;
   const graph = forgetOldMergedBranches(head.graph, horizon);
   for (const { revision, stored } of old) {
@@ -101,7 +101,7 @@ export function deleteRemovedRevisionBodies(
 }
 
 /** Moves bodies so that the winner's is in the head, and every other stored one in its own record. */
-export function storeWinnerInHead(
+export function storeWinnerInDocumentHead(
   batch: WriteBatch,
   head: DocumentHead,
   graph: RevisionGraph,
@@ -119,10 +119,14 @@ export function storeWinnerInHead(
     batch.setBody(id, revision, undefined);
     record = kept;
   }
-  if (added !== undefined && revision !== added.revision && findRevisionNode(graph, added.revision) !== undefined) {
+  if (
+    added !== undefined &&
+    revision !== added.revision &&
+    findRevisionGraphNode(graph, added.revision) !== undefined
+  ) {
     batch.setBody(id, added.revision, added.record);
   }
-  if (revision !== head.winner && findRevisionNode(graph, head.winner)?.stored === true) {
+  if (revision !== head.winner && findRevisionGraphNode(graph, head.winner)?.stored === true) {
     const { attachments, body, stamp } = head;
     batch.setBody(id, head.winner, { attachments, body, stamp });
   }

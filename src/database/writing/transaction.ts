@@ -4,14 +4,14 @@
  */
 
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
-import { findRevisionNode } from '../../document/graph/revision-graph.ts';
+import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import { decideTransaction, type RetriedWriteStatus } from '../../replication/transaction.ts';
 import type { DocumentEdit } from '../model.ts';
 import type { DocumentHead } from '../storage/records.ts';
 import { applyDocumentEdits, type WriteApplySettings } from './apply-writes.ts';
 import { buildRevisionFromEdit, findIdempotentEditOutcome } from './edited-revision.ts';
-import { isValidationPending } from './validation-pending.ts';
+import { isWriteValidationPending } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
 
 export interface MultiDocumentTransaction {
@@ -57,7 +57,7 @@ function applyAll(batch: WriteBatch, edits: readonly DocumentEdit[], settings: W
   for (const outcome of applyDocumentEdits(batch, edits, settings)) {
     if (outcome.kind === 'written') revisions.push(outcome.revision);
     else if (outcome.error.code === 'conflict') return conflictAt(outcome.id);
-    else if (!isValidationPending(outcome)) return outcome;
+    else if (!isWriteValidationPending(outcome)) return outcome;
   }
   return revisions.length < edits.length ? { kind: 'validation_pending' } : { kind: 'written', revisions };
 }
@@ -74,7 +74,7 @@ function isForgotten({ deleted, graph }: DocumentHead, { attachments, base }: Do
   const beginsAfter = (generation: number) => graph.nodes.every(({ revision }) => generationOf(revision) > generation);
   // A deleted document may be created again, however long its history is.
   if (base === undefined) return !deleted && beginsAfter(1);
-  const node = findRevisionNode(graph, base);
+  const node = findRevisionGraphNode(graph, base);
   if (node === undefined) return beginsAfter(generationOf(base));
   return !node.stored && attachments.some(({ kind }) => kind === 'keep');
 }

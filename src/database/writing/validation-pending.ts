@@ -6,15 +6,15 @@
 import { failure } from '../../errors/errors.ts';
 import type { EditOutcome } from '../model.ts';
 
-export const validationPendingError = failure(
+export const writeValidationPendingError = failure(
   'service_unavailable',
   'The functions that decide on writes have changed meanwhile; try again.',
 );
 
-export function validationPendingOutcome(id: string): EditOutcome {
-  return { kind: 'failed', id, error: validationPendingError };
+export function writeValidationPendingOutcome(id: string): EditOutcome {
+  return { kind: 'failed', id, error: writeValidationPendingError };
 }
 
-export function isValidationPending(outcome: EditOutcome): boolean {
-  return outcome.kind === 'failed' && outcome.error === validationPendingError;
+export function isWriteValidationPending(outcome: EditOutcome): boolean {
+  return outcome.kind === 'failed' && outcome.error === writeValidationPendingError;
 }

@@ -35,7 +35,7 @@ export const writeCostWeights = {
   comparedRevision: 1 / 2,
 } as const;
 
-export function costOfContent(content: DocumentEdit | RevisionBodyRecord | undefined): number {
+export function writeCostOfDocument(content: DocumentEdit | RevisionBodyRecord | undefined): number {
   const { attachment, byte, document } = writeCostWeights;
   return content === undefined ? 0 : document + content.attachments.length * attachment + content.body.length * byte;
 }

@@ -13,30 +13,30 @@ import { isInConflict } from '../../document/graph/revision-graph.ts';
 import { mayExceedLeafCount, revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import {
   earliestHlcTime,
-  formatStampAuthor,
+  formatHlcStampAuthor,
   type HlcStamp,
+  type HlcStampAuthor,
   type HlcTime,
   laterHlcTime,
   nextHlcTime,
-  type StampAuthor,
 } from '../../document/hlc-stamp.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, storeKeyToString } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
-import { conflictListKeyOf, conflictListMarkerValue } from '../conflicts/conflict-list.ts';
+import { conflictListEntryEmptyValue, conflictListKeyOf } from '../conflicts/conflict-list.ts';
 import type { ConflictPolicySelector, ConflictResolutionPolicy } from '../conflicts/conflict-policy.ts';
 import type { DatabaseContext } from '../context.ts';
 import { LeaderTermFeedChapters } from '../feed/log-chapters.ts';
 import { appendRemovedDocuments, readRemovedDocumentsRecord } from '../feed/removed-documents.ts';
 import { WriteBatchGraves } from '../leaderless/graves.ts';
 import type {
-  LeaderlessBatchResult,
-  LeaderlessCounters,
+  LeaderlessDatabaseCounters,
   LeaderlessWriteBatch,
+  LeaderlessWriteBatchResult,
 } from '../leaderless/leaderless-write-batch.ts';
 import type { ValidatableWrite, ValidationFunctions } from '../model.ts';
-import { readDocumentHead, readHeadRecord } from '../reading/reads.ts';
-import type { CounterCorrection } from '../repair/recount.ts';
+import { readDocumentHead, readDocumentHeadRecord } from '../reading/reads.ts';
+import type { DatabaseCounterCorrection } from '../repair/recount.ts';
 import {
   changeRecordLeavesMax,
   type DocumentHead,
@@ -49,10 +49,10 @@ import {
   type RevisionBodyRecord,
 } from '../storage/records.ts';
 import { readFieldVersionsRecord } from '../storage/stored-field-versions.ts';
-import { costOfContent, writeCostWeights } from './write-batch-cost.ts';
+import { writeCostOfDocument, writeCostWeights } from './write-batch-cost.ts';
 
 /** The number of sequences that share one entry of the pending index. */
-export const sequencesPerCountBucket = 256;
+export const sequencesPerChangeCountBucket = 256;
 
 /** The counters of a database. They are one record, which every batch writes. */
 export interface DatabaseCounters {
@@ -75,7 +75,7 @@ export interface DatabaseCounters {
   /** The present chapter of a feed that a log writes; see log-chapters.ts. */
   readonly logChapter?: string | undefined;
   /** Absent in databases that were never leaderless. */
-  readonly leaderless?: LeaderlessCounters | undefined;
+  readonly leaderless?: LeaderlessDatabaseCounters | undefined;
   /** The time of the highest stamp made or seen, for a database that is neither leaderless nor written by a log. */
   readonly seen?: HlcTime | undefined;
   /** Field versions have arrived from devices, although no rule of the database needs them. The key is a stored one. */
@@ -104,7 +104,7 @@ export interface FinishedWriteBatch {
   /** Design documents that the batch changes. */
   readonly designs: readonly string[];
   /** The changed sums of the Merkle tree, in a leaderless database. */
-  readonly sums?: LeaderlessBatchResult['sums'] | undefined;
+  readonly sums?: LeaderlessWriteBatchResult['sums'] | undefined;
   /** Ids of documents whose conflicts the batch has left to the background resolver. */
   readonly putOff?: ReadonlySet<string> | undefined;
   readonly hasListedConflict?: boolean | undefined;
@@ -165,7 +165,7 @@ export class WriteBatch {
   #cost = 0;
   #largestReadCost = 0;
   #mutations = 0;
-  #correction: CounterCorrection | undefined;
+  #correction: DatabaseCounterCorrection | undefined;
 
   constructor(context: WriteBatchContext) {
     this.#context = context;
@@ -209,7 +209,7 @@ export class WriteBatch {
       const head = readDocumentHead(this.#context, id);
       this.#committed.set(id, head);
       const graphCost = (head?.graph.nodes.length ?? 0) * writeCostWeights.revision;
-      this.#cost += graphCost + costOfContent(head) + Math.floor(id.length * writeCostWeights.idCharacter);
+      this.#cost += graphCost + writeCostOfDocument(head) + Math.floor(id.length * writeCostWeights.idCharacter);
       this.#largestReadCost = Math.max(this.#largestReadCost, graphCost);
     }
     return this.#committed.get(id);
@@ -218,7 +218,7 @@ export class WriteBatch {
   /** The winner of a document that is not deleted. This is cheaper than {@link head}, because it needs no graph. */
   liveWinner(id: string): Revision | undefined {
     const isRead = this.#heads.has(id) || this.#committed.has(id);
-    const record = isRead ? undefined : readHeadRecord(this.#context, id);
+    const record = isRead ? undefined : readDocumentHeadRecord(this.#context, id);
     const head = isRead ? this.head(id) : record && decodeDocumentHeadSummary(record);
     return head?.deleted === false ? head.winner : undefined;
   }
@@ -245,17 +245,17 @@ export class WriteBatch {
   }
 
   /** A stamp for a new revision, above all stamps that were made or seen here. Undefined when the database has no stamps. */
-  newStamp({ deletes, isArrivalTime = false, user }: Partial<Omit<StampAuthor, 'node'>> = {}): HlcStamp | undefined {
+  newStamp({ deletes, isArrivalTime = false, user }: Partial<Omit<HlcStampAuthor, 'node'>> = {}): HlcStamp | undefined {
     if (this.leaderless !== undefined) {
       const stamp = this.leaderless.newStamp();
       if (deletes === undefined) return stamp;
-      return { ...stamp, node: formatStampAuthor({ node: stamp.node, user: undefined, isArrivalTime, deletes }) };
+      return { ...stamp, node: formatHlcStampAuthor({ node: stamp.node, user: undefined, isArrivalTime, deletes }) };
     }
     const { stamping } = this.#context;
     if (stamping === undefined) return undefined;
     this.#seen = nextHlcTime(this.#seen ?? earliestHlcTime, stamping.nowMs());
     const { counter, ms } = this.#seen;
-    return { ms, counter, node: formatStampAuthor({ node: stamping.node, user, isArrivalTime, deletes }) };
+    return { ms, counter, node: formatHlcStampAuthor({ node: stamping.node, user, isArrivalTime, deletes }) };
   }
 
   seeStamp(stamp: HlcStamp): void {
@@ -278,7 +278,7 @@ export class WriteBatch {
     }
   }
 
-  correct(correction: CounterCorrection): void {
+  correct(correction: DatabaseCounterCorrection): void {
     this.#mutations += 1;
     this.#correction = correction;
     if (correction.leaderless !== undefined) this.leaderless?.correct(correction.leaderless);
@@ -317,7 +317,7 @@ export class WriteBatch {
     if (pending !== undefined) return pending.record;
     const record = this.#context.store.get(key);
     const body = record === undefined ? undefined : decodeRevisionBody(record);
-    this.#cost += costOfContent(body);
+    this.#cost += writeCostOfDocument(body);
     return body;
   }
 
@@ -399,7 +399,7 @@ export class WriteBatch {
     if (head === undefined || this.#heads.has(id)) return;
     const key = conflictListKeyOf(this.#context.keys, head);
     if (key === undefined) return;
-    this.add({ kind: 'put', key, value: conflictListMarkerValue });
+    this.add({ kind: 'put', key, value: conflictListEntryEmptyValue });
     this.#hasListedConflict = true;
   }
 
@@ -517,7 +517,7 @@ export class WriteBatch {
   }
 
   /** A database that was leaderless keeps these counters for its graves, and for the day when it is leaderless again. */
-  #finishFormerLeaderless(operations: StoreOperation[]): LeaderlessCounters | undefined {
+  #finishFormerLeaderless(operations: StoreOperation[]): LeaderlessDatabaseCounters | undefined {
     const former = this.#context.counters.leaderless;
     return former && { ...former, graves: this.graves?.finish(operations) ?? 0, isTreeStale: true };
   }
@@ -563,7 +563,7 @@ export class WriteBatch {
     operations.push(this.#changeOf(head));
     const listKey = conflictListKeyOf(keys, head);
     if (listKey === undefined) return;
-    operations.push({ kind: 'put', key: listKey, value: conflictListMarkerValue });
+    operations.push({ kind: 'put', key: listKey, value: conflictListEntryEmptyValue });
     this.#hasListedConflict = true;
   }
 
@@ -589,7 +589,7 @@ class CounterUpdater {
     this.#bucketCount = bucketCount;
   }
 
-  correct({ bodyBytes, buckets, documents, openConflicts, tombstones }: CounterCorrection): void {
+  correct({ bodyBytes, buckets, documents, openConflicts, tombstones }: DatabaseCounterCorrection): void {
     this.counters.openConflicts += openConflicts;
     this.counters.areConflictsCounted = true;
     this.counters.areConflictsListed = true;
@@ -610,7 +610,7 @@ class CounterUpdater {
     else counters.documents += step;
     if (isInConflict(head.graph)) counters.openConflicts += step;
     counters.bodyBytes += step * head.body.length;
-    const bucket = Math.floor(head.sequence / sequencesPerCountBucket);
+    const bucket = Math.floor(head.sequence / sequencesPerChangeCountBucket);
     this.buckets.set(bucket, (this.buckets.get(bucket) ?? this.#bucketCount(bucket)) + step);
   }
 }

@@ -22,7 +22,7 @@ import type { WriteBatch } from './write-batch.ts';
 
 /** The options and callbacks of one write. Most apply only to replicated logs or leaderless databases. */
 export interface DatabaseWriteOptions {
-  readonly ack?: RequestedAck | undefined;
+  readonly ack?: RequestedAckSettings | undefined;
   /** The author of a local document, whom the size of the database may limit. Edits name their own. */
   readonly author?: WriteAuthor | undefined;
   /** Whether that author may write nothing but local documents. */
@@ -44,7 +44,7 @@ export interface DatabaseWriteOptions {
    * Flags the inserted revisions as late (late-revision.ts). Called before the write resolves, for each revision that
    * was overtaken, with the tombstone that keeps its content.
    */
-  readonly onOvertaken?: (overtaken: OvertakenLateRevision) => void;
+  readonly onOvertaken?: (overtaken: OvertakenDeposedLeaderRevision) => void;
   /** The revisions are copies from another node of the cluster, so no client is told that this node has them. */
   readonly isCopy?: boolean | undefined;
   /** The base of a switch has gathered the write from another replica, so it passes a gate that is shut. */
@@ -57,7 +57,7 @@ export interface DatabaseWriteOptions {
   readonly onQuorum?: (receipt: QuorumWriteReceipt) => void;
 }
 
-export interface OvertakenLateRevision {
+export interface OvertakenDeposedLeaderRevision {
   readonly id: string;
   readonly revision: Revision;
   readonly keptBy: Revision;
@@ -84,7 +84,7 @@ export interface QuorumWriteReceipt {
   readonly reached: number;
 }
 
-export type RequestedAck = { readonly [name in keyof AckSettings]: AckSettings[name] | undefined };
+export type RequestedAckSettings = { readonly [name in keyof AckSettings]: AckSettings[name] | undefined };
 
 export interface WriteAckReceipt {
   /** False when the write is stored, but the policy was not met in time. */

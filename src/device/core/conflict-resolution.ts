@@ -14,7 +14,7 @@ import { parseRevisionHistory } from '../../document/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
-  findDocumentVersion,
+  findRevisionInDeviceEntry,
   liveLeafVersionsOf,
 } from './document-entry.ts';
 import { addUnsentRevision, buildMergeHistory, decodeUtf8, toResolvableLeaf } from './edits.ts';
@@ -30,7 +30,7 @@ export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: Devic
     return addUnsentRevision(before, derivedTombstoneIdOf(side, digest), tombstone, context, {});
   };
   const add = (before: DeviceDocumentEntry, { body, marks: fieldVersions, ...merge }: MergeRevision) => {
-    const parents = merge.parents.map((parent) => findDocumentVersion(before, parent)!);
+    const parents = merge.parents.map((parent) => findRevisionInDeviceEntry(before, parent)!);
     const { ms, node, user } = parents[0]!;
     const more = { marks: fieldVersions, ms, node, user, isOwn: parents.some(({ isOwn }) => isOwn) };
     return addUnsentRevision(before, merge.revision, { ...merge, body: decodeUtf8(body) }, context, more);

@@ -12,7 +12,7 @@ import { revisionWithAncestors } from '../../document/graph/ancestors.ts';
 import { purgeLeafRevisions, stemRevisionGraph } from '../../document/graph/graph-trimming.ts';
 import { forgetOldMergedBranches, oldBranchCutoffGeneration } from '../../document/graph/old-branches.ts';
 import { type DigestFunction, formatRevisionId, generationOf, type Revision } from '../../document/graph/revision.ts';
-import type { RevisionGraph, RevisionNode } from '../../document/graph/revision-graph.ts';
+import type { RevisionGraph, RevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { descendantLeavesOf, revisionPathOf } from '../../document/graph/revision-path.ts';
 import {
   conflictAncestorOf,
@@ -88,7 +88,7 @@ const branchesLimit = 250;
 /** A side that arrives late often comes from one of the last versions. */
 const recentVersions = 3;
 
-export function findDocumentVersion(
+export function findRevisionInDeviceEntry(
   { versions }: DeviceDocumentEntry,
   revision: string | undefined,
 ): DeviceDocumentVersion | undefined {
@@ -116,18 +116,21 @@ export function hasUnsentRevisions(entry: DeviceDocumentEntry): boolean {
   return Boolean(entry.unsent?.length);
 }
 
-export function hasOnlyCopyOfEdit(entry: DeviceDocumentEntry): boolean {
+export function hasUnsentOrRefusedEdits(entry: DeviceDocumentEntry): boolean {
   return hasUnsentRevisions(entry) || Boolean(entry.refused?.length);
 }
 
 /** A leaf and its first parents, in the form of `history`. */
-export function encodeLeafHistory(graph: RevisionGraph, { deleted, revision }: RevisionNode): string {
+export function encodeLeafHistory(graph: RevisionGraph, { deleted, revision }: RevisionGraphNode): string {
   const { ids, start } = revisionPathOf(graph, revision);
   return (deleted ? '!' : '') + ids.map((digest, back) => formatRevisionId(start - back, digest)).join(' ');
 }
 
 /** The unsent revisions that a node needs with their content, oldest first. The others are only names in their paths. */
-export function revisionsToSend({ leaves, nodes }: RevisionGraph, { unsent }: DeviceDocumentEntry): RevisionNode[] {
+export function unsentRevisionsToPush(
+  { leaves, nodes }: RevisionGraph,
+  { unsent }: DeviceDocumentEntry,
+): RevisionGraphNode[] {
   const own = new Set(unsent);
   const needed = new Set(leaves.map(({ revision }) => revision));
   for (const { parents, revision } of nodes)
@@ -136,7 +139,7 @@ export function revisionsToSend({ leaves, nodes }: RevisionGraph, { unsent }: De
 }
 
 /** The entry with another graph, and with only the versions that it needs. Of two versions of one revision the later one counts. */
-export function replaceRevisionGraph(entry: DeviceDocumentEntry, grown: RevisionGraph): DeviceDocumentEntry {
+export function replaceDeviceEntryGraph(entry: DeviceDocumentEntry, grown: RevisionGraph): DeviceDocumentEntry {
   const known = new Map(entry.versions.map((version) => [version.rev, version]));
   const own = new Set(entry.unsent);
   const unreadable = liveLeafRevisionsOf(grown).filter((side) => !known.has(side));
@@ -157,7 +160,7 @@ export function replaceRevisionGraph(entry: DeviceDocumentEntry, grown: Revision
     ...graph.leaves.map(({ revision }) => revision),
     ...conflictAncestorOf(graph),
     ...unsent.flatMap(({ parents }) => parents.filter((parent) => !own.has(parent))),
-    ...[...revisionsToSend(graph, entry), ...recent.slice(0, recentVersions)].map(({ revision }) => revision),
+    ...[...unsentRevisionsToPush(graph, entry), ...recent.slice(0, recentVersions)].map(({ revision }) => revision),
   ]);
   return {
     ...entry,
@@ -190,11 +193,11 @@ export function neverAcknowledgedRevisions({ history, unsent, versions }: Device
 }
 
 /** The entry waits for a node to confirm it. No comparison has this number. */
-export function flagEntryUnconfirmed(entry: DeviceDocumentEntry): DeviceDocumentEntry {
+export function flagDeviceEntryUnconfirmed(entry: DeviceDocumentEntry): DeviceDocumentEntry {
   return { ...entry, isStale: true, comparison: -1 };
 }
 
 /** The entry without the revisions that the nodes have. */
-export function clearEntryRevisions({ id, refused, saves }: DeviceDocumentEntry): DeviceDocumentEntry {
+export function clearDeviceEntryRevisions({ id, refused, saves }: DeviceDocumentEntry): DeviceDocumentEntry {
   return { id, history: '', sides: 0, versions: [], refused, saves };
 }

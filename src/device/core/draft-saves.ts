@@ -10,7 +10,7 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { buildRevisionGraph, findRevisionNode } from '../../document/graph/revision-graph.ts';
+import { buildRevisionGraph, findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { parseStoredJson } from '../../document/json/stored-json.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
@@ -19,13 +19,13 @@ import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
   findDescendantLeaf,
-  findDocumentVersion,
-  replaceRevisionGraph,
+  findRevisionInDeviceEntry,
+  replaceDeviceEntryGraph,
 } from './document-entry.ts';
 import {
   applyDeviceEdit,
   buildMergeHistory,
-  canonicalBodyOf,
+  canonicalDocumentBodyOf,
   type DeviceEdit,
   decodeUtf8,
   parentRevisionsForEdit,
@@ -58,7 +58,7 @@ export function applyDraftSave(before: DeviceDocumentEntry, saving: DraftSave, c
   const isRepeat = step && saves.some(([draft, number]) => draft === step[0] && number >= step[1]);
   if (isRepeat) return { entry: before, rev: saving.rev };
   const { entry, rev } = applyToSide(before, saving, context);
-  const isMerged = plainBody(findDocumentVersion(entry, rev)?.body) !== plainBody(saving.wanted);
+  const isMerged = plainBody(findRevisionInDeviceEntry(entry, rev)?.body) !== plainBody(saving.wanted);
   const others = saves.filter(([draft]) => draft !== step?.[0]);
   return {
     entry: resolveDeviceConflict(step ? { ...entry, saves: [step, ...others].slice(0, draftsMax) } : entry, context),
@@ -68,7 +68,7 @@ export function applyDraftSave(before: DeviceDocumentEntry, saving: DraftSave, c
 }
 
 function plainBody(body = '{}'): string {
-  return canonicalBodyOf({ ...JSON.parse(body), yjs: undefined });
+  return canonicalDocumentBodyOf({ ...JSON.parse(body), yjs: undefined });
 }
 
 function applyToSide(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
@@ -82,7 +82,7 @@ function applyToSide(entry: DeviceDocumentEntry, saving: DraftSave, context: Dev
     return draft && side.draft === draft ? replace(entry, next, side, context) : applyDeviceEdit(entry, next, context);
   }
   const base = refused ? refused.base : saving.rev;
-  const { attachments, body: stored = '{}' } = refused ?? findDocumentVersion(entry, base) ?? side ?? {};
+  const { attachments, body: stored = '{}' } = refused ?? findRevisionInDeviceEntry(entry, base) ?? side ?? {};
   // An edit of a deleted document brings it back.
   const parents = (entry.history && parentRevisionsForEdit(entry, undefined)) || (base ? [base] : []);
   const flagged = entry.refused?.map((each) => (each === refused ? { ...each, isContinued: true } : each));
@@ -102,7 +102,7 @@ function unrounded(body: string, stored: string): string {
   const [given, rounded, exact] = [JSON.parse(body), JSON.parse(stored), parseStoredJson(stored)];
   for (const name of Object.keys(given))
     if (JSON.stringify(given[name]) === JSON.stringify(rounded[name])) given[name] = exact[name];
-  return canonicalBodyOf(given);
+  return canonicalDocumentBodyOf(given);
 }
 
 /** The side's body with the person's changes. Undefined when they clash. */
@@ -118,27 +118,27 @@ function mergedInto(
   // Only the changed fields take part. So a text that was typed without a state of Yjs is merged as a plain one.
   const names = Object.keys({ ...seen, ...wanted }).filter(
     (name) =>
-      canonicalBodyOf({ value: seen[name] }) !== canonicalBodyOf({ value: wanted[name] }) ||
+      canonicalDocumentBodyOf({ value: seen[name] }) !== canonicalDocumentBodyOf({ value: wanted[name] }) ||
       (name === 'text' && seen.yjs !== wanted.yjs),
   );
   const changedOf = (body: JsonObject) => Object.fromEntries(names.map((name) => [name, body[name]]));
-  if (canonicalBodyOf(changedOf(seen)) === canonicalBodyOf(changedOf(present)))
-    return canonicalBodyOf({ ...present, ...changedOf(wanted) });
+  if (canonicalDocumentBodyOf(changedOf(seen)) === canonicalDocumentBodyOf(changedOf(present)))
+    return canonicalDocumentBodyOf({ ...present, ...changedOf(wanted) });
   // The three bodies as a document of their own, with two sides.
   const graph = parseRevisionHistory('2-b<1-a 2-a 1-a');
   const versions = [wanted, present, seen].map((body, at) => ({
     rev: graph.nodes[at]!.revision,
-    body: canonicalBodyOf(changedOf(body)),
+    body: canonicalDocumentBodyOf(changedOf(body)),
   }));
   const history = buildMergeHistory({ id: saving.id, history: '', sides: 2, versions }, graph, digest);
   const merge = merger?.mergeLeaves({
     rule,
     history: { ...history, isSynthetic: true },
     leaves: versions.slice(0, 2).map(toResolvableLeaf),
-    neverEnds: true,
+    joinsAllSides: true,
   });
   if (merge?.kind !== 'merged' || merge.revision.parents.length < 2) return undefined;
-  return canonicalBodyOf({ ...present, ...changedOf(parseStoredJson(decodeUtf8(merge.revision.body))) });
+  return canonicalDocumentBodyOf({ ...present, ...changedOf(parseStoredJson(decodeUtf8(merge.revision.body))) });
 }
 
 function replace(
@@ -148,8 +148,8 @@ function replace(
   context: DeviceWriteContext,
 ): Saved {
   const graph = parseRevisionHistory(entry.history);
-  const { parents } = findRevisionNode(graph, side.rev)!;
-  const parent = findDocumentVersion(entry, parents[0]);
+  const { parents } = findRevisionGraphNode(graph, side.rev)!;
+  const parent = findRevisionInDeviceEntry(entry, parents[0]);
   if (parents.length > 0 && parent === undefined) return applyDeviceEdit(entry, next, context);
   const fields = parseStoredJson(next.body);
   // The state of a plain text starts again from the parent's, or it would keep a trace of each replaced save.
@@ -157,8 +157,10 @@ function replace(
     typeof context.rule === 'object' &&
     fields.yjs === parseStoredJson(side.body).yjs &&
     fields.text !== parseStoredJson(side.body).text;
-  const body = isPlain ? canonicalBodyOf({ ...fields, yjs: parent && parseStoredJson(parent.body).yjs }) : next.body;
-  const without = replaceRevisionGraph(
+  const body = isPlain
+    ? canonicalDocumentBodyOf({ ...fields, yjs: parent && parseStoredJson(parent.body).yjs })
+    : next.body;
+  const without = replaceDeviceEntryGraph(
     entry,
     buildRevisionGraph(graph.nodes.filter(({ revision }) => revision !== side.rev)),
   );

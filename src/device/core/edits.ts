@@ -9,7 +9,7 @@ import {
 } from '../../document/graph/revision.ts';
 import {
   buildRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   isLeafRevision,
   type RevisionGraph,
   unionRevisionGraphs,
@@ -17,14 +17,14 @@ import {
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import type { ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
-import type { DocumentHistory } from '../../document/merge/traced-field-versions.ts';
+import type { DocumentHistoryReader } from '../../document/merge/traced-field-versions.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
   type DeviceWriteContext,
-  findDocumentVersion,
-  replaceRevisionGraph,
+  findRevisionInDeviceEntry,
+  replaceDeviceEntryGraph,
 } from './document-entry.ts';
 
 export interface DeviceEdit {
@@ -49,7 +49,7 @@ export const encodeUtf8 = (text: string): Uint8Array => new TextEncoder().encode
 export const decodeUtf8 = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
 /** The canonical text of a document's own fields. */
-export function canonicalBodyOf(document: JsonObject): string {
+export function canonicalDocumentBodyOf(document: JsonObject): string {
   const fields = Object.entries(document).filter(([name, value]) => name[0] !== '_' && value !== undefined);
   return canonicalJson(Object.fromEntries(fields), depthMax);
 }
@@ -73,7 +73,7 @@ export function applyDeviceEdit(
   const { digest, rule, writer } = context;
   let body = encodeUtf8(wanted.body);
   if (typeof rule === 'object' && !deleted) {
-    const before = findDocumentVersion(entry, parents[0])?.body;
+    const before = findRevisionInDeviceEntry(entry, parents[0])?.body;
     const options = { digest, always: true, writer: `${parents[0]} ${writer}` };
     body = rule.attachCrdtState(body, before === undefined ? undefined : encodeUtf8(before), options);
   }
@@ -95,7 +95,7 @@ export function addUnsentRevision(
   const { attachments, body, deleted = false, draft, parents } = made;
   const { digest, ms, rule, user } = context;
   const before = parseRevisionHistory(entry.history);
-  if (findRevisionNode(before, rev)) return entry;
+  if (findRevisionGraphNode(before, rev)) return entry;
   const node = { revision: rev, parents: normalizeRevisionParents(parents), deleted, stored: false };
   const graph = unionRevisionGraphs(before, buildRevisionGraph([node]));
   const endsAll = graph.leaves[0]!.deleted || undefined;
@@ -105,19 +105,19 @@ export function addUnsentRevision(
     marks: rule && context.merger?.fieldVersionsOf(history, rev, { ...context, replaces: made.replaces }),
   };
   const versions = [...entry.versions, { ...version, ...added }];
-  return replaceRevisionGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);
+  return replaceDeviceEntryGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);
 }
 
 export function buildMergeHistory(
   entry: DeviceDocumentEntry,
   graph: RevisionGraph,
   digest: DigestFunction,
-): DocumentHistory {
+): DocumentHistoryReader {
   const contentOf = (revision: Revision) => {
-    const version = findDocumentVersion(entry, revision);
+    const version = findRevisionInDeviceEntry(entry, revision);
     return version && toResolvableLeaf(version);
   };
-  return { graph, digest, contentOf, fieldVersionsOf: (revision) => findDocumentVersion(entry, revision)?.marks };
+  return { graph, digest, contentOf, fieldVersionsOf: (revision) => findRevisionInDeviceEntry(entry, revision)?.marks };
 }
 
 export function toResolvableLeaf({ attachments = [], body, rev }: SyncedRevision): ResolvableLeaf {

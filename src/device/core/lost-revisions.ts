@@ -19,19 +19,19 @@
  */
 
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
-import { buildRevisionGraph, findRevisionNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { buildRevisionGraph, findRevisionGraphNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import {
   formatRevisionHistory,
   parseRevisionHistory,
-  type RemovedDocumentInfo,
   type SyncedDocument,
+  type SyncedDocumentRemovalInfo,
 } from '../../document/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   encodeLeafHistory,
-  findDocumentVersion,
-  replaceRevisionGraph,
+  findRevisionInDeviceEntry,
+  replaceDeviceEntryGraph,
   requeueLostRevisions,
 } from './document-entry.ts';
 import { lastStemmedGeneration } from './pulled-documents.ts';
@@ -41,18 +41,18 @@ const loss = { error: 'lost', reason: 'The node does not have this version.' };
 /** The entry with only the revisions that the node will get. `applyPulledDocument` then adds those that the node has. */
 export function reconcileLostRevisions(
   entry: DeviceDocumentEntry,
-  { history, known, purged, sides }: SyncedDocument & RemovedDocumentInfo,
+  { history, known, purged, sides }: SyncedDocument & SyncedDocumentRemovalInfo,
 ): DeviceDocumentEntry {
   const [ours, theirs] = [parseRevisionHistory(entry.history), parseRevisionHistory(history || (known ?? ''))];
   const stemmed = theirs.nodes.length > 0 ? lastStemmedGeneration(theirs) : 0;
-  const lacks = (revision: Revision) => !findRevisionNode(theirs, revision) && generationOf(revision) > stemmed;
+  const lacks = (revision: Revision) => !findRevisionGraphNode(theirs, revision) && generationOf(revision) > stemmed;
   const own: Revision[] = [];
   const refused = [...(entry.refused ?? [])];
   const isBehindLost = (rev: Revision) => entry.refused?.some(({ history }) => history?.split(' ').includes(rev));
   for (const leaf of purged === 'yes' ? [] : ours.leaves) {
     const { deleted, revision: rev } = leaf;
     if (entry.unsent?.includes(rev) || !lacks(rev) || isBehindLost(rev)) continue;
-    const version = findDocumentVersion(entry, rev);
+    const version = findRevisionInDeviceEntry(entry, rev);
     if (version?.isOwn && !purged) own.push(rev);
     // A deletion matters only while the node shows the document.
     else if (!deleted || (sides > 0 && !looksLikeDerivedTombstone(rev))) {
@@ -63,7 +63,7 @@ export function reconcileLostRevisions(
   }
   const next = requeueLostRevisions({ ...entry, refused }, own);
   const graph = pathsOf(ours, new Set(next.unsent), stemmed);
-  return history ? { ...next, history: formatRevisionHistory(graph.nodes) } : replaceRevisionGraph(next, graph);
+  return history ? { ...next, history: formatRevisionHistory(graph.nodes) } : replaceDeviceEntryGraph(next, graph);
 }
 
 /** A path names one parent of each ancestor, so a lost merge does not end its other sides at the node. */

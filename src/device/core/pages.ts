@@ -9,7 +9,7 @@
  */
 
 import { removedSyncedDocument, type SyncResponseHeader } from '../../document/synced-document.ts';
-import { type DeviceDocumentEntry, hasOnlyCopyOfEdit } from './document-entry.ts';
+import { type DeviceDocumentEntry, hasUnsentOrRefusedEdits } from './document-entry.ts';
 
 /** Every page stores this under `facts`, so entries and the position that they lead to are stored together. */
 export interface DeviceSyncMetadata extends Partial<Pick<SyncResponseHeader, 'instance' | 'isTimed' | 'rule'>> {
@@ -41,7 +41,7 @@ export interface DeviceReplicaChange {
   readonly isFresh?: boolean;
 }
 
-export interface StoragePageRewrite {
+export interface DeviceStoragePageRewrite {
   readonly added: readonly (readonly [DeviceStoragePage, readonly DeviceDocumentEntry[]])[];
   readonly removed: readonly number[];
 }
@@ -56,7 +56,7 @@ interface PageContents {
 const pageLength = 131_072;
 const smallPageLength = 16_384;
 
-export class PagedReplicaState {
+export class DeviceReplicaPageIndex {
   readonly entries = new Map<string, DeviceDocumentEntry>();
   /** The few entries that are unsent, refused, stale or in conflict. */
   readonly pending = new Map<string, DeviceDocumentEntry>();
@@ -86,7 +86,7 @@ export class PagedReplicaState {
       if (this.entries.get(id)?.sequence === entry.sequence) continue;
       changed.push(id);
       this.entries.set(id, entry);
-      if (hasOnlyCopyOfEdit(entry) || entry.isStale || entry.sides > 1) this.pending.set(id, entry);
+      if (hasUnsentOrRefusedEdits(entry) || entry.isStale || entry.sides > 1) this.pending.set(id, entry);
       else this.pending.delete(id);
     }
     if (entries.length > 0) this.#pages.set(number, contents);
@@ -95,7 +95,10 @@ export class PagedReplicaState {
   }
 
   /** The writes that store a change. Nothing changes here until the added pages are applied. */
-  plan({ entries = [], facts: changedFacts, isFresh }: DeviceReplicaChange, newEpoch: string): StoragePageRewrite {
+  plan(
+    { entries = [], facts: changedFacts, isFresh }: DeviceReplicaChange,
+    newEpoch: string,
+  ): DeviceStoragePageRewrite {
     const { last } = this;
     let { sequence } = this.facts;
     const written = new Map<string, DeviceDocumentEntry>(
@@ -123,7 +126,7 @@ export class PagedReplicaState {
   }
 }
 
-export function estimateEntryLength({ history, id, versions }: DeviceDocumentEntry): number {
+export function estimateDeviceEntryLength({ history, id, versions }: DeviceDocumentEntry): number {
   return versions.reduce((sum, { body }) => sum + body.length, id.length + history.length + 100);
 }
 
@@ -131,12 +134,12 @@ function splitIntoPages(entries: Iterable<DeviceDocumentEntry>): DeviceDocumentE
   const pages: DeviceDocumentEntry[][] = [[]];
   let length = 0;
   for (const entry of entries) {
-    if (length > 0 && length + estimateEntryLength(entry) > pageLength) {
+    if (length > 0 && length + estimateDeviceEntryLength(entry) > pageLength) {
       pages.push([]);
       length = 0;
     }
     pages.at(-1)!.push(entry);
-    length += estimateEntryLength(entry);
+    length += estimateDeviceEntryLength(entry);
   }
   return pages;
 }

@@ -1,28 +1,28 @@
 /** Turns a batch of documents that a browser replica has pulled from a node into one local write, for pulling.ts. */
 
-import { findRevisionNode } from '../../document/graph/revision-graph.ts';
+import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import {
   parseRevisionHistory,
-  type RemovedDocumentInfo,
   type SyncCheckpointLine,
   type SyncedDocument,
+  type SyncedDocumentRemovalInfo,
   type SyncResponseHeader,
 } from '../../document/synced-document.ts';
 import {
-  clearEntryRevisions,
+  clearDeviceEntryRevisions,
   type DeviceDocumentEntry,
   type DeviceWriteContext,
-  flagEntryUnconfirmed,
+  flagDeviceEntryUnconfirmed,
   hasUnsentRevisions,
   liveLeafVersionsOf,
   neverAcknowledgedRevisions,
 } from './document-entry.ts';
 import { reconcileLostRevisions } from './lost-revisions.ts';
-import type { DeviceReplicaChange, DeviceSyncMetadata, PagedReplicaState } from './pages.ts';
+import type { DeviceReplicaChange, DeviceReplicaPageIndex, DeviceSyncMetadata } from './pages.ts';
 import { applyPulledDocument } from './pulled-documents.ts';
 
-export interface PulledBatch extends SyncResponseHeader, SyncCheckpointLine {
-  readonly documents: readonly (SyncedDocument & RemovedDocumentInfo)[];
+export interface PulledDocumentBatch extends SyncResponseHeader, SyncCheckpointLine {
+  readonly documents: readonly (SyncedDocument & SyncedDocumentRemovalInfo)[];
   /** So many of the first documents were asked for by their ids. */
   readonly asked: number;
   /** No pull has come to its end since the tab was opened or the connection broke. */
@@ -32,8 +32,8 @@ export interface PulledBatch extends SyncResponseHeader, SyncCheckpointLine {
 
 /** Undefined when nothing changes. */
 export function replicaChangeFromPull(
-  pages: PagedReplicaState,
-  pulled: PulledBatch,
+  pages: DeviceReplicaPageIndex,
+  pulled: PulledDocumentBatch,
   context: DeviceWriteContext,
 ): DeviceReplicaChange | undefined {
   const { anew, asked, documents, end, instance, isTimed, lag, position, rule } = pulled;
@@ -65,9 +65,10 @@ export function replicaChangeFromPull(
       if (!entry.history) continue;
       const isLeftOver = entry === stored && stored.sequence! <= refillsFrom!;
       const isUnproven = stored.sequence! > takenFrom! && entry.versions.some(({ isOwn }) => isOwn);
-      if (isUnproven || (refillsFrom && entry.comparison !== comparison)) changed.set(id, flagEntryUnconfirmed(entry));
+      if (isUnproven || (refillsFrom && entry.comparison !== comparison))
+        changed.set(id, flagDeviceEntryUnconfirmed(entry));
       else if (isLeftOver)
-        changed.set(id, hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearEntryRevisions(entry));
+        changed.set(id, hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearDeviceEntryRevisions(entry));
     }
   const isSame =
     position === facts.position && rule === facts.rule && isTimed === facts.isTimed && facts.takenFrom === undefined;
@@ -76,7 +77,7 @@ export function replicaChangeFromPull(
   return { entries: [...changed.values()], facts: { instance, isTimed, position, rule, comparison, ...progress } };
 }
 
-export function syncMetadataAfterPush({ facts }: PagedReplicaState): Partial<DeviceSyncMetadata> {
+export function syncMetadataAfterPush({ facts }: DeviceReplicaPageIndex): Partial<DeviceSyncMetadata> {
   return { takenFrom: facts.takenFrom ?? facts.sequence };
 }
 
@@ -89,8 +90,8 @@ function applyFeedDocument(
 ): DeviceDocumentEntry {
   if (entry.history && entry.comparison !== comparison) {
     const theirs = parseRevisionHistory(document.history);
-    if (parseRevisionHistory(entry.history).leaves.some(({ revision }) => !findRevisionNode(theirs, revision)))
-      return flagEntryUnconfirmed(entry);
+    if (parseRevisionHistory(entry.history).leaves.some(({ revision }) => !findRevisionGraphNode(theirs, revision)))
+      return flagDeviceEntryUnconfirmed(entry);
   }
   const next = applyPulledDocument(entry, document, context);
   const sidesOf = (each: DeviceDocumentEntry) => String(liveLeafVersionsOf(each).map(({ rev }) => rev));
@@ -101,7 +102,7 @@ function applyFeedDocument(
 
 function applyRequestedDocument(
   entry: DeviceDocumentEntry,
-  answer: SyncedDocument & RemovedDocumentInfo,
+  answer: SyncedDocument & SyncedDocumentRemovalInfo,
   comparison: DeviceSyncMetadata['comparison'],
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {

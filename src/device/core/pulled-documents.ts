@@ -8,7 +8,7 @@ import { revisionWithAncestors } from '../../document/graph/ancestors.ts';
 import { purgeLeafRevisions } from '../../document/graph/graph-trimming.ts';
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
 import {
-  findRevisionNode,
+  findRevisionGraphNode,
   isLeafRevision,
   type RevisionGraph,
   unionRevisionGraphs,
@@ -16,13 +16,13 @@ import {
 import { liveLeafRevisionsOf, parseRevisionHistory, type SyncedDocument } from '../../document/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import {
-  clearEntryRevisions,
+  clearDeviceEntryRevisions,
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
   type DeviceWriteContext,
-  findDocumentVersion,
+  findRevisionInDeviceEntry,
   hasUnsentRevisions,
-  replaceRevisionGraph,
+  replaceDeviceEntryGraph,
 } from './document-entry.ts';
 
 export function applyPulledDocument(
@@ -31,28 +31,29 @@ export function applyPulledDocument(
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
   const { cut, history } = pulled;
-  if (history === '') return hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearEntryRevisions(entry);
+  if (history === '') return hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearDeviceEntryRevisions(entry);
   if (entry.sequence === undefined && entry.history === '' && !cut) return pulled;
   const theirs = parseRevisionHistory(history);
   const joined = unionRevisionGraphs(parseRevisionHistory(entry.history), theirs);
   const unknownThere = liveLeafRevisionsOf(joined).filter(
-    (side) => !findRevisionNode(theirs, side) && !entry.unsent?.includes(side),
+    (side) => !findRevisionGraphNode(theirs, side) && !entry.unsent?.includes(side),
   );
   const outOfReach = unknownThere.filter((side) => generationOf(side) <= (cut ?? lastStemmedGeneration(theirs)));
-  const hasGap = () => theirs.nodes.some(({ parents }) => parents.some((parent) => !findRevisionNode(joined, parent)));
+  const hasGap = () =>
+    theirs.nodes.some(({ parents }) => parents.some((parent) => !findRevisionGraphNode(joined, parent)));
   if (cut && (outOfReach.length > 0 || hasGap())) return { ...entry, isStale: true };
   // The log of a single-leader database takes a merge first, and the ends of its sides afterwards.
   const isThere = (revision: Revision) =>
-    findRevisionNode(theirs, revision) &&
-    !findRevisionNode(joined, revision)?.parents.some((parent) => isLeafRevision(theirs, parent));
+    findRevisionGraphNode(theirs, revision) &&
+    !findRevisionGraphNode(joined, revision)?.parents.some((parent) => isLeafRevision(theirs, parent));
   const next = {
     ...entry,
     versions: joinedVersions(entry, pulled, theirs),
     unsent: entry.unsent?.filter((revision) => !isThere(revision)),
-    refused: entry.refused?.filter(({ rev }) => !findRevisionNode(theirs, rev)),
+    refused: entry.refused?.filter(({ rev }) => !findRevisionGraphNode(theirs, rev)),
     isStale: cut ? entry.isStale : undefined,
   };
-  const known = replaceRevisionGraph(next, purgeLeafRevisions(joined, outOfReach));
+  const known = replaceDeviceEntryGraph(next, purgeLeafRevisions(joined, outOfReach));
   const isOver = known.sides < 2 && pulled.sides < 2 && unknownThere.length === 0 && !hasUnsentRevisions(known);
   return resolveDeviceConflict(isOver ? { ...known, isParty: undefined } : known, context);
 }
@@ -72,19 +73,22 @@ function joinedVersions(
   const stubs = versions.flatMap(({ attachments = [] }) => attachments);
   const held = entry.versions.map((version) => ({
     ...version,
-    draft: findRevisionNode(theirs, version.rev) ? undefined : version.draft,
+    draft: findRevisionGraphNode(theirs, version.rev) ? undefined : version.draft,
     attachments: version.attachments?.map(
       (own) => stubs.find(({ blob, name }) => blob === own.blob && name === own.name) ?? own,
     ),
   }));
-  return [...held, ...versions.filter(({ rev }) => !findDocumentVersion(entry, rev))];
+  return [...held, ...versions.filter(({ rev }) => !findRevisionInDeviceEntry(entry, rev))];
 }
 
 /** Joins an entry of another replica on this device. Its unsent revisions stay unsent, unless they are known here. */
-export function importDocumentEntry(entry: DeviceDocumentEntry, other: DeviceDocumentEntry): DeviceDocumentEntry {
+export function mergeEntryFromOtherReplica(
+  entry: DeviceDocumentEntry,
+  other: DeviceDocumentEntry,
+): DeviceDocumentEntry {
   const ours = parseRevisionHistory(entry.history);
   const isNew = (revision: Revision) =>
-    !findRevisionNode(ours, revision) && !entry.refused?.some(({ rev }) => rev === revision);
+    !findRevisionGraphNode(ours, revision) && !entry.refused?.some(({ rev }) => rev === revision);
   const theirs = parseRevisionHistory(other.history);
   const next = {
     ...entry,
@@ -92,7 +96,7 @@ export function importDocumentEntry(entry: DeviceDocumentEntry, other: DeviceDoc
     unsent: [...(entry.unsent ?? []), ...(other.unsent?.filter(isNew) ?? [])],
     refused: [...(entry.refused ?? []), ...(other.refused?.filter(({ rev }) => isNew(rev)) ?? [])],
   };
-  return replaceRevisionGraph(
+  return replaceDeviceEntryGraph(
     next,
     theirs.leaves.some(({ revision }) => isNew(revision)) ? unionRevisionGraphs(ours, theirs) : ours,
   );

@@ -6,7 +6,11 @@
 
 import type { RevisionPath } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { buildRevisionGraph, findRevisionNode, type RevisionNode } from '../../document/graph/revision-graph.ts';
+import {
+  buildRevisionGraph,
+  findRevisionGraphNode,
+  type RevisionGraphNode,
+} from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
@@ -14,22 +18,22 @@ import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
   encodeLeafHistory,
-  findDocumentVersion,
-  flagEntryUnconfirmed,
+  findRevisionInDeviceEntry,
+  flagDeviceEntryUnconfirmed,
   type RefusedDocumentVersion,
-  replaceRevisionGraph,
+  replaceDeviceEntryGraph,
   requeueLostRevisions,
-  revisionsToSend,
+  unsentRevisionsToPush,
 } from './document-entry.ts';
 
-export interface PushOfferRevision extends DeviceDocumentVersion, RevisionNode {
+export interface DocumentPushOfferRevision extends DeviceDocumentVersion, RevisionGraphNode {
   readonly path: RevisionPath;
 }
 
-export interface PushOffer {
+export interface DocumentPushOffer {
   readonly id: string;
   readonly unsent: readonly Revision[];
-  readonly revisions: readonly PushOfferRevision[];
+  readonly revisions: readonly DocumentPushOfferRevision[];
 }
 
 export type PushRefusal = Pick<RefusedDocumentVersion, 'error' | 'reason'>;
@@ -40,31 +44,31 @@ export function freezeDraftRevisions(entry: DeviceDocumentEntry): DeviceDocument
   return { ...entry, versions: entry.versions.map((version) => ({ ...version, draft: undefined })) };
 }
 
-export function buildPushOffer(entry: DeviceDocumentEntry): PushOffer {
+export function buildDocumentPushOffer(entry: DeviceDocumentEntry): DocumentPushOffer {
   const graph = parseRevisionHistory(entry.history);
-  const revisions = revisionsToSend(graph, entry).map((node) => ({
+  const revisions = unsentRevisionsToPush(graph, entry).map((node) => ({
     // Only a tombstone is offered again after its version has gone.
-    ...(findDocumentVersion(entry, node.revision) ?? { rev: node.revision, body: '{}' }),
+    ...(findRevisionInDeviceEntry(entry, node.revision) ?? { rev: node.revision, body: '{}' }),
     ...node,
     path: revisionPathOf(graph, node.revision),
   }));
   return {
     id: entry.id,
     unsent: entry.unsent ?? [],
-    revisions: revisions.filter(({ deleted, rev }) => deleted || findDocumentVersion(entry, rev)),
+    revisions: revisions.filter(({ deleted, rev }) => deleted || findRevisionInDeviceEntry(entry, rev)),
   };
 }
 
-export function applyPushAcknowledgement(entry: DeviceDocumentEntry, offer: PushOffer): DeviceDocumentEntry {
+export function applyPushAcknowledgement(entry: DeviceDocumentEntry, offer: DocumentPushOffer): DeviceDocumentEntry {
   const offered = new Set(offer.unsent);
   const unsent = entry.unsent?.filter((revision) => !offered.has(revision));
-  return replaceRevisionGraph({ ...entry, unsent }, parseRevisionHistory(entry.history));
+  return replaceDeviceEntryGraph({ ...entry, unsent }, parseRevisionHistory(entry.history));
 }
 
 /** Takes the unsent revisions out of the graph, and keeps their leaves in `refused`. */
 export function applyPushRefusal(
   entry: DeviceDocumentEntry,
-  offer: PushOffer,
+  offer: DocumentPushOffer,
   { error, reason }: PushRefusal,
 ): DeviceDocumentEntry {
   // A later edit may have removed the cause. It is offered next.
@@ -74,10 +78,10 @@ export function applyPushRefusal(
   const refused = entry.refused?.filter(({ rev }) => !own.has(rev)) ?? [];
   for (const leaf of graph.leaves) {
     const { deleted, revision } = leaf;
-    const version = findDocumentVersion(entry, revision);
+    const version = findRevisionInDeviceEntry(entry, revision);
     if (!version || !own.has(revision) || looksLikeDerivedTombstone(revision)) continue;
     let base: Revision | undefined = revision;
-    while (base && own.has(base)) base = findRevisionNode(graph, base)?.parents[0];
+    while (base && own.has(base)) base = findRevisionGraphNode(graph, base)?.parents[0];
     refused.push({
       ...version,
       deleted,
@@ -98,7 +102,7 @@ export function discardUnsentRevisions(entry: DeviceDocumentEntry): DeviceDocume
   const rest = buildRevisionGraph(
     parseRevisionHistory(entry.history).nodes.filter(({ revision }) => !own.has(revision)),
   );
-  return replaceRevisionGraph(flagEntryUnconfirmed({ ...entry, versions, isParty: undefined }), rest);
+  return replaceDeviceEntryGraph(flagDeviceEntryUnconfirmed({ ...entry, versions, isParty: undefined }), rest);
 }
 
 /** Offers revisions once more, because the node that took them may have failed before it passed them on. */
@@ -106,9 +110,9 @@ export function requeuePushedRevisions(
   entry: DeviceDocumentEntry,
   revisions: readonly Revision[],
 ): DeviceDocumentEntry {
-  return replaceRevisionGraph(requeueLostRevisions(entry, revisions), parseRevisionHistory(entry.history));
+  return replaceDeviceEntryGraph(requeueLostRevisions(entry, revisions), parseRevisionHistory(entry.history));
 }
 
-export function dismissRefusedVersion(entry: DeviceDocumentEntry, rev: string): DeviceDocumentEntry {
+export function dismissRefusedEdit(entry: DeviceDocumentEntry, rev: string): DeviceDocumentEntry {
   return { ...entry, refused: entry.refused?.filter((each) => each.rev !== rev) };
 }

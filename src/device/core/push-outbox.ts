@@ -8,8 +8,8 @@
  */
 
 import { type DeviceDocumentEntry, hasUnsentRevisions } from './document-entry.ts';
-import { estimateEntryLength } from './pages.ts';
-import type { PushOffer, PushRefusal } from './push-offers.ts';
+import { estimateDeviceEntryLength } from './pages.ts';
+import type { DocumentPushOffer, PushRefusal } from './push-offers.ts';
 import { syncBackOffMs } from './sync-schedule.ts';
 
 interface Delay extends PushRefusal {
@@ -28,7 +28,7 @@ const foregroundLengthMax = 2_000_000;
 /** A browser has six connections to a host. */
 const backgroundRequestsMax = 2;
 
-export function unsentRevisionsKey({ id, unsent }: DeviceDocumentEntry | PushOffer): string {
+export function unsentRevisionsKey({ id, unsent }: DeviceDocumentEntry | DocumentPushOffer): string {
   return `${unsent} ${id}`;
 }
 
@@ -71,7 +71,7 @@ export class PushOutbox {
   }
 
   /** @param isWhole the request has failed, and not a row of its answer */
-  failed(offers: readonly PushOffer[], { error, reason }: PushRefusal, isWhole: boolean): void {
+  failed(offers: readonly DocumentPushOffer[], { error, reason }: PushRefusal, isWhole: boolean): void {
     const rowsMax = isWhole ? Math.ceil(offers.length / 2) : documentsMax;
     for (const offer of offers) {
       const { id } = offer;
@@ -88,7 +88,7 @@ export class PushOutbox {
   }
 
   /** A request has ended. A deletion in it may have freed space in a full database. */
-  ended(offers: readonly PushOffer[], ms: number): void {
+  ended(offers: readonly DocumentPushOffer[], ms: number): void {
     const hasFailed = offers.some(({ id }) => this.delays.get(id)?.isSuspect === false);
     if (hasFailed && ms >= this.restEndMs) this.restEndMs = ms + syncBackOffMs(this.#failures++);
     const hasDeleted = !hasFailed && offers.some(({ revisions }) => revisions.some(({ deleted }) => deleted));
@@ -110,5 +110,5 @@ function offerBytesOf(entry: DeviceDocumentEntry): number {
   const stubs = entry.versions.flatMap(({ attachments = [] }) => attachments);
   // An attachment has no `revpos` until a node has shown it.
   const contents = new Map(stubs.map(({ blob, length, revpos }) => [blob, revpos ? 0 : length]));
-  return [...contents.values()].reduce((sum, length) => sum + length, estimateEntryLength(entry));
+  return [...contents.values()].reduce((sum, length) => sum + length, estimateDeviceEntryLength(entry));
 }

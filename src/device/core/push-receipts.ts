@@ -5,19 +5,19 @@
  */
 
 import { type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
-import type { DeviceReplicaChange, PagedReplicaState } from './pages.ts';
-import { type PushOffer, requeuePushedRevisions } from './push-offers.ts';
+import type { DeviceReplicaChange, DeviceReplicaPageIndex } from './pages.ts';
+import { type DocumentPushOffer, requeuePushedRevisions } from './push-offers.ts';
 
 const keptMs = 60_000;
 const revisionsMax = 100;
 /** Behind one address there may be several nodes, of which one lags a little. */
 const spareAncestors = 100;
 
-export class PushReceipts {
+export class RecentlyAcknowledgedPushes {
   #node: string | undefined;
   readonly #acknowledged = new Map<string, { readonly revisions: readonly Revision[]; readonly ms: number }>();
 
-  add(offers: readonly PushOffer[], ms: number): void {
+  add(offers: readonly DocumentPushOffer[], ms: number): void {
     const all = this.#acknowledged;
     for (const { id, revisions } of offers) {
       const earlier = all.get(id)?.revisions.slice(-revisionsMax) ?? [];
@@ -31,7 +31,7 @@ export class PushReceipts {
   }
 
   /** The change that is due before {@link moveTo} this node, if there is one. */
-  resend(node: string | undefined): ((pages: PagedReplicaState) => DeviceReplicaChange) | undefined {
+  resend(node: string | undefined): ((pages: DeviceReplicaPageIndex) => DeviceReplicaChange) | undefined {
     if (node === this.#node || this.#acknowledged.size === 0) return undefined;
     return (pages) => ({
       entries: [...this.#acknowledged].map(([id, { revisions }]) => requeuePushedRevisions(pages.entry(id), revisions)),
@@ -48,7 +48,7 @@ export class PushReceipts {
     this.#node = node;
   }
 
-  shortened(offer: PushOffer): PushOffer {
+  shortened(offer: DocumentPushOffer): DocumentPushOffer {
     const known = this.#acknowledged.get(offer.id)?.revisions.at(-1);
     const revisions = offer.revisions.map((revision) => {
       const { ids, start } = revision.path;

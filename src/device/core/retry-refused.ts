@@ -4,21 +4,21 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
 import { applyDeviceEdit } from './edits.ts';
-import { importDocumentEntry } from './pulled-documents.ts';
-import { dismissRefusedVersion } from './push-offers.ts';
+import { mergeEntryFromOtherReplica } from './pulled-documents.ts';
+import { dismissRefusedEdit } from './push-offers.ts';
 
-export function retryRefusedVersion(
+export function retryRefusedEdit(
   entry: DeviceDocumentEntry,
   rev: Revision,
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
   const refused = entry.refused?.find((each) => each.rev === rev);
   if (!refused) return entry;
-  const rest = dismissRefusedVersion(entry, rev);
+  const rest = dismissRefusedEdit(entry, rev);
   const { base, history, ...version } = refused;
   // A lost revision keeps its id, so several devices can bring it back without a conflict.
   const again = history
-    ? importDocumentEntry(rest, {
+    ? mergeEntryFromOtherReplica(rest, {
         id: entry.id,
         history,
         sides: 0,

@@ -3,14 +3,14 @@
 import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions } from '../../client/options.ts';
 import { onAbort } from '../../client/waiting.ts';
-import type { PagedReplicaState } from '../core/pages.ts';
-import type { OpenDeviceDatabase } from './open-device-database.ts';
+import type { DeviceReplicaPageIndex } from '../core/pages.ts';
+import type { OpenedDeviceDatabase } from './open-device-database.ts';
 
 /** Gives all ids, and from then on those that have changed since the loop last asked. */
 export async function* watchChangedDocumentIds<Body>(
-  database: OpenDeviceDatabase<Body>,
+  database: OpenedDeviceDatabase<Body>,
   call: Call,
-): AsyncIterable<readonly [PagedReplicaState, Iterable<string>]> {
+): AsyncIterable<readonly [DeviceReplicaPageIndex, Iterable<string>]> {
   checkCallOptions(call);
   database.checkUsable();
   const { signal } = call;

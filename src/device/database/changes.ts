@@ -6,11 +6,11 @@ import { parseRevisionHistory } from '../../document/synced-document.ts';
 import { liveLeafVersionsOf } from '../core/document-entry.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import { compileDeviceSelector } from './compiled-query.ts';
-import type { OpenDeviceDatabase } from './open-device-database.ts';
+import type { OpenedDeviceDatabase } from './open-device-database.ts';
 
 /** Sequences and checkpoints are those of this device. */
 export async function* followDeviceChanges<Body>(
-  database: OpenDeviceDatabase<Body>,
+  database: OpenedDeviceDatabase<Body>,
   options: ChangesOptions,
 ): AsyncIterable<Change<Body>> {
   checkCallOptions(options, feedOptionNames);

@@ -4,13 +4,13 @@ import type { Call, Conflict } from '../../client/client-types.ts';
 import { formatFieldPath } from '../../document/json/field-paths.ts';
 import { diffDocumentFields, type FieldValueOrMissing } from '../../document/merge/field-differences.ts';
 import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
-import { type DeviceDocumentEntry, findDocumentVersion, liveLeafVersionsOf } from '../core/document-entry.ts';
+import { type DeviceDocumentEntry, findRevisionInDeviceEntry, liveLeafVersionsOf } from '../core/document-entry.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
-import type { OpenDeviceDatabase } from './open-device-database.ts';
+import type { OpenedDeviceDatabase } from './open-device-database.ts';
 
 /** The latest conflict first. */
 export async function* followDeviceConflicts<Body>(
-  database: OpenDeviceDatabase<Body>,
+  database: OpenedDeviceDatabase<Body>,
   call: Call,
 ): AsyncIterable<readonly Conflict<Body>[]> {
   let previous: Map<DeviceDocumentEntry, Conflict<Body>> | undefined;
@@ -22,10 +22,10 @@ export async function* followDeviceConflicts<Body>(
   }
 }
 
-function conflictOf<Body>(database: OpenDeviceDatabase<Body>, entry: DeviceDocumentEntry): Conflict<Body> {
+function conflictOf<Body>(database: OpenedDeviceDatabase<Body>, entry: DeviceDocumentEntry): Conflict<Body> {
   const { id } = entry;
   const sides = liveLeafVersionsOf(entry);
-  const base = findDocumentVersion(entry, conflictAncestorOf(parseRevisionHistory(entry.history))[0]);
+  const base = findRevisionInDeviceEntry(entry, conflictAncestorOf(parseRevisionHistory(entry.history))[0]);
   const toPublicValue = ({ kind, ...field }: FieldValueOrMissing) => field;
   return {
     id,

@@ -6,21 +6,21 @@ import { checkCallOptions, checkOptionNames } from '../../client/options.ts';
 import { abortableSleep } from '../../client/waiting.ts';
 import { parseRevision, type Revision } from '../../document/graph/revision.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
-import { findDescendantLeaf, findDocumentVersion, hasUnsentRevisions } from '../core/document-entry.ts';
-import { discardUnsentRevisions, dismissRefusedVersion } from '../core/push-offers.ts';
+import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
+import { discardUnsentRevisions, dismissRefusedEdit } from '../core/push-offers.ts';
 import { browserGlobals } from '../ports/browser.ts';
 import type { DeviceDatabase, Permission, SyncStatus } from '../ports/device-types.ts';
-import type { DeviceSyncLink } from '../sync/sync-link.ts';
+import type { DeviceSyncContext } from '../sync/sync-link.ts';
 import { createDeviceDocumentCalls, deviceDeadlineMsDefault } from './document-calls.ts';
 import { DocumentDraft } from './draft.ts';
-import { checkDeviceDocumentId, checkRefusedEditArgument, serializeCheckedBody } from './input-checks.ts';
-import { type OpenDeviceDatabase, signedOutError } from './open-device-database.ts';
+import { checkDeviceDocumentId, checkRefusedEditArgument, validateAndSerializeDocument } from './input-checks.ts';
+import { type OpenedDeviceDatabase, signedOutError } from './open-device-database.ts';
 import type { DatabaseSharingCalls } from './sharing.ts';
 
 /** A person waits for this answer before typing. */
 const permissionMs = 3_000;
 
-export function createDeviceDatabase<Body extends object>(database: OpenDeviceDatabase<Body>): DeviceDatabase<Body> {
+export function createDeviceDatabase<Body extends object>(database: OpenedDeviceDatabase<Body>): DeviceDatabase<Body> {
   let status = database.status();
   let hasRequestedPersistence = false;
   database.subscribe(() => {
@@ -128,8 +128,8 @@ export function createDeviceDatabase<Body extends object>(database: OpenDeviceDa
       const saving = {
         id,
         rev: seen._rev as Revision,
-        seen: serializeCheckedBody(seen),
-        wanted: serializeCheckedBody({ ...seen, ...fields }),
+        seen: validateAndSerializeDocument(seen),
+        wanted: validateAndSerializeDocument({ ...seen, ...fields }),
       };
       const store = database.writer();
       await database.check(saving.wanted);
@@ -140,7 +140,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenDeviceDa
     async dismiss(refused) {
       const { id, rev } = checkRefusedEditArgument(refused);
       await database.writer()((replica) =>
-        replica.changeEntry(id, (entry) => ({ entry: dismissRefusedVersion(entry, rev) })),
+        replica.changeEntry(id, (entry) => ({ entry: dismissRefusedEdit(entry, rev) })),
       );
     },
 
@@ -159,7 +159,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenDeviceDa
         .filter(hasUnsentRevisions)
         .map((entry) => {
           const { deleted, revision: rev } = parseRevisionHistory(entry.history).leaves[0]!;
-          return database.editOf(entry.id, { rev, body: '{}', ...findDocumentVersion(entry, rev), deleted });
+          return database.editOf(entry.id, { rev, body: '{}', ...findRevisionInDeviceEntry(entry, rev), deleted });
         });
     },
 
@@ -190,7 +190,7 @@ function isSame<Body>({ refused, ...rest }: SyncStatus<Body>, other: SyncStatus<
   );
 }
 
-async function fetchWritePermission({ nodes, path, replica }: DeviceSyncLink, doc: object): Promise<Permission> {
+async function fetchWritePermission({ nodes, path, replica }: DeviceSyncContext, doc: object): Promise<Permission> {
   const { storage, user } = replica.options;
   const key = `refusal ${replica.space}`;
   let reason = storage.notes.get(key);

@@ -1,13 +1,13 @@
 /** Implements the HTTP client's calls (`get`, `put`, `find`…) on the browser's offline replica, for `tercet/device`. */
 
 import type { Database } from '../../client/client.ts';
-import { ConflictError, failedBulkOutcome, invalidCallError } from '../../client/client-errors.ts';
+import { ConflictError, invalidCallError, toFailedBulkWriteOutcome } from '../../client/client-errors.ts';
 import type { ChangesOptions, New, Query, WriteOptions, Written } from '../../client/client-types.ts';
 import { DocumentWriteQueue } from '../../client/document-write-queue.ts';
 import { idAndRevisionOf } from '../../client/id-and-revision.ts';
 import { randomHex } from '../../client/random-ids.ts';
 import { attachmentUrlPath } from '../../client/url-paths.ts';
-import { findDocumentVersion, liveLeafVersionsOf } from '../core/document-entry.ts';
+import { findRevisionInDeviceEntry, liveLeafVersionsOf } from '../core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import {
@@ -16,7 +16,7 @@ import {
   unsupportedOnDeviceError,
   updateConflictError,
 } from './input-checks.ts';
-import type { DeviceWriteRunner, OpenDeviceDatabase } from './open-device-database.ts';
+import type { DeviceWriteRunner, OpenedDeviceDatabase } from './open-device-database.ts';
 import { findDeviceDocuments, followDeviceQuery, listDeviceDocuments } from './queries.ts';
 import type { DatabaseSharingCalls } from './sharing.ts';
 import { type IncomingDocumentWrite, parseDocumentWrite, writeDeviceDocuments } from './writes.ts';
@@ -25,7 +25,7 @@ type Calls<Body extends object> = Omit<Database<Body>, keyof DatabaseSharingCall
 
 export const deviceDeadlineMsDefault = 30_000;
 
-export function createDeviceDocumentCalls<Body extends object>(database: OpenDeviceDatabase<Body>): Calls<Body> {
+export function createDeviceDocumentCalls<Body extends object>(database: OpenedDeviceDatabase<Body>): Calls<Body> {
   const writeQueue = new DocumentWriteQueue();
   const entryOf = async (id: string) => (await database.loaded()).pages.entry(id);
   const check = ({ body, deleted }: IncomingDocumentWrite) => deleted || database.check(body);
@@ -53,7 +53,7 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenDev
     checkDeviceCallOptions(options, 'rev conflicts');
     const entry = await entryOf(id);
     const [winner, ...others] = liveLeafVersionsOf(entry);
-    const version = options.rev ? findDocumentVersion(entry, options.rev) : winner;
+    const version = options.rev ? findRevisionInDeviceEntry(entry, options.rev) : winner;
     const conflicts = options.conflicts && others.length > 0 && { _conflicts: others.map(({ rev }) => rev) };
     return version && { ...database.documentOf(id, version), ...conflicts };
   };
@@ -75,7 +75,7 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenDev
             await check(incoming);
             return incoming;
           } catch (error) {
-            return failedBulkOutcome(document, error);
+            return toFailedBulkWriteOutcome(document, error);
           }
         }),
       );
@@ -84,7 +84,7 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenDev
       let next = 0;
       return rows.map((row) => {
         const each = 'body' in row ? outcomes[next++]! : row;
-        return 'failure' in each ? failedBulkOutcome({ _id: each.id }, each.failure) : each;
+        return 'failure' in each ? toFailedBulkWriteOutcome({ _id: each.id }, each.failure) : each;
       });
     },
 
@@ -100,7 +100,7 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenDev
             const document = { _attachments: now?._attachments, ...next, _id: id, _rev: now?._rev };
             const { rev } = await put(document, options, store);
             // `get` would reject if the database was closed during the write.
-            const version = findDocumentVersion(database.link.replica.pages.entry(id), rev);
+            const version = findRevisionInDeviceEntry(database.link.replica.pages.entry(id), rev);
             return version && database.documentOf(id, version);
           } catch (error) {
             if (!(error instanceof ConflictError)) throw error;
@@ -133,7 +133,7 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenDev
       if (!document) throw invalidCallError('`keep` must be one of the sides.');
       const incoming = parseDocumentWrite({ ...document, _id: id, _rev: sides[0]?.rev });
       // The stored text of a side has its long numbers unrounded.
-      const { body } = ('keep' in choice && findDocumentVersion(await entryOf(id), choice.keep)) || incoming;
+      const { body } = ('keep' in choice && findRevisionInDeviceEntry(await entryOf(id), choice.keep)) || incoming;
       const seen = sides.map(({ rev }) => rev);
       return write({ ...incoming, body }, options, store, seen);
     },
@@ -149,7 +149,7 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenDev
         const { rev } = await replica.changeEntry(id, (entry, context) => {
           const parents = parentRevisionsForEdit(entry, base);
           if (!parents) throw updateConflictError();
-          const { attachments = [], body = '{}' } = findDocumentVersion(entry, base) ?? {};
+          const { attachments = [], body = '{}' } = findRevisionInDeviceEntry(entry, base) ?? {};
           const others = attachments.filter((each) => each.name !== name);
           return applyDeviceEdit(entry, { parents, body, attachments: [...others, stub] }, context);
         });

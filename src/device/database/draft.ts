@@ -15,8 +15,8 @@ import { ChangeEmitter } from '../ports/change-emitter.ts';
 import type { Draft } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import { journalDraftSaves, readJournaledDraftSaves } from './draft-save-journal.ts';
-import { serializeCheckedBody } from './input-checks.ts';
-import type { OpenDeviceDatabase } from './open-device-database.ts';
+import { validateAndSerializeDocument } from './input-checks.ts';
+import type { OpenedDeviceDatabase } from './open-device-database.ts';
 
 const saveMs = 400;
 
@@ -24,7 +24,7 @@ export class DocumentDraft<Body> extends ChangeEmitter implements Draft<Body> {
   value: (Body & { readonly _id: Id }) | undefined;
   error: Error | undefined;
   readonly ready: Promise<void>;
-  readonly #database: OpenDeviceDatabase<Body>;
+  readonly #database: OpenedDeviceDatabase<Body>;
   readonly #id: Id;
   readonly #name = randomHex(8);
   readonly #open = new AbortController();
@@ -37,7 +37,7 @@ export class DocumentDraft<Body> extends ChangeEmitter implements Draft<Body> {
   #lastSave: Promise<unknown>;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(database: OpenDeviceDatabase<Body>, id: Id) {
+  constructor(database: OpenedDeviceDatabase<Body>, id: Id) {
     super();
     database.checkUsable();
     this.#database = database;
@@ -61,7 +61,7 @@ export class DocumentDraft<Body> extends ChangeEmitter implements Draft<Body> {
 
   change(fields: Partial<Body>): void {
     this.#database.checkUsable();
-    serializeCheckedBody(fields);
+    validateAndSerializeDocument(fields);
     if (this.value === undefined) this.#replica = this.#database.link.replica;
     this.value = { ...this.value, ...fields, _id: this.#id } as this['value'];
     if (this.#timer === undefined) this.#savePeriodically();
@@ -135,7 +135,7 @@ export class DocumentDraft<Body> extends ChangeEmitter implements Draft<Body> {
   async #queueChanges(): Promise<void> {
     const [before, value] = [this.#seen, this.value];
     if (value === before) return;
-    const [seen, wanted] = [serializeCheckedBody(before ?? {}), serializeCheckedBody(value)];
+    const [seen, wanted] = [validateAndSerializeDocument(before ?? {}), validateAndSerializeDocument(value)];
     const checking = this.#database.check(wanted);
     if (checking) await checking;
     if (this.#seen !== before) return this.#queueChanges();

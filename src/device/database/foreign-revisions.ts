@@ -3,7 +3,7 @@
 import { parseRevision, type Revision } from '../../document/graph/revision.ts';
 import { resolveDeviceConflict } from '../core/conflict-resolution.ts';
 import type { DeviceDocumentEntry } from '../core/document-entry.ts';
-import { importDocumentEntry } from '../core/pulled-documents.ts';
+import { mergeEntryFromOtherReplica } from '../core/pulled-documents.ts';
 import type { ForeignRevision } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import { parseDocumentWrite, storeAttachmentContents } from './writes.ts';
@@ -36,7 +36,7 @@ export async function importForeignRevisions(
   await replica.change((pages, context) => {
     const changed = new Map<string, DeviceDocumentEntry>();
     for (const other of others)
-      changed.set(other.id, importDocumentEntry(changed.get(other.id) ?? pages.entry(other.id), other));
+      changed.set(other.id, mergeEntryFromOtherReplica(changed.get(other.id) ?? pages.entry(other.id), other));
     return { entries: [...changed.values()].map((entry) => resolveDeviceConflict(entry, context)) };
   });
 }

@@ -5,7 +5,7 @@ import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions } from '../../client/options.ts';
 import { documentUrlPath } from '../../client/url-paths.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
-import { canonicalBodyOf, encodeUtf8 } from '../core/edits.ts';
+import { canonicalDocumentBodyOf, encodeUtf8 } from '../core/edits.ts';
 
 /** As on a node that has the default limits. */
 const documentBytesMax = 8_000_000;
@@ -26,11 +26,11 @@ export function checkRefusedEditArgument<Item extends { readonly id: string }>(i
   return item;
 }
 
-export function serializeCheckedBody(document: unknown): string {
+export function validateAndSerializeDocument(document: unknown): string {
   if (!isJsonObject(document)) throw invalidCallError('Document must be a JSON object');
   const unknown = Object.keys(document).find((name) => unknownField.test(name));
   if (unknown) throw invalidCallError(`Bad special document member: ${unknown}`, 'doc_validation');
-  const body = rethrowAsRequestError(() => canonicalBodyOf(JSON.parse(JSON.stringify(document))));
+  const body = rethrowAsRequestError(() => canonicalDocumentBodyOf(JSON.parse(JSON.stringify(document))));
   if (3 * body.length > documentBytesMax && encodeUtf8(body).length > documentBytesMax)
     throw new RequestError(413, 'document_too_large', `The limit is ${documentBytesMax} bytes.`, 'did_not_happen');
   return body;

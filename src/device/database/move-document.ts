@@ -7,15 +7,15 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { parseStoredJson } from '../../document/json/stored-json.ts';
 import type { SyncedRevision } from '../../document/synced-document.ts';
 import { liveLeafVersionsOf } from '../core/document-entry.ts';
-import { canonicalBodyOf } from '../core/edits.ts';
+import { canonicalDocumentBodyOf } from '../core/edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import { checkDeviceDocumentId, updateConflictError } from './input-checks.ts';
-import type { DeviceComponents, OpenDeviceDatabase } from './open-device-database.ts';
+import type { DeviceComponents, OpenedDeviceDatabase } from './open-device-database.ts';
 import { type IncomingDocumentWrite, writeDeviceDocuments } from './writes.ts';
 
 interface Move {
   readonly id: string;
-  readonly from: OpenDeviceDatabase<unknown>;
+  readonly from: OpenedDeviceDatabase<unknown>;
   /** What `database` has given the program. */
   readonly target: unknown;
   readonly opened: DeviceComponents['opened'];
@@ -72,7 +72,7 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
 /** The CRDT state of a shared text has all deleted words, which the readers of the target must not see. */
 function presentBody({ body }: SyncedRevision): string {
   const fields = parseStoredJson(body);
-  return typeof fields.text === 'string' ? canonicalBodyOf({ ...fields, yjs: undefined }) : body;
+  return typeof fields.text === 'string' ? canonicalDocumentBodyOf({ ...fields, yjs: undefined }) : body;
 }
 
 function contentFingerprint(version: SyncedRevision): string {

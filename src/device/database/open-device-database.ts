@@ -2,14 +2,14 @@
 
 import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import type { Doc } from '../../client/client-types.ts';
-import { checkBySchema } from '../../client/schema.ts';
-import { anonymousCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
+import { validateDocumentBySchema } from '../../client/schema.ts';
+import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
 import { databaseUrlPath } from '../../client/url-paths.ts';
 import { onAbort } from '../../client/waiting.ts';
 import type { SyncedRevision } from '../../document/synced-document.ts';
 import { hasUnsentRevisions, type RefusedDocumentVersion } from '../core/document-entry.ts';
 import { unsentRevisionsKey } from '../core/push-outbox.ts';
-import type { retryRefusedVersion } from '../core/retry-refused.ts';
+import type { retryRefusedEdit } from '../core/retry-refused.ts';
 import { onWindowEvents } from '../ports/browser.ts';
 import { ChangeEmitter } from '../ports/change-emitter.ts';
 import type { DatabaseOptions, DeviceDatabase, Refused, SyncStatus } from '../ports/device-types.ts';
@@ -17,7 +17,7 @@ import { StorageFullError } from '../ports/storage.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
 import { clearDeviceReplica, transferAnonymousEdits } from '../storage/signed-in-user.ts';
 import type { DeviceHttpClient } from '../sync/device-http-client.ts';
-import type { DeviceSyncLink, LazySyncCode } from '../sync/sync-link.ts';
+import type { DeviceSyncContext, LazyLoadedSyncFunctions } from '../sync/sync-link.ts';
 import { notSignedInFailure, type SyncLoopStatus, startSyncLoop } from '../sync/sync-loop.ts';
 import type { BrowserTabCoordinator } from '../sync/tab-coordinator.ts';
 import type { followDeviceChanges } from './changes.ts';
@@ -25,8 +25,8 @@ import type { compileDeviceQuery } from './compiled-query.ts';
 import type { followDeviceConflicts } from './conflicts.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 import type { importForeignRevisions } from './foreign-revisions.ts';
-import { serializeCheckedBody } from './input-checks.ts';
-import { claimAnonymousDatabase, createDatabaseIfPending, databaseNameForUser } from './pending-databases.ts';
+import { validateAndSerializeDocument } from './input-checks.ts';
+import { claimAnonymousDatabase, createPendingDatabaseOnServer, databaseNameAfterSignIn } from './pending-databases.ts';
 import type { DeviceDatabaseSharing } from './sharing.ts';
 
 /** The parts that all databases of a device share. */
@@ -34,18 +34,18 @@ export interface DeviceComponents extends Omit<DeviceReplicaOptions, 'database' 
   readonly nodes: DeviceHttpClient;
   readonly tabs: BrowserTabCoordinator;
   /** The open databases of this tab, each with the object that the program has. */
-  readonly opened: Map<OpenDeviceDatabase<unknown>, DeviceDatabase<object>>;
-  readonly onDemand: () => Promise<LazyDeviceCode>;
+  readonly opened: Map<OpenedDeviceDatabase<unknown>, DeviceDatabase<object>>;
+  readonly onDemand: () => Promise<LazyLoadedDeviceFunctions>;
   readonly sharing: () => Promise<DeviceDatabaseSharing>;
 }
 
 /** See on-demand.ts. The keys name the calls that need the code. They are short, because the first download has them. */
-export interface LazyDeviceCode extends LazySyncCode {
+export interface LazyLoadedDeviceFunctions extends LazyLoadedSyncFunctions {
   readonly adopt: typeof importForeignRevisions;
   readonly changes: typeof followDeviceChanges;
   readonly conflicts: typeof followDeviceConflicts;
   readonly query: typeof compileDeviceQuery;
-  readonly retry: typeof retryRefusedVersion;
+  readonly retry: typeof retryRefusedEdit;
   readonly Sharing: typeof DeviceDatabaseSharing;
 }
 
@@ -56,7 +56,7 @@ export function signedOutError(outcome: RequestError['writeOutcome']): RequestEr
 }
 
 /** Listeners get the ids that have changed, which are none when only the status has. */
-export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
+export class OpenedDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
   /** These functions save the open drafts, and wait for the writes that are being stored. */
   readonly flushes = new Set<() => Promise<unknown>>();
   readonly onDemand: DeviceComponents['onDemand'];
@@ -65,7 +65,7 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
   readonly givenName: string;
   /** At the nodes, for the present user. */
   name!: string;
-  link!: DeviceSyncLink;
+  link!: DeviceSyncContext;
   isClosed = false;
   readonly #components: DeviceComponents;
   readonly #options: DatabaseOptions<Body>;
@@ -88,7 +88,7 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
   /** Begins again, for the present user. */
   start(): void {
     const { nodes, onFault, tabs } = this.#components;
-    this.name = databaseNameForUser(nodes.user, this.givenName);
+    this.name = databaseNameAfterSignIn(nodes.user, this.givenName);
     const former: DeviceReplica | undefined = this.link?.replica;
     const replica = former && former.options.user === nodes.user ? former : this.#replicaOf(nodes.user);
     this.#running?.abort();
@@ -101,7 +101,8 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
       signal,
       onDemand: this.onDemand,
       createIfNew:
-        parseSharedDatabaseName(this.name) && (() => createDatabaseIfPending({ ...replica.options, nodes, signal })),
+        parseSharedDatabaseName(this.name) &&
+        (() => createPendingDatabaseOnServer({ ...replica.options, nodes, signal })),
       path: databaseUrlPath(this.name),
     };
     const catchUp = () => replica.catchUp().catch(onFault);
@@ -188,7 +189,7 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
   /** Only an asynchronous schema gives a promise. @throws SchemaError */
   check(body: string): Promise<void> | void {
     const { schema } = this.#options;
-    return schema && checkBySchema(schema, JSON.parse(body));
+    return schema && validateDocumentBySchema(schema, JSON.parse(body));
   }
 
   documentOf(id: string, { attachments, body, rev }: SyncedRevision): Doc<Body> {
@@ -257,7 +258,7 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
     };
   }
 
-  async #load(link: DeviceSyncLink): Promise<void> {
+  async #load(link: DeviceSyncContext): Promise<void> {
     const { onFault, tabs } = this.#components;
     const { replica } = link;
     await replica.catchUp();
@@ -265,7 +266,7 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
     await this.#recoverEdits(replica).catch(onFault);
     if (link.signal.aborted) return;
     // The nodes get such a database only at a sign-in, and under another name.
-    if (parseSharedDatabaseName(this.name)?.creator === anonymousCreatorHash)
+    if (parseSharedDatabaseName(this.name)?.creator === anonymousDatabaseCreatorHash)
       return this.#setLoopStatus(notSignedInFailure);
     const syncing = tabs.elect({
       space: replica.space,
@@ -296,7 +297,7 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
   #replicaOf(user: string | undefined): DeviceReplica {
     const { resolver, upgrade } = this.#options;
     const upgradedBodyOf =
-      upgrade && ((id: string, version: SyncedRevision) => serializeCheckedBody(this.documentOf(id, version)));
+      upgrade && ((id: string, version: SyncedRevision) => validateAndSerializeDocument(this.documentOf(id, version)));
     return new DeviceReplica({ ...this.#components, user, database: this.name, resolver, upgradedBodyOf });
   }
 

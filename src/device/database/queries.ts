@@ -7,7 +7,7 @@ import { compareCodeUnits } from '../../query/code-units.ts';
 import { liveLeafVersionsOf } from '../core/document-entry.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import type { CompiledDeviceQuery, QuerySortKey } from './compiled-query.ts';
-import type { OpenDeviceDatabase } from './open-device-database.ts';
+import type { OpenedDeviceDatabase } from './open-device-database.ts';
 
 interface Row<Body> {
   readonly key: QuerySortKey;
@@ -25,7 +25,7 @@ const pageSize = 200;
 const sliceMs = 12;
 
 export async function* listDeviceDocuments<Body>(
-  database: OpenDeviceDatabase<Body>,
+  database: OpenedDeviceDatabase<Body>,
   options: ListOptions,
 ): AsyncIterable<Doc<Body>> {
   checkCallOptions(options, listOptionNames);
@@ -47,7 +47,7 @@ export async function* listDeviceDocuments<Body>(
 }
 
 export function findDeviceDocuments<Body>(
-  database: OpenDeviceDatabase<Body>,
+  database: OpenedDeviceDatabase<Body>,
   query: Query<Body>,
   call: Call,
 ): Found<Body> {
@@ -68,7 +68,7 @@ export function findDeviceDocuments<Body>(
 }
 
 export async function* followDeviceQuery<Body>(
-  database: OpenDeviceDatabase<Body>,
+  database: OpenedDeviceDatabase<Body>,
   query: Query<Body>,
   call: Call,
 ): AsyncIterable<readonly Doc<Body>[]> {
@@ -83,7 +83,7 @@ export async function* followDeviceQuery<Body>(
 
 /** All rows in their order, again after each change. Only changed documents are parsed and compared again. */
 async function* matchingRows<Body>(
-  database: OpenDeviceDatabase<Body>,
+  database: OpenedDeviceDatabase<Body>,
   query: Query<Body>,
   call: Call,
 ): AsyncIterable<readonly Row<Body>[]> {

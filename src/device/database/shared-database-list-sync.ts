@@ -10,25 +10,33 @@
  */
 
 import { hasHttpStatus, isNodeFailure, isPermanentRefusal } from '../../client/client-errors.ts';
-import { anonymousCreatorHash, creatorHashOf, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
+import {
+  anonymousDatabaseCreatorHash,
+  parseSharedDatabaseName,
+  sharedDatabaseCreatorHashOf,
+} from '../../client/shared-database-names.ts';
 import type { JsonRequester, SharedDatabasesResponse } from '../../client/sharing-requests.ts';
 import type { SharedDatabase } from '../../client/sharing-types.ts';
 import { abortableSleep, onAbort } from '../../client/waiting.ts';
-import { clearEntryRevisions, type DeviceDocumentEntry, hasOnlyCopyOfEdit } from '../core/document-entry.ts';
+import {
+  clearDeviceEntryRevisions,
+  type DeviceDocumentEntry,
+  hasUnsentOrRefusedEdits,
+} from '../core/document-entry.ts';
 import { reconcileLostRevisions } from '../core/lost-revisions.ts';
-import { applyPushRefusal, buildPushOffer } from '../core/push-offers.ts';
+import { applyPushRefusal, buildDocumentPushOffer } from '../core/push-offers.ts';
 import { syncBackOffMs } from '../core/sync-schedule.ts';
 import { onWindowEvents } from '../ports/browser.ts';
 import { ChangeEmitter } from '../ports/change-emitter.ts';
 import { DeviceReplica } from '../storage/device-replica.ts';
 import {
-  readOrUpdateSharedListing,
-  type StoredSharedListing,
-  sharedListingStorageKey,
+  readOrUpdateSharedDatabaseList,
+  type StoredSharedDatabaseList,
+  sharedDatabaseListStorageKey,
 } from '../storage/shared-listing.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
-import type { DeviceComponents, OpenDeviceDatabase } from './open-device-database.ts';
-import { claimAnonymousDatabase, createDatabaseIfPending } from './pending-databases.ts';
+import type { DeviceComponents, OpenedDeviceDatabase } from './open-device-database.ts';
+import { claimAnonymousDatabase, createPendingDatabaseOnServer } from './pending-databases.ts';
 
 const removal = { error: 'forbidden', reason: 'You were removed from this database, or it was deleted.' };
 const loss = { error: 'lost', reason: 'The nodes went back to a time at which you did not have this database.' };
@@ -37,8 +45,10 @@ const loss = { error: 'lost', reason: 'The nodes went back to a time at which yo
 type Kept = 'nothing' | 'edits' | 'documents';
 
 function keptOf(entry: DeviceDocumentEntry, kept: Kept): DeviceDocumentEntry {
-  const left = kept === 'documents' ? reconcileLostRevisions(entry, clearEntryRevisions(entry)) : entry;
-  return clearEntryRevisions(applyPushRefusal(left, buildPushOffer(left), kept === 'documents' ? loss : removal));
+  const left = kept === 'documents' ? reconcileLostRevisions(entry, clearDeviceEntryRevisions(entry)) : entry;
+  return clearDeviceEntryRevisions(
+    applyPushRefusal(left, buildDocumentPushOffer(left), kept === 'documents' ? loss : removal),
+  );
 }
 
 /** Listeners are called when `databases` may have changed. */
@@ -46,7 +56,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
   readonly user: string | undefined;
   readonly #options: DeviceComponents & { readonly user: string | undefined };
   readonly #signal: AbortSignal;
-  #listing: StoredSharedListing | undefined;
+  #listing: StoredSharedDatabaseList | undefined;
   #hasFetched = false;
   #isRefreshRequested = false;
   #wake = () => {};
@@ -63,7 +73,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
       signal,
       tabs.subscribe(({ kind, space }) => kind === 'written' && this.onWritten(space)),
     );
-    onWindowEvents(['pageshow'], signal, () => this.onWritten(sharedListingStorageKey(this.user)));
+    onWindowEvents(['pageshow'], signal, () => this.onWritten(sharedDatabaseListStorageKey(this.user)));
     if (this.user === undefined) return;
     onWindowEvents(['online', 'visibilitychange'], signal, this.requestRefresh);
     const work = (syncTabSignal: AbortSignal) => {
@@ -71,7 +81,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
       this.requestRefresh();
     };
     tabs
-      .elect({ space: sharedListingStorageKey(this.user), signal, isAble: () => true, onStatus() {}, work })
+      .elect({ space: sharedDatabaseListStorageKey(this.user), signal, isAble: () => true, onStatus() {}, work })
       .catch(onFault);
     void this.#follow();
   }
@@ -86,7 +96,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
 
   /** Undefined on a new device until a node has answered or failed, so that a program does not take the person for a newcomer. */
   async databases(): Promise<SharedDatabase[] | undefined> {
-    const { rights, turn: listingVersion } = await readOrUpdateSharedListing(this.#options);
+    const { rights, turn: listingVersion } = await readOrUpdateSharedDatabaseList(this.#options);
     if (listingVersion === 0 && !this.#hasFetched && this.user !== undefined) return undefined;
     return Object.keys(rights)
       .sort()
@@ -101,31 +111,31 @@ export class SharedDatabaseListSync extends ChangeEmitter {
   onWritten(space: string): void {
     const [user, name] = JSON.parse(space);
     if ((user ?? undefined) !== this.user) return;
-    if (space === sharedListingStorageKey(this.user)) this.#read().catch(this.#options.onFault);
+    if (space === sharedDatabaseListStorageKey(this.user)) this.#read().catch(this.#options.onFault);
     else if (this.#listing?.rights[name] === 'none') this.#dropIfDismissed(name).catch(this.#options.onFault);
   }
 
   /** Records a change that a node has made at this device's request. Undefined takes the database off the list. */
   async recordRight(name: string, right: SharedDatabase['right'] | undefined): Promise<void> {
-    await readOrUpdateSharedListing(this.#options, () => ({ [name]: right }));
+    await readOrUpdateSharedDatabaseList(this.#options, () => ({ [name]: right }));
   }
 
   /** Gives whether the leader has confirmed the list. */
   async refresh(): Promise<boolean> {
     for (;;) {
-      const { mark: listPosition, turn: listingVersion } = await readOrUpdateSharedListing(this.#options);
+      const { mark: listPosition, turn: listingVersion } = await readOrUpdateSharedDatabaseList(this.#options);
       const path = listPosition ? `/_shared?mark=${listPosition}` : '/_shared';
       const list = await this.request<SharedDatabasesResponse>('GET', path, { signal: this.#signal });
-      const listing = await readOrUpdateSharedListing(this.#options);
+      const listing = await readOrUpdateSharedDatabaseList(this.#options);
       if (listing.turn !== listingVersion) continue;
       const { changes, doubted } = await this.#changesBy(list, listing);
       let fits = true;
-      const decide = (now: StoredSharedListing) => {
+      const decide = (now: StoredSharedDatabaseList) => {
         fits = now.turn === listingVersion;
         return fits && changes;
       };
       if (Object.keys(changes).length > 0 || (list.mark ?? listPosition) !== listPosition)
-        await readOrUpdateSharedListing(this.#options, decide, list.mark ? { doubted, mark: list.mark } : {});
+        await readOrUpdateSharedDatabaseList(this.#options, decide, list.mark ? { doubted, mark: list.mark } : {});
       if (fits) return list.current;
     }
   }
@@ -142,7 +152,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
         Boolean(facts.position) || [...entries.values()].some(({ history }) => history || kept === 'nothing');
       if (!hasCleared) return undefined;
       const chosen = { nothing: [], edits: replica.pending(), documents: [...entries.values()] }[kept];
-      return { isFresh: true, entries: chosen.map((entry) => keptOf(entry, kept)).filter(hasOnlyCopyOfEdit) };
+      return { isFresh: true, entries: chosen.map((entry) => keptOf(entry, kept)).filter(hasUnsentOrRefusedEdits) };
     });
     await replica.files.trim(0, Infinity);
     if (hasCleared) await this.restart(name);
@@ -203,15 +213,15 @@ export class SharedDatabaseListSync extends ChangeEmitter {
   /** Gives false if a creation has to be tried again. An open database creates itself, and shows why it cannot. */
   async #createAll(): Promise<boolean> {
     const options = { ...this.#options, signal: this.#signal };
-    for (const name of Object.keys((await readOrUpdateSharedListing({ ...options, user: undefined })).rights)) {
-      const own = name.replace(anonymousCreatorHash, creatorHashOf(this.user));
+    for (const name of Object.keys((await readOrUpdateSharedDatabaseList({ ...options, user: undefined })).rights)) {
+      const own = name.replace(anonymousDatabaseCreatorHash, sharedDatabaseCreatorHashOf(this.user));
       if (this.#opened(own)) continue;
       await claimAnonymousDatabase(this.#replicaOf(own));
       await this.#opened(own)?.link.replica.catchUp();
     }
-    for (const [database, right] of Object.entries((await readOrUpdateSharedListing(options)).rights)) {
+    for (const [database, right] of Object.entries((await readOrUpdateSharedDatabaseList(options)).rights)) {
       try {
-        if (right === 'new' && !this.#opened(database)) await createDatabaseIfPending({ ...options, database });
+        if (right === 'new' && !this.#opened(database)) await createPendingDatabaseOnServer({ ...options, database });
       } catch (error) {
         if (hasHttpStatus(error, 401) || this.#signal.aborted) throw error;
         options.onFault(error);
@@ -223,9 +233,9 @@ export class SharedDatabaseListSync extends ChangeEmitter {
 
   async #changesBy(
     { current, databases, rewound, templates }: SharedDatabasesResponse,
-    { doubted: earlier, rights }: StoredSharedListing,
+    { doubted: earlier, rights }: StoredSharedDatabaseList,
   ) {
-    const changes: Record<string, StoredSharedListing['rights'][string]> = {};
+    const changes: Record<string, StoredSharedDatabaseList['rights'][string]> = {};
     // A node that lags behind may only add to what the device knows.
     for (const { name, right } of databases)
       if (current ? rights[name] !== right : !rights[name]) changes[name] = right;
@@ -248,17 +258,20 @@ export class SharedDatabaseListSync extends ChangeEmitter {
   async #dropIfDismissed(name: string): Promise<void> {
     const replica = this.#replicaOf(name);
     await replica.catchUp();
-    if (replica.pending().some(hasOnlyCopyOfEdit)) return;
+    if (replica.pending().some(hasUnsentOrRefusedEdits)) return;
     await replica.files.trim(0, Infinity);
-    await readOrUpdateSharedListing(this.#options, ({ rights }) => rights[name] === 'none' && { [name]: undefined });
+    await readOrUpdateSharedDatabaseList(
+      this.#options,
+      ({ rights }) => rights[name] === 'none' && { [name]: undefined },
+    );
   }
 
   async #read(): Promise<void> {
-    this.#listing = await readOrUpdateSharedListing(this.#options);
+    this.#listing = await readOrUpdateSharedDatabaseList(this.#options);
     this.notify();
   }
 
-  #opened(name: string): OpenDeviceDatabase<unknown> | undefined {
+  #opened(name: string): OpenedDeviceDatabase<unknown> | undefined {
     if (this.#signal.aborted) return undefined;
     return [...this.#options.opened.keys()].find((each) => each.name === name);
   }

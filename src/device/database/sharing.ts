@@ -2,14 +2,14 @@
 
 import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions } from '../../client/options.ts';
-import { anonymousCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
+import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
 import {
   fetchDatabaseMembers,
   ignoreHttpStatus,
   redeemInvitation,
-  requestInvitation,
+  requestAccessRightChange,
+  requestCreateInvitation,
   requestInvitationRemoval,
-  requestRightChange,
   requireSignedInUser,
 } from '../../client/sharing-requests.ts';
 import type { SharedDatabase } from '../../client/sharing-types.ts';
@@ -18,8 +18,8 @@ import { onAbort } from '../../client/waiting.ts';
 import { ChangeEmitter } from '../ports/change-emitter.ts';
 import type { DeviceDatabase, Watched } from '../ports/device-types.ts';
 import { moveDocumentToDatabase } from './move-document.ts';
-import type { DeviceComponents, OpenDeviceDatabase } from './open-device-database.ts';
-import { createDatabaseIfPending } from './pending-databases.ts';
+import type { DeviceComponents, OpenedDeviceDatabase } from './open-device-database.ts';
+import { createPendingDatabaseOnServer } from './pending-databases.ts';
 import { SharedDatabaseListSync } from './shared-database-list-sync.ts';
 
 export type DatabaseSharingCalls = Pick<
@@ -55,7 +55,7 @@ export class DeviceDatabaseSharing extends ChangeEmitter {
   }
 
   /** Asks for the list when a node denies the database, and after each edit in that state. */
-  watch(database: OpenDeviceDatabase<unknown>): void {
+  watch(database: OpenedDeviceDatabase<unknown>): void {
     let seen: number | false = false;
     const check = () => {
       const { state, unsent } = database.status();
@@ -103,7 +103,7 @@ export class DeviceDatabaseSharing extends ChangeEmitter {
   async deleteDatabase(name: string, call: Call = {}): Promise<void> {
     checkCallOptions(call);
     const list = this.#list;
-    if (parseSharedDatabaseName(name)?.creator !== anonymousCreatorHash)
+    if (parseSharedDatabaseName(name)?.creator !== anonymousDatabaseCreatorHash)
       await this.#signedIn().request('DELETE', databaseUrlPath(name), call).catch(ignoreHttpStatus(404));
     await list.recordRight(name, undefined);
     await list.clearDatabase(name, 'nothing');
@@ -118,23 +118,28 @@ export class DeviceDatabaseSharing extends ChangeEmitter {
     }
   }
 
-  callsOf(database: OpenDeviceDatabase<unknown>): DatabaseSharingCalls {
+  callsOf(database: OpenedDeviceDatabase<unknown>): DatabaseSharingCalls {
     const { name } = database;
     /** The list of the person, once the nodes have the database. */
     const ready = async (call: Call) => {
       const list = this.#signedIn();
       // Loading takes over a database from before the sign-in.
       await database.loaded();
-      await createDatabaseIfPending({ ...this.#components, user: list.user, database: name, signal: call.signal });
+      await createPendingDatabaseOnServer({
+        ...this.#components,
+        user: list.user,
+        database: name,
+        signal: call.signal,
+      });
       return list;
     };
     const changeRight: DatabaseSharingCalls['setRight'] = async (person, right, call = {}) => {
       const list = await ready(call);
-      await requestRightChange(list.request, name, { person, right }, call);
+      await requestAccessRightChange(list.request, name, { person, right }, call);
       if (person === list.user) await list.refresh().catch(this.#components.onFault);
     };
     return {
-      invite: async (options = {}) => requestInvitation((await ready(options)).request, name, options),
+      invite: async (options = {}) => requestCreateInvitation((await ready(options)).request, name, options),
       withdraw: async (id, call = {}) => requestInvitationRemoval((await ready(call)).request, name, id, call),
       people: async (call = {}) => fetchDatabaseMembers((await ready(call)).request, name, call),
       setRight: changeRight,

@@ -6,10 +6,10 @@ import { generateAscendingId } from '../../client/random-ids.ts';
 import { attachmentUrlPath } from '../../client/url-paths.ts';
 import type { AttachmentStub } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { type DeviceDocumentEntry, findDocumentVersion, liveLeafVersionsOf } from '../core/document-entry.ts';
+import { type DeviceDocumentEntry, findRevisionInDeviceEntry, liveLeafVersionsOf } from '../core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
-import { checkDeviceDocumentId, serializeCheckedBody, updateConflictError } from './input-checks.ts';
+import { checkDeviceDocumentId, updateConflictError, validateAndSerializeDocument } from './input-checks.ts';
 
 export interface IncomingDocumentWrite {
   readonly id: string;
@@ -29,7 +29,7 @@ type Outcome = Written | { readonly id: string; readonly failure: RequestError }
 
 /** Copies the document, so that the program may change it at once. */
 export function parseDocumentWrite(document: New<object>): IncomingDocumentWrite {
-  const body = serializeCheckedBody(document);
+  const body = validateAndSerializeDocument(document);
   const { _attachments, _deleted, _id: id = generateAscendingId(), _rev: base } = document;
   checkDeviceDocumentId(id);
   const attachments = Object.entries<GivenAttachment<Blob | string>>({ ...(_attachments as object) }).map(
@@ -61,7 +61,7 @@ export async function writeDeviceDocuments(
       const before = changed.get(id) ?? pages.entry(id);
       const parents = sides ? seenSides(before, sides) : parentRevisionsForEdit(before, base);
       if (!parents || (deleted && !base)) return { id, failure: updateConflictError() };
-      const inherited = parents.flatMap((parent) => findDocumentVersion(before, parent)?.attachments ?? []);
+      const inherited = parents.flatMap((parent) => findRevisionInDeviceEntry(before, parent)?.attachments ?? []);
       const attachments: AttachmentStub[] = [];
       for (const [name, { digest }] of document.attachments) {
         const named = [...added[at]!, ...inherited].filter((stub) => stub.name === name);

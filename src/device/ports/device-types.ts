@@ -11,7 +11,7 @@ import type {
   Settings,
   SharedDatabase,
 } from '../../client/client.ts';
-import type { LooseSelector } from '../../client/selector-types.ts';
+import type { SelectorWithUntypedValues } from '../../client/selector-types.ts';
 import type { TokenSource } from '../../client/tokens.ts';
 import type { ClientCallsOnDevice } from './client-calls.ts';
 import type { DeviceStorage } from './storage.ts';
@@ -39,7 +39,7 @@ export interface DeviceOptions extends Pick<ClientOptions, 'credentials' | 'fetc
 /** The options of a device's `database`. */
 export interface DatabaseOptions<Body> extends SchemaOptions<Body> {
   /** The device gets only the documents that match this Mango selector, and forgets others once their edits are sent. All tabs need the same one. */
-  readonly selector?: LooseSelector<NoInfer<Body>>;
+  readonly selector?: SelectorWithUntypedValues<NoInfer<Body>>;
   /** `all` fetches attachments in the background. By default they come when they are asked for. */
   readonly attachments?: 'all';
   /** Creates the database with these settings when the nodes lack it, if the person may. */

@@ -4,12 +4,12 @@ import { TercetError } from '../../client/client-errors.ts';
 import type { FailedWriteOutcome } from '../../errors/errors.ts';
 import type { DeviceStoragePage } from '../core/pages.ts';
 
-export interface StoragePageWrite {
+export interface DeviceStoragePageWrite {
   readonly added: readonly DeviceStoragePage[];
   readonly removed: readonly number[];
 }
 
-export interface StoragePageRange {
+export interface DeviceStoragePageRange {
   /** Names one database of one person. */
   readonly space: string;
   readonly from: number;
@@ -37,8 +37,8 @@ export interface SynchronousKeyValueStore {
 export interface DeviceStorage {
   /** Reads pages in their order, and writes what `decide` makes of them. No other write comes between the two. */
   pages(
-    range: StoragePageRange,
-    decide: (pages: readonly DeviceStoragePage[]) => StoragePageWrite | undefined,
+    range: DeviceStoragePageRange,
+    decide: (pages: readonly DeviceStoragePage[]) => DeviceStoragePageWrite | undefined,
   ): Promise<void>;
   /** All files of the space, or the one with this hash. */
   files(space: string, hash?: string): Promise<readonly StoredAttachmentFile[]>;

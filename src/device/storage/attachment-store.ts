@@ -3,7 +3,7 @@
 import { bytesToHex } from '../../client/random-ids.ts';
 import { sha256Hex } from '../../client/sha256.ts';
 import type { AttachmentStub } from '../../document/document.ts';
-import { type DeviceDocumentEntry, hasOnlyCopyOfEdit } from '../core/document-entry.ts';
+import { type DeviceDocumentEntry, hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
 import { type DeviceStorage, StorageFullError, StorageLostError } from '../ports/storage.ts';
 
 export const attachmentCacheBytesMax = 200_000_000;
@@ -67,7 +67,7 @@ export class DeviceAttachmentStore {
   async trim(bytesMax: number, beforeMs = Date.now()): Promise<boolean> {
     this.#addedBytes = 0;
     const files = await this.#storage.files(this.#space);
-    const needed = new Set(this.#entries().filter(hasOnlyCopyOfEdit).flatMap(attachmentHashesOf));
+    const needed = new Set(this.#entries().filter(hasUnsentOrRefusedEdits).flatMap(attachmentHashesOf));
     let bytes = 0;
     for (const { content, hash, storedMs } of files.toSorted((a, b) => b.storedMs - a.storedMs)) {
       if (needed.has(hash) || storedMs > beforeMs) continue;

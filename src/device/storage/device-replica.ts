@@ -7,23 +7,23 @@
 import { randomHex } from '../../client/random-ids.ts';
 import { portableDigest128 } from '../../client/sha256.ts';
 import type { TextMergeRule } from '../../document/text/text-merge-rule.ts';
-import { type DeviceDocumentEntry, type DeviceWriteContext, hasOnlyCopyOfEdit } from '../core/document-entry.ts';
+import { type DeviceDocumentEntry, type DeviceWriteContext, hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
 import { applyDraftSave, type DraftSave } from '../core/draft-saves.ts';
 import type { FieldMerger } from '../core/field-merger.ts';
 import {
   type DeviceReplicaChange,
+  DeviceReplicaPageIndex,
   type DeviceStoragePage,
+  type DeviceStoragePageRewrite,
   type DeviceSyncMetadata,
-  PagedReplicaState,
-  type StoragePageRewrite,
 } from '../core/pages.ts';
-import { importDocumentEntry } from '../core/pulled-documents.ts';
+import { mergeEntryFromOtherReplica } from '../core/pulled-documents.ts';
 import { ChangeEmitter } from '../ports/change-emitter.ts';
 import {
   type DeviceStorage,
+  type DeviceStoragePageRange,
   StorageFullError,
   type StorageLostError,
-  type StoragePageRange,
 } from '../ports/storage.ts';
 import { DeviceAttachmentStore } from './attachment-store.ts';
 
@@ -39,7 +39,7 @@ export interface DeviceReplicaOptions {
   readonly onWritten: (space: string) => void;
 }
 
-type Decide = (pages: PagedReplicaState, context: DeviceWriteContext) => DeviceReplicaChange | undefined;
+type Decide = (pages: DeviceReplicaPageIndex, context: DeviceWriteContext) => DeviceReplicaChange | undefined;
 
 /** So many pages are parsed in a few milliseconds. */
 const limit = 8;
@@ -49,7 +49,7 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
   readonly options: DeviceReplicaOptions;
   readonly space: string;
   readonly files: DeviceAttachmentStore;
-  pages = new PagedReplicaState();
+  pages = new DeviceReplicaPageIndex();
   /** Whether the last write found the storage full. */
   isFull = false;
   /** The failure of the last step, if that found the storage lost. */
@@ -92,7 +92,7 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
   }
 
   /** `decide` may run more than once. Its last run counts. */
-  change(decide: Decide, access: StoragePageRange['access'] = 'durable'): Promise<void> {
+  change(decide: Decide, access: DeviceStoragePageRange['access'] = 'durable'): Promise<void> {
     const changing = this.#lastChange.then(async () => {
       try {
         await this.files.evictIfFull(() => this.#change(decide, access));
@@ -165,10 +165,10 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
     };
   }
 
-  async #change(decide: Decide, access: StoragePageRange['access']): Promise<void> {
+  async #change(decide: Decide, access: DeviceStoragePageRange['access']): Promise<void> {
     if (access !== 'read') await this.loadRule();
     const rescue: Decide = (pages) => ({
-      entries: this.#rescued.map((entry) => importDocumentEntry(pages.entry(entry.id), entry)),
+      entries: this.#rescued.map((entry) => mergeEntryFromOtherReplica(pages.entry(entry.id), entry)),
     });
     do {
       while (this.#rescued.length > 0) if (await this.#attempt(rescue, 'durable')) this.#rescued = [];
@@ -176,10 +176,10 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
   }
 
   /** False when there are more pages to read first. */
-  async #attempt(decide: Decide, access: StoragePageRange['access']): Promise<boolean> {
+  async #attempt(decide: Decide, access: DeviceStoragePageRange['access']): Promise<boolean> {
     const { space } = this;
     let isCurrent = false;
-    let rewrite: StoragePageRewrite | undefined;
+    let rewrite: DeviceStoragePageRewrite | undefined;
     await this.options.storage.pages({ space, from: this.pages.last?.number ?? 0, limit, access }, (found) => {
       isCurrent = this.#read(found);
       const change = isCurrent ? decide(this.pages, this.writeContext()) : undefined;
@@ -200,7 +200,7 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
   #read(found: readonly DeviceStoragePage[]): boolean {
     const { last } = this.pages;
     if (last && found[0]?.epoch !== last.epoch) {
-      if (found.length === 0) this.#rescued = this.pending().filter(hasOnlyCopyOfEdit);
+      if (found.length === 0) this.#rescued = this.pending().filter(hasUnsentOrRefusedEdits);
       this.#forget();
       return false;
     }
@@ -210,6 +210,6 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
 
   #forget(): void {
     this.#changed = [...this.#changed, ...this.pages.entries.keys()];
-    this.pages = new PagedReplicaState();
+    this.pages = new DeviceReplicaPageIndex();
   }
 }

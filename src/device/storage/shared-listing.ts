@@ -7,7 +7,7 @@
 import type { SharedDatabase } from '../../client/sharing-types.ts';
 import type { DeviceReplicaOptions } from './device-replica.ts';
 
-export interface StoredSharedListing {
+export interface StoredSharedDatabaseList {
   /** Counts the changes. A list of a node is dropped if this has moved since the device asked for it. */
   readonly turn: number;
   /** `new`: the nodes have to create it. */
@@ -18,21 +18,21 @@ export interface StoredSharedListing {
   readonly doubted?: readonly string[];
 }
 
-export type SharedListingOptions = Pick<DeviceReplicaOptions, 'onWritten' | 'storage' | 'user'>;
+export type SharedDatabaseListOptions = Pick<DeviceReplicaOptions, 'onWritten' | 'storage' | 'user'>;
 
-export function sharedListingStorageKey(user: string | undefined): string {
+export function sharedDatabaseListStorageKey(user: string | undefined): string {
   return JSON.stringify([user, '_shared']);
 }
 
 /** Gives the listing. `decide` gives the rights that change, and no other tab writes in between. */
-export async function readOrUpdateSharedListing(
-  { onWritten, storage, user }: SharedListingOptions,
-  decide?: (listing: StoredSharedListing) => StoredSharedListing['rights'] | false,
-  more?: Pick<StoredSharedListing, 'doubted' | 'mark'>,
-): Promise<StoredSharedListing> {
-  const space = sharedListingStorageKey(user);
-  let listing!: StoredSharedListing;
-  let changed: StoredSharedListing['rights'] | false | undefined;
+export async function readOrUpdateSharedDatabaseList(
+  { onWritten, storage, user }: SharedDatabaseListOptions,
+  decide?: (listing: StoredSharedDatabaseList) => StoredSharedDatabaseList['rights'] | false,
+  more?: Pick<StoredSharedDatabaseList, 'doubted' | 'mark'>,
+): Promise<StoredSharedDatabaseList> {
+  const space = sharedDatabaseListStorageKey(user);
+  let listing!: StoredSharedDatabaseList;
+  let changed: StoredSharedDatabaseList['rights'] | false | undefined;
   await storage.pages({ space, from: 0, limit: 1, access: decide ? 'durable' : 'read' }, ([page]) => {
     listing = page ? JSON.parse(page.text) : { turn: 0, rights: {} };
     changed = decide?.(listing);
@@ -45,6 +45,12 @@ export async function readOrUpdateSharedListing(
 }
 
 /** A program may call `newDatabase` with the same id at each start. That must not undo a deletion of which the device has not heard yet. */
-export function listDatabaseAsPending(options: SharedListingOptions, name: string): Promise<StoredSharedListing> {
-  return readOrUpdateSharedListing(options, ({ rights }) => (rights[name] ?? 'none') === 'none' && { [name]: 'new' });
+export function flagDatabasePendingCreation(
+  options: SharedDatabaseListOptions,
+  name: string,
+): Promise<StoredSharedDatabaseList> {
+  return readOrUpdateSharedDatabaseList(
+    options,
+    ({ rights }) => (rights[name] ?? 'none') === 'none' && { [name]: 'new' },
+  );
 }

@@ -1,7 +1,7 @@
 /** At a browser device's sign-in and sign-out: stores the user's name, hands over anonymous edits, clears replicas. */
 
-import { hasOnlyCopyOfEdit } from '../core/document-entry.ts';
-import { importDocumentEntry } from '../core/pulled-documents.ts';
+import { hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
+import { mergeEntryFromOtherReplica } from '../core/pulled-documents.ts';
 import type { DeviceStorage } from '../ports/storage.ts';
 import { attachmentHashesOf } from './attachment-store.ts';
 import type { DeviceReplica } from './device-replica.ts';
@@ -25,7 +25,7 @@ export function readSignedInUser(storage: DeviceStorage, onUser: (user: string |
 }
 
 /** Removes all documents and files of which the nodes have a copy. */
-export async function clearDeviceReplica(replica: DeviceReplica, isKept = hasOnlyCopyOfEdit): Promise<void> {
+export async function clearDeviceReplica(replica: DeviceReplica, isKept = hasUnsentOrRefusedEdits): Promise<void> {
   await replica.change(({ entries }) =>
     entries.size > 0 ? { isFresh: true, entries: replica.pending().filter(isKept) } : undefined,
   );
@@ -35,15 +35,15 @@ export async function clearDeviceReplica(replica: DeviceReplica, isKept = hasOnl
 /** Gives a person the edits that were made while nobody was signed in. After an interruption it can run again. */
 export async function transferAnonymousEdits({ from, to }: Record<'from' | 'to', DeviceReplica>): Promise<void> {
   await from.catchUp();
-  const entries = from.pending().filter(hasOnlyCopyOfEdit);
+  const entries = from.pending().filter(hasUnsentOrRefusedEdits);
   for (const hash of new Set(entries.flatMap(attachmentHashesOf))) {
     const content = await from.files.get(hash);
     if (content) await to.files.add('', content);
   }
   if (entries.length > 0)
     await to.change((pages) => ({
-      entries: entries.map((entry) => importDocumentEntry(pages.entry(entry.id), entry)),
+      entries: entries.map((entry) => mergeEntryFromOtherReplica(pages.entry(entry.id), entry)),
     }));
   const handed = new Set(entries);
-  await clearDeviceReplica(from, (entry) => hasOnlyCopyOfEdit(entry) && !handed.has(entry));
+  await clearDeviceReplica(from, (entry) => hasUnsentOrRefusedEdits(entry) && !handed.has(entry));
 }

@@ -7,11 +7,11 @@ import { attachmentUrlPath } from '../../client/url-paths.ts';
 import type { AttachmentStub } from '../../document/document.ts';
 import { liveLeafVersionsOf } from '../core/document-entry.ts';
 import { attachmentCacheBytesMax, sha256OfBlob } from '../storage/attachment-store.ts';
-import type { DeviceSyncLink } from './sync-link.ts';
+import type { DeviceSyncContext } from './sync-link.ts';
 
 /** The content from the device, or else from a node. @throws RequestError 404 when the node lacks it */
 export async function loadAttachmentContent(
-  link: DeviceSyncLink,
+  link: DeviceSyncContext,
   id: string,
   { blob, name }: AttachmentStub,
   transfer: Transfer = {},
@@ -41,7 +41,7 @@ export async function loadAttachmentContent(
 }
 
 /** A function that fetches the attachments of all documents that have changed since its last call, as far as they fit. */
-export function createAttachmentPrefetcher(link: DeviceSyncLink): () => Promise<void> {
+export function createAttachmentPrefetcher(link: DeviceSyncContext): () => Promise<void> {
   const seen = new Set<string>();
   let [bytes, through] = [0, 0];
   return async () => {

@@ -3,13 +3,13 @@
 import { ChangeNotificationStream } from '../../client/change-notification-stream.ts';
 import { NoAnswerError, type RequestError } from '../../client/client-errors.ts';
 import {
-  type FailoverRoute,
+  type FailoverNodesAndSender,
   type FullResponseReader,
+  moveFailedNodeToEndOfList,
   type ResponseStreamReader,
   readFullResponse,
   readResponseText,
   requestWithFailover,
-  rotateFailedNode,
 } from '../../client/failover.ts';
 import { sendWithBearerToken } from '../../client/tokens.ts';
 import { onAbort } from '../../client/waiting.ts';
@@ -198,7 +198,7 @@ export class DeviceHttpClient {
     let noToken: unknown;
     if (authorization !== undefined)
       Object.assign(own, { headers: { ...own.headers, authorization }, credentials: 'omit' });
-    const route: FailoverRoute<string> = {
+    const route: FailoverNodesAndSender<string> = {
       nodes,
       readsRefusals: init !== undefined,
       send: async (url, signal) => {
@@ -213,7 +213,7 @@ export class DeviceHttpClient {
       timeoutMs: () => silenceMs + (body instanceof Blob ? body.size / slowBytesPerMs : 0),
       onFault: (error, url) => {
         if ((error as RequestError).error === 'no_token') noToken = error;
-        rotateFailedNode(this.#urls, url);
+        moveFailedNodeToEndOfList(this.#urls, url);
         if (--untried === 0 && !options.url) this.#urls = [];
       },
     };

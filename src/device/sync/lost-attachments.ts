@@ -7,16 +7,16 @@
 
 import { undefinedIfNotFound } from '../../client/client-errors.ts';
 import type { DeviceDocumentEntry, DeviceEntryChange } from '../core/document-entry.ts';
-import { applyPushRefusal, type PushOffer, type PushRefusal } from '../core/push-offers.ts';
-import { retryRefusedVersion } from '../core/retry-refused.ts';
+import { applyPushRefusal, type DocumentPushOffer, type PushRefusal } from '../core/push-offers.ts';
+import { retryRefusedEdit } from '../core/retry-refused.ts';
 import { loadAttachmentContent } from './attachment-contents.ts';
-import type { DeviceSyncLink } from './sync-link.ts';
+import type { DeviceSyncContext } from './sync-link.ts';
 
 /** The change of an entry whose offer has got `missing_stub`. */
 export async function recoverFromLostAttachments(
-  link: DeviceSyncLink,
+  link: DeviceSyncContext,
   url: string,
-  offer: PushOffer,
+  offer: DocumentPushOffer,
   refusal: PushRefusal,
 ): Promise<DeviceEntryChange> {
   const { nodes, path, replica, signal } = link;
@@ -42,7 +42,7 @@ export async function recoverFromLostAttachments(
         : version,
     );
     let next: DeviceDocumentEntry = { ...entry, refused };
-    for (const { rev } of isGone ? offered : []) next = retryRefusedVersion(next, rev, context);
+    for (const { rev } of isGone ? offered : []) next = retryRefusedEdit(next, rev, context);
     return next;
   };
 }

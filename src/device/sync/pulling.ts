@@ -6,7 +6,7 @@ import { readResponseLines } from '../../client/failover.ts';
 import type { SyncCheckpointLine, SyncedDocument, SyncResponseHeader } from '../../document/synced-document.ts';
 import { hasUnsentRevisions } from '../core/document-entry.ts';
 import { replicaChangeFromPull } from '../core/pulled-batch.ts';
-import type { DeviceSyncLink } from './sync-link.ts';
+import type { DeviceSyncContext } from './sync-link.ts';
 
 export interface PullProgress {
   /** No pull has come to its end since the tab was opened, the connection broke, or another node answered. */
@@ -22,8 +22,8 @@ const idsMax = 1_000;
 const storedLength = 390_000;
 
 /** Gives whether there is more to pull now. @param onAnswer is called before anything of an answer is stored */
-export async function pullFromNode(
-  link: DeviceSyncLink,
+export async function pullDocumentsIntoDevice(
+  link: DeviceSyncContext,
   progress: PullProgress,
   onAnswer: () => void,
 ): Promise<boolean> {
@@ -52,12 +52,12 @@ export async function pullFromNode(
       // A person who is signed in and may not create databases learns that this one is missing.
       if (!hasHttpStatus(cause, 412)) throw body.user !== undefined && hasHttpStatus(cause, 401) ? error : cause;
     });
-    return pullFromNode({ ...link, create: undefined }, progress, onAnswer);
+    return pullDocumentsIntoDevice({ ...link, create: undefined }, progress, onAnswer);
   }
 }
 
 async function store(
-  { createIfNew, replica, signal }: DeviceSyncLink,
+  { createIfNew, replica, signal }: DeviceSyncContext,
   progress: PullProgress,
   { ids, position }: { readonly ids: readonly string[]; readonly position: string | undefined },
   lines: AsyncIterable<string>,

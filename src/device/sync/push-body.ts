@@ -2,16 +2,16 @@
 
 import { undefinedIfNotFound } from '../../client/client-errors.ts';
 import { editAgeMsOf } from '../core/edit-age.ts';
-import type { PushOffer, PushOfferRevision } from '../core/push-offers.ts';
+import type { DocumentPushOffer, DocumentPushOfferRevision } from '../core/push-offers.ts';
 import { loadAttachmentContent } from './attachment-contents.ts';
-import type { DeviceSyncLink } from './sync-link.ts';
+import type { DeviceSyncContext } from './sync-link.ts';
 
 /** A multiple of three, so that the pieces join to one base64 text. */
 const pieceBytes = 3 * 16_384;
 
 export async function buildPushRequestBody(
-  link: DeviceSyncLink,
-  offers: readonly PushOffer[],
+  link: DeviceSyncContext,
+  offers: readonly DocumentPushOffer[],
   withAllContents: boolean,
 ): Promise<Blob> {
   const { replica } = link;
@@ -26,7 +26,7 @@ export async function buildPushRequestBody(
     for (const revision of revisions)
       documents.push(',', ...(await documentParts(link, id, revision, withAllContents)));
   const { ms: nowMs, user: author } = replica.writeContext();
-  const ofEach = (fact: (revision: PushOfferRevision) => unknown) =>
+  const ofEach = (fact: (revision: DocumentPushOfferRevision) => unknown) =>
     Object.fromEntries(
       offers.flatMap(({ id, revisions }) => revisions.map((each) => [`${each.rev} ${id}`, fact(each)])),
     );
@@ -42,9 +42,9 @@ export async function buildPushRequestBody(
 
 /** A large attachment would not fit into one string. */
 async function documentParts(
-  link: DeviceSyncLink,
+  link: DeviceSyncContext,
   id: string,
-  revision: PushOfferRevision,
+  revision: DocumentPushOfferRevision,
   withAllContents: boolean,
 ): Promise<(Blob | string)[]> {
   const { attachments = [], body, deleted, path } = revision;

@@ -7,24 +7,24 @@ import {
   type DeviceWriteContext,
   neverAcknowledgedRevisions,
 } from '../core/document-entry.ts';
-import type { DeviceReplicaChange, PagedReplicaState } from '../core/pages.ts';
+import type { DeviceReplicaChange, DeviceReplicaPageIndex } from '../core/pages.ts';
 import { syncMetadataAfterPush } from '../core/pulled-batch.ts';
 import {
   applyPushAcknowledgement,
   applyPushRefusal,
-  buildPushOffer,
+  buildDocumentPushOffer,
+  type DocumentPushOffer,
   freezeDraftRevisions,
-  type PushOffer,
   type PushRefusal,
 } from '../core/push-offers.ts';
 import { PushOutbox, unsentRevisionsKey } from '../core/push-outbox.ts';
-import { PushReceipts } from '../core/push-receipts.ts';
+import { RecentlyAcknowledgedPushes } from '../core/push-receipts.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import { buildPushRequestBody } from './push-body.ts';
-import type { DeviceSyncLink } from './sync-link.ts';
+import type { DeviceSyncContext } from './sync-link.ts';
 
 type Failed = PushRefusal & { readonly id: string };
-type Decide = (pages: PagedReplicaState, context: DeviceWriteContext) => DeviceReplicaChange;
+type Decide = (pages: DeviceReplicaPageIndex, context: DeviceWriteContext) => DeviceReplicaChange;
 
 /** Errors that the same edit would get again. */
 const permanentErrors = /forbidden|unauthorized|doc_validation|bad_request|too_large|illegal_docid|missing_stub/;
@@ -34,15 +34,15 @@ const contentBytesMax = 450_000_000;
 
 export class UnsentEditPusher {
   readonly outbox = new PushOutbox();
-  readonly receipts = new PushReceipts();
+  readonly receipts = new RecentlyAcknowledgedPushes();
   /** Answers for which the device has no space yet, each with the keys of its offers. */
   readonly unstored = new Map<Decide, readonly string[]>();
-  readonly #link: DeviceSyncLink;
+  readonly #link: DeviceSyncContext;
   readonly #onEnd: (error?: unknown) => void;
   #instance: string | undefined;
 
   /** @param onEnd is called at the end of each request, with the error of one that has failed as a whole */
-  constructor(link: DeviceSyncLink, onEnd: (error?: unknown) => void) {
+  constructor(link: DeviceSyncContext, onEnd: (error?: unknown) => void) {
     this.#link = link;
     this.#onEnd = onEnd;
   }
@@ -89,7 +89,7 @@ export class UnsentEditPusher {
         return { entries: chosen.flat() };
       });
     const [foreground = [], background = []] = chosen.map((entries) =>
-      entries.map(buildPushOffer).map((offer) => (hasMoved ? receipts.shortened(offer) : offer)),
+      entries.map(buildDocumentPushOffer).map((offer) => (hasMoved ? receipts.shortened(offer) : offer)),
     );
     if (background.length > 0) {
       const ids = background.map(({ id }) => id);
@@ -115,7 +115,7 @@ export class UnsentEditPusher {
     }
   }
 
-  async #deliver(url: string, offers: readonly PushOffer[], background?: readonly string[]): Promise<void> {
+  async #deliver(url: string, offers: readonly DocumentPushOffer[], background?: readonly string[]): Promise<void> {
     const { outbox } = this;
     let failure: unknown;
     try {
@@ -136,12 +136,12 @@ export class UnsentEditPusher {
     this.#onEnd(failure);
   }
 
-  async #applyResponse(url: string, offers: readonly PushOffer[], rows: readonly Failed[]): Promise<void> {
+  async #applyResponse(url: string, offers: readonly DocumentPushOffer[], rows: readonly Failed[]): Promise<void> {
     const { outbox, receipts } = this;
     const { onDemand, replica } = this.#link;
     const failed = new Map(rows.map((row) => [row.id, row]));
     const anonymousRefusal = replica.options.user === undefined && rows.find(({ error }) => error === 'unauthorized');
-    const steps = new Map<PushOffer, DeviceEntryChange>();
+    const steps = new Map<DocumentPushOffer, DeviceEntryChange>();
     for (const offer of offers) {
       const row = failed.get(offer.id);
       outbox.delays.delete(offer.id);
@@ -166,9 +166,9 @@ export class UnsentEditPusher {
 }
 
 async function send(
-  link: DeviceSyncLink,
+  link: DeviceSyncContext,
   url: string,
-  offers: readonly PushOffer[],
+  offers: readonly DocumentPushOffer[],
   withAllContents = false,
 ): Promise<readonly Failed[]> {
   const failed: Failed[] = [];

@@ -5,7 +5,7 @@ import type { DeviceReplica } from '../storage/device-replica.ts';
 import type { DeviceHttpClient } from './device-http-client.ts';
 import type { recoverFromLostAttachments } from './lost-attachments.ts';
 
-export interface DeviceSyncLink extends Pick<DatabaseOptions<unknown>, 'attachments' | 'create' | 'selector'> {
+export interface DeviceSyncContext extends Pick<DatabaseOptions<unknown>, 'attachments' | 'create' | 'selector'> {
   readonly replica: DeviceReplica;
   readonly nodes: DeviceHttpClient;
   /** The database's part of a URL. */
@@ -13,10 +13,10 @@ export interface DeviceSyncLink extends Pick<DatabaseOptions<unknown>, 'attachme
   readonly signal: AbortSignal;
   /** Only of a shared database. Gives whether it has created it. */
   readonly createIfNew: (() => Promise<boolean>) | undefined;
-  readonly onDemand: () => Promise<LazySyncCode>;
+  readonly onDemand: () => Promise<LazyLoadedSyncFunctions>;
 }
 
 /** The key is the error of a node that calls for the code. */
-export interface LazySyncCode {
+export interface LazyLoadedSyncFunctions {
   readonly missing_stub: typeof recoverFromLostAttachments;
 }

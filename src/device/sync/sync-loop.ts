@@ -1,4 +1,4 @@
-/** Runs the pulls, pushes and retries that keep a browser replica in sync, for `OpenDeviceDatabase` in one tab. */
+/** Runs the pulls, pushes and retries that keep a browser replica in sync, for `OpenedDeviceDatabase` in one tab. */
 
 import { hasHttpStatus, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import { onAbort } from '../../client/waiting.ts';
@@ -15,9 +15,9 @@ import { onWindowEvents } from '../ports/browser.ts';
 import type { Delayed, SyncState } from '../ports/device-types.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import { createAttachmentPrefetcher } from './attachment-contents.ts';
-import { type PullProgress, pullFromNode } from './pulling.ts';
+import { type PullProgress, pullDocumentsIntoDevice } from './pulling.ts';
 import { UnsentEditPusher } from './pushing.ts';
-import type { DeviceSyncLink } from './sync-link.ts';
+import type { DeviceSyncContext } from './sync-link.ts';
 
 export interface SyncLoopStatus extends Pick<SyncFailure, 'error' | 'status'> {
   readonly state: SyncState;
@@ -38,7 +38,7 @@ export const notSignedInFailure: SyncFailure = {
 const retryMsMin = 250;
 
 /** Runs until the link's signal aborts. */
-export function startSyncLoop(link: DeviceSyncLink, onStatus: (loopStatus: SyncLoopStatus) => void): void {
+export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: SyncLoopStatus) => void): void {
   const { nodes, replica, signal } = link;
   const { database, onFault } = replica.options;
   const pusher = new UnsentEditPusher(link, afterRequest);
@@ -112,7 +112,7 @@ export function startSyncLoop(link: DeviceSyncLink, onStatus: (loopStatus: SyncL
     progress = { isResumed: progress.isResumed };
     const onAnswer = () => detectNodeChange() && reportStatus();
     isBehind = await nodes.pulls.run(
-      () => pullFromNode(link, progress, onAnswer),
+      () => pullDocumentsIntoDevice(link, progress, onAnswer),
       replica.pending().some(hasUnsentRevisions),
     );
     requestPush();

@@ -1,5 +1,5 @@
 /**
- * Elects the browser tab that syncs an offline replica (the holder), for `OpenDeviceDatabase`, and passes writes,
+ * Elects the browser tab that syncs an offline replica (the holder), for `OpenedDeviceDatabase`, and passes writes,
  * sign-ins and the sync status between the tabs. The election only saves work and connections: two tabs that sync at
  * once are as safe.
  *

@@ -10,18 +10,18 @@ import { textAtYjsSnapshot } from '../../document/text/shared-text.ts';
 import {
   recordTextAuthorship,
   textAuthorshipRecordsOf,
-  textHistoryKey,
   type YjsClockRange,
+  yjsTextHistoryKey,
 } from '../../document/text/text-authorship.ts';
 import { addTextHistoryVersion, listTextVersions, textAtVersion } from '../../document/text/text-versions.ts';
-import { writeAsDeterministicClient } from '../../document/text/yjs-snapshots.ts';
+import { writeAsDeterministicYjsClient } from '../../document/text/yjs-snapshots.ts';
 
 const typingSpanMs = 60_000;
 /** A longer deletion begins a typing span, so that the history has the deleted words even when they were just typed. */
 const correctionLengthMax = 20;
 
 /** The origin of a transaction that brings a version back. */
-export class TextRestoreOrigin {
+export class TextRestoreTransactionOrigin {
   readonly restoresMs: number;
 
   constructor(timeMs: number) {
@@ -39,7 +39,7 @@ export class TextAuthorshipRecorder {
   constructor(doc: Doc, author: () => string) {
     this.#doc = doc;
     this.#author = author;
-    doc.getArray(textHistoryKey).observe((_, { local }) => {
+    doc.getArray(yjsTextHistoryKey).observe((_, { local }) => {
       if (!local) this.#freshFrom = getState(doc.store, doc.clientID);
     });
   }
@@ -48,7 +48,7 @@ export class TextAuthorshipRecorder {
   edited({ deleteSet, origin }: Transaction, before: Snapshot): 'begins' | 'continues' {
     const own = this.#doc.clientID;
     const timeMs = Date.now();
-    const restoring = origin instanceof TextRestoreOrigin ? origin : undefined;
+    const restoring = origin instanceof TextRestoreTransactionOrigin ? origin : undefined;
     const spans = [...deleteSet.clients].flatMap(([client, ranges]) =>
       ranges.map(({ clock, len }): YjsClockRange => [client, clock, len]),
     );
@@ -74,7 +74,7 @@ export class TextAuthorshipRecorder {
     const timeMs = Math.max(signedMs || nowMs, (times.at(-1) ?? 0) + 1);
     // The writer of a version counts as no author, so it needs a number of its own.
     const writer = portableDigest128(new TextEncoder().encode(`${doc.clientID} ${times.length}`));
-    writeAsDeterministicClient(doc, writer, () =>
+    writeAsDeterministicYjsClient(doc, writer, () =>
       addTextHistoryVersion(doc, { by: [], timeMs, nameOf: () => undefined }, state),
     );
   }

@@ -23,10 +23,10 @@ import {
   decodeStoredYjsState,
   diffYjsText,
   hasSameTextFields,
-  plainTextOfBody,
   plainTextOfYjsDoc,
-  yjsDocIncludes,
-  yjsDocOfBody,
+  textFieldOfDocumentBody,
+  yjsDocHasAllEditsOf,
+  yjsDocOfDocumentBody,
   yjsDocToBodyFields,
 } from '../../document/text/shared-text.ts';
 import { isTextFieldMergeable, mergeTextFields } from '../../document/text/text-merge.ts';
@@ -40,7 +40,7 @@ import {
   type Version,
 } from '../../document/text/text-versions.ts';
 import { unionYjsSnapshots } from '../../document/text/yjs-snapshots.ts';
-import { TextAuthorshipRecorder, TextRestoreOrigin } from './authorship-recorder.ts';
+import { TextAuthorshipRecorder, TextRestoreTransactionOrigin } from './authorship-recorder.ts';
 
 export type { Change, Version };
 
@@ -109,7 +109,7 @@ export class SharedText {
    */
   get isGuessed(): boolean {
     const { body } = this.#stored;
-    return plainTextOfYjsDoc(decodeStoredYjsState(body) ?? createEmptyYjsDoc()) !== plainTextOfBody(body);
+    return plainTextOfYjsDoc(decodeStoredYjsState(body) ?? createEmptyYjsDoc()) !== textFieldOfDocumentBody(body);
   }
 
   /** Records of the lines that two people changed apart. `doc.getMap('clashes').delete(key)` removes one. */
@@ -139,7 +139,7 @@ export class SharedText {
     const timeMs = this.versions()[version - 1]?.timeMs;
     if (timeMs === undefined) return;
     const text = textAtVersion(this.doc, version);
-    this.doc.transact(() => this.replace(text), new TextRestoreOrigin(timeMs));
+    this.doc.transact(() => this.replace(text), new TextRestoreTransactionOrigin(timeMs));
   }
 
   /** Changes only the words that differ, so the cursors and edits of others keep their positions. */
@@ -164,9 +164,9 @@ export class SharedText {
     // The text of a deleted document stays on the screen, and the next edit brings the document back.
     if (body === undefined || hasSameTextFields(body, this.#stored.body)) return;
     const former = cloneYjsDoc(this.doc, this.#stored.state);
-    const text = yjsDocOfBody(body, portableDigest128);
+    const text = yjsDocOfDocumentBody(body, portableDigest128);
     const own = decodeStoredYjsState(body) ?? createEmptyYjsDoc();
-    const next = yjsDocIncludes(text, former)
+    const next = yjsDocHasAllEditsOf(text, former)
       ? text
       : reconcileEditorText(former, { text, states: [own] }, portableDigest128);
     recordInferredEdit(next, unionYjsSnapshots([this.#stored.state, snapshot(own)]), portableDigest128);
@@ -189,7 +189,7 @@ export function mergeTexts({ ancestor, sides }: Conflict<unknown>): TextMembers 
   const followsNoMerge = (body: JsonObject) =>
     decodeStoredYjsState(body) ? sourcesIn(body) <= sourcesIn(base) : generationIn(body) === generationIn(base) + 1;
   const isAll = ancestor !== undefined && bodies.every(followsNoMerge);
-  const text = isAll ? plainTextOfBody(base) : undefined;
+  const text = isAll ? textFieldOfDocumentBody(base) : undefined;
   const merged = mergeTextFields(bodies, { bodies: [base], text }, portableDigest128);
   return merged === 'conflict' ? undefined : merged;
 }

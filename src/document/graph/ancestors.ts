@@ -4,7 +4,10 @@ import { generationOf, type Revision } from './revision.ts';
 import type { RevisionGraph } from './revision-graph.ts';
 
 /** The latest common ancestor, following all parents of merges. `stemmed`: the history that would tell is forgotten. */
-export function commonAncestor(graph: RevisionGraph, revisions: readonly Revision[]): Revision | 'none' | 'stemmed' {
+export function findCommonAncestorRevision(
+  graph: RevisionGraph,
+  revisions: readonly Revision[],
+): Revision | 'none' | 'stemmed' {
   // One pass from the newest revision to the oldest. Each side has a bit, which a revision hands on to its parents.
   const reached = new Map<Revision, bigint>();
   const reach = (revision: Revision, sides: bigint) => reached.set(revision, (reached.get(revision) ?? 0n) | sides);

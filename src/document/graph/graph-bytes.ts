@@ -4,7 +4,7 @@ import { assert } from '../../errors/errors.ts';
 import { parseRevision, type Revision } from './revision.ts';
 
 /** The stored bytes do not decode as a graph, so the disk has changed them. */
-export class DamagedGraphError extends Error {
+export class DamagedRevisionGraphError extends Error {
   constructor(detail: string) {
     super(`damaged revision graph: ${detail}`);
     this.name = 'DamagedGraphError';
@@ -102,7 +102,7 @@ export class RevisionGraphByteReader {
 
   byte(): number {
     const value = this.#bytes[this.#offset++];
-    if (value === undefined) throw new DamagedGraphError('bytes end too early');
+    if (value === undefined) throw new DamagedRevisionGraphError('bytes end too early');
     return value;
   }
 
@@ -115,27 +115,27 @@ export class RevisionGraphByteReader {
       if (byte < 128) return value;
       factor *= 128;
     }
-    throw new DamagedGraphError('a number too long');
+    throw new DamagedRevisionGraphError('a number too long');
   }
 
   /** Reads a revision that was written as text. */
   revision(): Revision {
     const text = latin1.decode(this.take(this.number()));
     const revision = parseRevision(text);
-    if (revision === undefined) throw new DamagedGraphError('a revision that is none');
+    if (revision === undefined) throw new DamagedRevisionGraphError('a revision that is none');
     return revision;
   }
 
   take(bytes: number): Uint8Array {
     this.#offset += bytes;
-    if (this.#offset > this.#bytes.length) throw new DamagedGraphError('bytes end too early');
+    if (this.#offset > this.#bytes.length) throw new DamagedRevisionGraphError('bytes end too early');
     return this.#bytes.subarray(this.#offset - bytes, this.#offset);
   }
 
   /** Adds the next 16 bytes to `texts`, as hex digits. */
   hexInto(texts: RevisionIdStringBuilder): void {
     const end = this.#offset + 16;
-    if (end > this.#bytes.length) throw new DamagedGraphError('bytes end too early');
+    if (end > this.#bytes.length) throw new DamagedRevisionGraphError('bytes end too early');
     texts.hex(this.#bytes, this.#offset);
     this.#offset = end;
   }

@@ -2,14 +2,14 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs } from '../../../test/arbitraries/revision-graphs.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
-import { DamagedGraphError } from './graph-bytes.ts';
+import { DamagedRevisionGraphError } from './graph-bytes.ts';
 import { decodeRevisionGraph, encodeRevisionGraph } from './graph-codec.ts';
 import { stemRevisionGraph } from './graph-trimming.ts';
 import { formatRevisionId, type Revision } from './revision.ts';
-import { emptyRevisionGraph, type RevisionNode } from './revision-graph.ts';
+import { emptyRevisionGraph, type RevisionGraphNode } from './revision-graph.ts';
 
-function chain(length: number): RevisionNode[] {
-  const nodes: RevisionNode[] = [];
+function chain(length: number): RevisionGraphNode[] {
+  const nodes: RevisionGraphNode[] = [];
   for (let i = 1; i <= length; i++) {
     const before = nodes.at(-1);
     const revision = formatRevisionId(i, sha256Digest128(Uint8Array.of(i)));
@@ -24,7 +24,7 @@ function decodeDamaged(bytes: Uint8Array): 'graph' | 'damaged' {
     decodeRevisionGraph(bytes);
     return 'graph';
   } catch (error) {
-    if (error instanceof DamagedGraphError) return 'damaged';
+    if (error instanceof DamagedRevisionGraphError) return 'damaged';
     throw error;
   }
 }
@@ -108,6 +108,6 @@ describe('damaged bytes', () => {
     ['a parent of the same generation', [1, 2, 22, 1, 1, 98, 6, 0, 1, 97]],
     ['a number without end', [1, ...new Uint8Array(9).fill(255)]],
   ])('are refused: %s', (_what, bytes) => {
-    expect(() => decodeRevisionGraph(Uint8Array.from(bytes))).toThrow(DamagedGraphError);
+    expect(() => decodeRevisionGraph(Uint8Array.from(bytes))).toThrow(DamagedRevisionGraphError);
   });
 });

@@ -13,17 +13,17 @@
  */
 
 import {
-  DamagedGraphError,
+  DamagedRevisionGraphError,
   RevisionGraphByteReader,
   RevisionGraphByteWriter,
   RevisionIdStringBuilder,
 } from './graph-bytes.ts';
 import { compareRevisions, parseRevision, type Revision, revisionGenerationMax } from './revision.ts';
-import { indexOfRevision, type RevisionGraph, type RevisionNode } from './revision-graph.ts';
+import { indexOfRevision, type RevisionGraph, type RevisionGraphNode } from './revision-graph.ts';
 
 const manyNodes = 1;
 const oneNode = 2;
-export const packedDigestBytes = 16;
+export const packedRevisionDigestBytes = 16;
 
 const flag = {
   deleted: 1,
@@ -53,7 +53,7 @@ export function encodeRevisionGraph(graph: RevisionGraph): Uint8Array {
  * Encodes a graph that has one node more than another graph, in front of all others.
  * @param before the bytes of the other graph, which has at least two nodes
  */
-export function encodeGraphIncrementally({ nodes }: RevisionGraph, before: Uint8Array): Uint8Array {
+export function encodeRevisionGraphIncrementally({ nodes }: RevisionGraph, before: Uint8Array): Uint8Array {
   const writer = new RevisionGraphByteWriter(12 + bytesMaxOf(nodes[0]!) + bytesMaxOf(nodes[1]!));
   writer.byte(manyNodes);
   writer.number(nodes.length);
@@ -73,12 +73,12 @@ function endOfFirstNode(bytes: Uint8Array): number {
   reader.number();
   const flags = reader.byte();
   reader.number();
-  reader.take(flags & flag.text ? reader.number() : packedDigestBytes);
+  reader.take(flags & flag.text ? reader.number() : packedRevisionDigestBytes);
   readParents(reader, flags);
   return reader.offset;
 }
 
-function bytesMaxOf({ parents, revision }: RevisionNode): number {
+function bytesMaxOf({ parents, revision }: RevisionGraphNode): number {
   return parents.reduce((sum, parent) => sum + parent.length + 24, revision.length + 24);
 }
 
@@ -91,7 +91,7 @@ interface WriteState {
 
 function writeNode(
   writer: RevisionGraphByteWriter,
-  nodes: readonly RevisionNode[],
+  nodes: readonly RevisionGraphNode[],
   index: number,
   state: WriteState,
 ): void {
@@ -133,30 +133,31 @@ export function countEncodedRevisions(bytes: Uint8Array, offset = 0): number {
   return reader.byte() === oneNode ? 1 : reader.number();
 }
 
-/** Reads a graph that takes all bytes from `offset` on. @throws DamagedGraphError */
+/** Reads a graph that takes all bytes from `offset` on. @throws DamagedRevisionGraphError */
 export function decodeRevisionGraph(bytes: Uint8Array, offset = 0): RevisionGraph {
   const reader = new RevisionGraphByteReader(bytes, offset);
   const version = reader.byte();
-  if (version !== manyNodes && version !== oneNode) throw new DamagedGraphError(`unknown version ${version}`);
+  if (version !== manyNodes && version !== oneNode) throw new DamagedRevisionGraphError(`unknown version ${version}`);
   const count = version === oneNode ? 1 : reader.number();
   // A node takes at least three bytes, so a damaged count cannot ask for much memory.
-  if (count > bytes.length / 3) throw new DamagedGraphError('more nodes than bytes');
+  if (count > bytes.length / 3) throw new DamagedRevisionGraphError('more nodes than bytes');
   // Each byte becomes two hex characters. The generation has at most 16 digits, and the dash is one character.
   const texts = new RevisionIdStringBuilder((bytes.length - offset) * 2 + count * 17);
   const unlinkedNodes: UnlinkedNode[] = [];
   let generation = 0;
   for (let i = 0; i < count; i++) {
     const flags = reader.byte();
-    if (flags > flag.all) throw new DamagedGraphError('unknown flag');
+    if (flags > flag.all) throw new DamagedRevisionGraphError('unknown flag');
     if (i === 0) generation = reader.number();
     else generation -= flags & flag.nextGeneration ? 1 : reader.number();
-    if (generation < 1 || generation > revisionGenerationMax) throw new DamagedGraphError('a generation out of range');
+    if (generation < 1 || generation > revisionGenerationMax)
+      throw new DamagedRevisionGraphError('a generation out of range');
     texts.begin(generation);
     if (flags & flag.text) texts.text(reader.take(reader.number()));
     else reader.hexInto(texts);
     unlinkedNodes.push({ flags, generation, parents: readParents(reader, flags) });
   }
-  if (!reader.atEnd()) throw new DamagedGraphError('bytes after the last node');
+  if (!reader.atEnd()) throw new DamagedRevisionGraphError('bytes after the last node');
   const revisions = texts.strings() as Revision[];
   checkRevisions(revisions, unlinkedNodes);
   return linkNodes(revisions, unlinkedNodes);
@@ -191,10 +192,10 @@ function checkRevisions(revisions: readonly Revision[], unlinkedNodes: readonly 
   for (let i = 0; i < revisions.length; i++) {
     const revision = revisions[i]!;
     if (unlinkedNodes[i]!.flags & flag.text && parseRevision(revision) === undefined) {
-      throw new DamagedGraphError('a revision that is none');
+      throw new DamagedRevisionGraphError('a revision that is none');
     }
     if (i > 0 && compareRevisions(revisions[i - 1]!, revision) <= 0) {
-      throw new DamagedGraphError('nodes out of order');
+      throw new DamagedRevisionGraphError('nodes out of order');
     }
   }
 }
@@ -202,14 +203,14 @@ function checkRevisions(revisions: readonly Revision[], unlinkedNodes: readonly 
 /** Finds each node's parents, and the leaves: the nodes that no earlier node names. */
 function linkNodes(revisions: readonly Revision[], unlinkedNodes: readonly UnlinkedNode[]): RevisionGraph {
   const isNamed = new Uint8Array(unlinkedNodes.length);
-  const live: RevisionNode[] = [];
-  const tombstones: RevisionNode[] = [];
-  const nodes = unlinkedNodes.map((unlinked, i): RevisionNode => {
+  const live: RevisionGraphNode[] = [];
+  const tombstones: RevisionGraphNode[] = [];
+  const nodes = unlinkedNodes.map((unlinked, i): RevisionGraphNode => {
     const parents: Revision[] = [];
     for (const reference of unlinked.parents) {
       if (typeof reference === 'number') {
         const isEarlier = (unlinkedNodes[i + reference]?.generation ?? unlinked.generation) < unlinked.generation;
-        if (!isEarlier) throw new DamagedGraphError('a parent that is no earlier revision');
+        if (!isEarlier) throw new DamagedRevisionGraphError('a parent that is no earlier revision');
         isNamed[i + reference] = 1;
       }
       parents.push(typeof reference === 'number' ? revisions[i + reference]! : reference);

@@ -1,20 +1,20 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs } from '../../../test/arbitraries/revision-graphs.ts';
-import { flagBodiesCompacted, purgeLeafRevisions, stemRevisionGraph } from './graph-trimming.ts';
+import { flagRevisionBodiesCompacted, purgeLeafRevisions, stemRevisionGraph } from './graph-trimming.ts';
 import type { Revision } from './revision.ts';
 import {
   addRevision,
   buildRevisionGraph,
   emptyRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   graphLeavesOf,
   isLeafRevision,
   type RevisionGraph,
-  type RevisionNode,
+  type RevisionGraphNode,
 } from './revision-graph.ts';
 
-function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionNode {
+function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionGraphNode {
   return { revision: revision as Revision, parents: parents as readonly Revision[], deleted, stored: true };
 }
 
@@ -24,7 +24,7 @@ function revisions(graph: RevisionGraph): readonly string[] {
 
 /** The revisions within `steps` steps back from a revision. This is the slow way to find what stemming keeps. */
 function near(graph: RevisionGraph, revision: Revision, steps: number): readonly Revision[] {
-  const found = findRevisionNode(graph, revision);
+  const found = findRevisionGraphNode(graph, revision);
   if (found === undefined || steps < 0) return [];
   return [revision, ...found.parents.flatMap((parent) => near(graph, parent, steps - 1))];
 }
@@ -92,7 +92,7 @@ describe('compaction', () => {
     fc.assert(
       fc.property(graphs, (graph) => {
         const kept = graph.nodes[1]?.revision;
-        const compacted = flagBodiesCompacted(graph, (each) => each.revision === kept);
+        const compacted = flagRevisionBodiesCompacted(graph, (each) => each.revision === kept);
         expect(buildRevisionGraph(compacted.nodes)).toEqual(compacted);
         graph.nodes.forEach((before, i) => {
           const keeps = isLeafRevision(graph, before.revision) || before.revision === kept;
@@ -104,6 +104,6 @@ describe('compaction', () => {
 
   it('gives the same graph where there is nothing to forget', () => {
     const graph = graphOfAll([node('1-a')]);
-    expect(flagBodiesCompacted(graph, () => false)).toBe(graph);
+    expect(flagRevisionBodiesCompacted(graph, () => false)).toBe(graph);
   });
 });

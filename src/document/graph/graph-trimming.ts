@@ -13,7 +13,7 @@ import {
   indexOfRevision,
   isLeafRevision,
   type RevisionGraph,
-  type RevisionNode,
+  type RevisionGraphNode,
 } from './revision-graph.ts';
 
 /** Keeps the nearest `limit` revisions of every leaf, including itself. All leaves stay. */
@@ -56,7 +56,10 @@ export function purgeLeafRevisions(graph: RevisionGraph, revisions: Iterable<Rev
 }
 
 /** Leaves, and the nodes that `keep` selects, keep their bodies. */
-export function flagBodiesCompacted(graph: RevisionGraph, keep: (node: RevisionNode) => boolean): RevisionGraph {
+export function flagRevisionBodiesCompacted(
+  graph: RevisionGraph,
+  keep: (node: RevisionGraphNode) => boolean,
+): RevisionGraph {
   let changed = false;
   const nodes = graph.nodes.map((node) => {
     if (!node.stored || isLeafRevision(graph, node.revision) || keep(node)) return node;

@@ -3,17 +3,17 @@ import { sha256Digest128 } from '../../runtime/digest.ts';
 import { decodeRevisionGraph, encodeRevisionGraph } from './graph-codec.ts';
 import { LargeRevisionGraphCache } from './large-graph-cache.ts';
 import { deriveRevisionId, type Revision } from './revision.ts';
-import { addRevision, buildRevisionGraph, type RevisionGraph, type RevisionNode } from './revision-graph.ts';
-import { compareLeaves } from './winner.ts';
+import { addRevision, buildRevisionGraph, type RevisionGraph, type RevisionGraphNode } from './revision-graph.ts';
+import { compareLeavesByWinnerRule } from './winner.ts';
 
-function made(parents: readonly Revision[], n: number): RevisionNode {
+function made(parents: readonly Revision[], n: number): RevisionGraphNode {
   const body = new TextEncoder().encode(`{"n":${n}}`);
   const revision = deriveRevisionId({ parents, deleted: false, body, attachmentDigests: [] }, sha256Digest128);
   return { revision, parents, deleted: false, stored: true };
 }
 
 const root = made([], 0);
-const sides = Array.from({ length: 600 }, (_, n) => made([root.revision], n)).sort(compareLeaves);
+const sides = Array.from({ length: 600 }, (_, n) => made([root.revision], n)).sort(compareLeavesByWinnerRule);
 const merge = made(
   sides.map(({ revision }) => revision),
   1,

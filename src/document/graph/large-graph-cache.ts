@@ -12,9 +12,9 @@
 
 import {
   decodeRevisionGraph,
-  encodeGraphIncrementally,
   encodeRevisionGraph,
-  packedDigestBytes,
+  encodeRevisionGraphIncrementally,
+  packedRevisionDigestBytes,
 } from './graph-codec.ts';
 import type { RevisionGraph } from './revision-graph.ts';
 
@@ -38,15 +38,16 @@ export class LargeRevisionGraphCache {
     const same = this.#known.find((known) => known.graph === graph);
     if (same !== undefined) return same.bytes;
     const before = this.#known.find((known) => isGrownFrom(graph, known.graph));
-    const bytes = before === undefined ? encodeRevisionGraph(graph) : encodeGraphIncrementally(graph, before.bytes);
+    const bytes =
+      before === undefined ? encodeRevisionGraph(graph) : encodeRevisionGraphIncrementally(graph, before.bytes);
     this.#remember({ graph, bytes }, before);
     return bytes;
   }
 
-  /** @throws DamagedGraphError */
+  /** @throws DamagedRevisionGraphError */
   decode(bytes: Uint8Array): RevisionGraph {
     // A large graph with ordinary digests has more bytes than this.
-    if (bytes.length < nodesMin * packedDigestBytes) return decodeRevisionGraph(bytes);
+    if (bytes.length < nodesMin * packedRevisionDigestBytes) return decodeRevisionGraph(bytes);
     const same = this.#known.find((known) => isEqual(known.bytes, bytes));
     if (same !== undefined) return same.graph;
     const graph = decodeRevisionGraph(bytes);

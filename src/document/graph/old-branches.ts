@@ -15,7 +15,7 @@
  */
 
 import { generationOf } from './revision.ts';
-import type { RevisionGraph, RevisionNode } from './revision-graph.ts';
+import type { RevisionGraph, RevisionGraphNode } from './revision-graph.ts';
 import { looksLikeDerivedTombstone } from './tree-projection.ts';
 
 /** Branches of so many generations are remembered even where thousands have written at once. */
@@ -30,13 +30,13 @@ export function oldBranchCutoffGeneration({ leaves, nodes }: RevisionGraph, coun
 }
 
 export function forgetOldMergedBranches(graph: RevisionGraph, horizon: number): RevisionGraph {
-  const isRecent = ({ revision }: RevisionNode) => generationOf(revision) > horizon;
+  const isRecent = ({ revision }: RevisionGraphNode) => generationOf(revision) > horizon;
   const leaves = graph.leaves.filter(
     (leaf) => isRecent(leaf) || !leaf.deleted || !looksLikeDerivedTombstone(leaf.revision),
   );
   const isLeaf = new Set(leaves.map((leaf) => leaf.revision));
   const onPaths = new Set([...isLeaf].filter((leaf) => !looksLikeDerivedTombstone(leaf)));
-  const nodes: RevisionNode[] = [];
+  const nodes: RevisionGraphNode[] = [];
   for (const node of graph.nodes) {
     const { parents, revision } = node;
     const isOnPath = onPaths.has(revision);

@@ -24,7 +24,7 @@ import {
   emptyRevisionGraph,
   graphLeavesOf,
   type RevisionGraph,
-  type RevisionNode,
+  type RevisionGraphNode,
   winningLeafOf,
 } from './revision-graph.ts';
 import { addRevisionPath } from './revision-path.ts';
@@ -37,9 +37,9 @@ interface Arrival {
   readonly deleted: boolean;
 }
 
-function arrivalOf(history: readonly RevisionNode[], node: RevisionNode): Arrival {
+function arrivalOf(history: readonly RevisionGraphNode[], node: RevisionGraphNode): Arrival {
   const ids: string[] = [];
-  for (let at: RevisionNode | undefined = node; at !== undefined; ) {
+  for (let at: RevisionGraphNode | undefined = node; at !== undefined; ) {
     ids.push(revisionDigestOf(at.revision));
     const parent: string | undefined = at.parents[0];
     at = history.find((each) => each.revision === parent);
@@ -71,7 +71,7 @@ function revisionsOf(tree: Branch[]): string[] {
   return revisions.sort();
 }
 
-function sortedRevisions(nodes: readonly RevisionNode[]): string[] {
+function sortedRevisions(nodes: readonly RevisionGraphNode[]): string[] {
   return nodes.map((node) => node.revision as string).sort();
 }
 

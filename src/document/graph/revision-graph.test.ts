@@ -6,18 +6,18 @@ import { compareRevisions, generationOf, normalizeRevisionParents, type Revision
 import {
   addRevision,
   emptyRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   graphLeavesOf,
   isLeafRevision,
   type RevisionGraph,
-  type RevisionNode,
+  type RevisionGraphNode,
   unionRevisionGraphs,
   winningLeafOf,
 } from './revision-graph.ts';
 import { descendantLeavesOf } from './revision-path.ts';
-import { compareLeaves } from './winner.ts';
+import { compareLeavesByWinnerRule } from './winner.ts';
 
-function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionNode {
+function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionGraphNode {
   return { revision: revision as Revision, parents: parents as readonly Revision[], deleted, stored: true };
 }
 
@@ -27,7 +27,7 @@ function checkInvariants(graph: RevisionGraph): void {
   const named = new Set(nodes.flatMap((each) => each.parents));
   expect(nodes).toEqual(nodes.toSorted((a, b) => compareRevisions(b.revision, a.revision)));
   expect(new Set(nodes.map((each) => each.revision)).size).toBe(nodes.length);
-  expect(graph.leaves).toEqual(nodes.filter((each) => !named.has(each.revision)).sort(compareLeaves));
+  expect(graph.leaves).toEqual(nodes.filter((each) => !named.has(each.revision)).sort(compareLeavesByWinnerRule));
   for (const { revision, parents } of nodes) {
     expect(parents).toEqual(normalizeRevisionParents(parents));
     for (const parent of parents) expect(generationOf(parent)).toBeLessThan(generationOf(revision));
@@ -193,7 +193,7 @@ describe('the leaves', () => {
         const leaves = new Set(graphLeavesOf(graph));
         for (const each of graph.nodes) expect(isLeafRevision(graph, each.revision)).toBe(leaves.has(each));
         expect(isLeafRevision(graph, '9999-none' as Revision)).toBe(false);
-        expect(findRevisionNode(graph, '9999-none' as Revision)).toBeUndefined();
+        expect(findRevisionGraphNode(graph, '9999-none' as Revision)).toBeUndefined();
       }),
     );
   });

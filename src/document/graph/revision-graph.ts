@@ -20,9 +20,9 @@
 
 import { assert } from '../../errors/errors.ts';
 import { compareRevisions, generationOf, normalizeRevisionParents, type Revision } from './revision.ts';
-import { compareLeaves } from './winner.ts';
+import { compareLeavesByWinnerRule } from './winner.ts';
 
-export interface RevisionNode {
+export interface RevisionGraphNode {
   readonly revision: Revision;
   /** The tree parent first. Empty when there is no parent or none is known. */
   readonly parents: readonly Revision[];
@@ -33,8 +33,8 @@ export interface RevisionNode {
 }
 
 export interface RevisionGraph {
-  readonly nodes: readonly RevisionNode[];
-  readonly leaves: readonly RevisionNode[];
+  readonly nodes: readonly RevisionGraphNode[];
+  readonly leaves: readonly RevisionGraphNode[];
 }
 
 export function isInConflict({ leaves }: RevisionGraph): boolean {
@@ -55,33 +55,33 @@ export interface AddRevisionResult {
 export const emptyRevisionGraph: RevisionGraph = { nodes: [], leaves: [] };
 
 /** Best first: the winner, then the other live leaves, then the tombstones. */
-export function graphLeavesOf(graph: RevisionGraph): readonly RevisionNode[] {
+export function graphLeavesOf(graph: RevisionGraph): readonly RevisionGraphNode[] {
   return graph.leaves;
 }
 
 /** Undefined only for the empty graph. */
-export function winningLeafOf(graph: RevisionGraph): RevisionNode | undefined {
+export function winningLeafOf(graph: RevisionGraph): RevisionGraphNode | undefined {
   return graph.leaves[0];
 }
 
-export function findRevisionNode(graph: RevisionGraph, revision: Revision): RevisionNode | undefined {
+export function findRevisionGraphNode(graph: RevisionGraph, revision: Revision): RevisionGraphNode | undefined {
   return graph.nodes[indexOfRevision(graph.nodes, revision)];
 }
 
 export function hasKnownAncestry(graph: RevisionGraph, revision: Revision): boolean {
-  const node = findRevisionNode(graph, revision);
+  const node = findRevisionGraphNode(graph, revision);
   return node !== undefined && (node.parents.length > 0 || generationOf(revision) === 1);
 }
 
 export function isLeafRevision(graph: RevisionGraph, revision: Revision): boolean {
   const best = graph.leaves[0];
   if (best === undefined || best.revision === revision) return best !== undefined;
-  const node = graph.leaves.length === 1 ? undefined : findRevisionNode(graph, revision);
-  return node !== undefined && graph.leaves[lowerBound(graph.leaves, node, compareLeaves)] === node;
+  const node = graph.leaves.length === 1 ? undefined : findRevisionGraphNode(graph, revision);
+  return node !== undefined && graph.leaves[lowerBound(graph.leaves, node, compareLeavesByWinnerRule)] === node;
 }
 
 /** Adds one revision. It keeps the names of parents that the graph does not know; see invariant 3. */
-export function addRevision(graph: RevisionGraph, added: RevisionNode): AddRevisionResult {
+export function addRevision(graph: RevisionGraph, added: RevisionGraphNode): AddRevisionResult {
   const node = normalizedNode(added);
   const { nodes, leaves } = graph;
   if (nodes.length === 0) return { graph: { nodes: [node], leaves: [node] }, outcome: 'new_leaf' };
@@ -93,7 +93,7 @@ export function addRevision(graph: RevisionGraph, added: RevisionNode): AddRevis
   const rest = leavesWithout(graph, node.parents);
   const grown = {
     nodes: nodes.toSpliced(index, 0, node),
-    leaves: isAncestor ? rest : rest.toSpliced(lowerBound(rest, node, compareLeaves), 0, node),
+    leaves: isAncestor ? rest : rest.toSpliced(lowerBound(rest, node, compareLeavesByWinnerRule), 0, node),
   };
   if (isAncestor) return { graph: grown, outcome: 'internal' };
   return { graph: grown, outcome: rest === leaves ? 'new_branch' : 'new_leaf' };
@@ -102,11 +102,11 @@ export function addRevision(graph: RevisionGraph, added: RevisionNode): AddRevis
 /** Adds new revisions, each the child of the next. It equals a union, without comparing all nodes of a large graph. */
 export function addRevisionBranch(
   graph: RevisionGraph,
-  [newest, ...ancestors]: readonly RevisionNode[],
+  [newest, ...ancestors]: readonly RevisionGraphNode[],
 ): RevisionGraph {
   assert(newest !== undefined, 'a branch has a revision');
   const grown = addRevision(graph, newest).graph;
-  const pieces: (readonly RevisionNode[])[] = [];
+  const pieces: (readonly RevisionGraphNode[])[] = [];
   let from = 0;
   for (const ancestor of ancestors) {
     const index = lowerBound(grown.nodes, ancestor, compareByRevision);
@@ -121,7 +121,7 @@ export function addRevisionBranch(
 export function unionRevisionGraphs(a: RevisionGraph, b: RevisionGraph): RevisionGraph {
   if (b.nodes.length === 0) return a;
   if (a.nodes.length === 0) return b;
-  const nodes: RevisionNode[] = [];
+  const nodes: RevisionGraphNode[] = [];
   let hasGrown = false;
   let i = 0;
   let j = 0;
@@ -139,10 +139,10 @@ export function unionRevisionGraphs(a: RevisionGraph, b: RevisionGraph): Revisio
 }
 
 /** Makes a graph of nodes that are already in falling order and normalized. One pass finds its leaves. */
-export function buildRevisionGraph(nodes: readonly RevisionNode[]): RevisionGraph {
+export function buildRevisionGraph(nodes: readonly RevisionGraphNode[]): RevisionGraph {
   const named = new Set<Revision>();
-  const live: RevisionNode[] = [];
-  const tombstones: RevisionNode[] = [];
+  const live: RevisionGraphNode[] = [];
+  const tombstones: RevisionGraphNode[] = [];
   let soleParentBefore: Revision | undefined;
   for (const node of nodes) {
     // In a chain, each node names the next one as its parent. The next one then needs no lookup.
@@ -159,7 +159,7 @@ export function buildRevisionGraph(nodes: readonly RevisionNode[]): RevisionGrap
 const branchesBeside = 16;
 
 /** The index of a revision among nodes in falling order, or -1. It is probably at `hint`, or a little behind. */
-export function indexOfRevision(nodes: readonly RevisionNode[], revision: Revision, hint = 0): number {
+export function indexOfRevision(nodes: readonly RevisionGraphNode[], revision: Revision, hint = 0): number {
   // Between a revision and its parent stand those of the branches beside them.
   const end = hint === 0 ? 1 : hint + branchesBeside;
   for (let near = hint; near < end; near++) if (nodes[near]?.revision === revision) return near;
@@ -174,27 +174,27 @@ export function indexOfRevision(nodes: readonly RevisionNode[], revision: Revisi
 }
 
 /** Only nodes of higher generations can name a revision as parent, and they come before `index`. */
-export function isParentOfAnyRevision(nodes: readonly RevisionNode[], index: number, revision: Revision): boolean {
+export function isParentOfAnyRevision(nodes: readonly RevisionGraphNode[], index: number, revision: Revision): boolean {
   if (index === 0) return false;
   // The sides of a conflict often have one generation, so the search leaves that generation out.
-  for (let i = countNodesAboveGeneration(nodes, generationOf(revision)) - 1; i >= 0; i--) {
+  for (let i = countRevisionsAboveGeneration(nodes, generationOf(revision)) - 1; i >= 0; i--) {
     if (nodes[i]!.parents.includes(revision)) return true;
   }
   return false;
 }
 
-export function countNodesAboveGeneration(nodes: readonly RevisionNode[], generation: number): number {
+export function countRevisionsAboveGeneration(nodes: readonly RevisionGraphNode[], generation: number): number {
   return lowerBound(nodes, generation, (node) => generation - generationOf(node.revision));
 }
 
-function compareByRevision(a: RevisionNode, b: RevisionNode): number {
+function compareByRevision(a: RevisionGraphNode, b: RevisionGraphNode): number {
   return compareRevisions(b.revision, a.revision);
 }
 
 function lowerBound<Value>(
-  sorted: readonly RevisionNode[],
+  sorted: readonly RevisionGraphNode[],
   value: Value,
-  compare: (node: RevisionNode, value: Value) => number,
+  compare: (node: RevisionGraphNode, value: Value) => number,
 ): number {
   let low = 0;
   let high = sorted.length;
@@ -206,7 +206,7 @@ function lowerBound<Value>(
   return low;
 }
 
-function completeNode(graph: RevisionGraph, index: number, node: RevisionNode): AddRevisionResult {
+function completeNode(graph: RevisionGraph, index: number, node: RevisionGraphNode): AddRevisionResult {
   const present = graph.nodes[index]!;
   const merged = mergedNode(present, node);
   if (merged === present) return { graph, outcome: 'known' };
@@ -214,12 +214,12 @@ function completeNode(graph: RevisionGraph, index: number, node: RevisionNode): 
 }
 
 /** The leaves except those among `parents`; the same array when none of them was a leaf. */
-function leavesWithout(graph: RevisionGraph, parents: readonly Revision[]): readonly RevisionNode[] {
+function leavesWithout(graph: RevisionGraph, parents: readonly Revision[]): readonly RevisionGraphNode[] {
   let leaves = graph.leaves;
   for (const parent of parents) {
-    const node = leaves[0]?.revision === parent ? leaves[0] : findRevisionNode(graph, parent);
+    const node = leaves[0]?.revision === parent ? leaves[0] : findRevisionGraphNode(graph, parent);
     if (node === undefined) continue;
-    const index = lowerBound(leaves, node, compareLeaves);
+    const index = lowerBound(leaves, node, compareLeavesByWinnerRule);
     if (leaves[index] === node) leaves = leaves.toSpliced(index, 1);
   }
   return leaves;
@@ -231,7 +231,7 @@ function leavesWithout(graph: RevisionGraph, parents: readonly Revision[]): read
  * not matter. If two systems name different tree parents, the higher one becomes the tree parent and the other stays a
  * parent.
  */
-function mergedNode(a: RevisionNode, b: RevisionNode): RevisionNode {
+function mergedNode(a: RevisionGraphNode, b: RevisionGraphNode): RevisionGraphNode {
   if (a === b) return a;
   const parents = mergedParents(a.parents, b.parents);
   const deleted = a.deleted || b.deleted;
@@ -248,7 +248,7 @@ function mergedParents(a: readonly Revision[], b: readonly Revision[]): readonly
   return merged.length === a.length && merged.every((parent, i) => parent === a[i]) ? a : merged;
 }
 
-function normalizedNode(node: RevisionNode): RevisionNode {
+function normalizedNode(node: RevisionGraphNode): RevisionGraphNode {
   const parents = normalizeRevisionParents(node.parents);
   for (const parent of parents) {
     assert(Number.parseInt(parent, 10) < Number.parseInt(node.revision, 10), "a parent's generation is lower");

@@ -6,9 +6,9 @@ import type { RevisionPath } from '../document.ts';
 import { formatRevisionId, generationOf, type Revision, revisionDigestOf } from './revision.ts';
 import {
   emptyRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   graphLeavesOf,
-  type RevisionNode,
+  type RevisionGraphNode,
   unionRevisionGraphs,
 } from './revision-graph.ts';
 import {
@@ -20,7 +20,7 @@ import {
 } from './revision-path.ts';
 import { derivedTombstoneIdOf } from './tree-projection.ts';
 
-function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionNode {
+function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionGraphNode {
   return { revision: revision as Revision, parents: parents as readonly Revision[], deleted, stored: true };
 }
 
@@ -213,7 +213,8 @@ describe('what is missing', () => {
       fc.property(graphs, graphs, (a, b) => {
         const all = b.nodes.map((each) => each.revision);
         const lacking = new Set(revisionsMissingFromGraph(a, all, sha256Digest128).missing);
-        for (const revision of all) expect(lacking.has(revision)).toBe(findRevisionNode(a, revision) === undefined);
+        for (const revision of all)
+          expect(lacking.has(revision)).toBe(findRevisionGraphNode(a, revision) === undefined);
         for (const ancestor of revisionsMissingFromGraph(a, all, sha256Digest128).possibleAncestors) {
           expect([...lacking].some((revision) => generationOf(revision) > generationOf(ancestor))).toBe(true);
         }

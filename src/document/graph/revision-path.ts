@@ -26,7 +26,7 @@ import {
   isLeafRevision,
   isParentOfAnyRevision,
   type RevisionGraph,
-  type RevisionNode,
+  type RevisionGraphNode,
   unionRevisionGraphs,
 } from './revision-graph.ts';
 import { isDerivedTombstone, looksLikeDerivedTombstone, parentOfDerivedTombstone } from './tree-projection.ts';
@@ -103,9 +103,9 @@ export function addRevisionPath(
 /** The revision and its ancestors, newest first. */
 export function revisionPathToNodes(
   { ids, start }: RevisionPath,
-  head: Pick<RevisionNode, 'deleted' | 'stored'>,
-): RevisionNode[] {
-  const nodes: RevisionNode[] = [];
+  head: Pick<RevisionGraphNode, 'deleted' | 'stored'>,
+): RevisionGraphNode[] {
+  const nodes: RevisionGraphNode[] = [];
   for (let i = ids.length - 1; i >= 0; i--) {
     const parent = nodes.at(-1);
     const parents = parent === undefined ? [] : [parent.revision];
@@ -153,7 +153,11 @@ function isRevisionOf(revision: Revision, generation: number, digest: string): b
   return revision.endsWith(digest) && revision.indexOf('-') === dash && Number.parseInt(revision, 10) === generation;
 }
 
-function outcomeOf(before: RevisionGraph, after: RevisionGraph, path: readonly RevisionNode[]): AddRevisionOutcome {
+function outcomeOf(
+  before: RevisionGraph,
+  after: RevisionGraph,
+  path: readonly RevisionGraphNode[],
+): AddRevisionOutcome {
   if (after === before) return 'known';
   const { revision } = path[0]!;
   const index = indexOfRevision(after.nodes, revision);
@@ -164,7 +168,7 @@ function outcomeOf(before: RevisionGraph, after: RevisionGraph, path: readonly R
 }
 
 /** Best first. A leaf gives itself, and a revision that the graph lacks gives none. */
-export function descendantLeavesOf(graph: RevisionGraph, revision: Revision): readonly RevisionNode[] {
+export function descendantLeavesOf(graph: RevisionGraph, revision: Revision): readonly RevisionGraphNode[] {
   if (graph.leaves[0]?.revision === revision) return [graph.leaves[0]];
   const start = indexOfRevision(graph.nodes, revision);
   if (start < 0) return [];

@@ -2,11 +2,17 @@ import { describe, expect, it } from 'vitest';
 import { graphOfAll } from '../../../test/arbitraries/revision-graphs.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { type Revision, revisionDigestOf } from './revision.ts';
-import { addRevision, emptyRevisionGraph, graphLeavesOf, type RevisionNode, winningLeafOf } from './revision-graph.ts';
+import {
+  addRevision,
+  emptyRevisionGraph,
+  graphLeavesOf,
+  type RevisionGraphNode,
+  winningLeafOf,
+} from './revision-graph.ts';
 import { addRevisionPath, revisionsMissingFromGraph } from './revision-path.ts';
 import { derivedTombstoneIdOf, isDerivedTombstone, revisionTreeLeavesOf } from './tree-projection.ts';
 
-function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionNode {
+function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionGraphNode {
   return { revision: revision as Revision, parents: parents as readonly Revision[], deleted, stored: true };
 }
 

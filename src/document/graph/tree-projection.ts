@@ -15,8 +15,8 @@
  */
 
 import { type DigestFunction, formatRevisionId, generationOf, type Revision } from './revision.ts';
-import { countNodesAboveGeneration, type RevisionGraph } from './revision-graph.ts';
-import { compareLeaves } from './winner.ts';
+import { countRevisionsAboveGeneration, type RevisionGraph } from './revision-graph.ts';
+import { compareLeavesByWinnerRule } from './winner.ts';
 
 export interface RevisionTreeLeaf {
   readonly revision: Revision;
@@ -51,7 +51,7 @@ export function revisionTreeLeavesOf(graph: RevisionGraph, digest: DigestFunctio
   for (const [parent, revision] of merged) {
     if (!listed.has(revision)) leaves.push({ revision, deleted: true, derivedFrom: parent });
   }
-  return leaves.sort(compareLeaves);
+  return leaves.sort(compareLeavesByWinnerRule);
 }
 
 /** Whether {@link revisionTreeLeavesOf} may give more than `count` leaves. This is much cheaper, because it computes no ids of tombstones. */
@@ -74,7 +74,7 @@ export function parentOfDerivedTombstone(
 ): Revision | undefined {
   if (!looksLikeDerivedTombstone(revision)) return undefined;
   // A merge has at least the tombstone's generation, and mostly not much more.
-  for (let index = countNodesAboveGeneration(graph.nodes, generationOf(revision) - 1) - 1; index >= 0; index--) {
+  for (let index = countRevisionsAboveGeneration(graph.nodes, generationOf(revision) - 1) - 1; index >= 0; index--) {
     const { parents } = graph.nodes[index]!;
     const parent = parents.length > 1 ? tombstonesOfMerge(parents, digest).get(revision) : undefined;
     if (parent !== undefined) return parent;

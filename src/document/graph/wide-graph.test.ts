@@ -10,31 +10,31 @@ import {
   buildRevisionGraph,
   graphLeavesOf,
   type RevisionGraph,
-  type RevisionNode,
+  type RevisionGraphNode,
   unionRevisionGraphs,
   winningLeafOf,
 } from './revision-graph.ts';
 import { addRevisionPath, descendantLeavesOf, revisionsMissingFromGraph } from './revision-path.ts';
 import { derivedTombstoneIdOf, mayExceedLeafCount, revisionTreeLeavesOf } from './tree-projection.ts';
-import { compareLeaves } from './winner.ts';
+import { compareLeavesByWinnerRule } from './winner.ts';
 
 const branches = 10_000;
 const encoder = new TextEncoder();
 
-function edit(parents: readonly Revision[], content: number): RevisionNode {
+function edit(parents: readonly Revision[], content: number): RevisionGraphNode {
   const body = encoder.encode(`{"n":${content}}`);
   const revision = deriveRevisionId({ parents, deleted: false, body, attachmentDigests: [] }, sha256Digest128);
   return { revision, parents, deleted: false, stored: true };
 }
 
 const root = edit([], 0);
-const tips = Array.from({ length: branches }, (_, i) => edit([root.revision], i)).sort(compareLeaves);
+const tips = Array.from({ length: branches }, (_, i) => edit([root.revision], i)).sort(compareLeavesByWinnerRule);
 const wide = buildRevisionGraph([...tips, root]);
 
 /** The same graph, with a count of how often its nodes and leaves are read. */
 function counted(graph: RevisionGraph): { graph: RevisionGraph; visits: () => number } {
   let visits = 0;
-  const watched = (nodes: readonly RevisionNode[]): readonly RevisionNode[] =>
+  const watched = (nodes: readonly RevisionGraphNode[]): readonly RevisionGraphNode[] =>
     new Proxy(nodes, {
       get(target, property, receiver) {
         if (typeof property === 'string' && /^\d+$/.test(property)) visits++;

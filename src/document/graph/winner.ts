@@ -11,7 +11,7 @@ interface Leaf {
 }
 
 /** Orders leaves best first: not deleted, then highest generation, then highest digest. */
-export function compareLeaves(a: Leaf, b: Leaf): number {
+export function compareLeavesByWinnerRule(a: Leaf, b: Leaf): number {
   if (a.deleted !== b.deleted) return a.deleted ? 1 : -1;
   return compareRevisions(b.revision, a.revision);
 }

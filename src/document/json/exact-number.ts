@@ -11,7 +11,7 @@ import { badRequestError } from '../../errors/errors.ts';
 const zero = 0x30;
 const abbreviatedLengthMax = 40;
 /** JavaScript represents every decimal number with this many digits exactly, if it has no exponent. */
-export const exactDigitsMax = 15;
+export const doublePrecisionDigitsMax = 15;
 
 /** A JSON number that JavaScript would round, kept as its text. A client with `exactNumbers` reads such numbers, and writes them back unchanged. */
 export class ExactNumber {

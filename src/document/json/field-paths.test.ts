@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { buildDocumentFromPaths, parseFieldPath, projectDocumentFields } from './field-paths.ts';
+import { buildDocumentFromFieldPaths, parseFieldPath, projectDocumentFields } from './field-paths.ts';
 
 const document = JSON.parse('{"a":{"b":1,"c":[5,6]},"x.y":2,"__proto__":{"z":3},"$z":4}');
 
@@ -18,7 +18,7 @@ test.each([
 test('a document with many fields is built without a copy for each of them', () => {
   const fields = Array.from({ length: 100 }, (_, at) => [['a', `b${at}`], at] as const);
   const built = vi.spyOn(Object, 'fromEntries');
-  const { a } = buildDocumentFromPaths(fields);
+  const { a } = buildDocumentFromFieldPaths(fields);
   const copies = built.mock.calls.length;
   built.mockRestore();
   expect([Object.keys(a as object).length, copies]).toEqual([100, 2]);

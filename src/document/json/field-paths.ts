@@ -33,13 +33,13 @@ export function valueAtFieldPath(document: unknown, path: readonly string[]): un
 /** Fields that the document lacks are left out. */
 export function projectDocumentFields(document: JsonObject, paths: readonly (readonly string[])[]): JsonObject {
   const fields = paths.map((path) => [path, valueAtFieldPath(document, path)] as const);
-  return buildDocumentFromPaths(fields.filter(([, value]) => value !== undefined));
+  return buildDocumentFromFieldPaths(fields.filter(([, value]) => value !== undefined));
 }
 
 export type FieldPathAndValue = readonly [path: readonly string[], value: unknown];
 
 /** A copy of `base` with these values at these paths. `fromEntries` makes the fields, so `__proto__` is like any other. */
-export function buildDocumentFromPaths(fields: Iterable<FieldPathAndValue>, base: JsonObject = {}): JsonObject {
+export function buildDocumentFromFieldPaths(fields: Iterable<FieldPathAndValue>, base: JsonObject = {}): JsonObject {
   const values = new Map(Object.entries(base));
   const nested = new Map<string, FieldPathAndValue[]>();
   for (const [[name = '', ...below], value] of fields) {
@@ -50,7 +50,7 @@ export function buildDocumentFromPaths(fields: Iterable<FieldPathAndValue>, base
   }
   for (const [name, inner] of nested) {
     const earlier = values.get(name);
-    values.set(name, buildDocumentFromPaths(inner, isJsonObject(earlier) ? earlier : {}));
+    values.set(name, buildDocumentFromFieldPaths(inner, isJsonObject(earlier) ? earlier : {}));
   }
   return Object.fromEntries(values);
 }

@@ -7,7 +7,7 @@
  */
 
 import { formatLineAndColumn } from '../charsets.ts';
-import { abbreviateNumberText, ExactNumber, exactDigitsMax, fitsDoubleExactly } from './exact-number.ts';
+import { abbreviateNumberText, doublePrecisionDigitsMax, ExactNumber, fitsDoubleExactly } from './exact-number.ts';
 import { rememberKeyOrder } from './json-values.ts';
 
 export class JsonParseError extends Error {
@@ -177,7 +177,7 @@ export class LosslessJsonParser {
     const text = this.#match(number);
     // When more letters or digits follow, the word is no number: 01, 1abc.
     if (text === '' || this.#match(word) !== '') throw this.#notValue(start);
-    if (text.length <= exactDigitsMax && !/[eE]/.test(text)) return Number(text);
+    if (text.length <= doublePrecisionDigitsMax && !/[eE]/.test(text)) return Number(text);
     if (fitsDoubleExactly(text)) return Number(text);
     // Whole numbers may have any length, as in CouchDB. Larger numbers with a fraction or an exponent cannot be read by
     // CouchDB either.

@@ -5,7 +5,7 @@
  */
 
 import { decodeTextWithCharset } from '../charsets.ts';
-import { ExactNumber, exactDigitsMax, fitsDoubleExactly } from './exact-number.ts';
+import { doublePrecisionDigitsMax, ExactNumber, fitsDoubleExactly } from './exact-number.ts';
 import { isJsonObject } from './json-values.ts';
 import { isArrayIndexKey, JsonParseError, LosslessJsonParser } from './lossless-json-parser.ts';
 
@@ -79,7 +79,8 @@ function needsLosslessParser(bytes: Uint8Array, text: string, depthMax = Number.
       let end = endOfDigits(bytes, index + 1);
       const hasExponent = (bytes[end]! | 0x20) === exponentSign;
       if (hasExponent) end = endOfDigits(bytes, end + 2);
-      if (!found && (hasExponent || end - index > exactDigitsMax)) found = mayChange(numberIn(bytes, text, index, end));
+      if (!found && (hasExponent || end - index > doublePrecisionDigitsMax))
+        found = mayChange(numberIn(bytes, text, index, end));
       index = end - 1;
     } else if (byte === 0x7b || byte === 0x5b) {
       depth += 1;

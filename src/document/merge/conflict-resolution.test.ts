@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { conflictingLeavesOf } from '../../../test/support/short-revisions.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
-import { commonAncestor } from '../graph/ancestors.ts';
+import { findCommonAncestorRevision } from '../graph/ancestors.ts';
 import { deriveRevisionId, type Revision } from '../graph/revision.ts';
 import { addRevision, emptyRevisionGraph, type RevisionGraph, unionRevisionGraphs } from '../graph/revision-graph.ts';
 import type { HlcStamp } from '../hlc-stamp.ts';
@@ -40,7 +40,7 @@ function resolveIn(
 ) {
   if (rule === 'last-write-wins') return mergeByLastWriteWins(leaves, sha256Digest128);
   const history = { graph, contentOf, fieldVersionsOf: () => undefined, digest: sha256Digest128 };
-  return mergeConflictingLeaves({ rule: mergeRuleByName(rule), leaves, history, neverEnds: true });
+  return mergeConflictingLeaves({ rule: mergeRuleByName(rule), leaves, history, joinsAllSides: true });
 }
 
 /** Resolves leaves without field versions, whose only ancestor has the content `base`. */
@@ -173,7 +173,7 @@ describe('the common ancestor', () => {
   const graph = (...nodes: readonly ReturnType<typeof node>[]) =>
     nodes.reduce((grown, one) => addRevision(grown, one).graph, emptyRevisionGraph);
   const of = (grown: RevisionGraph) =>
-    commonAncestor(
+    findCommonAncestorRevision(
       grown,
       grown.leaves.map((one) => one.revision),
     );

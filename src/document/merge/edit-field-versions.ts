@@ -15,7 +15,7 @@ import {
   type FieldWriteId,
   ownFieldValueOf,
   splitFieldWriteId,
-  truncateWriteHistory,
+  truncateFieldWriteHistory,
   type VersionedField,
   versionedFieldNamesOf,
   versionedSubfieldOf,
@@ -63,7 +63,7 @@ export class FieldWriteIdAllocator {
   }
 }
 
-export interface FieldWriterOptions {
+export interface FieldWriteIdOptions {
   readonly digest: DigestFunction;
   /** Without runs, all replicas make the same field versions, but remember fewer writes. */
   readonly runs?: FieldWriteIdAllocator | undefined;
@@ -71,7 +71,7 @@ export interface FieldWriterOptions {
   readonly replaces?: Revision | undefined;
 }
 
-interface EditContext extends FieldWriterOptions {
+interface EditContext extends FieldWriteIdOptions {
   readonly writeId: FieldWriteId;
   readonly replaced: FieldWriteId | undefined;
   writes: number;
@@ -82,7 +82,7 @@ export function computeEditFieldVersions(
   parents: readonly VersionedField<FieldVersions>[],
   revision: Revision,
   value: JsonObject,
-  author: FieldWriterOptions,
+  author: FieldWriteIdOptions,
 ): FieldVersions {
   const { digest, replaces } = author;
   const replaced = replaces && writeIdOfRevision(replaces, digest);
@@ -125,6 +125,6 @@ function vectorAfterEdit(
     return buildObjectVersionVector(group!.vector, sources, value, fields);
   context.writes += 1;
   const seen = sources.flatMap(writeIdsOfVersionVector);
-  const vector = { heads: [runs?.next(path, seen, context) ?? writeId], past: truncateWriteHistory(seen) };
+  const vector = { heads: [runs?.next(path, seen, context) ?? writeId], past: truncateFieldWriteHistory(seen) };
   return isNew ? { ...vector, born: writeId } : buildObjectVersionVector(vector, sources, value, fields);
 }

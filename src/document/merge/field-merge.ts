@@ -27,7 +27,7 @@ import {
 } from './field-versions.ts';
 
 /** The revisions in which a field has one value. All objects count as one value. */
-export interface FieldValueGroup {
+export interface RevisionsSharingFieldValue {
   readonly key: string;
   readonly fields: readonly VersionedField[];
   readonly vector: FieldVersionVector;
@@ -51,7 +51,7 @@ export function fieldValueComparisonKey(value: unknown): string {
 export function survivingFieldValues(
   fields: readonly VersionedField[],
   dropped: readonly FieldVersionVector[] = [],
-): readonly FieldValueGroup[] {
+): readonly RevisionsSharingFieldValue[] {
   const byKey = new Map<string, VersionedField[]>();
   for (const field of fields) {
     const key = fieldValueComparisonKey(field.value);
@@ -81,13 +81,16 @@ export function survivingFieldValues(
 }
 
 /** Version vectors keep only the latest writes. The history of the revision tells of older ones. */
-function createHasSeenPredicate({ vector, fields }: Omit<FieldValueGroup, 'key'>): (writeId: FieldWriteId) => boolean {
+function createHasSeenPredicate({
+  vector,
+  fields,
+}: Omit<RevisionsSharingFieldValue, 'key'>): (writeId: FieldWriteId) => boolean {
   const covers = createSeenWritePredicate(writeIdsOfVersionVector(vector));
   return (writeId) => covers(writeId) || fields.some(({ descendsFrom }) => descendsFrom(writeId));
 }
 
 /** The writes of those values of a side that none of the other sides has. Undefined when there are none. */
-export function findWritesUniqueToSide(
+export function findWritesUniqueToConflictSide(
   side: VersionedField,
   others: readonly unknown[],
 ): FieldVersionVector | undefined {
@@ -95,7 +98,7 @@ export function findWritesUniqueToSide(
   if (equal.length === 0) return { ...emptyVersionVector, heads: side.vector.heads };
   const fields = [...versionedFieldNamesOf([side])].flatMap((name) => {
     const values = equal.map((other) => ownFieldValueOf(other, name));
-    const vector = findWritesUniqueToSide(versionedSubfieldOf(side, name), values);
+    const vector = findWritesUniqueToConflictSide(versionedSubfieldOf(side, name), values);
     return vector ? [[name, vector]] : [];
   });
   return fields.length > 0 ? { ...emptyVersionVector, members: Object.fromEntries(fields) } : undefined;
@@ -189,7 +192,7 @@ function choiceOf(
 }
 
 function choiceInGroup(
-  { key, vector, fields }: FieldValueGroup,
+  { key, vector, fields }: RevisionsSharingFieldValue,
   dropped: readonly FieldVersionVector[],
   contested: Contested,
 ): Choice {

@@ -15,7 +15,7 @@
 
 import type { AttachmentStub } from '../document.ts';
 import { type DigestFunction, generationOf, type Revision } from '../graph/revision.ts';
-import { findRevisionNode, type RevisionGraph } from '../graph/revision-graph.ts';
+import { findRevisionGraphNode, type RevisionGraph } from '../graph/revision-graph.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 import { parseStoredJson } from '../json/stored-json.ts';
 
@@ -130,7 +130,11 @@ export function createAncestorWritePredicate(
   const ancestors = new Map<number, Revision>();
   let next: Revision | undefined = revision;
   return (writeId) => {
-    for (; next && generationOf(next) >= generationOfWrite(writeId); next = findRevisionNode(graph, next)?.parents[0])
+    for (
+      ;
+      next && generationOf(next) >= generationOfWrite(writeId);
+      next = findRevisionGraphNode(graph, next)?.parents[0]
+    )
       ancestors.set(generationOf(next), next);
     const found = ancestors.get(generationOfWrite(writeId));
     return found !== undefined && writeIdOfRevision(found, digest) === splitFieldWriteId(writeId)[0];
@@ -189,7 +193,7 @@ export function mergeVersionVectors(
   const heads = new Set(live.length > 0 ? live : all);
   return {
     heads: [...heads],
-    past: truncateWriteHistory([...all, ...earlier].filter((writeId) => !heads.has(writeId))),
+    past: truncateFieldWriteHistory([...all, ...earlier].filter((writeId) => !heads.has(writeId))),
   };
 }
 
@@ -197,7 +201,7 @@ export function writeIdsOfVersionVector({ heads, past }: FieldVersionVector): re
   return [...heads, ...past];
 }
 
-export function truncateWriteHistory(past: readonly FieldWriteId[]): readonly FieldWriteId[] {
+export function truncateFieldWriteHistory(past: readonly FieldWriteId[]): readonly FieldWriteId[] {
   const sorted = [...new Set(past)].sort(latestFirst);
   const latest = firstOfRuns(sorted);
   return sorted.filter((writeId, at) => latest.has(writeId) || at < recentWritesKept).slice(0, pastWritesMax);

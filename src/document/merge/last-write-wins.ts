@@ -18,8 +18,8 @@
  */
 
 import type { DigestFunction } from '../graph/revision.ts';
-import { compareLeaves } from '../graph/winner.ts';
-import { compareHlcStamps, parseStampAuthor } from '../hlc-stamp.ts';
+import { compareLeavesByWinnerRule } from '../graph/winner.ts';
+import { compareHlcStamps, parseHlcStampAuthor } from '../hlc-stamp.ts';
 import {
   type ConflictResolution,
   createMergeRevision,
@@ -32,7 +32,7 @@ import {
  * @param leaves live leaves and tombstones, in any order
  */
 export function mergeByLastWriteWins(leaves: readonly ResolvableLeaf[], digest: DigestFunction): LeafMergeResult {
-  const ordered = leaves.toSorted(compareLeaves);
+  const ordered = leaves.toSorted(compareLeavesByWinnerRule);
   const timed = ordered.filter(hasTime);
   const [latest] = timed.toSorted((a, b) => compareHlcStamps(b.stamp!, a.stamp!) || compareContents(b, a));
   // Tombstones that lost stay leaves. They are older than the merge, so they will lose again.
@@ -52,7 +52,7 @@ export function resolveByLastWriteWins(leaves: readonly ResolvableLeaf[], digest
   const resolution = mergeByLastWriteWins(leaves, digest);
   if (resolution.kind !== 'merged') return resolution;
   const parents = new Set(resolution.revision.parents);
-  const sides = leaves.filter(({ revision }) => parents.has(revision)).sort(compareLeaves);
+  const sides = leaves.filter(({ revision }) => parents.has(revision)).sort(compareLeavesByWinnerRule);
   const [best, ...others] = sides;
   const isRepeated = resolution.revision.stamp === (hasTime(best!) ? best!.stamp : undefined);
   return isRepeated && haveSameContent(sides)
@@ -61,7 +61,7 @@ export function resolveByLastWriteWins(leaves: readonly ResolvableLeaf[], digest
 }
 
 function hasTime({ stamp }: ResolvableLeaf): boolean {
-  const author = stamp && parseStampAuthor(stamp);
+  const author = stamp && parseHlcStampAuthor(stamp);
   return author !== undefined && !author.isArrivalTime && author.deletes !== 'side';
 }
 

@@ -18,7 +18,7 @@
 
 import { type DigestFunction, generationOf, revisionGenerationMax } from '../graph/revision.ts';
 import { derivedTombstoneIdOf } from '../graph/tree-projection.ts';
-import { compareLeaves } from '../graph/winner.ts';
+import { compareLeavesByWinnerRule } from '../graph/winner.ts';
 import { compareHlcStamps } from '../hlc-stamp.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
@@ -42,11 +42,11 @@ import {
 import { planTextFieldMerge } from './text-field-merge.ts';
 import {
   asFieldVersionOrigin,
-  type DocumentHistory,
+  type DocumentHistoryReader,
+  deriveComparableFieldVersions,
+  deriveFieldVersionsFromAncestors,
   type RevisionWithFieldVersions,
   readStoredFieldVersions,
-  traceCommonFieldVersions,
-  traceFieldVersions,
 } from './traced-field-versions.ts';
 
 /** Each edit of a document in conflict makes a revision of each other side. Sides beyond these stay as they are. */
@@ -58,9 +58,9 @@ export interface LeafMergeInput {
   readonly rule: FieldMergeRule;
   /** Live leaves and deletions, in any order. */
   readonly leaves: readonly ResolvableLeaf[];
-  readonly history: DocumentHistory;
+  readonly history: DocumentHistoryReader;
   /** Makes a merge also of leaves that add nothing, in place of ending them. */
-  readonly neverEnds?: boolean;
+  readonly joinsAllSides?: boolean;
 }
 
 interface Side extends RevisionWithFieldVersions {
@@ -77,7 +77,7 @@ export function mergeConflictingLeaves(input: LeafMergeInput): ConflictResolutio
 /** Reads all that the merge needs of the history. The result does the rest, which may take long. */
 export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const { history, leaves, rule } = input;
-  const live = leaves.filter(({ deleted }) => !deleted).sort(compareLeaves);
+  const live = leaves.filter(({ deleted }) => !deleted).sort(compareLeavesByWinnerRule);
   const deletion = deletionOfAll(live, input);
   if (deletion || live.length < 2) return () => deletion ?? { kind: 'settled' };
   // The winner may need three more generations. Only a malicious replicator can make a revision that has none left.
@@ -110,10 +110,11 @@ function deletionOfAll(
 ): ConflictResolution | undefined {
   for (const leaf of live.length > 0 ? leaves : []) {
     if (!leaf.deleted || readStoredFieldVersions(history, leaf.revision)?.isDeletion !== true) continue;
-    const deletion = traceFieldVersions(history, leaf.revision)!;
+    const deletion = deriveFieldVersionsFromAncestors(history, leaf.revision)!;
     const isSeen = ({ attachments, body, revision }: ResolvableLeaf) => {
       // Field versions tell nothing of a document without fields, which may have been made again.
-      const side = body.length > 2 || attachments.length > 0 ? traceFieldVersions(history, revision) : undefined;
+      const side =
+        body.length > 2 || attachments.length > 0 ? deriveFieldVersionsFromAncestors(history, revision) : undefined;
       return side && side.vector.origin === deletion.vector.origin && !findUnseenFieldWrites([deletion], side);
     };
     if (!live.every(isSeen)) continue;
@@ -126,7 +127,7 @@ function deletionOfAll(
 /** The leaves whose field versions can be compared, the best first. The others wait for a replica that knows more, or for a person. */
 function comparableSides(
   live: readonly ResolvableLeaf[],
-  history: DocumentHistory,
+  history: DocumentHistoryReader,
   compared: (value: JsonObject) => JsonObject,
 ): readonly Side[] {
   const plain = live.map((leaf) => {
@@ -144,9 +145,11 @@ function comparableSides(
   const areComparable = () => fieldVersions.every((each) => each && each.origin === fieldVersions[0]?.origin);
   if (plain.some(({ text }) => text !== plain[0]!.text)) {
     const revisions = live.map(({ revision }) => revision);
-    fieldVersions = fieldVersions.map((own, at) => own ?? traceFieldVersions(history, revisions[at]!)?.vector);
+    fieldVersions = fieldVersions.map(
+      (own, at) => own ?? deriveFieldVersionsFromAncestors(history, revisions[at]!)?.vector,
+    );
     if (!areComparable())
-      fieldVersions = traceCommonFieldVersions(history, revisions)?.map((each) => each.vector) ?? fieldVersions;
+      fieldVersions = deriveComparableFieldVersions(history, revisions)?.map((each) => each.vector) ?? fieldVersions;
   }
   const first = fieldVersions.find((each) => each !== undefined);
   const comparable = plain.flatMap((side, at) =>
@@ -231,11 +234,11 @@ function goalsOf(
 function resolutionOf(
   goals: readonly Goal[],
   leaves: readonly ResolvableLeaf[],
-  { history, neverEnds }: LeafMergeInput,
+  { history, joinsAllSides }: LeafMergeInput,
 ): ConflictResolution {
   const staying = new Set(goals.map(({ leaf }) => leaf));
   const going = new Set(leaves.filter((leaf) => !staying.has(leaf)));
-  if (!goals.some(({ isBehind }) => isBehind) && (going.size === 0 || !neverEnds))
+  if (!goals.some(({ isBehind }) => isBehind) && (going.size === 0 || !joinsAllSides))
     return going.size > 0 ? { kind: 'ended', revisions: [...going].map(({ revision }) => revision) } : { kind: 'kept' };
   const made = goals.map((goal, rank) => stepsTo(goal, history, rank > 0));
   const revisions = made.flat();
@@ -254,7 +257,7 @@ function resolutionOf(
  */
 function stepsTo(
   { borrowed, hasNewOrigin, isBehind, isFlagged, leaf, next, absorbed }: Goal,
-  history: DocumentHistory,
+  history: DocumentHistoryReader,
   isLoser: boolean,
 ): MergeRevision[] {
   if (!isBehind && !hasNewOrigin && absorbed.length === 0) return [];
@@ -266,19 +269,19 @@ function stepsTo(
   return absorbed.length > 0 ? [step, revisionOf([step, ...absorbed], next, history)!] : [step];
 }
 
-function tombstoneOf({ revision: parent }: ResolvableLeaf, { digest }: DocumentHistory): MergeRevision {
+function tombstoneOf({ revision: parent }: ResolvableLeaf, { digest }: DocumentHistoryReader): MergeRevision {
   const [revision, body] = [derivedTombstoneIdOf(parent, digest), new TextEncoder().encode('{}')];
   return { revision, parents: [parent], deleted: true, body, attachments: [], stamp: undefined };
 }
 
 function loses(leaf: ResolvableLeaf, others: readonly ResolvableLeaf[]): boolean {
-  return others.some((other) => compareLeaves(other, leaf) < 0);
+  return others.some((other) => compareLeavesByWinnerRule(other, leaf) < 0);
 }
 
 function revisionOf(
   parents: readonly ResolvableLeaf[],
   next: Next,
-  { digest }: Pick<DocumentHistory, 'digest'>,
+  { digest }: Pick<DocumentHistoryReader, 'digest'>,
   idempotencyKey?: string,
 ): MergeRevision | undefined {
   const made = createMergeRevision(parents, next, next.stamp, digest, idempotencyKey);

@@ -7,7 +7,7 @@ import type { JsonObject } from '../json/json-values.ts';
 import type { TextMergeRule } from '../text/text-merge-rule.ts';
 import type { ResolvableLeaf } from './conflict-resolution.ts';
 import { parseRevisionBody } from './field-versions.ts';
-import type { DocumentHistory } from './traced-field-versions.ts';
+import type { DocumentHistoryReader } from './traced-field-versions.ts';
 
 /**
  * Reads the ancestors that the texts need. The result then gives the text's fields for each leaf: the merged ones, or its own ones
@@ -18,7 +18,7 @@ export function planTextFieldMerge(
   rule: TextMergeRule,
   leaves: readonly ResolvableLeaf[],
   bodies: readonly JsonObject[],
-  { contentOf, digest, graph, isSynthetic }: DocumentHistory,
+  { contentOf, digest, graph, isSynthetic }: DocumentHistoryReader,
 ): () => readonly JsonObject[] {
   const own = bodies.map(rule.pickTextFields);
   const revisions = leaves.map(({ revision }) => revision);

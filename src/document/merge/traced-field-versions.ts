@@ -8,14 +8,14 @@
  */
 
 import { type DigestFunction, generationOf, type Revision } from '../graph/revision.ts';
-import { findRevisionNode, type RevisionGraph } from '../graph/revision-graph.ts';
+import { findRevisionGraphNode, type RevisionGraph } from '../graph/revision-graph.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 import {
   computeEditFieldVersions,
   type FieldWriteIdAllocator,
-  type FieldWriterOptions,
+  type FieldWriteIdOptions,
 } from './edit-field-versions.ts';
-import { fieldValueComparisonKey, findWritesUniqueToSide } from './field-merge.ts';
+import { fieldValueComparisonKey, findWritesUniqueToConflictSide } from './field-merge.ts';
 import {
   createAncestorWritePredicate,
   decodeFieldVersions,
@@ -31,7 +31,7 @@ import {
 } from './field-versions.ts';
 
 /** What a replica has of a document. */
-export interface DocumentHistory {
+export interface DocumentHistoryReader {
   readonly graph: RevisionGraph;
   /** Undefined when the content is not stored. */
   readonly contentOf: (revision: Revision) => RevisionBodyAndAttachments | undefined;
@@ -58,7 +58,7 @@ function outlineOf(value: JsonObject, digest: DigestFunction): JsonObject {
 }
 
 export function readStoredFieldVersions(
-  { digest, fieldVersionsOf }: DocumentHistory,
+  { digest, fieldVersionsOf }: DocumentHistoryReader,
   revision: Revision,
 ): FieldVersions | undefined {
   const text = fieldVersionsOf(revision);
@@ -69,12 +69,12 @@ export function readStoredFieldVersions(
 
 /** A revision as the first one that has field versions. Undefined when neither its content nor its outline is here. */
 export function asFieldVersionOrigin(
-  history: DocumentHistory,
+  history: DocumentHistoryReader,
   revision: Revision,
 ): RevisionWithFieldVersions | undefined {
   const { contentOf, digest, graph } = history;
   const content = contentOf(revision);
-  const isDeleted = findRevisionNode(graph, revision)?.deleted;
+  const isDeleted = findRevisionGraphNode(graph, revision)?.deleted;
   const fields = isDeleted ? noFields : content && mergeableFieldsOf(content);
   const value = fields ?? readStoredFieldVersions(history, revision)?.outline;
   if (!isJsonObject(value)) return undefined;
@@ -90,7 +90,7 @@ export function asFieldVersionOrigin(
 function deriveFromParents(
   [first, ...others]: readonly [RevisionWithFieldVersions, ...(RevisionWithFieldVersions | undefined)[]],
   [revision, own]: readonly [Revision, RevisionWithFieldVersions],
-  author: FieldWriterOptions,
+  author: FieldWriteIdOptions,
 ): RevisionWithFieldVersions {
   const parents = [first, ...others].flatMap((each) =>
     each && each.vector.origin === first.vector.origin ? [each] : [],
@@ -103,8 +103,8 @@ function deriveFromParents(
 }
 
 /** The tree path from a revision back to the nearest one that has field versions. Empty when none is near. */
-export function pathToVersionedAncestor(
-  { graph, fieldVersionsOf }: Pick<DocumentHistory, 'graph' | 'fieldVersionsOf'>,
+export function pathToAncestorWithFieldVersions(
+  { graph, fieldVersionsOf }: Pick<DocumentHistoryReader, 'graph' | 'fieldVersionsOf'>,
   revision: Revision,
 ): readonly Revision[] {
   const path: Revision[] = [];
@@ -112,7 +112,7 @@ export function pathToVersionedAncestor(
   for (let next: Revision | undefined = revision; next && contents <= pathLengthMax; ) {
     path.push(next);
     if (generationOf(next) === 1 || fieldVersionsOf(next) !== undefined) return path;
-    const node = findRevisionNode(graph, next);
+    const node = findRevisionGraphNode(graph, next);
     contents += Number(node?.stored);
     next = node?.parents[0];
   }
@@ -120,13 +120,13 @@ export function pathToVersionedAncestor(
 }
 
 /** A revision with its own field versions, or with those that follow from the nearest ancestor that has some. */
-export function traceFieldVersions(
-  history: DocumentHistory,
+export function deriveFieldVersionsFromAncestors(
+  history: DocumentHistoryReader,
   revision: Revision,
   runs?: FieldWriteIdAllocator,
 ): RevisionWithFieldVersions | undefined {
   const { digest, graph } = history;
-  const [start, ...later] = pathToVersionedAncestor(history, revision).toReversed();
+  const [start, ...later] = pathToAncestorWithFieldVersions(history, revision).toReversed();
   let versioned = start && asStored(history, start);
   let forks: ReadonlySet<Revision> | undefined;
   for (const each of later) {
@@ -137,7 +137,7 @@ export function traceFieldVersions(
       if (each === revision || forks.has(each)) return undefined;
       continue;
     }
-    const [, ...sides] = findRevisionNode(graph, each)!.parents;
+    const [, ...sides] = findRevisionGraphNode(graph, each)!.parents;
     const merged = sides.map((side) => asStored(history, side));
     if (merged.includes(undefined)) return undefined;
     versioned = deriveFromParents([versioned, ...merged], [each, own], { digest, runs });
@@ -145,7 +145,7 @@ export function traceFieldVersions(
   return versioned;
 }
 
-function asStored(history: DocumentHistory, revision: Revision): RevisionWithFieldVersions | undefined {
+function asStored(history: DocumentHistoryReader, revision: Revision): RevisionWithFieldVersions | undefined {
   const own = asFieldVersionOrigin(history, revision);
   const fieldVersions = readStoredFieldVersions(history, revision);
   return own && fieldVersions && { ...own, vector: fieldVersions };
@@ -169,8 +169,8 @@ function forksOf({ nodes }: RevisionGraph): ReadonlySet<Revision> {
  *     O ── A1 ── A2 ── M1        M1 merges A2 and B1        O is the origin, A1 and B1 are made from it,
  *      └── B1 ── B2 ── M2        M2 merges B2 and A1        and both M1 and M2 from A1 and B1
  */
-export function traceCommonFieldVersions(
-  history: DocumentHistory,
+export function deriveComparableFieldVersions(
+  history: DocumentHistoryReader,
   leaves: readonly Revision[],
 ): readonly RevisionWithFieldVersions[] | undefined {
   const sources = sourcesOf(history.graph, leaves);
@@ -209,13 +209,13 @@ function sourcesOf(graph: RevisionGraph, leaves: readonly Revision[]): Map<Revis
 
 /** The revision is in the history already. A parent without field versions becomes their origin. */
 export function fieldVersionsForLocalEdit(
-  history: DocumentHistory,
+  history: DocumentHistoryReader,
   revision: Revision,
-  author: FieldWriterOptions,
+  author: FieldWriteIdOptions,
 ): string | undefined {
   const { graph } = history;
-  const [first, ...others] = findRevisionNode(graph, revision)!.parents.map(
-    (parent) => traceFieldVersions(history, parent, author.runs) ?? asFieldVersionOrigin(history, parent),
+  const [first, ...others] = findRevisionGraphNode(graph, revision)!.parents.map(
+    (parent) => deriveFieldVersionsFromAncestors(history, parent, author.runs) ?? asFieldVersionOrigin(history, parent),
   );
   const own = first && asFieldVersionOrigin(history, revision);
   if (!own) return undefined;
@@ -225,19 +225,19 @@ export function fieldVersionsForLocalEdit(
 }
 
 /** For a revision that a client has brought without field versions. */
-export function fieldVersionsForReplicated(
-  history: DocumentHistory,
+export function fieldVersionsForForeignRevision(
+  history: DocumentHistoryReader,
   revision: Revision,
   runs: FieldWriteIdAllocator,
 ): string | undefined {
-  const versioned = traceFieldVersions(history, revision, runs);
+  const versioned = deriveFieldVersionsFromAncestors(history, revision, runs);
   return versioned && encodeFieldVersions({ ...versioned.vector, dropped: droppedBy(history, revision) });
 }
 
 /** The writes that a deletion resolves, if it ends one side of a conflict. */
-function droppedBy(history: DocumentHistory, revision: Revision): FieldVersionVector | undefined {
+function droppedBy(history: DocumentHistoryReader, revision: Revision): FieldVersionVector | undefined {
   const { digest, graph } = history;
-  const { deleted, parents } = findRevisionNode(graph, revision)!;
+  const { deleted, parents } = findRevisionGraphNode(graph, revision)!;
   const [parent] = parents;
   if (!deleted || parent === undefined || graph.leaves[0]!.deleted) return undefined;
   const others = graph.leaves
@@ -247,14 +247,16 @@ function droppedBy(history: DocumentHistory, revision: Revision): FieldVersionVe
         !leaf.deleted && !createAncestorWritePredicate(graph, leaf.revision, digest)(writeIdOfRevision(parent, digest)),
     )
     .map((leaf) => asFieldVersionOrigin(history, leaf.revision)?.value);
-  const side = others.length > 0 && !others.includes(undefined) ? traceFieldVersions(history, parent) : undefined;
+  const side =
+    others.length > 0 && !others.includes(undefined) ? deriveFieldVersionsFromAncestors(history, parent) : undefined;
   return (
-    side && findWritesUniqueToSide(side, side.isOutline ? others.map((other) => outlineOf(other!, digest)) : others)
+    side &&
+    findWritesUniqueToConflictSide(side, side.isOutline ? others.map((other) => outlineOf(other!, digest)) : others)
   );
 }
 
 /** What stays of a revision whose content goes. Its past is left out: the replica has a later revision, which knows it. */
-export function fieldVersionsAfterCompaction(history: DocumentHistory, revision: Revision): string | undefined {
+export function fieldVersionsAfterCompaction(history: DocumentHistoryReader, revision: Revision): string | undefined {
   const own = asFieldVersionOrigin(history, revision);
   if (own === undefined) return undefined;
   const fieldVersions = readStoredFieldVersions(history, revision) ?? own.vector;

@@ -11,7 +11,7 @@
 import type { Doc } from 'yjs';
 import type { DigestFunction } from '../graph/revision.ts';
 import { applyTextDiff, diffTextByLines, splitTextIntoLines, type TextDiffHunk } from './text-diff.ts';
-import { writeAsDeterministicClient } from './yjs-snapshots.ts';
+import { writeAsDeterministicYjsClient } from './yjs-snapshots.ts';
 
 /** The name of the map in Yjs. Its keys follow from the records, so two nodes that find the same clash record it once. */
 const clashesName = 'clashes';
@@ -51,7 +51,7 @@ export function recordConcurrentLineEdits(
     if (records.size >= recordsMax) return;
     const key = digest(encoder.encode(JSON.stringify(clash)));
     const name = key.slice(0, keyLength);
-    if (!records.has(name)) writeAsDeterministicClient(doc, key, () => records.set(name, clash));
+    if (!records.has(name)) writeAsDeterministicYjsClient(doc, key, () => records.set(name, clash));
   }
 }
 

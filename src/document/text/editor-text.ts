@@ -18,9 +18,14 @@ import {
   editYjsTextAsNewAuthor,
   mergeYjsDocInto,
   plainTextOfYjsDoc,
-  yjsDocIncludes,
+  yjsDocHasAllEditsOf,
 } from './shared-text.ts';
-import { deleteYjsTextRanges, isPieceInSnapshot, listYjsTextPieces, shiftDiffAroundEmbeds } from './text-pieces.ts';
+import {
+  deleteYjsTextRanges,
+  isTextPieceInYjsSnapshot,
+  listYjsTextPieces,
+  shiftDiffAroundEmbeds,
+} from './text-pieces.ts';
 
 const returnsOfLineEnds = /(?<!\r)\r+(?=\n)/g;
 
@@ -37,10 +42,11 @@ export function reconcileEditorText(former: Doc, { states, text }: StoredNow, di
   // The copy lacks edits that wait for unknown ones. Such edits are the unstored words of people on another node.
   mergeYjsDocInto(both, cloneYjsDoc(text));
   if (forEditors(both) === wanted) return both;
-  if (states.every((state) => yjsDocIncludes(former, state))) return editYjsTextAsNewAuthor(former, wanted, digest);
+  if (states.every((state) => yjsDocHasAllEditsOf(former, state)))
+    return editYjsTextAsNewAuthor(former, wanted, digest);
   const stored = snapshot(text);
   const surplus = listYjsTextPieces(both, [stored]).filter(
-    (piece) => piece.isVisible && !isPieceInSnapshot(stored, piece),
+    (piece) => piece.isVisible && !isTextPieceInYjsSnapshot(stored, piece),
   );
   deleteYjsTextRanges(both, surplus);
   return editYjsTextAsNewAuthor(both, wanted, digest);

@@ -8,12 +8,12 @@
  */
 
 import { createSnapshot, type Doc, type Snapshot } from 'yjs';
-import { plainTextOfYjsDoc, textAtYjsSnapshot, yjsSnapshotIncludes } from './shared-text.ts';
+import { plainTextOfYjsDoc, textAtYjsSnapshot, yjsSnapshotHasAllEditsOf } from './shared-text.ts';
 import { textAuthorshipRecordsOf } from './text-authorship.ts';
 import { diffTextByWords, splitTextIntoLines, splitTextIntoWords, wordCharacterPattern } from './text-diff.ts';
-import { isPieceInSnapshot, isPieceVisibleInSnapshot, listYjsTextPieces } from './text-pieces.ts';
-import { textMetadataAuthorsOf } from './text-provenance.ts';
-import { authorNamesByYjsClient, wasEditedLive } from './text-versions.ts';
+import { isTextPieceInYjsSnapshot, isTextPieceVisibleInYjsSnapshot, listYjsTextPieces } from './text-pieces.ts';
+import { yjsClientIdsOfTextMetadata } from './text-provenance.ts';
+import { authorNamesByYjsClient, wasTextEditedLive } from './text-versions.ts';
 import { areMergedWordCountsValid, hasAddedWord, threeWayMergeByWords } from './word-merge.ts';
 import { intersectYjsSnapshots, yjsClientKindOf } from './yjs-snapshots.ts';
 
@@ -25,16 +25,19 @@ export function mayHaveLegacyInferredEdit(doc: Doc, state: Snapshot, shared: Sna
   const markerAuthors = [
     ...[...doc.store.clients.keys()].filter((author) => yjsClientKindOf(author) !== 'editor'),
     ...textAuthorshipRecordsOf(doc).map(({ client }) => client),
-    ...textMetadataAuthorsOf(doc),
+    ...yjsClientIdsOfTextMetadata(doc),
   ];
   if (markerAuthors.some((author) => shared.sv.has(author))) return false;
   // An inferred edit that only deletes has no author.
-  if (!markerAuthors.some((author) => state.sv.has(author))) return !yjsSnapshotIncludes(shared, state);
+  if (!markerAuthors.some((author) => state.sv.has(author))) return !yjsSnapshotHasAllEditsOf(shared, state);
   // Editors may begin a live document on two nodes.
-  if (shared.sv.size === 0 && wasEditedLive(doc)) return false;
+  if (shared.sv.size === 0 && wasTextEditedLive(doc)) return false;
   const truthful = new Set([...markerAuthors, ...[...authorNamesByYjsClient(doc).keys()].map(Number)]);
   return listYjsTextPieces(doc, [state, shared]).some(
-    (piece) => isPieceInSnapshot(state, piece) && !isPieceInSnapshot(shared, piece) && !truthful.has(piece.id.client),
+    (piece) =>
+      isTextPieceInYjsSnapshot(state, piece) &&
+      !isTextPieceInYjsSnapshot(shared, piece) &&
+      !truthful.has(piece.id.client),
   );
 }
 
@@ -50,7 +53,7 @@ export function mayLegacyEditsGarbleMerge(
 ): boolean {
   const shared = intersectYjsSnapshots(...sides);
   const inferredSides = sides.filter((side) => mayHaveLegacyInferredEdit(doc, side, shared)).length;
-  const isLive = wasEditedLive(doc);
+  const isLive = wasTextEditedLive(doc);
   if (inferredSides === 0 && isLive) return false;
   const texts = sides.map((side) => textAtYjsSnapshot(doc, side));
   const before = isLive ? textAtYjsSnapshot(doc, shared) : baseOf(doc, shared, ancestor);
@@ -74,12 +77,12 @@ function baseOf(doc: Doc, shared: Snapshot, ancestor: string | undefined): strin
   const parts: string[] = [];
   let hadGap = false;
   for (const piece of listYjsTextPieces(doc, [shared])) {
-    if (isPieceVisibleInSnapshot(shared, piece)) {
+    if (isTextPieceVisibleInYjsSnapshot(shared, piece)) {
       // Two words stay apart although both sides have deleted the space between them.
       if (hadGap && twoLetters.test(`${parts.at(-1)?.at(-1) ?? ''}${piece.text.slice(0, 1)}`)) parts.push(' ');
       parts.push(piece.text);
       hadGap = false;
-    } else hadGap ||= isPieceInSnapshot(shared, piece) && noLetter.test(piece.text);
+    } else hadGap ||= isTextPieceInYjsSnapshot(shared, piece) && noLetter.test(piece.text);
   }
   const text = parts.join('');
   return ancestor !== undefined && hasAddedWord(ancestor, text) ? ancestor : text;
@@ -89,8 +92,8 @@ function baseOf(doc: Doc, shared: Snapshot, ancestor: string | undefined): strin
 function hasDoubtfulEdits(doc: Doc, shared: Snapshot, merge: () => string | undefined): boolean {
   let [isFound, followsDeletion] = [false, false];
   for (const piece of listYjsTextPieces(doc, [shared])) {
-    if (isPieceInSnapshot(shared, piece))
-      followsDeletion = !piece.isVisible && (followsDeletion || !isPieceVisibleInSnapshot(shared, piece));
+    if (isTextPieceInYjsSnapshot(shared, piece))
+      followsDeletion = !piece.isVisible && (followsDeletion || !isTextPieceVisibleInYjsSnapshot(shared, piece));
     else if (yjsClientKindOf(piece.id.client) === 'editor') {
       if (followsDeletion) return true;
       isFound = true;

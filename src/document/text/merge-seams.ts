@@ -15,14 +15,14 @@ import { writeVarUint } from 'lib0/encoding';
 import { applyUpdate, ContentString, createID, type Doc, Item, type Snapshot, UpdateEncoderV1 } from 'yjs';
 import type { DigestFunction } from '../graph/revision.ts';
 import { recordConcurrentLineEdits } from './concurrent-line-edits.ts';
-import { isPieceFromPlainTextWrite, lineEndPattern, mergePreservesLines } from './merged-lines.ts';
-import { textAtYjsSnapshot, yjsSnapshotIncludes } from './shared-text.ts';
+import { isYjsPieceFromPlainTextWrite, lineEndPattern, textMergeKeepsWordsInLines } from './merged-lines.ts';
+import { textAtYjsSnapshot, yjsSnapshotHasAllEditsOf } from './shared-text.ts';
 import { textAuthorshipRecordsOf } from './text-authorship.ts';
 import { wordCharacterPattern } from './text-diff.ts';
 import {
   deleteYjsTextRanges,
-  isPieceInSnapshot,
-  isPieceVisibleInSnapshot,
+  isTextPieceInYjsSnapshot,
+  isTextPieceVisibleInYjsSnapshot,
   listYjsTextPieces,
   type YjsTextPiece,
 } from './text-pieces.ts';
@@ -39,14 +39,14 @@ const partOfWord = new RegExp(`^${wordCharacterPattern}{1,100}$`, 'u');
  * @returns false if words may have got into another line (merged-lines.ts)
  */
 export function repairTextMergeSeams(doc: Doc, sides: Sides, digest: DigestFunction): boolean {
-  if (yjsSnapshotIncludes(...sides) || yjsSnapshotIncludes(sides[1], sides[0])) return true;
+  if (yjsSnapshotHasAllEditsOf(...sides) || yjsSnapshotHasAllEditsOf(sides[1], sides[0])) return true;
   const spans = spansOf(listYjsTextPieces(doc, sides), sides);
   const repeats = spans.flatMap((span) => repeatsIn(span, sides, doc));
   deleteYjsTextRanges(doc, repeats);
   for (const seam of seamsOf(listYjsTextPieces(doc, sides), sides)) separate(doc, seam, digest);
   const textOf = (state: Snapshot) => textAtYjsSnapshot(doc, state);
   recordConcurrentLineEdits(doc, textOf(intersectYjsSnapshots(...sides)), sides.map(textOf), digest);
-  return mergePreservesLines(listYjsTextPieces(doc, sides), sides);
+  return textMergeKeepsWordsInLines(listYjsTextPieces(doc, sides), sides);
 }
 
 /** Pieces between two characters that no side has changed. A span does not end within a word that goes on in further pieces. */
@@ -60,7 +60,7 @@ function spansOf(pieces: readonly YjsTextPiece[], sides: Sides): readonly Span[]
   const spans: Span[] = [{ before: '', pieces: [], after: '' }];
   for (const piece of pieces) {
     const last = spans.at(-1)!;
-    if (sides.every((side) => isPieceVisibleInSnapshot(side, piece)) && !partOfWord.test(piece.text)) {
+    if (sides.every((side) => isTextPieceVisibleInYjsSnapshot(side, piece)) && !partOfWord.test(piece.text)) {
       last.after = firstOf(piece);
       spans.push({ before: lastOf(piece), pieces: [], after: '' });
     } else last.pieces.push(piece);
@@ -71,13 +71,15 @@ function spansOf(pieces: readonly YjsTextPiece[], sides: Sides): readonly Span[]
 /** The pieces that make one change a second time. */
 function repeatsIn(span: Span, sides: Sides, doc: Doc): readonly YjsTextPiece[] {
   const { pieces } = span;
-  const shared = pieces.filter((piece) => sides.every((side) => isPieceInSnapshot(side, piece)));
+  const shared = pieces.filter((piece) => sides.every((side) => isTextPieceInYjsSnapshot(side, piece)));
   const views = sides.map((side, at) => {
-    const own = pieces.filter((piece) => isPieceInSnapshot(side, piece) && !isPieceInSnapshot(sides[1 - at]!, piece));
+    const own = pieces.filter(
+      (piece) => isTextPieceInYjsSnapshot(side, piece) && !isTextPieceInYjsSnapshot(sides[1 - at]!, piece),
+    );
     return {
       own,
       added: own.filter(isVisible),
-      visible: pieces.filter((piece) => isPieceVisibleInSnapshot(side, piece)),
+      visible: pieces.filter((piece) => isTextPieceVisibleInYjsSnapshot(side, piece)),
     };
   });
   if (views.some(({ added }) => added.length === 0 || added.some(({ text }) => text === ''))) return [];
@@ -110,7 +112,7 @@ function isCorrection({ after, before, pieces }: Span, added: readonly YjsTextPi
     endsWithLetter.test(before) ||
     beginsWithLetter.test(after) ||
     pieces.filter(isVisible).length > added.length;
-  return added.some(isPieceFromPlainTextWrite) || (isInWord && !/\s/.test(written)) || replaces();
+  return added.some(isYjsPieceFromPlainTextWrite) || (isInWord && !/\s/.test(written)) || replaces();
 }
 
 /** Whether the sides have deleted shared pieces. Yjs does not say when a piece was deleted, but an authorship record does. */
@@ -126,7 +128,7 @@ function isReplaced(
   const authorships = textAuthorshipRecordsOf(doc).filter(({ client }) => added.some(({ id }) => id.client === client));
   if (authorships.length === 0) return !lineEndPattern.test(lettersOf(added));
   return authorships
-    .filter((authorship) => !sides.every((side) => isPieceInSnapshot(side, { id: authorship })))
+    .filter((authorship) => !sides.every((side) => isTextPieceInYjsSnapshot(side, { id: authorship })))
     .flatMap(({ deleted }) => deleted)
     .some(([client, from, length]) =>
       gone.some(({ id }) => id.client === client && from <= id.clock && id.clock < from + length),
@@ -137,7 +139,7 @@ function isReplaced(
 function repeatedWrites(one: readonly YjsTextPiece[], other: readonly YjsTextPiece[]): readonly YjsTextPiece[] {
   const writesOf = (own: readonly YjsTextPiece[]) => {
     const writes = new Map<number, YjsTextPiece[]>(
-      own.filter(isPieceFromPlainTextWrite).map(({ id }) => [id.client, []]),
+      own.filter(isYjsPieceFromPlainTextWrite).map(({ id }) => [id.client, []]),
     );
     for (const piece of own) writes.get(piece.id.client)?.push(piece);
     return [...writes.values()].filter((write) => write.every(isVisible) && lettersOf(write).trim() !== '');
@@ -164,7 +166,7 @@ interface Seam {
 
 function seamsOf(pieces: readonly YjsTextPiece[], sides: Sides): readonly Seam[] {
   const views = sides.map((side) => {
-    const visible = pieces.filter((piece) => isPieceVisibleInSnapshot(side, piece));
+    const visible = pieces.filter((piece) => isTextPieceVisibleInYjsSnapshot(side, piece));
     return new Map(visible.map((piece, at) => [piece, [visible[at - 1], visible[at + 1]]]));
   });
   const neighboursOf = (piece: YjsTextPiece, end: 0 | 1) =>

@@ -8,12 +8,12 @@
  */
 
 import type { Snapshot } from 'yjs';
-import { isPieceInSnapshot, isPieceVisibleInSnapshot, type YjsTextPiece } from './text-pieces.ts';
+import { isTextPieceInYjsSnapshot, isTextPieceVisibleInYjsSnapshot, type YjsTextPiece } from './text-pieces.ts';
 import { yjsClientKindOf } from './yjs-snapshots.ts';
 
 export const lineEndPattern = /[\r\n]/;
 
-export const isPieceFromPlainTextWrite = ({ id }: YjsTextPiece) => yjsClientKindOf(id.client) === 'writer';
+export const isYjsPieceFromPlainTextWrite = ({ id }: YjsTextPiece) => yjsClientKindOf(id.client) === 'writer';
 
 const isWord = ({ isVisible, text }: YjsTextPiece) => isVisible && /\S/.test(text);
 
@@ -21,16 +21,16 @@ const isWord = ({ isVisible, text }: YjsTextPiece) => isVisible && /\S/.test(tex
  * The law: a new word shares a line with its neighbour in the join exactly if it does in its own side, and no other word comes
  * between the words of a new line.
  */
-export function mergePreservesLines(pieces: readonly YjsTextPiece[], sides: readonly Snapshot[]): boolean {
-  const isNew = (piece: YjsTextPiece) => !sides.every((side) => isPieceInSnapshot(side, piece));
+export function textMergeKeepsWordsInLines(pieces: readonly YjsTextPiece[], sides: readonly Snapshot[]): boolean {
+  const isNew = (piece: YjsTextPiece) => !sides.every((side) => isTextPieceInYjsSnapshot(side, piece));
   return sides.every((side) => {
-    const isInSide = (piece: YjsTextPiece) => isPieceVisibleInSnapshot(side, piece);
+    const isInSide = (piece: YjsTextPiece) => isTextPieceVisibleInYjsSnapshot(side, piece);
     const lines = linesOfPieces(pieces.filter(isInSide), isNew);
     const words = pieces.flatMap((piece, at) => (isWord(piece) && isInSide(piece) ? at : []));
     return words.slice(1).every((to, at) => {
       const span = pieces.slice(words[at], to + 1);
       const [left, right] = [span[0]!, span.at(-1)!];
-      if (![left, right].some(isNew) || !span.some((piece) => isNew(piece) && isPieceFromPlainTextWrite(piece)))
+      if (![left, right].some(isNew) || !span.some((piece) => isNew(piece) && isYjsPieceFromPlainTextWrite(piece)))
         return true;
       const spaces = left.text.slice(left.text.trimEnd().length) + right.text.slice(0, right.text.search(/\S/));
       if (lineEndPattern.test(spaces)) return true;

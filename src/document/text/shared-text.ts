@@ -43,7 +43,7 @@ import {
   yjsTextKey,
 } from './text-pieces.ts';
 import { recordInferredEdit, recordInitialTextState } from './text-provenance.ts';
-import { writeAsDeterministicClient, type YjsClientKind } from './yjs-snapshots.ts';
+import { writeAsDeterministicYjsClient, type YjsClientKind } from './yjs-snapshots.ts';
 
 /** The number of revisions in a row without a state of their own that are followed back. */
 const revisionsMax = 100;
@@ -64,7 +64,7 @@ export interface TextRevisionLookup {
 }
 
 /** The plain text of a body. A field that is no text counts as empty. Yjs cannot store half of a surrogate pair. */
-export function plainTextOfBody({ text }: JsonObject): string {
+export function textFieldOfDocumentBody({ text }: JsonObject): string {
   return typeof text === 'string' ? text.toWellFormed() : '';
 }
 
@@ -121,15 +121,15 @@ export function attachCrdtState(
   const own = decodeStoredYjsState(body);
   if (own !== undefined && isWrittenByNode(body, own, former && { body: parent, doc: former })) return edited;
   const doc = former ?? createEmptyYjsDoc();
-  if (plainTextOfYjsDoc(doc) !== plainTextOfBody(parent)) {
+  if (plainTextOfYjsDoc(doc) !== textFieldOfDocumentBody(parent)) {
     const known = snapshot(doc);
-    recordInferredEdit(editYjsTextToMatch(doc, plainTextOfBody(parent), digest), known, digest);
+    recordInferredEdit(editYjsTextToMatch(doc, textFieldOfDocumentBody(parent), digest), known, digest);
   }
   if (own !== undefined) mergeYjsDocInto(doc, own);
   // Documents that begin with the same text have the same state, so that later edits of both fit together.
   if (doc.store.clients.size === 0)
-    recordInitialTextState(editYjsTextToMatch(doc, plainTextOfBody(body), digest), digest);
-  else editYjsTextToMatch(doc, plainTextOfBody(body), digest, writer, 'writer');
+    recordInitialTextState(editYjsTextToMatch(doc, textFieldOfDocumentBody(body), digest), digest);
+  else editYjsTextToMatch(doc, textFieldOfDocumentBody(body), digest, writer, 'writer');
   return encoder.encode(canonicalStoredJson({ ...body, yjs: yjsDocToBodyFields(doc).yjs }));
 }
 
@@ -151,8 +151,8 @@ function mentions(body: Uint8Array, name: Uint8Array): boolean {
 }
 
 /** The shared text of a body, without reading earlier revisions. */
-export function yjsDocOfBody(body: JsonObject, digest: DigestFunction): Doc {
-  return editYjsTextToMatch(decodeStoredYjsState(body) ?? createEmptyYjsDoc(), plainTextOfBody(body), digest);
+export function yjsDocOfDocumentBody(body: JsonObject, digest: DigestFunction): Doc {
+  return editYjsTextToMatch(decodeStoredYjsState(body) ?? createEmptyYjsDoc(), textFieldOfDocumentBody(body), digest);
 }
 
 /** The shared text that a revision stands for. */
@@ -166,7 +166,7 @@ export function yjsDocOfRevision(newest: RevisionWithJsonBody, sources: TextRevi
   const doc =
     parent !== undefined && depth < revisionsMax ? yjsDocOfRevision(parent, sources, depth + 1) : createEmptyYjsDoc();
   if (own !== undefined) mergeYjsDocInto(doc, own);
-  return editYjsTextToMatch(doc, plainTextOfBody(body), sources.digest);
+  return editYjsTextToMatch(doc, textFieldOfDocumentBody(body), sources.digest);
 }
 
 /** The revision in which the text or its state changed last. */
@@ -191,16 +191,16 @@ interface OpenedBody {
 
 /** A node writes a text together with its state, which has everything that the former state has. */
 function isWrittenByNode(body: JsonObject, own: Doc, former: OpenedBody | undefined): boolean {
-  if (plainTextOfYjsDoc(own) !== plainTextOfBody(body)) return false;
+  if (plainTextOfYjsDoc(own) !== textFieldOfDocumentBody(body)) return false;
   if (former === undefined) return true;
-  return body.yjs !== former.body.yjs && yjsDocIncludes(own, former.doc);
+  return body.yjs !== former.body.yjs && yjsDocHasAllEditsOf(own, former.doc);
 }
 
-export function yjsDocIncludes(doc: Doc, other: Doc): boolean {
-  return yjsSnapshotIncludes(snapshot(doc), snapshot(other));
+export function yjsDocHasAllEditsOf(doc: Doc, other: Doc): boolean {
+  return yjsSnapshotHasAllEditsOf(snapshot(doc), snapshot(other));
 }
 
-export function yjsSnapshotIncludes(all: Snapshot, some: Snapshot): boolean {
+export function yjsSnapshotHasAllEditsOf(all: Snapshot, some: Snapshot): boolean {
   for (const [client, clock] of some.sv) if ((all.sv.get(client) ?? 0) < clock) return false;
   return equalDeleteSets(all.ds, mergeDeleteSets([all.ds, some.ds]));
 }
@@ -237,7 +237,7 @@ export function editYjsTextToMatch(
     // The pictures go with the last word, as when the document is deleted.
     if (wanted === '') text.delete(0, text.length);
   };
-  writeAsDeterministicClient(doc, digest(encoder.encode(JSON.stringify([present, changes]) + writer)), write, kind);
+  writeAsDeterministicYjsClient(doc, digest(encoder.encode(JSON.stringify([present, changes]) + writer)), write, kind);
   assert(plainTextOfYjsDoc(doc) === wanted, 'the edits lead to the wanted text');
   return doc;
 }

@@ -13,14 +13,14 @@ import type { DigestFunction } from '../graph/revision.ts';
 import { recordConcurrentLineEdits } from './concurrent-line-edits.ts';
 import { editYjsTextAsNewAuthor, textAtYjsSnapshot } from './shared-text.ts';
 import { mergeConcurrentPlainTexts } from './text-merge.ts';
-import { deleteYjsTextRanges, isPieceInSnapshot, listYjsTextPieces } from './text-pieces.ts';
-import { broadcastInferredEditsSince, recordInferredEdit } from './text-provenance.ts';
+import { deleteYjsTextRanges, isTextPieceInYjsSnapshot, listYjsTextPieces } from './text-pieces.ts';
+import { inferredEditsSentToEditorsSince, recordInferredEdit } from './text-provenance.ts';
 import { intersectYjsSnapshots, subtractYjsSnapshot, unionYjsSnapshots } from './yjs-snapshots.ts';
 
 /** Returns whether there was any. @param doc has the edits of the live document and of the editor */
 export function revertStaleInferredEdits(doc: Doc, live: Snapshot, editor: Snapshot, digest: DigestFunction): boolean {
   const inferred = subtractYjsSnapshot(
-    unionYjsSnapshots(broadcastInferredEditsSince(doc, live).map(({ edits }) => edits)),
+    unionYjsSnapshots(inferredEditsSentToEditorsSince(doc, live).map(({ edits }) => edits)),
     live,
   );
   if (inferred === undefined) return false;
@@ -30,7 +30,9 @@ export function revertStaleInferredEdits(doc: Doc, live: Snapshot, editor: Snaps
     textOf(unionYjsSnapshots([intersectYjsSnapshots(live, editor), inferred])),
     [live, editor].map(textOf),
   ];
-  const reverted = listYjsTextPieces(doc).filter((piece) => piece.isVisible && isPieceInSnapshot(inferred, piece));
+  const reverted = listYjsTextPieces(doc).filter(
+    (piece) => piece.isVisible && isTextPieceInYjsSnapshot(inferred, piece),
+  );
   deleteYjsTextRanges(doc, reverted);
   recordInferredEdit(editYjsTextAsNewAuthor(doc, mergeConcurrentPlainTexts(base, texts, digest), digest), both, digest);
   recordConcurrentLineEdits(doc, base, texts, digest);

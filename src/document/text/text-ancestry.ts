@@ -11,16 +11,16 @@
 
 import { type Doc, emptySnapshot, snapshot } from 'yjs';
 import { generationOf, type Revision } from '../graph/revision.ts';
-import { findRevisionNode, hasKnownAncestry, type RevisionGraph } from '../graph/revision-graph.ts';
+import { findRevisionGraphNode, hasKnownAncestry, type RevisionGraph } from '../graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../graph/tree-projection.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { mayHaveLegacyInferredEdit } from './legacy-inferred-edits.ts';
-import { decodeStoredYjsState, plainTextOfBody, yjsDocIncludes } from './shared-text.ts';
+import { decodeStoredYjsState, textFieldOfDocumentBody, yjsDocHasAllEditsOf } from './shared-text.ts';
 import type { TextMergeAncestry } from './text-merge.ts';
 import { descendsFromTextMerge } from './text-merge-flag.ts';
 import { listYjsTextPieces } from './text-pieces.ts';
 import { inferredEditKeysOf, textSourceRevisionsOf } from './text-provenance.ts';
-import { wasEditedLive } from './text-versions.ts';
+import { wasTextEditedLive } from './text-versions.ts';
 import { threeWayMergeByWords } from './word-merge.ts';
 import { unionYjsSnapshots } from './yjs-snapshots.ts';
 
@@ -53,10 +53,10 @@ export function findTextMergeAncestry(
     ([revision, count]) => count > 1 || !hasKnownAncestry(graph, revision),
   );
   if (mayShareMore || bodies.length < nearest.length) return { bodies };
-  let text: string | undefined = plainTextOfBody(bodies[0] ?? {});
+  let text: string | undefined = textFieldOfDocumentBody(bodies[0] ?? {});
   if (bodies.length > 1) {
     const before = depth < depthMax ? findTextMergeAncestry(graph, nearest, bodyOf, depth + 1).text : undefined;
-    text = before === undefined ? undefined : threeWayMergeByWords(before, bodies.map(plainTextOfBody));
+    text = before === undefined ? undefined : threeWayMergeByWords(before, bodies.map(textFieldOfDocumentBody));
   }
   if (text === undefined) return { bodies };
   const continues = createContinuesPredicate(nearest, bodies);
@@ -76,10 +76,10 @@ export function findTextMergeAncestry(
         const isKnown = named.every((source) => ancestorSets.get(side)!.has(source));
         hasGap ||= body === undefined;
         // An editor may have brought words of another side into its live document.
-        isCertain &&= isKnown && !(state && wasEditedLive(state));
+        isCertain &&= isKnown && !(state && wasTextEditedLive(state));
       }
       if (state && continues(state)) continue;
-      for (const parent of findRevisionNode(graph, revision)?.parents ?? [])
+      for (const parent of findRevisionGraphNode(graph, revision)?.parents ?? [])
         if (descendantCounts.has(parent)) toVisit.add(parent);
     }
     if (hasGap && (sharesState || mayHideMerge(graph, side))) isCertain = false;
@@ -107,8 +107,8 @@ function createContinuesPredicate(
     if (bodies.length === 0) return inferredEditKeysOf(state).size === 0;
     return states.every((own, at) =>
       own !== undefined && (own.store.clients.size > 0 || edits.sv.size === 0)
-        ? yjsDocIncludes(state, own)
-        : sources.includes(revisions[at]!) || beginsWith(state, plainTextOfBody(bodies[at]!)),
+        ? yjsDocHasAllEditsOf(state, own)
+        : sources.includes(revisions[at]!) || beginsWith(state, textFieldOfDocumentBody(bodies[at]!)),
     );
   };
 }
@@ -127,7 +127,7 @@ function ancestorsWithSources(
   body: JsonObject | undefined,
 ): ReadonlySet<Revision> {
   const known = new Set([revision, ...sourcesIn(graph, body && decodeStoredYjsState(body))]);
-  for (const each of known) for (const parent of findRevisionNode(graph, each)?.parents ?? []) known.add(parent);
+  for (const each of known) for (const parent of findRevisionGraphNode(graph, each)?.parents ?? []) known.add(parent);
   return known;
 }
 

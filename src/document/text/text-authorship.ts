@@ -10,7 +10,7 @@ import { createID, type Doc, getItemCleanStart, getState, type ID, type Transact
 import { isJsonObject } from '../json/json-values.ts';
 
 /** The name of the list in Yjs. */
-export const textHistoryKey = 'history';
+export const yjsTextHistoryKey = 'history';
 
 /** Characters of one author that follow each other. */
 export type YjsClockRange = readonly [client: number, clock: number, length: number];
@@ -28,11 +28,13 @@ export interface TextAuthorshipRecord {
 
 export function recordTextAuthorship(doc: Doc, record: Omit<TextAuthorshipRecord, 'client' | 'clock'>): void {
   const client = doc.clientID;
-  doc.getArray<TextAuthorshipRecord>(textHistoryKey).push([{ ...record, client, clock: getState(doc.store, client) }]);
+  doc
+    .getArray<TextAuthorshipRecord>(yjsTextHistoryKey)
+    .push([{ ...record, client, clock: getState(doc.store, client) }]);
 }
 
 export function textAuthorshipRecordsOf(doc: Doc): readonly TextAuthorshipRecord[] {
-  return doc.getArray(textHistoryKey).toArray().filter(isAuthorshipRecord);
+  return doc.getArray(yjsTextHistoryKey).toArray().filter(isAuthorshipRecord);
 }
 
 /** Gives a function that names the person who deleted an item of Yjs. It holds until the transaction ends. */

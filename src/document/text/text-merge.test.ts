@@ -10,8 +10,8 @@ import { listConcurrentLineEdits } from './concurrent-line-edits.ts';
 import {
   attachCrdtState,
   decodeStoredYjsState,
-  plainTextOfBody,
-  yjsDocOfBody,
+  textFieldOfDocumentBody,
+  yjsDocOfDocumentBody,
   yjsDocToBodyFields,
 } from './shared-text.ts';
 import { findTextMergeAncestry } from './text-ancestry.ts';
@@ -19,7 +19,7 @@ import { recordTextAuthorship } from './text-authorship.ts';
 import { mergeTextFields } from './text-merge.ts';
 
 /** The ancestry of sides that all come from this body. */
-const from = (base: JsonObject) => ({ bodies: [base], text: plainTextOfBody(base) });
+const from = (base: JsonObject) => ({ bodies: [base], text: textFieldOfDocumentBody(base) });
 
 function merged(base: JsonObject, ...sides: JsonObject[]): JsonObject {
   const merge = mergeTextFields(sides, from(base), sha256Digest128);
@@ -68,7 +68,7 @@ it('merges of different revisions of a device come to its last text', () => {
     };
     const lines = ['List', 'tea', 'toast', 'meat'];
     const text = lines.join('\n');
-    const base = hasState ? yjsDocToBodyFields(yjsDocOfBody({ text }, sha256Digest128)) : { text };
+    const base = hasState ? yjsDocToBodyFields(yjsDocOfDocumentBody({ text }, sha256Digest128)) : { text };
     const other = { ...base, text: `My ${text}` };
     let device = add(1, base);
     const side = add(2, other, device);
@@ -260,7 +260,7 @@ it('gets no word back that an editor has brought to both sides, and that a clien
 
 describe('states that name no inferred edits, as before release 0.3.0', () => {
   const gone = { bodies: [] };
-  const base = yjsDocToBodyFields(yjsDocOfBody({ text: 'tea\ntoast' }, sha256Digest128));
+  const base = yjsDocToBodyFields(yjsDocOfDocumentBody({ text: 'tea\ntoast' }, sha256Digest128));
   const inferred = (...edits: readonly (readonly [place: number, deleted: number, written: string])[]) => {
     const doc = decodeStoredYjsState(base)!;
     for (const [place, deleted, written] of edits) {
@@ -276,7 +276,7 @@ describe('states that name no inferred edits, as before release 0.3.0', () => {
     [
       'double the text',
       inferred([9, 0, ' ham']),
-      yjsDocToBodyFields(yjsDocOfBody({ text: 'hot tea' }, sha256Digest128)),
+      yjsDocToBodyFields(yjsDocOfDocumentBody({ text: 'hot tea' }, sha256Digest128)),
     ],
     ['break a word', inferred([0, 4, '']), inferred([1, 4, ''], [5, 0, '!'])],
   ])('stay in conflict after a compaction if their join could %s', (_, ...sides) => {
@@ -309,9 +309,9 @@ describe('states that name no inferred edits, as before release 0.3.0', () => {
 });
 
 it('a merge stays as it is beside a side that it has taken in', () => {
-  const base = yjsDocToBodyFields(yjsDocOfBody({ text: 'tea\nham' }, sha256Digest128));
+  const base = yjsDocToBodyFields(yjsDocOfDocumentBody({ text: 'tea\nham' }, sha256Digest128));
   const [one, other] = ['hot tea\nham', 'tea\nham roll'].map((text) =>
-    yjsDocToBodyFields(yjsDocOfBody({ ...base, text }, sha256Digest128)),
+    yjsDocToBodyFields(yjsDocOfDocumentBody({ ...base, text }, sha256Digest128)),
   );
   const merge = (sides: JsonObject[], ...names: string[]) =>
     mergeTextFields(sides, { bodies: [] }, sha256Digest128, names as Revision[]) as JsonObject;

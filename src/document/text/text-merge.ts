@@ -28,10 +28,10 @@ import {
   editYjsTextToMatch,
   hasSameTextFields,
   mergeYjsDocInto,
-  plainTextOfBody,
   plainTextOfYjsDoc,
   textAtYjsSnapshot,
-  yjsDocIncludes,
+  textFieldOfDocumentBody,
+  yjsDocHasAllEditsOf,
   yjsDocToBodyFields,
 } from './shared-text.ts';
 import { splitTextIntoWords } from './text-diff.ts';
@@ -41,9 +41,9 @@ import {
   recordInferredEdit,
   recordTextSourceRevisions,
   textSourceRevisionsOf,
-  writeTextMetadata,
+  writeYjsTextMetadata,
 } from './text-provenance.ts';
-import { wasEditedLive } from './text-versions.ts';
+import { wasTextEditedLive } from './text-versions.ts';
 import { areMergedWordCountsValid, haveLineInCommon, threeWayMergeByWords } from './word-merge.ts';
 import { intersectYjsSnapshots, unionYjsSnapshots } from './yjs-snapshots.ts';
 
@@ -69,7 +69,7 @@ export function mergeTextFields(
   digest: DigestFunction,
   revisions: readonly Revision[] = [],
 ): JsonObject | 'conflict' {
-  const [first, texts] = [sides[0], sides.map(plainTextOfBody)];
+  const [first, texts] = [sides[0], sides.map(textFieldOfDocumentBody)];
   const { areApart, text: before } = ancestry;
   const areDrafts = areApart && before !== undefined && sides.every((side) => 'text' in side && !('yjs' in side));
   if (areDrafts && !texts.includes(before) && threeWayMergeByWords(before, texts) !== undefined)
@@ -107,7 +107,7 @@ export function tryMergeSharedTexts(
   recordTextSourceRevisions(doc, [...merged, ...sources, ...(ancestry.sources ?? [])], digest);
   const isNewRound = join.textsDiffer || outcome.kind === 'corrected';
   const round = Math.min(isNewRound ? rounds + 1 : rounds || 1, roundsMax);
-  if (round > roundsOf(doc)) writeTextMetadata(doc, roundsName, [`${sizeOf(doc)} ${round}`], true, digest);
+  if (round > roundsOf(doc)) writeYjsTextMetadata(doc, roundsName, [`${sizeOf(doc)} ${round}`], true, digest);
   return doc;
 }
 
@@ -133,7 +133,7 @@ function chooseOutcome(join: Join, ancestry: TextMergeAncestry, rounds: number):
   const { text } = sides[0]!;
   if (text === joined) return { kind: 'joined', text };
   // Nodes could correct the corrections of each other. So one of the states goes on, unless editors hold them.
-  if (!wasEditedLive(doc) && sides.some(({ isPlain }) => !isPlain)) return { kind: 'one_state', text };
+  if (!wasTextEditedLive(doc) && sides.some(({ isPlain }) => !isPlain)) return { kind: 'one_state', text };
   return rounds < roundsMax ? { kind: 'corrected', text } : { kind: 'conflict' };
 }
 
@@ -171,7 +171,7 @@ interface Side {
 }
 
 function openSide(body: JsonObject): Side {
-  const [text, own] = [plainTextOfBody(body), decodeStoredYjsState(body)];
+  const [text, own] = [textFieldOfDocumentBody(body), decodeStoredYjsState(body)];
   return {
     body,
     text,
@@ -196,7 +196,7 @@ function joinOf(sides: readonly Side[], ancestry: TextMergeAncestry, digest: Dig
   const shared = [...inferredEdits[0]!].filter((key) => inferredEdits.every((keys) => keys.has(key)));
   const inferredSides = inferredEdits.filter(({ size }) => size > shared.length).length;
   let areTrue =
-    sides.every((side) => !side.isPlain && ancestors.every(({ state }) => yjsDocIncludes(side.state, state))) &&
+    sides.every((side) => !side.isPlain && ancestors.every(({ state }) => yjsDocHasAllEditsOf(side.state, state))) &&
     // A plain text that no side has inferred was taken back, or inferred without a record.
     (shared.length > 0 || ancestors.every(({ state, text }) => plainTextOfYjsDoc(state) === text)) &&
     !areCopies(sides, ancestors);
@@ -218,16 +218,16 @@ function areCopies(sides: readonly Side[], ancestors: readonly Side[]): boolean 
   const authors = listYjsTextPieces(first).map(({ id }) => id.client);
   if (others.every(({ store }) => authors.some((author) => store.clients.has(author)))) return false;
   if (ancestors.some(({ text }) => text !== '')) return true;
-  return !sides.every(({ state }) => wasEditedLive(state)) && haveLineInCommon(sides.map(({ text }) => text));
+  return !sides.every(({ state }) => wasTextEditedLive(state)) && haveLineInCommon(sides.map(({ text }) => text));
 }
 
 /** Rule 2. Undefined when the text is not certain. */
 function mergedWords(join: Join, { text: before }: TextMergeAncestry) {
   const { doc, inferredSides, sides } = join;
-  if (before === undefined || (wasEditedLive(doc) && hasDeletedRelayedWord(join))) return undefined;
+  if (before === undefined || (wasTextEditedLive(doc) && hasDeletedRelayedWord(join))) return undefined;
   const texts = sides.map(({ text }) => text);
   const [merge, joined] = [threeWayMergeByWords(before, texts), plainTextOfYjsDoc(doc)];
-  if (inferredSides > 1 || !wasEditedLive(doc)) return merge;
+  if (inferredSides > 1 || !wasTextEditedLive(doc)) return merge;
   // A single inferred edit seldom touches what people have typed, and their edits tell more than their texts.
   const unspaced = (text: string) => text.trim().split(/\s+/).join(' ');
   const isRight =
@@ -281,7 +281,7 @@ export function isTextFieldMergeable(body: JsonObject): boolean {
 export function haveSameTextAndEdits(a: JsonObject, b: JsonObject): boolean {
   if (a.text !== b.text) return false;
   const [one, other] = [decodeStoredYjsState(a), decodeStoredYjsState(b)];
-  return one !== undefined && other !== undefined && yjsDocIncludes(one, other) && yjsDocIncludes(other, one);
+  return one !== undefined && other !== undefined && yjsDocHasAllEditsOf(one, other) && yjsDocHasAllEditsOf(other, one);
 }
 
 export function omitTextFields({ text, yjs, ...others }: JsonObject): JsonObject {

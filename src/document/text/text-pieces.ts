@@ -56,12 +56,12 @@ export function listYjsTextPieces(doc: Doc, states: readonly Snapshot[] = []): r
   return pieces;
 }
 
-export function isPieceInSnapshot({ sv }: Snapshot, { id }: { readonly id: ID }): boolean {
+export function isTextPieceInYjsSnapshot({ sv }: Snapshot, { id }: { readonly id: ID }): boolean {
   return id.clock < (sv.get(id.client) ?? 0);
 }
 
-export function isPieceVisibleInSnapshot(state: Snapshot, piece: YjsTextPiece): boolean {
-  return isPieceInSnapshot(state, piece) && !isDeleted(state.ds, piece.id);
+export function isTextPieceVisibleInYjsSnapshot(state: Snapshot, piece: YjsTextPiece): boolean {
+  return isTextPieceInYjsSnapshot(state, piece) && !isDeleted(state.ds, piece.id);
 }
 
 export interface TextInsertion {

@@ -26,8 +26,8 @@ import {
   typeMapGetAllSnapshot,
 } from 'yjs';
 import { compareRevisions, type DigestFunction, parseRevision, type Revision } from '../graph/revision.ts';
-import { textHistoryKey } from './text-authorship.ts';
-import { subtractYjsSnapshot, unionYjsSnapshots, writeAsDeterministicClient } from './yjs-snapshots.ts';
+import { yjsTextHistoryKey } from './text-authorship.ts';
+import { subtractYjsSnapshot, unionYjsSnapshots, writeAsDeterministicYjsClient } from './yjs-snapshots.ts';
 
 const beginningName = 'tercet:begun';
 const inferredEditsName = 'tercet:guesses';
@@ -41,7 +41,13 @@ const encoder = new TextEncoder();
 export function recordInferredEdit(doc: Doc, known: Snapshot, digest: DigestFunction): void {
   const inferredEdit = subtractYjsSnapshot(snapshot(doc), known);
   if (inferredEdit !== undefined && (inferredEdit.sv.size > 0 || deletesLetters(doc, inferredEdit)))
-    writeTextMetadata(doc, inferredEditsName, [digest(encodeSnapshot(inferredEdit)).slice(0, keyLength)], true, digest);
+    writeYjsTextMetadata(
+      doc,
+      inferredEditsName,
+      [digest(encodeSnapshot(inferredEdit)).slice(0, keyLength)],
+      true,
+      digest,
+    );
 }
 
 /** Where two states have written the same record, their join deletes one of the two. That is no inferred edit. */
@@ -63,25 +69,25 @@ export function hasInferredEditSince(doc: Doc, known: Snapshot): boolean {
 }
 
 /** An inferred edit that a live document sent to its editors. It is stored only if somebody types. */
-export interface BroadcastInferredEdit {
+export interface InferredEditSentToEditors {
   readonly edits: Snapshot;
   /** The revisions whose text the live document showed. */
   readonly revisions: readonly Revision[];
 }
 
 /** @param inferredEdits the keys under which these edits are recorded */
-export function recordBroadcastInferredEdit(
+export function recordInferredEditSentToEditors(
   doc: Doc,
-  { edits, revisions }: BroadcastInferredEdit,
+  { edits, revisions }: InferredEditSentToEditors,
   inferredEdits: readonly string[],
   digest: DigestFunction,
 ): void {
-  writeTextMetadata(doc, broadcastName, [[...inferredEdits, ...revisions].join()], encodeSnapshot(edits), digest);
+  writeYjsTextMetadata(doc, broadcastName, [[...inferredEdits, ...revisions].join()], encodeSnapshot(edits), digest);
   recordTextSourceRevisions(doc, revisions, digest);
 }
 
 /** @throws Error of any kind when an editor has written other bytes there */
-export function broadcastInferredEditsSince(doc: Doc, known: Snapshot): readonly BroadcastInferredEdit[] {
+export function inferredEditsSentToEditorsSince(doc: Doc, known: Snapshot): readonly InferredEditSentToEditors[] {
   return recordsSince(doc, broadcastName, known).map(([key, bytes]) => ({
     edits: decodeSnapshot(bytes as Uint8Array),
     revisions: key.split(',').filter(isRevision),
@@ -115,16 +121,16 @@ export function textEditProvenanceOf(pieces: readonly Item[]): TextEditProvenanc
     hasInferredEdit: inferredEdits.length > 0,
     inferredFor: inferredEdits.every(({ parentSub }) => named.has(parentSub ?? '')) ? latest : undefined,
     isComplete: !pieces.some(isForgotten),
-    wasStored: [beginningName, textHistoryKey].some((name) => recordsIn(name).length > 0),
+    wasStored: [beginningName, yjsTextHistoryKey].some((name) => recordsIn(name).length > 0),
   };
 }
 
 /** Tells the first state of a text from one of a release that named no inferred edits. */
 export function recordInitialTextState(doc: Doc, digest: DigestFunction): void {
-  if (doc.store.clients.size > 0) writeTextMetadata(doc, beginningName, [''], true, digest);
+  if (doc.store.clients.size > 0) writeYjsTextMetadata(doc, beginningName, [''], true, digest);
 }
 
-export function textMetadataAuthorsOf(doc: Doc): readonly number[] {
+export function yjsClientIdsOfTextMetadata(doc: Doc): readonly number[] {
   return [beginningName, inferredEditsName, sourcesName].flatMap((name) =>
     [...doc.getMap(name)._map.values()].map(({ id }) => id.client),
   );
@@ -137,7 +143,7 @@ function recordsSince(doc: Doc, name: string, known: Snapshot): readonly [key: s
 }
 
 export function recordTextSourceRevisions(doc: Doc, revisions: readonly Revision[], digest: DigestFunction): void {
-  writeTextMetadata(doc, sourcesName, revisions, true, digest);
+  writeYjsTextMetadata(doc, sourcesName, revisions, true, digest);
 }
 
 /** Forgets all other sources, because the text has given up their changes. */
@@ -155,7 +161,7 @@ function isRevision(text: string): text is Revision {
 }
 
 /** Writes keys into a map of the state, the same on every node. @param value follows from the keys, because these choose the author */
-export function writeTextMetadata(
+export function writeYjsTextMetadata(
   doc: Doc,
   name: string,
   keys: readonly string[],
@@ -165,7 +171,7 @@ export function writeTextMetadata(
   const records = doc.getMap(name);
   const newKeys = [...new Set(keys)].filter((key) => !records.has(key)).sort();
   if (newKeys.length === 0) return;
-  writeAsDeterministicClient(doc, digest(encoder.encode(newKeys.join())), () => {
+  writeAsDeterministicYjsClient(doc, digest(encoder.encode(newKeys.join())), () => {
     for (const key of newKeys) records.set(key, value);
   });
 }

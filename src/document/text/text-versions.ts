@@ -13,7 +13,7 @@ import { fromBase64, toBase64 } from 'lib0/buffer';
 import { createSnapshot, type Doc, decodeSnapshot, encodeSnapshot, type ID, type Snapshot, snapshot } from 'yjs';
 import { isJsonObject } from '../json/json-values.ts';
 import { textAtYjsSnapshot } from './shared-text.ts';
-import { createDeletedByLookup, textAuthorshipRecordsOf, textHistoryKey } from './text-authorship.ts';
+import { createDeletedByLookup, textAuthorshipRecordsOf, yjsTextHistoryKey } from './text-authorship.ts';
 import { yjsTextKey } from './text-pieces.ts';
 import { subtractYjsSnapshot, unionYjsSnapshots } from './yjs-snapshots.ts';
 
@@ -71,12 +71,12 @@ export function addTextHistoryVersion(
     client: doc.clientID,
     names,
   };
-  doc.getArray<Entry>(textHistoryKey).push([entry]);
+  doc.getArray<Entry>(yjsTextHistoryKey).push([entry]);
 }
 
 /** Only editors that hold the state add versions and authorship records. */
-export function wasEditedLive(doc: Doc): boolean {
-  return doc.getArray(textHistoryKey).length > 0;
+export function wasTextEditedLive(doc: Doc): boolean {
+  return doc.getArray(yjsTextHistoryKey).length > 0;
 }
 
 /** Oldest first. */
@@ -133,7 +133,7 @@ interface ReadEntry extends Entry {
 
 function entriesOf(doc: Doc): readonly ReadEntry[] {
   return doc
-    .getArray(textHistoryKey)
+    .getArray(yjsTextHistoryKey)
     .toArray()
     .flatMap((entry) => readEntry(entry) ?? [])
     .toSorted((a, b) => a.timeMs - b.timeMs)

@@ -74,7 +74,7 @@ function subtractRanges(ranges: readonly Range[], taken: readonly Range[]): Rang
 }
 
 /** Writes into the document as an author whose number follows from these hex digits, so that every node writes the same. */
-export function writeAsDeterministicClient(
+export function writeAsDeterministicYjsClient(
   doc: Doc,
   digits: string,
   write: () => void,

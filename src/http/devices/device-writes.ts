@@ -20,7 +20,7 @@ import {
   revisionDigestOf,
 } from '../../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
-import { formatStampAuthor } from '../../document/hlc-stamp.ts';
+import { formatHlcStampAuthor } from '../../document/hlc-stamp.ts';
 import { fieldVersionsLengthMax } from '../../document/merge/field-versions.ts';
 import { failure } from '../../errors/errors.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
@@ -82,7 +82,7 @@ export async function insertDeviceRevisions(
   { ages, fieldVersions, merges, user }: DevicePushMetadata,
   revisions: readonly ReplicatedRevision[],
 ): Promise<EditOutcome[]> {
-  const node = formatStampAuthor({ node: services.node.name, user, isArrivalTime: true });
+  const node = formatHlcStampAuthor({ node: services.node.name, user, isArrivalTime: true });
   // The ages are those at the start of the request, and its body may have taken long.
   const { clock } = services;
   const stamp = { ms: Math.floor(clock.now() - (clock.monotonic() - startedAtMs)), counter: 0, node };

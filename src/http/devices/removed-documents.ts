@@ -4,14 +4,14 @@ import type { Database } from '../../database/database.ts';
 import { emptyRevisionGraph } from '../../document/graph/revision-graph.ts';
 import {
   formatRevisionHistory,
-  type RemovedDocumentInfo,
   type SyncedDocument,
+  type SyncedDocumentRemovalInfo,
 } from '../../document/synced-document.ts';
 
 /** The lookup takes a document as this replica has it, and whether the device receives it. */
 export async function createRemovedDocumentLookup(
   database: Database,
-): Promise<(document: SyncedDocument, isSent: boolean) => RemovedDocumentInfo> {
+): Promise<(document: SyncedDocument, isSent: boolean) => SyncedDocumentRemovalInfo> {
   const purged = new Set<string>();
   let recorded = 0;
   for await (const records of database.purgeRecords()) {

@@ -13,14 +13,19 @@ import { failure } from '../../errors/errors.ts';
 import type { RaftGroupStatus } from '../../services/node-services.ts';
 
 /** The cluster after a read barrier. */
-export type ClusterLogHistory = Pick<RaftGroupStatus, 'commit' | 'epochs' | 'term'> & { readonly instance: string };
+export type ClusterLogPositionAndEpochs = Pick<RaftGroupStatus, 'commit' | 'epochs' | 'term'> & {
+  readonly instance: string;
+};
 
-export function formatSharedListPosition({ commit, instance, term }: ClusterLogHistory): string {
+export function formatSharedListPosition({ commit, instance, term }: ClusterLogPositionAndEpochs): string {
   return `${instance}.${term}.${commit}`;
 }
 
 /** Whether the cluster has lost changes that it had at the position. @throws TercetError `bad_request` */
-export function wasClusterRolledBack({ commit, epochs, instance }: ClusterLogHistory, listPosition: string): boolean {
+export function wasClusterRolledBack(
+  { commit, epochs, instance }: ClusterLogPositionAndEpochs,
+  listPosition: string,
+): boolean {
   const [, seenInstance, term, index] = /^(\w+)\.(\d+)\.(\d+)$/.exec(listPosition) ?? [];
   if (seenInstance === undefined) throw failure('bad_request', '`mark` must be one that `_shared` has given.');
   return (

@@ -13,10 +13,10 @@ import type { SyncResponseHeader } from '../../document/synced-document.ts';
 import { failure } from '../../errors/errors.ts';
 import {
   type DeviceReplicaVisit,
-  type DeviceVisitHistory,
-  decideDeviceSync,
-  deviceVisitsMax,
-  sessionPositionOfVisit,
+  type DeviceReplicaVisitHistory,
+  decideSyncAfterReplicaChange,
+  deviceReplicaVisitsMax,
+  sessionPositionOfReplicaVisit,
 } from '../../replication/device-visits.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
@@ -30,7 +30,7 @@ export interface DeviceSyncPosition {
   readonly since: string;
   /** In a first sync: the end of the feed at its beginning. */
   readonly from: string | undefined;
-  readonly trail: DeviceVisitHistory;
+  readonly trail: DeviceReplicaVisitHistory;
 }
 
 export interface DeviceSyncStart extends Pick<SyncResponseHeader, 'anew' | 'doubted' | 'lag' | 'rewound'> {
@@ -74,10 +74,10 @@ export async function decideDeviceSyncStart(
   // The replicas of a log share their feed, so another feed is a former one, or that of a deleted database.
   const sessions = isLogReplicated(services.databases.replication(database.name)) ? undefined : services.sessions;
   const inPast = (visit: DeviceReplicaVisit) =>
-    database.feed.hasReached(sessionPositionOfVisit(visit)) ? 'here' : 'nowhere';
+    database.feed.hasReached(sessionPositionOfReplicaVisit(visit)) ? 'here' : 'nowhere';
   const locate = async (visit: DeviceReplicaVisit) =>
-    (await sessions?.locate(database, sessionPositionOfVisit(visit))) ?? inPast(visit);
-  const { kind, trail } = decideDeviceSync(
+    (await sessions?.locate(database, sessionPositionOfReplicaVisit(visit))) ?? inPast(visit);
+  const { kind, trail } = decideSyncAfterReplicaChange(
     { visits: others, strandedMs },
     await Promise.all(others.map(locate)),
     services.clock.now(),
@@ -120,7 +120,7 @@ function parseSyncPosition(text: unknown): DeviceSyncPosition {
   if (basis === undefined || since === undefined)
     throw failure('bad_request', '`position` must be one that `_sync` has given.');
   const visits = [...since.matchAll(visitPattern)]
-    .slice(0, deviceVisitsMax)
+    .slice(0, deviceReplicaVisitsMax)
     .map(([, feed = '', place, ms, chapter]) => ({
       feed,
       place: Number(place),

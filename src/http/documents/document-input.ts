@@ -33,11 +33,11 @@ import {
   singleChunkStream,
 } from '../exchange/request-body.ts';
 import { checkUserRecordSize, reserveStorageQuota } from '../exchange/storage-quota.ts';
-import { queryFlagDefaultTrue } from '../input/query-parameters.ts';
+import { booleanQueryParameterDefaultTrue } from '../input/query-parameters.ts';
 import { requireJsonObject } from '../input/request-json.ts';
 import { authorizeDocumentWrite, documentAccessHooksOf } from '../request/access-control.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
-import { type CanonicalBodyOrError, canonicalizeLargeDocument } from './large-documents.ts';
+import { type CanonicalJsonBodyOrError, canonicalizeLargeDocument } from './large-documents.ts';
 import { limitSystemDocumentSize } from './system-document-size.ts';
 
 /** A parsed document with its final id. */
@@ -61,7 +61,7 @@ const emptyBody = Buffer.from('{}');
 export function parseIncomingDocument(
   exchange: HttpExchange,
   value: unknown,
-  canonicalBody?: CanonicalBodyOrError,
+  canonicalBody?: CanonicalJsonBodyOrError,
 ): ParsedDocument {
   const { jsonDepthMax } = exchange.services.http.limits;
   const documentLimits = {
@@ -193,7 +193,7 @@ export function reserveAttachmentQuota(
  * @param contents of a multipart body, whose reader has reserved the quota
  * @throws TercetError `too_large`, `bad_request`, `quota_exceeded`
  */
-export async function storeAttachments(
+export async function storeIncomingAttachments(
   exchange: HttpExchange,
   database: Database,
   incoming: IncomingDocument,
@@ -206,7 +206,7 @@ export async function storeAttachments(
   const storing = new BoundedTaskGroup(concurrentAttachmentBytesMax);
   try {
     for (const [index, input] of inputs.entries()) {
-      const full = storing.begin(inlineAttachmentBytes(exchange, input), async () => {
+      const full = storing.begin(inlineAttachmentMemoryBytes(exchange, input), async () => {
         edits[index] = await storeAttachment(exchange, database, input, contents);
       });
       const pause = full ?? yieldIfTimeSliceOver(exchange.tenant);
@@ -219,7 +219,7 @@ export async function storeAttachments(
 }
 
 /** Bytes that an inline attachment needs while it is stored. */
-export function inlineAttachmentBytes({ attachmentSpooler }: HttpExchange, input: AttachmentInput): number {
+export function inlineAttachmentMemoryBytes({ attachmentSpooler }: HttpExchange, input: AttachmentInput): number {
   if (input.kind !== 'inline') return 0;
   return input.encoding === 'gzip' ? gunzipMemoryBytes : (attachmentSpooler?.lengthOf(input.data) ?? input.data.length);
 }
@@ -287,7 +287,7 @@ function dropRevpos(attachment: AttachmentEdit): AttachmentEdit {
 
 /** Whether a request brings revisions that were made elsewhere. */
 export function isReplicatedWriteRequest({ query }: HttpExchange): boolean {
-  return !queryFlagDefaultTrue(query, 'new_edits');
+  return !booleanQueryParameterDefaultTrue(query, 'new_edits');
 }
 
 /**
@@ -356,7 +356,7 @@ export function parseRevisionParameter(text: string): Revision {
 }
 
 /** A document that a request changes without sending it. */
-export function synthesizeIncomingDocument(
+export function buildImplicitIncomingDocument(
   id: string,
   { body = emptyBody, deleted = false, revision }: Partial<ParsedDocument>,
 ): IncomingDocument {

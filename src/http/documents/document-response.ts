@@ -37,14 +37,14 @@ const base64Bytes = 49_152;
 /** The store keeps contents in chunks of this many bytes. */
 const contentChunkBytes = 262_144;
 
-export interface DocumentOutput {
+export interface DocumentResponseContext {
   readonly exchange: HttpExchange;
   readonly database: Database;
   readonly stream: StreamedResponse;
 }
 
 /** For the documents that `include_docs` adds to the rows of a list. */
-export function includedDocumentOptions(withAttachments: boolean): DocumentResponseOptions {
+export function responseOptionsForIncludeDocs(withAttachments: boolean): DocumentResponseOptions {
   return { content: withAttachments ? 'all' : 'stubs', since: undefined, path: true };
 }
 
@@ -118,7 +118,7 @@ export function requireDocumentReadAccess(
  * Adds a document to an answer. Returns a promise only when attachments have to be read.
  * @throws TercetError when a hook hides the document
  */
-export function streamDocument(
+export function streamDocumentToResponse(
   exchange: HttpExchange,
   database: Database,
   stream: StreamedResponse,
@@ -128,12 +128,12 @@ export function streamDocument(
   const visible = omitUnrequestedHistory(document, view);
   const wanted = attachmentsToSend(document, view);
   if (wanted.length > 0) return streamWithAttachments({ exchange, database, stream }, visible, wanted);
-  streamDocumentWithStubs(exchange, database, stream, visible);
+  streamDocumentWithAttachmentStubs(exchange, database, stream, visible);
   return undefined;
 }
 
 /** Adds a document, attachments as stubs. @throws TercetError when a hook hides it */
-export function streamDocumentWithStubs(
+export function streamDocumentWithAttachmentStubs(
   exchange: HttpExchange,
   database: Database,
   stream: StreamedResponse,
@@ -183,7 +183,7 @@ function knownGeneration(document: DocumentRevision, since: readonly Revision[])
 }
 
 async function streamWithAttachments(
-  { exchange, database, stream }: DocumentOutput,
+  { exchange, database, stream }: DocumentResponseContext,
   document: DocumentRevision,
   wanted: readonly AttachmentStub[],
 ): Promise<void> {

@@ -15,13 +15,13 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 const requestBytesMin = 262_144;
 
 /** The parser throws the error, because it may refuse this document alone and not the whole request. */
-export type CanonicalBodyOrError = Uint8Array | TercetError;
+export type CanonicalJsonBodyOrError = Uint8Array | TercetError;
 
 /** Undefined: the parser makes the body of this document itself. */
 export function canonicalizeLargeDocument(
   exchange: HttpExchange,
   value: unknown,
-): Promise<CanonicalBodyOrError> | undefined {
+): Promise<CanonicalJsonBodyOrError> | undefined {
   const { headers } = exchange.request;
   const isShort =
     Number(headers['content-length'] ?? requestBytesMin) < requestBytesMin && !headers['content-encoding'];
@@ -33,7 +33,7 @@ export function canonicalizeLargeDocument(
 async function canonicalizeInSlices(
   { contentLimits, services, tenant }: HttpExchange,
   document: JsonObject,
-): Promise<CanonicalBodyOrError> {
+): Promise<CanonicalJsonBodyOrError> {
   const { jsonDepthMax } = services.http.limits;
   const pieces: Uint8Array[] = [];
   let length = 0;

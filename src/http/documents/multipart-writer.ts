@@ -5,7 +5,7 @@
 
 import { randomBytes } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
-import type { DocumentRevision, OpenRevisionOutcome } from '../../database/model.ts';
+import type { DocumentRevision, OpenRevsReadOutcome } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import type { StreamedResponse } from '../exchange/streamed-response.ts';
@@ -16,7 +16,7 @@ import {
   historyRenderOptions,
   omitUnrequestedHistory,
   readAttachmentChunks,
-  streamDocumentWithStubs,
+  streamDocumentWithAttachmentStubs,
 } from './document-response.ts';
 
 /**
@@ -93,7 +93,7 @@ export async function writeMultipartDocument(
 /** One part of a `multipart/mixed` answer: a document, a document with contents, or the error that it is missing. */
 export async function writeMultipartRevision(
   context: MultipartResponseContext,
-  revision: OpenRevisionOutcome,
+  revision: OpenRevsReadOutcome,
   view: DocumentResponseOptions,
 ): Promise<void> {
   const { exchange, database, parts } = context;
@@ -106,7 +106,7 @@ export async function writeMultipartRevision(
     return writeMultipartDocument({ ...context, parts: new MultipartWriter(parts.stream, boundary) }, document, view);
   }
   parts.begin([jsonHeader]);
-  streamDocumentWithStubs(exchange, database, parts.stream, omitUnrequestedHistory(document, view));
+  streamDocumentWithAttachmentStubs(exchange, database, parts.stream, omitUnrequestedHistory(document, view));
 }
 
 /** CouchDB's replicator recognises an error by `error="true"`. */

@@ -4,11 +4,11 @@ import type { Database } from '../../database/database.ts';
 import { keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { ClientJsonDocument } from '../../services/node-services.ts';
-import { withDocumentsFromBody } from '../exchange/attachment-spooler.ts';
+import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
 import { ErrorWithHint } from '../exchange/respond.ts';
-import type { DocumentBodyShape } from '../input/attachment-scanner.ts';
+import type { RequestBodyDocumentShape } from '../input/attachment-scanner.ts';
 import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 
 const hint = '"tercet import DB FILE" reads a JSON array, JSON lines, CSV, and the dumps of MongoDB and CouchDB.';
@@ -16,13 +16,13 @@ const hint = '"tercet import DB FILE" reads a JSON array, JSON lines, CSV, and t
 export async function readPostedDocuments(
   exchange: HttpExchange,
   database: Database,
-  shape: DocumentBodyShape,
+  shape: RequestBodyDocumentShape,
   write: (body: ClientJsonDocument) => Promise<void>,
 ): Promise<void> {
   let mayBeFile = true;
   try {
     requireJsonContentType(exchange);
-    await withDocumentsFromBody(exchange, database, shape, (value) => {
+    await withDocumentsFromRequestBody(exchange, database, shape, (value) => {
       const body = requireJsonObject(value);
       if (shape === 'documents' && ownJsonField(body, 'docs') === undefined) {
         mayBeFile = keysInSourceOrder(body).length > 0;

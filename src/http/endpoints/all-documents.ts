@@ -4,7 +4,11 @@ import type { Database } from '../../database/database.ts';
 import type { AllDocumentsRow } from '../../database/model.ts';
 import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { type DocumentOutput, includedDocumentOptions, streamDocument } from '../documents/document-response.ts';
+import {
+  type DocumentResponseContext,
+  responseOptionsForIncludeDocs,
+  streamDocumentToResponse,
+} from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readMultiQueryParameters, readQueryParameters } from '../exchange/read-query-parameters.ts';
 import { startStreamedResponse } from '../exchange/streamed-response.ts';
@@ -17,7 +21,7 @@ const designIds = { startKey: '_design/', endKey: '_design0' } as const;
 
 export type AllDocsScope = 'all' | 'design' | 'local';
 
-type WriteList = (list: DocumentOutput) => Promise<void>;
+type WriteList = (list: DocumentResponseContext) => Promise<void>;
 
 /** One list, or several below `…/queries`. */
 export async function handleAllDocs(exchange: HttpExchange, database: Database, scope: AllDocsScope): Promise<void> {
@@ -75,7 +79,7 @@ async function designCount(database: Database): Promise<number> {
   return total;
 }
 
-async function writeRange(list: DocumentOutput, range: DocumentIdRange, wanted: AllDocsQuery): Promise<void> {
+async function writeRange(list: DocumentResponseContext, range: DocumentIdRange, wanted: AllDocsQuery): Promise<void> {
   const { stream } = list;
   let separator = '';
   if (range.kind === 'range') {
@@ -95,7 +99,11 @@ async function writeRange(list: DocumentOutput, range: DocumentIdRange, wanted: 
   stream.text('\n]}');
 }
 
-async function writeByKeys(list: DocumentOutput, keys: readonly unknown[], wanted: AllDocsQuery): Promise<void> {
+async function writeByKeys(
+  list: DocumentResponseContext,
+  keys: readonly unknown[],
+  wanted: AllDocsQuery,
+): Promise<void> {
   const { stream, database } = list;
   let separator = '';
   // Documents are read one at a time, so that many large ones are never in memory together.
@@ -124,7 +132,7 @@ function missingRow(key: unknown): string {
 
 /** Synchronous unless attachments have to be read. */
 function writeRow(
-  { exchange, database, stream }: DocumentOutput,
+  { exchange, database, stream }: DocumentResponseContext,
   row: AllDocumentsRow,
   { attachments, includeDocuments }: AllDocsQuery,
 ): Promise<void> | undefined {
@@ -144,14 +152,20 @@ function writeRow(
     return undefined;
   }
   stream.text(`${head},"doc":`);
-  const pending = streamDocument(exchange, database, stream, row.document, includedDocumentOptions(attachments));
+  const pending = streamDocumentToResponse(
+    exchange,
+    database,
+    stream,
+    row.document,
+    responseOptionsForIncludeDocs(attachments),
+  );
   if (pending !== undefined) return pending.then(() => stream.text('}'));
   stream.text('}');
   return undefined;
 }
 
 /** Local documents have no totals, as in CouchDB. */
-async function writeLocalList({ stream, database }: DocumentOutput, wanted: AllDocsQuery): Promise<void> {
+async function writeLocalList({ stream, database }: DocumentResponseContext, wanted: AllDocsQuery): Promise<void> {
   stream.text('{"total_rows":null,"offset":null,"rows":[\n');
   let separator = '';
   for await (const rows of localRows(database, wanted)) {

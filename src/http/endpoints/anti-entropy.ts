@@ -24,7 +24,10 @@ export async function handleRunAntiEntropy(exchange: HttpExchange, database: Dat
 }
 
 /** As `GET /{db}/_replication` shows it. */
-export function replicaStatusToJson(status: LeaderlessReplicaStatus, readiness: ReplicaReadiness | undefined): object {
+export function leaderlessReplicaStatusToJson(
+  status: LeaderlessReplicaStatus,
+  readiness: ReplicaReadiness | undefined,
+): object {
   const { compared, health, hintBytes, hints, kind, latencyMs, node, phi } = status;
   return {
     node,

@@ -10,10 +10,10 @@ import { Md5AndLengthStream } from '../../runtime/gzip-content.ts';
 import {
   admitDocumentWrite,
   buildDocumentEdit,
+  buildImplicitIncomingDocument,
   parseRevisionParameter,
   requestedBaseRevision,
   storeAttachmentBlob,
-  synthesizeIncomingDocument,
   writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
 import {
@@ -104,7 +104,10 @@ export async function handlePutAttachment(
   await waitForBaseRevision(exchange, database, { id: target.id, base });
   const document = documentToChange(exchange, database, { id: target.id, base });
   // The body does not change, so a hook may refuse a change but not alter it.
-  const changed = synthesizeIncomingDocument(target.id, { revision: base, ...(document && { body: document.body }) });
+  const changed = buildImplicitIncomingDocument(target.id, {
+    revision: base,
+    ...(document && { body: document.body }),
+  });
   await admitDocumentWrite(exchange, database, changed);
   const blob = await storeContent(exchange, database);
   const kept = otherAttachments(document, name);
@@ -138,7 +141,7 @@ export async function handleDeleteAttachment(
   if (!document.attachments.some((stub) => stub.name === target.attachment)) {
     throw failure('not_found', 'Document is missing attachment');
   }
-  const changed = synthesizeIncomingDocument(target.id, { revision: base, body: document.body });
+  const changed = buildImplicitIncomingDocument(target.id, { revision: base, body: document.body });
   await admitDocumentWrite(exchange, database, changed);
   const attachments = otherAttachments(document, target.attachment ?? '');
   await saveChange(exchange, database, buildDocumentEdit(exchange, changed, base, attachments), 200);

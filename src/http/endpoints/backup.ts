@@ -36,7 +36,7 @@ import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
 import { ownJsonField } from '../input/request-json.ts';
-import { databaseReplicationToJson } from './database.ts';
+import { databaseReplicationSettingsToJson } from './database.ts';
 import { tryClusterReadBarrier } from './leader-requests.ts';
 
 const backupFormat = 1;
@@ -194,7 +194,7 @@ function settingsOf(exchange: HttpExchange, database: Database): object {
   return {
     database: database.name,
     documents: database.documentCount(),
-    replication: databaseReplicationToJson(exchange, database),
+    replication: databaseReplicationSettingsToJson(exchange, database),
     n_wanted: exchange.services.databases.replication(database.name).settings?.nWanted,
     security: database.security(),
     revs_limit: database.revisionsLimit(),

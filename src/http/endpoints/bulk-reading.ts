@@ -2,7 +2,7 @@
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
-import type { OpenRevisionOutcome } from '../../database/model.ts';
+import type { OpenRevsReadOutcome } from '../../database/model.ts';
 import type { OpenRevisionsOptions } from '../../database/reading/reads.ts';
 import { generationOf, parseRevision } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
@@ -13,7 +13,7 @@ import {
   type DocumentResponseOptions,
   documentLookupRefusal,
   documentReadRefusal,
-  streamDocument,
+  streamDocumentToResponse,
 } from '../documents/document-response.ts';
 import {
   MultipartWriter,
@@ -28,7 +28,7 @@ import { readJsonObjectBody, tooManyDocumentsError } from '../exchange/request-b
 import { toErrorJson } from '../exchange/respond.ts';
 import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
 import { booleanQueryParameter } from '../input/query-parameters.ts';
-import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
+import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { fetchMissingRevisions } from '../request/roaming.ts';
 import { parseDocumentResponseOptions } from './document-reading.ts';
 
@@ -47,7 +47,7 @@ interface BulkGetContext {
 }
 
 type LookupResult =
-  | { readonly kind: 'revisions'; readonly revisions: readonly OpenRevisionOutcome[] }
+  | { readonly kind: 'revisions'; readonly revisions: readonly OpenRevsReadOutcome[] }
   | { readonly kind: 'refused'; readonly error: TercetError };
 
 interface Row {
@@ -85,8 +85,8 @@ function partsKind(exchange: HttpExchange): 'mixed' | 'related' | undefined {
 
 function parseRequestedRow(exchange: HttpExchange, item: unknown): RequestedRow {
   const object = requireJsonObject(item, 'Each of `docs` must be a JSON object.');
-  const id = checkParameterSize(ownJsonField(object, 'id'));
-  const revision = checkParameterSize(ownJsonField(object, 'rev'));
+  const id = checkRequestParameterSize(ownJsonField(object, 'id'));
+  const revision = checkRequestParameterSize(ownJsonField(object, 'rev'));
   const since = ownJsonField(object, 'atts_since');
   if (typeof id !== 'string') throw failure('bad_request', 'Each of `docs` needs an `id`, a string.');
   if (revision !== undefined && typeof revision !== 'string') throw failure('bad_request', '`rev` must be a string.');
@@ -217,7 +217,7 @@ async function sendRows(context: BulkGetContext, wanted: readonly RequestedRow[]
 function writeItem(
   { exchange, database }: BulkGetContext,
   stream: StreamedResponse,
-  { wanted, revision }: { readonly wanted: RequestedRow; readonly revision: OpenRevisionOutcome },
+  { wanted, revision }: { readonly wanted: RequestedRow; readonly revision: OpenRevsReadOutcome },
 ): Promise<void> | undefined {
   if (revision.kind === 'missing') {
     stream.text(errorItem({ ...wanted, revision: revision.revision }, missing()));
@@ -229,7 +229,7 @@ function writeItem(
     return undefined;
   }
   stream.text('{"ok":');
-  const pending = streamDocument(exchange, database, stream, revision.document, wanted.view);
+  const pending = streamDocumentToResponse(exchange, database, stream, revision.document, wanted.view);
   if (pending !== undefined) return pending.then(() => stream.text('}'));
   stream.text('}');
   return undefined;

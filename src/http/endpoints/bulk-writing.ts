@@ -16,16 +16,16 @@ import {
   buildReplicatedRevision,
   concurrentAttachmentBytesMax,
   type IncomingDocument,
-  inlineAttachmentBytes,
+  inlineAttachmentMemoryBytes,
   missingRevError,
   needsWriteAdmission,
   parseIncomingDocument,
   refuseLoneSurrogates,
   refuseStaleEditEarly,
-  storeAttachments,
+  storeIncomingAttachments,
 } from '../documents/document-input.ts';
 import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
-import { type CanonicalBodyOrError, canonicalizeLargeDocument } from '../documents/large-documents.ts';
+import { type CanonicalJsonBodyOrError, canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { readPostedDocuments } from '../documents/posted-documents.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { countLimitRefusal } from '../exchange/http-counters.ts';
@@ -33,7 +33,7 @@ import { tooManyDocumentsError } from '../exchange/request-body.ts';
 import { toErrorJson } from '../exchange/respond.ts';
 import { streamJsonList } from '../exchange/streamed-response.ts';
 import { booleanQueryParameter } from '../input/query-parameters.ts';
-import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
+import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { authorizeReplicatedWrite, isReadOnlyUser } from '../request/access-control.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 import {
@@ -145,7 +145,7 @@ async function writeRows(
 /** A document of the request, with its canonical body if that was made already. */
 interface RawRow {
   readonly value: unknown;
-  readonly canonicalBody: CanonicalBodyOrError | undefined;
+  readonly canonicalBody: CanonicalJsonBodyOrError | undefined;
 }
 
 function parseRow(exchange: HttpExchange, { value, canonicalBody }: RawRow, index: number): Row {
@@ -176,7 +176,7 @@ function parseEdit(exchange: HttpExchange, rawRow: RawRow, index: number): Row {
 function parseReplicated(exchange: HttpExchange, rawRow: RawRow): Row {
   const object = requireJsonObject(rawRow.value, 'Document must be a JSON object');
   // The row of a refused document repeats these two.
-  const [id, revision] = checkParameterSize([ownJsonField(object, '_id'), ownJsonField(object, '_rev')]);
+  const [id, revision] = checkRequestParameterSize([ownJsonField(object, '_id'), ownJsonField(object, '_rev')]);
   // No replicator sends a document without a revision: it is an edit that was meant for `new_edits=true`.
   if (revision === undefined && ownJsonField(object, '_revisions') === undefined) throw missingRevError();
   try {
@@ -190,7 +190,7 @@ function parseReplicated(exchange: HttpExchange, rawRow: RawRow): Row {
 }
 
 function attachedBytes(exchange: HttpExchange, { parsed }: IncomingDocument): number {
-  return parsed.attachments.reduce((sum, input) => sum + inlineAttachmentBytes(exchange, input), 0);
+  return parsed.attachments.reduce((sum, input) => sum + inlineAttachmentMemoryBytes(exchange, input), 0);
 }
 
 /** Most rows need no hook and no stored content, so they are ready at once. */
@@ -211,7 +211,7 @@ async function prepare(exchange: HttpExchange, database: Database, row: Row, new
       await validateDesignDocument(exchange, incoming);
       await refuseStaleEditEarly(exchange, database, incoming, incoming.parsed.revision);
     }
-    const attachments = await storeAttachments(exchange, database, incoming);
+    const attachments = await storeIncomingAttachments(exchange, database, incoming);
     return { kind: 'ready', incoming, attachments };
   } catch (error) {
     // An error from 500 up is the node's fault, not the document's, and so ends the whole request. A full database is neither.

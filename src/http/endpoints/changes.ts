@@ -2,15 +2,15 @@
 
 import type { Database } from '../../database/database.ts';
 import type { ChangeRow, ChangesFilter, ChangesQuery } from '../../database/model.ts';
-import { isDatabaseSwitchedError } from '../../database/write-gate.ts';
+import { isStrategySwitchedError } from '../../database/write-gate.ts';
 import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { ClientJsonDocument } from '../../services/node-services.ts';
 import {
   type DocumentResponseOptions,
-  includedDocumentOptions,
   renderDocumentForReader,
-  streamDocument,
+  responseOptionsForIncludeDocs,
+  streamDocumentToResponse,
 } from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody, readJsonObjectBody } from '../exchange/request-body.ts';
@@ -98,7 +98,7 @@ async function sendRows(
     }
   } catch (error) {
     // A live feed ends as if its time were over, because some clients stop following after an error.
-    if (!isDatabaseSwitchedError(error) || feed.kind === 'normal' || feed.stream.isInsideRow) throw error;
+    if (!isStrategySwitchedError(error) || feed.kind === 'normal' || feed.stream.isInsideRow) throw error;
   }
   return { last, pending };
 }
@@ -124,7 +124,7 @@ function sendRow(context: FeedContext, row: ChangeRow, number: number): Promise<
     const projected = view.project(renderDocumentForReader(context.exchange, context.database, row.document));
     return projected.then((text) => stream.text(text)).then(close);
   }
-  const pending = streamDocument(context.exchange, context.database, stream, row.document, view.document);
+  const pending = streamDocumentToResponse(context.exchange, context.database, stream, row.document, view.document);
   return pending === undefined ? close() : pending.then(close);
 }
 
@@ -147,7 +147,7 @@ function rowView(query: QueryParameters): Omit<RowView, 'project'> {
   if (sequenceInterval === 0) throw failure('bad_request', '`seq_interval` must be a whole number above 0.');
   return {
     includeDocuments: booleanQueryParameter(query, 'include_docs'),
-    document: includedDocumentOptions(booleanQueryParameter(query, 'attachments')),
+    document: responseOptionsForIncludeDocs(booleanQueryParameter(query, 'attachments')),
     sequenceInterval,
   };
 }

@@ -13,9 +13,9 @@ import { hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { booleanQueryParameter } from '../input/query-parameters.ts';
 import { ownJsonField } from '../input/request-json.ts';
-import { answerThroughLeader, readForwardableBody } from './leader-requests.ts';
+import { forwardAdminRequestIfNotLeader, readForwardableBody } from './leader-requests.ts';
 
-export const clusterBodyLimits = { bytesMax: 4_096, depthMax: 4 };
+export const clusterRequestBodyLimits = { bytesMax: 4_096, depthMax: 4 };
 const attemptsMax = 3;
 
 export function handleGetClusterNodes(exchange: HttpExchange, cluster: ClusterServices): void | Promise<void> {
@@ -143,7 +143,7 @@ function uncopiedWritesWarning(name: string): string {
 /** A leader does not remove itself: it hands over, and its successor answers the request. */
 async function runOnLeader(exchange: HttpExchange, change: () => Promise<void>): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
-    if (await answerThroughLeader(exchange, 'always')) return;
+    if (await forwardAdminRequestIfNotLeader(exchange, 'always')) return;
     try {
       return await change();
     } catch (error) {
@@ -155,7 +155,7 @@ async function runOnLeader(exchange: HttpExchange, change: () => Promise<void>):
 
 async function readNewNode(exchange: HttpExchange): Promise<AddNodeRequest> {
   if (!hasRequestBody(exchange.request)) throw malformed('nothing');
-  const wanted = await readForwardableBody(exchange, clusterBodyLimits);
+  const wanted = await readForwardableBody(exchange, clusterRequestBodyLimits);
   const [name, url, kind = 'learner'] = ['name', 'url', 'kind'].map((key) => ownJsonField(wanted, key));
   if (typeof name !== 'string' || typeof url !== 'string') throw malformed('no `name` and `url`');
   if (kind === 'learner' || kind === 'witness') return { name, url, kind };

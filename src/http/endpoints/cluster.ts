@@ -7,30 +7,30 @@ import type {
   NodeServices,
   RaftGroupStatus,
 } from '../../services/node-services.ts';
-import { describeDiskFault, diskFaultCodeOf, diskLostWritesMessage } from '../exchange/disk-faults.ts';
+import { describeDiskFault, diskFaultCodeOf, diskLostWritesErrorText } from '../exchange/disk-faults.ts';
 import { forwardedByNodeHeader, type HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import {
   explainLostQuorum,
-  listUnreachableAsJson,
   peerUnreachableDurations,
   regionUnreachableDurations,
+  unreachablePeersOrRegionsToJson,
 } from '../exchange/unreachable-peers.ts';
 import { ackSettingsToJson } from '../input/ack-parameters.ts';
 import { booleanQueryParameter, integerQueryParameter } from '../input/query-parameters.ts';
 import { ownJsonField } from '../input/request-json.ts';
 import { handleClusterEventStream, handleClusterOverview, handleGetWriteTrace } from './cluster-monitoring.ts';
 import {
-  clusterBodyLimits,
   clusterMemberToJson,
+  clusterRequestBodyLimits,
   handleAddOrPromoteNode,
   handleGetClusterNodes,
   handleRemoveNode,
   nodeUrlOf,
   roundMsOrNull,
 } from './cluster-nodes.ts';
-import { answerThroughLeader, readForwardableBody } from './leader-requests.ts';
+import { forwardAdminRequestIfNotLeader, readForwardableBody } from './leader-requests.ts';
 
 /** Covers an election, or a transfer to a node that has to catch up first. */
 const promotionMsMax = 10_000;
@@ -68,7 +68,7 @@ export function clusterStatusToJson(
     removed: removal ?? null,
     awaits_admission: status.awaitsAdmission ?? false,
     split: splitToJson(services, status),
-    disk: describeDiskFault(health) ?? (status.isForgetful ? diskLostWritesMessage : null),
+    disk: describeDiskFault(health) ?? (status.isForgetful ? diskLostWritesErrorText : null),
     disk_code: diskFaultCodeOf(health) ?? (status.isForgetful ? 'lost_writes' : undefined),
     role,
     term,
@@ -92,8 +92,8 @@ export function clusterStatusToJson(
     })),
     nodes: members.map((each) => clusterMemberToJson(services, each, leader)),
     left_behind: status.leftBehind ?? [],
-    silent_nodes: listUnreachableAsJson(peerUnreachableDurations(services)),
-    silent_regions: listUnreachableAsJson(regionUnreachableDurations(services)),
+    silent_nodes: unreachablePeersOrRegionsToJson(peerUnreachableDurations(services)),
+    silent_regions: unreachablePeersOrRegionsToJson(regionUnreachableDurations(services)),
     region: regionToJson(services),
     topology: topologyToJson(services),
     links: linksToJson(services),
@@ -234,14 +234,14 @@ async function transfer(exchange: HttpExchange, cluster: ClusterServices): Promi
   if (node !== undefined && typeof node !== 'string') {
     throw failure('bad_request', '`node` must be the name of a node.');
   }
-  if (await answerThroughLeader(exchange, 'always')) return;
+  if (await forwardAdminRequestIfNotLeader(exchange, 'always')) return;
   sendJsonResponse(exchange, 200, await cluster.transfer(node));
 }
 
 /** Refuses unknown fields, so that a misspelt `dry_run` changes nothing. @throws TercetError `bad_request` */
 async function readKnownFields(exchange: HttpExchange, known: readonly string[]): Promise<ClientJsonDocument> {
   if (!hasRequestBody(exchange.request)) return {};
-  const body = await readForwardableBody(exchange, clusterBodyLimits);
+  const body = await readForwardableBody(exchange, clusterRequestBodyLimits);
   const extra = Object.keys(body).find((name) => !known.includes(name));
   if (extra === undefined) return body;
   throw failure('bad_request', `${JSON.stringify(extra)} means nothing here; known are ${known.join(', ')}.`);

@@ -12,7 +12,7 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { corsSettingValidators, isBooleanString } from '../exchange/stored-cors-settings.ts';
-import { answerThroughLeader } from './leader-requests.ts';
+import { forwardAdminRequestIfNotLeader } from './leader-requests.ts';
 
 type Sections = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
@@ -53,7 +53,7 @@ export async function handleChangeConfig(exchange: HttpExchange, path: readonly 
   if (name === '' || below.length > 0) throw unknownSetting();
   const key = `${currentName(section)}/${name}`;
   if (section !== 'admins') refuseUnwritable(exchange, key);
-  if (await answerThroughLeader(exchange, 'always')) return;
+  if (await forwardAdminRequestIfNotLeader(exchange, 'always')) return;
   const value = exchange.method === 'DELETE' ? undefined : textOf(await readJsonBody(exchange));
   const current = buildCouchConfigSections(exchange)[currentName(section)] ?? {};
   const before = Object.hasOwn(current, name) ? current[name] : '';

@@ -16,7 +16,7 @@ import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { compareRevisions, generationOf, type Revision } from '../../document/graph/revision.ts';
-import { type HlcStamp, parseStampAuthor } from '../../document/hlc-stamp.ts';
+import { type HlcStamp, parseHlcStampAuthor } from '../../document/hlc-stamp.ts';
 import { parseLosslessJson, stringifyLosslessJson } from '../../document/json/lossless-json.ts';
 import { failure } from '../../errors/errors.ts';
 import type { ClientJsonDocument } from '../../services/node-services.ts';
@@ -30,7 +30,7 @@ import {
   parseIncomingDocument,
   parseRevisionParameter,
   refuseLoneSurrogates,
-  storeAttachments,
+  storeIncomingAttachments,
   writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
 import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
@@ -92,7 +92,7 @@ export async function handleExplainConflict(exchange: HttpExchange, database: Da
 }
 
 export function revisionOriginToJson({ services }: HttpExchange, stamp: HlcStamp) {
-  const { isArrivalTime, node, user } = parseStampAuthor(stamp);
+  const { isArrivalTime, node, user } = parseHlcStampAuthor(stamp);
   const region = services.region?.regionOf(node);
   const time = new Date(stamp.ms).toISOString();
   return {
@@ -178,7 +178,7 @@ async function mergedContent(
   const value = { ...merged, _id: id };
   const parsed = parseIncomingDocument(exchange, value);
   const incoming = await admitAndValidate(exchange, database, { id, parsed }, value);
-  return { incoming, attachments: await storeAttachments(exchange, database, incoming) };
+  return { incoming, attachments: await storeIncomingAttachments(exchange, database, incoming) };
 }
 
 /** @throws TercetError `not_found` if the body was compacted away */

@@ -1,6 +1,6 @@
 /** HTTP handlers (routes.ts) that create, describe and delete a database, and read or set its replication settings. */
 
-import { includesAccessRight, listGrantedRights, requireServerAdmin } from '../../access/database-security.ts';
+import { isAccessRightAtLeast, listGrantedRights, requireServerAdmin } from '../../access/database-security.ts';
 import { isLogReplicated, isPullReplicated, replicationStrategyNames } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
@@ -11,21 +11,21 @@ import type { ClientJsonDocument, ReplicaOwnerReplacement } from '../../services
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { parameterSourceOfJson, parameterSourceOfQuery } from '../input/parameter-source.ts';
+import { requestParameterSourceOfJson, requestParameterSourceOfQuery } from '../input/parameter-source.ts';
 import type { QueryParameters } from '../input/query-parameters.ts';
 import {
   hasStrategySettings,
-  parseConflictResolver,
+  parseConflictResolverSetting,
   parseReplicationSettings,
   rejectOtherStrategySettings,
-  rejectUnknownSettings,
-  replicationWithResolverToJson,
+  rejectUnknownReplicationSettings,
   resolverAfterStrategySwitch,
+  strategyAndResolverToJson,
 } from '../input/replication-parameters.ts';
 import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
-import { replicaStatusToJson } from './anti-entropy.ts';
-import { answerThroughLeader, readForwardableBody } from './leader-requests.ts';
+import { leaderlessReplicaStatusToJson } from './anti-entropy.ts';
+import { forwardAdminRequestIfNotLeader, readForwardableBody } from './leader-requests.ts';
 import { handleBeginStrategySwitch, strategySwitchStatusToJson } from './switching.ts';
 
 const settingsBodyLimits = { bytesMax: 65_536, depthMax: 8 };
@@ -37,11 +37,11 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
   if (isForSharing(exchange, name)) return createFromTemplate(exchange, name);
   checkShards(exchange.query);
   const { parameters, wanted } = await readRequestedReplication(exchange);
-  const resolver = parseConflictResolver(parameters, wanted);
+  const resolver = parseConflictResolverSetting(parameters, wanted);
   if (name === templatesDatabaseName && !isLogReplicated(wanted))
     throw failure('bad_request', `${templatesDatabaseName} must be a single-leader database.`);
   if (cluster !== undefined) {
-    if (await answerThroughLeader(exchange, 'as_configured')) return;
+    if (await forwardAdminRequestIfNotLeader(exchange, 'as_configured')) return;
     // An admin's app names no strategy, and gets a database as everybody does. A restore names one.
     const isOwn = parameters.read('strategy') === undefined && sharing?.isMadeBy(name, exchange.principal) === true;
     if (isOwn && sharing.mayBeShared(name)) return createFromTemplate(exchange, name);
@@ -76,7 +76,7 @@ function isForSharing({ principal, services }: HttpExchange, name: string): bool
 }
 
 async function createFromTemplate(exchange: HttpExchange, name: string): Promise<void> {
-  if (await answerThroughLeader(exchange, 'as_configured')) return;
+  if (await forwardAdminRequestIfNotLeader(exchange, 'as_configured')) return;
   await exchange.services.sharing?.changes.create(name, exchange.principal);
   sendCreated(exchange, name);
 }
@@ -107,7 +107,7 @@ async function readRequestedReplication(exchange: HttpExchange) {
   const inQuery = query.get('strategy');
   const defaultStrategy = services.cluster === undefined ? 'multi-leader' : defaultReplicationStrategy.strategy;
   if (inQuery !== undefined || services.cluster === undefined || !hasRequestBody(request)) {
-    const parameters = parameterSourceOfQuery(query);
+    const parameters = requestParameterSourceOfQuery(query);
     const wanted = parseReplicationSettings(parameters, { nodes: nodesOf(exchange), defaultStrategy });
     rejectOtherStrategySettings(query, wanted);
     return { parameters, wanted };
@@ -117,9 +117,9 @@ async function readRequestedReplication(exchange: HttpExchange) {
     ownJsonField(body, 'replication') ?? {},
     '`replication` must be a JSON object.',
   );
-  const parameters = parameterSourceOfJson(replication);
+  const parameters = requestParameterSourceOfJson(replication);
   const wanted = parseReplicationSettings(parameters, { nodes: nodesOf(exchange), defaultStrategy });
-  rejectUnknownSettings(replication, wanted);
+  rejectUnknownReplicationSettings(replication, wanted);
   return { parameters, wanted };
 }
 
@@ -166,7 +166,7 @@ export async function databaseInfoToJson(exchange: HttpExchange, database: Datab
     sizes: { file: info.fileBytes, active: info.activeBytes, external: info.externalBytes },
     props: {},
     cluster: copiesOf(exchange.services.databases.replication(info.name)),
-    ...(exchange.services.cluster && { replication: databaseReplicationToJson(exchange, database) }),
+    ...(exchange.services.cluster && { replication: databaseReplicationSettingsToJson(exchange, database) }),
   };
 }
 
@@ -174,7 +174,7 @@ export async function databaseInfoToJson(exchange: HttpExchange, database: Datab
 export function databaseOwnerUserOf({ services }: HttpExchange, name: string): string | undefined {
   if (services.sharing?.templateOf(name) === undefined) return services.userDatabases?.ownerOf(name);
   const people = listGrantedRights(services.databases.get(name).applySettings().security, 'names');
-  return [...people].find(([, right]) => includesAccessRight(right, 'manage'))?.[0];
+  return [...people].find(([, right]) => isAccessRightAtLeast(right, 'manage'))?.[0];
 }
 
 /** Copies and quorums under CouchDB's names. */
@@ -186,19 +186,22 @@ function copiesOf(replication: ReplicationStrategyChoice): object {
 export async function handleGetReplicationSettings(exchange: HttpExchange, database: Database): Promise<void> {
   const { leaderless } = exchange.services;
   const settings = {
-    ...databaseReplicationToJson(exchange, database),
+    ...databaseReplicationSettingsToJson(exchange, database),
     ...(await strategySwitchStatusToJson(exchange, database)),
   };
   const replicas = leaderless?.replicasOf(database.name) ?? [];
   if (leaderless === undefined || replicas.length === 0) return sendJsonResponse(exchange, 200, settings);
   const readinessByNode = await leaderless.readinessOfOwners(database.name);
-  const rows = replicas.map((status) => replicaStatusToJson(status, readinessByNode.get(status.node)));
+  const rows = replicas.map((status) => leaderlessReplicaStatusToJson(status, readinessByNode.get(status.node)));
   sendJsonResponse(exchange, 200, { ...settings, replicas: rows });
 }
 
 /** The settings in the form that creates a database with them. */
-export function databaseReplicationToJson({ services: { databases } }: HttpExchange, database: Database): object {
-  return replicationWithResolverToJson(databases.replication(database.name), database.resolver());
+export function databaseReplicationSettingsToJson(
+  { services: { databases } }: HttpExchange,
+  database: Database,
+): object {
+  return strategyAndResolverToJson(databases.replication(database.name), database.resolver());
 }
 
 /** Changes the settings that the body names; all others stay. Another strategy or another `n` begins a switch. */
@@ -227,13 +230,13 @@ async function changeReplication(exchange: HttpExchange, database: Database, bod
     throw failure('conflict', `The database is being switched to ${present.switching.to.strategy} already.`);
   if (ownJsonField(body, 'owners') !== undefined) return replaceOwner(exchange, name, present, body);
   const wanted = withInheritedRule(named, present, database);
-  const choice = parseReplicationSettings(parameterSourceOfJson(wanted), {
+  const choice = parseReplicationSettings(requestParameterSourceOfJson(wanted), {
     nodes: nodesOf(exchange),
     defaultStrategy: present.strategy,
     present,
   });
-  rejectUnknownSettings(wanted, choice);
-  const resolver = parseConflictResolver(parameterSourceOfJson(wanted), choice);
+  rejectUnknownReplicationSettings(wanted, choice);
+  const resolver = parseConflictResolverSetting(requestParameterSourceOfJson(wanted), choice);
   if (choice.strategy !== present.strategy || choice.settings?.n !== present.settings?.n)
     return handleBeginStrategySwitch(exchange, database, { to: choice, resolver: resolver ?? 'keep', isDryRun });
   if (isDryRun)

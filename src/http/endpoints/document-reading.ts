@@ -1,7 +1,7 @@
 /** HTTP handler (routes.ts) of GET and HEAD of one document: its winner, named revisions, and their attachments. */
 
 import type { Database } from '../../database/database.ts';
-import type { DocumentReadOptions, DocumentRevision, OpenRevisionOutcome } from '../../database/model.ts';
+import type { DocumentReadOptions, DocumentRevision, OpenRevsReadOutcome } from '../../database/model.ts';
 import type { DocumentReader } from '../../database/reading/overlay-reads.ts';
 import { failure } from '../../errors/errors.ts';
 import { parseRevisionParameter } from '../documents/document-input.ts';
@@ -11,8 +11,8 @@ import {
   omitUnrequestedHistory,
   readDocumentOrThrow,
   renderDocumentForReader,
-  streamDocument,
-  streamDocumentWithStubs,
+  streamDocumentToResponse,
+  streamDocumentWithAttachmentStubs,
 } from '../documents/document-response.ts';
 import {
   MultipartWriter,
@@ -81,7 +81,7 @@ function sendDocument(exchange: HttpExchange, database: Database, document: Docu
     return;
   }
   const stream = new StreamedResponse(exchange, { headers });
-  streamDocumentWithStubs(exchange, database, stream, document);
+  streamDocumentWithAttachmentStubs(exchange, database, stream, document);
   stream.end();
 }
 
@@ -132,7 +132,7 @@ async function sendWithContent(
   if (wantsParts) {
     await writeMultipartDocument({ exchange, database, parts: new MultipartWriter(stream, boundary) }, document, view);
   } else {
-    await streamDocument(exchange, database, stream, document, view);
+    await streamDocumentToResponse(exchange, database, stream, document, view);
   }
   stream.end();
 }
@@ -174,7 +174,7 @@ function parseOpenRevs(query: QueryParameters): 'all' | readonly string[] {
 async function sendList(
   exchange: HttpExchange,
   database: Database,
-  revisions: Iterable<OpenRevisionOutcome>,
+  revisions: Iterable<OpenRevsReadOutcome>,
   view: DocumentResponseOptions,
 ): Promise<void> {
   const stream = startStreamedResponse(exchange);
@@ -185,7 +185,7 @@ async function sendList(
       stream.text(`${separator}${JSON.stringify({ missing: revision.revision })}`);
     } else {
       stream.text(`${separator}{"ok":`);
-      await streamDocument(exchange, database, stream, revision.document, view);
+      await streamDocumentToResponse(exchange, database, stream, revision.document, view);
       stream.text('}');
     }
     separator = ',';
@@ -199,7 +199,7 @@ async function sendList(
 async function sendMixed(
   exchange: HttpExchange,
   database: Database,
-  revisions: Iterable<OpenRevisionOutcome>,
+  revisions: Iterable<OpenRevsReadOutcome>,
   view: DocumentResponseOptions,
 ): Promise<void> {
   const boundary = newMultipartBoundary();

@@ -12,6 +12,7 @@ import { validateDesignDocument } from '../documents/design-document.ts';
 import {
   admitDocumentWrite,
   buildDocumentEdit,
+  buildImplicitIncomingDocument,
   buildReplicatedRevision,
   copyAttachmentReference,
   type IncomingDocument,
@@ -24,8 +25,7 @@ import {
   refuseLoneSurrogates,
   refuseStaleEditEarly,
   requestedBaseRevision,
-  storeAttachments,
-  synthesizeIncomingDocument,
+  storeIncomingAttachments,
   toSkippableDocumentError,
   writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
@@ -33,7 +33,7 @@ import { readDocumentOrThrow, requireDocumentReadAccess } from '../documents/doc
 import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
 import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { readPostedDocuments } from '../documents/posted-documents.ts';
-import { withDocumentsFromBody } from '../exchange/attachment-spooler.ts';
+import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import { decodeHeaderValue, type HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { decodeFormUrlEncoding, parseQueryString } from '../input/query-parameters.ts';
@@ -62,7 +62,7 @@ export function handlePutDocument(
   if (id.startsWith('_local/')) return handlePutLocalDocument(exchange, database, target);
   const isRelated = exchange.header('content-type')?.toLowerCase().startsWith('multipart/related');
   if (isRelated) return putMultipart(exchange, database, id);
-  return withDocumentsFromBody(exchange, database, 'document', async (value) => {
+  return withDocumentsFromRequestBody(exchange, database, 'document', async (value) => {
     const object = requireJsonObject(value, 'Document must be a JSON object');
     await write(exchange, database, await admitPut(exchange, database, id, object));
   });
@@ -151,7 +151,7 @@ async function write(
 ): Promise<void> {
   const { id, parsed } = incoming;
   const attachments =
-    parsed.attachments.length === 0 ? [] : await storeAttachments(exchange, database, incoming, contents);
+    parsed.attachments.length === 0 ? [] : await storeIncomingAttachments(exchange, database, incoming, contents);
   if (!isReplicated) {
     const edit = buildDocumentEdit(exchange, incoming, base, attachments);
     const [outcome] = await writeEditsIdempotently(exchange, database, [edit]);
@@ -199,7 +199,7 @@ export async function handleDeleteDocument(
     throw outcome.kind === 'found' ? failure('conflict') : failure('not_found', outcome.kind);
   }
   await requireAlive(exchange, database, id, base);
-  const deletion = synthesizeIncomingDocument(id, { revision: base, deleted: true });
+  const deletion = buildImplicitIncomingDocument(id, { revision: base, deleted: true });
   const admitted = await admitDocumentWrite(exchange, database, deletion, {});
   const [outcome] = await writeEditsIdempotently(exchange, database, [buildDocumentEdit(exchange, admitted, base, [])]);
   const revision = await deletedRevision(database, id, outcome);

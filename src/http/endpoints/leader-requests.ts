@@ -8,7 +8,7 @@ import { parseRequestJson, requireJsonObject } from '../input/request-json.ts';
 import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
 
 /** Forwards the request to the leader. False: this node leads or has no cluster, and the handler has to answer. */
-export async function answerThroughLeader(
+export async function forwardAdminRequestIfNotLeader(
   exchange: HttpExchange,
   policy: 'as_configured' | 'always',
 ): Promise<boolean> {

@@ -13,7 +13,7 @@ import { keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { parseIncomingDocument } from '../documents/document-input.ts';
-import { type CanonicalBodyOrError, canonicalizeLargeDocument } from '../documents/large-documents.ts';
+import { type CanonicalJsonBodyOrError, canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { parseEntityTag } from '../exchange/entity-tag.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonBody } from '../exchange/request-body.ts';
@@ -89,7 +89,7 @@ export async function handleDeleteLocalDocument(
 export function parseLocalDocumentWrite(
   exchange: HttpExchange,
   object: ClientJsonDocument,
-  canonicalBody?: CanonicalBodyOrError,
+  canonicalBody?: CanonicalJsonBodyOrError,
   id = ownJsonField(object, '_id'),
 ): LocalDocumentWriteRequest {
   const named = localRevision(ownJsonField(object, '_rev'));

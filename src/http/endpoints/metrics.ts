@@ -15,12 +15,12 @@ import type {
   ReplicationMetrics,
 } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { latencyBucketBounds } from '../exchange/http-counters.ts';
+import { httpLatencyBucketBounds } from '../exchange/http-counters.ts';
 import { sendBytesResponse } from '../exchange/respond.ts';
 import {
+  type PeerOrRegionUnreachableDuration,
   peerUnreachableDurations,
   regionUnreachableDurations,
-  type UnreachableDuration,
 } from '../exchange/unreachable-peers.ts';
 
 /** Each labelled database adds time series, so their number is limited. */
@@ -130,7 +130,7 @@ function openConflicts(databases: Databases): readonly Sample[] {
 
 function durations({ durationCounts, durationSum }: HttpExchange['shared']['counters']): MetricFamily {
   let below = 0;
-  const buckets = [...latencyBucketBounds, Number.POSITIVE_INFINITY].map((bound, at): Sample => {
+  const buckets = [...httpLatencyBucketBounds, Number.POSITIVE_INFINITY].map((bound, at): Sample => {
     below += durationCounts[at] ?? 0;
     const le = Number.isFinite(bound) ? String(bound) : '+Inf';
     return { part: '_bucket', labels: { le }, value: below };
@@ -282,7 +282,7 @@ function learnerCount(members: readonly ClusterMember[]): number {
 }
 
 function silenceMetrics(services: NodeServices): MetricFamily[] {
-  const samples = (label: string, silences: readonly UnreachableDuration[]) =>
+  const samples = (label: string, silences: readonly PeerOrRegionUnreachableDuration[]) =>
     silences.map(({ name, silentMs }) => ({ labels: { [label]: name }, value: silentMs / 1_000 }));
   return [
     gauge(

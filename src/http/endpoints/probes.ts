@@ -2,10 +2,14 @@
 
 import { isLogReplicated } from '../../config/strategies.ts';
 import type { RaftGroupStatus } from '../../services/node-services.ts';
-import { describeDiskFault, diskLostWritesMessage } from '../exchange/disk-faults.ts';
+import { describeDiskFault, diskLostWritesErrorText } from '../exchange/disk-faults.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { explainLostQuorum, listUnreachableAsJson, regionUnreachableDurations } from '../exchange/unreachable-peers.ts';
+import {
+  explainLostQuorum,
+  regionUnreachableDurations,
+  unreachablePeersOrRegionsToJson,
+} from '../exchange/unreachable-peers.ts';
 import { explainPeerHandshakeFailure } from '../request/leader-forwarding.ts';
 
 const bootstrapRowsMax = 100;
@@ -43,7 +47,7 @@ export function handleReadinessProbe(exchange: HttpExchange): void {
 
 /** A region goes on while it is cut off, so the silence of another one does not make a node unready. */
 function silenceOf({ services }: HttpExchange): object {
-  const silent = listUnreachableAsJson(regionUnreachableDurations(services));
+  const silent = unreachablePeersOrRegionsToJson(regionUnreachableDurations(services));
   return silent.length === 0 ? {} : { silent_regions: silent };
 }
 
@@ -118,7 +122,7 @@ function regionOf(services: HttpExchange['services']): { readonly region?: strin
  * split into two groups, the members of either are ready, and a node that belongs to neither waits for an operator.
  */
 function membershipOf({ awaitsAdmission, isForgetful, kind, removal, split }: RaftGroupStatus): string {
-  if (isForgetful) return diskLostWritesMessage;
+  if (isForgetful) return diskLostWritesErrorText;
   if (removal !== undefined) return removal.advice;
   if (kind === undefined && split !== undefined) return split.advice;
   return awaitsAdmission ? notMemberYet : 'ok';

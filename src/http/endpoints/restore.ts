@@ -33,15 +33,15 @@ import {
   buildReplicatedRevision,
   concurrentAttachmentBytesMax,
   type IncomingDocument,
-  inlineAttachmentBytes,
+  inlineAttachmentMemoryBytes,
   type MultipartAttachmentBlobs,
   parseIncomingDocument,
   parseRevisionParameter,
   storeAttachmentBlob,
-  storeAttachments,
+  storeIncomingAttachments,
 } from '../documents/document-input.ts';
 import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
-import { withDocumentsFromBody } from '../exchange/attachment-spooler.ts';
+import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import {
   collectBodyChunks,
@@ -69,7 +69,7 @@ export async function handleRestoreDocuments(exchange: HttpExchange, database: D
     return restoreAll(exchange, database, admitted.body, contents);
   }
   requireJsonContentType(exchange);
-  await withDocumentsFromBody(exchange, database, 'documents', async (value) => {
+  await withDocumentsFromRequestBody(exchange, database, 'documents', async (value) => {
     const body = await assembleBody(exchange, database, requireJsonObject(value));
     const named = requireJsonObject(ownJsonField(body, 'contents') ?? {});
     const contents = new Map<string, BlobReference>();
@@ -132,7 +132,7 @@ async function restoreAll(
     return undefined;
   };
   const prepare = async (index: number, incoming: IncomingDocument) => {
-    const attachments = await storeAttachments(exchange, database, incoming, contents);
+    const attachments = await storeIncomingAttachments(exchange, database, incoming, contents);
     const write = isEdit
       ? buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments)
       : withOrigin(buildReplicatedRevision(exchange, incoming, attachments), origins[index]);
@@ -143,7 +143,10 @@ async function restoreAll(
     for (const [index, value] of documents.entries()) {
       const incoming = await admitRestored(exchange, database, value).catch(refuseAt(index));
       if (incoming !== undefined) {
-        const bytes = incoming.parsed.attachments.reduce((sum, each) => sum + inlineAttachmentBytes(exchange, each), 0);
+        const bytes = incoming.parsed.attachments.reduce(
+          (sum, each) => sum + inlineAttachmentMemoryBytes(exchange, each),
+          0,
+        );
         await preparing.begin(bytes, () => prepare(index, incoming).catch(refuseAt(index)));
       }
       await yieldIfTimeSliceOver(exchange.tenant);

@@ -9,7 +9,7 @@ import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { streamJsonList } from '../exchange/streamed-response.ts';
-import { checkParameterSize } from '../input/request-json.ts';
+import { checkRequestParameterSize } from '../input/request-json.ts';
 import { parseRevisionsByDocumentId } from './settings.ts';
 
 export async function handleRevsDiff(exchange: HttpExchange, database: Database): Promise<void> {
@@ -43,7 +43,7 @@ async function differences(
       const reason = `The request names more than ${comparedRevisionsMax} revisions.`;
       throw failure('too_large', reason, { limit: 'comparedRevisionsMax' });
     }
-    const wanted = parseRevisionsByDocumentId({ [checkParameterSize(id)]: revisions }, ofDocumentMax);
+    const wanted = parseRevisionsByDocumentId({ [checkRequestParameterSize(id)]: revisions }, ofDocumentMax);
     const found = database.revisionsDifference(wanted, { includesUnknownTombstones: true }).get(id);
     if (found !== undefined) fields.push(`${JSON.stringify(id)}:${JSON.stringify(toJson(found))}`);
     const pause = yieldIfTimeSliceOver(exchange.tenant);

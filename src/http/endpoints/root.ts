@@ -7,7 +7,7 @@ import { sendJsonResponse, writeResponseHead } from '../exchange/respond.ts';
 import { integerQueryParameter } from '../input/query-parameters.ts';
 import { ownJsonField } from '../input/request-json.ts';
 import { redirectToConsole, shouldRedirectToConsole } from './console.ts';
-import { answerThroughLeader } from './leader-requests.ts';
+import { forwardAdminRequestIfNotLeader } from './leader-requests.ts';
 
 /** Clients choose features by this version, so it is that of CouchDB's API. Tercet's own is under `vendor`. */
 const couchdbVersion = '3.5.0';
@@ -77,7 +77,7 @@ export async function handlePostClusterSetup(exchange: HttpExchange): Promise<vo
   if (action === 'enable_single_node') {
     const [name, password] = [ownJsonField(wanted, 'username'), ownJsonField(wanted, 'password')];
     if (typeof name !== 'string' || typeof password !== 'string') return sendJsonResponse(exchange, 201, { ok: true });
-    if (await answerThroughLeader(exchange, 'always')) return;
+    if (await forwardAdminRequestIfNotLeader(exchange, 'always')) return;
     await exchange.services.access.admins?.write(name, password);
     return sendJsonResponse(exchange, 201, { ok: true });
   }

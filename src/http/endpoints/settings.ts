@@ -2,7 +2,7 @@
 
 import {
   effectiveDatabaseRight,
-  includesAccessRight,
+  isAccessRightAtLeast,
   isPublicDatabase,
   requireDatabaseAdmin,
 } from '../../access/database-security.ts';
@@ -26,7 +26,7 @@ import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { requireDatabaseAccessLevel } from '../request/access-control.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
 import { listIndexDefinitionsInUse } from '../views/design-views.ts';
-import { answerThroughLeader, tryClusterReadBarrier } from './leader-requests.ts';
+import { forwardAdminRequestIfNotLeader, tryClusterReadBarrier } from './leader-requests.ts';
 
 /** Only managers see invitations. With the digest of a weak secret, a reader could guess it without asking a node. */
 export async function handleGetSecurity(exchange: HttpExchange, database: Database): Promise<void> {
@@ -44,7 +44,7 @@ export async function handleGetSecurity(exchange: HttpExchange, database: Databa
   }
   const security = database.security();
   const { tercet_invitations: _, ...others } = security;
-  const visible = includesAccessRight(effectiveDatabaseRight(exchange.principal, security), 'manage')
+  const visible = isAccessRightAtLeast(effectiveDatabaseRight(exchange.principal, security), 'manage')
     ? security
     : others;
   sendBytesResponse(exchange, 200, 'application/json', Buffer.from(`${stringifyLosslessJson(visible)}\n`));
@@ -172,7 +172,7 @@ async function compactDatabase(exchange: HttpExchange, database: Database): Prom
   const { cluster, node } = exchange.services;
   if (cluster?.isInCatalog(database.name) === true) {
     try {
-      if (await answerThroughLeader(exchange, 'always')) return;
+      if (await forwardAdminRequestIfNotLeader(exchange, 'always')) return;
     } catch (error) {
       if (!(error instanceof TercetError) || error.code !== 'no_leader') throw error;
       await readOptionalJsonBody(exchange);

@@ -5,7 +5,7 @@
 
 import {
   effectiveDatabaseRight,
-  includesAccessRight,
+  isAccessRightAtLeast,
   isPublicDatabase,
   listGrantedRights,
   requireServerAdmin,
@@ -21,11 +21,11 @@ import { formatSharedListPosition, wasClusterRolledBack } from '../devices/share
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { parameterSourceOfJson, readEnumParameter, readIntegerParameter } from '../input/parameter-source.ts';
+import { readEnumParameter, readIntegerParameter, requestParameterSourceOfJson } from '../input/parameter-source.ts';
 import { ownJsonField } from '../input/request-json.ts';
 import { requireDatabaseAccessLevel } from '../request/access-control.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
-import { answerThroughLeader, readForwardableBody, tryClusterReadBarrier } from './leader-requests.ts';
+import { forwardAdminRequestIfNotLeader, readForwardableBody, tryClusterReadBarrier } from './leader-requests.ts';
 import { listUserDatabaseRights } from './user-rights.ts';
 
 const bodyLimits = { bytesMax: 4_096, depthMax: 2 };
@@ -40,7 +40,7 @@ export async function handleListDatabaseMembers(exchange: HttpExchange, database
   await tryClusterReadBarrier(exchange);
   requireDatabaseAccessLevel(exchange, database, 'list');
   const security = database.security();
-  const isManager = includesAccessRight(effectiveDatabaseRight(exchange.principal, security), 'manage');
+  const isManager = isAccessRightAtLeast(effectiveDatabaseRight(exchange.principal, security), 'manage');
   sendJsonResponse(exchange, 200, {
     template: sharing.templateOf(database.name),
     owner: exchange.services.userDatabases?.ownerOf(database.name),
@@ -51,7 +51,7 @@ export async function handleListDatabaseMembers(exchange: HttpExchange, database
   });
 }
 
-export async function handleSetUserRight(exchange: HttpExchange, database: Database): Promise<void> {
+export async function handleSetUserDatabaseRight(exchange: HttpExchange, database: Database): Promise<void> {
   const name = lastSegment(exchange, "a person's name");
   const right = rightIn(await readKnownFields(exchange, ['right']), [...grantableRights, 'none']);
   if (isSystemDatabase(database.name)) {
@@ -68,7 +68,7 @@ export async function handleCreateInvitation(exchange: HttpExchange, database: D
   const days = ownJsonField(body, 'days') ?? daysDefault;
   if (typeof days !== 'number' || days <= 0 || days > limits.sharedInvitationDaysMax)
     throw failure('bad_request', `\`days\` must be more than 0, and at most ${limits.sharedInvitationDaysMax}.`);
-  const uses = readIntegerParameter(parameterSourceOfJson(body), 'uses', { max: limits.sharedPeopleMax }) ?? 1;
+  const uses = readIntegerParameter(requestParameterSourceOfJson(body), 'uses', { max: limits.sharedPeopleMax }) ?? 1;
   const request = { id, right: rightIn(body, grantableRights), days, uses };
   const invitation = await sharingOf(exchange).changes.invite(database.name, exchange.principal, request);
   sendJsonResponse(exchange, 201, { ok: true, ...invitation });
@@ -96,7 +96,7 @@ async function readKnownFields(exchange: HttpExchange, known: readonly string[])
 }
 
 function rightIn<Right extends string>(body: ClientJsonDocument, allowed: readonly Right[]): Right {
-  const right = readEnumParameter(parameterSourceOfJson(body), 'right', allowed);
+  const right = readEnumParameter(requestParameterSourceOfJson(body), 'right', allowed);
   if (right === undefined) throw failure('bad_request', `\`right\` must be one of ${allowed.join(', ')}.`);
   return right;
 }
@@ -119,7 +119,7 @@ export async function handleListSharedDatabases(exchange: HttpExchange): Promise
   const { cluster } = exchange.services;
   const sharing = sharingOf(exchange);
   const name = personOf(exchange);
-  if (cluster?.hasDocuments() === false && (await answerThroughLeader(exchange, 'always'))) return;
+  if (cluster?.hasDocuments() === false && (await forwardAdminRequestIfNotLeader(exchange, 'always'))) return;
   const isCaughtUp = await tryClusterReadBarrier(exchange);
   // A restore brings the templates last. They are read first, so that a list with a template has all its databases.
   const templates = await sharing.templateNames();
@@ -145,7 +145,7 @@ function listPositionOf(exchange: HttpExchange): { readonly mark: string; readon
 
 export async function handleLeaveSharedDatabases(exchange: HttpExchange): Promise<void> {
   const name = personOf(exchange);
-  if (await answerThroughLeader(exchange, 'as_configured')) return;
+  if (await forwardAdminRequestIfNotLeader(exchange, 'as_configured')) return;
   await sharingOf(exchange).changes.leaveAll(name, exchange.principal);
   sendJsonResponse(exchange, 200, { ok: true });
 }

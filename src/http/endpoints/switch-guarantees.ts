@@ -2,7 +2,7 @@
 
 import { isLogReplicated, type ReplicationStrategyName } from '../../config/strategies.ts';
 
-export interface StrategyGuarantees {
+export interface StrategyGuaranteeInputs {
   readonly strategy: ReplicationStrategyName;
   /** `keep` also stands for a leaderless database that keeps siblings. */
   readonly rule: string;
@@ -19,7 +19,11 @@ const writeGuarantees: Readonly<Record<ReplicationStrategyName, readonly [code: 
   leaderless: ['writes_by_quorum', 'A write is acknowledged when w replicas have it.'],
 };
 
-export function describeGuaranteeChanges(from: StrategyGuarantees, to: StrategyGuarantees, openConflicts: number) {
+export function describeStrategyGuaranteeChanges(
+  from: StrategyGuaranteeInputs,
+  to: StrategyGuaranteeInputs,
+  openConflicts: number,
+) {
   const [wasSingleLeader, isSingleLeader] = [from, to].map(isLogReplicated);
   const rows: readonly (readonly [applies: boolean | undefined, code: string, text: string])[] = [
     [from.strategy !== to.strategy, ...writeGuarantees[to.strategy]],

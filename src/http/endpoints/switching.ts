@@ -5,12 +5,16 @@ import type { EndedStrategySwitch, ReplicationStrategyChoice } from '../../datab
 import type { ConflictResolverSetting } from '../../database/settings.ts';
 import { failure } from '../../errors/errors.ts';
 import type { ActiveTask, NodeServices } from '../../services/node-services.ts';
-import type { StrategySwitchRequest, StrategySwitchServices, StrategySwitchSurvey } from '../../services/switching.ts';
+import type {
+  StrategySwitchProgressSurvey,
+  StrategySwitchRequest,
+  StrategySwitchServices,
+} from '../../services/switching.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { replicationSettingsToJson, replicationWithResolverToJson } from '../input/replication-parameters.ts';
+import { replicationSettingsToJson, strategyAndResolverToJson } from '../input/replication-parameters.ts';
 import { requireDatabaseAccessLevel } from '../request/access-control.ts';
-import { describeGuaranteeChanges, type StrategyGuarantees } from './switch-guarantees.ts';
+import { describeStrategyGuaranteeChanges, type StrategyGuaranteeInputs } from './switch-guarantees.ts';
 
 export async function handleBeginStrategySwitch(
   exchange: HttpExchange,
@@ -38,8 +42,8 @@ async function dryRun(exchange: HttpExchange, database: Database, request: Strat
     text: `The database is being switched to ${from.switching.to.strategy} already.`,
   };
   return {
-    from: replicationWithResolverToJson(from, database.resolver()),
-    to: replicationWithResolverToJson(to, request.resolver),
+    from: strategyAndResolverToJson(from, database.resolver()),
+    to: strategyAndResolverToJson(to, request.resolver),
     documents: Math.max(0, ...nodes.map(({ documents = 0 }) => documents)),
     open_conflicts: openConflicts,
     pause_ms_max: pauseMsMax,
@@ -47,7 +51,7 @@ async function dryRun(exchange: HttpExchange, database: Database, request: Strat
       role === 'copies' ? [{ node, bytes, free_bytes: freeBytes }] : [],
     ),
     drops: nodes.flatMap(({ isDropped, node }) => (isDropped ? [node] : [])),
-    promises: describeGuaranteeChanges(
+    promises: describeStrategyGuaranteeChanges(
       guaranteesOf(from, database.resolver()),
       guaranteesOf(to, request.resolver),
       openConflicts,
@@ -59,7 +63,7 @@ async function dryRun(exchange: HttpExchange, database: Database, request: Strat
 function guaranteesOf(
   { settings, strategy }: ReplicationStrategyChoice,
   resolver: ConflictResolverSetting,
-): StrategyGuarantees {
+): StrategyGuaranteeInputs {
   const rule = settings?.resolver ?? resolver;
   return { strategy, rule: rule === 'siblings' ? 'keep' : rule, replicas: settings?.n };
 }
@@ -88,7 +92,7 @@ export async function strategySwitchStatusToJson(exchange: HttpExchange, { name 
 }
 
 /** In percent, of the copy that has come least far. The size on disk is compressed, so a first copy may seem further than it is. */
-function progressOf(nodes: StrategySwitchSurvey['nodes']): number {
+function progressOf(nodes: StrategySwitchProgressSurvey['nodes']): number {
   const baseBytes = nodes.find(({ role }) => role === 'base')?.bytes;
   const shares = nodes
     .filter(({ isCopyComplete, role }) => role === 'copies' && !isCopyComplete)
@@ -96,7 +100,7 @@ function progressOf(nodes: StrategySwitchSurvey['nodes']): number {
   return baseBytes === undefined ? 0 : Math.floor(99 * Math.min(1, ...shares));
 }
 
-function blockersToJson(blockers: StrategySwitchSurvey['blockers']): readonly object[] {
+function blockersToJson(blockers: StrategySwitchProgressSurvey['blockers']): readonly object[] {
   return blockers.map(({ kind, node, reason }) => ({ code: kind, node, text: reason }));
 }
 

@@ -10,10 +10,10 @@
 
 import type { Database } from '../../database/database.ts';
 import {
-  type RemovedDocumentInfo,
   removedSyncedDocument,
   type SyncCheckpointLine,
   type SyncedDocument,
+  type SyncedDocumentRemovalInfo,
   type SyncResponseHeader,
 } from '../../document/synced-document.ts';
 import { failure } from '../../errors/errors.ts';
@@ -29,7 +29,7 @@ import {
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { StreamedResponse } from '../exchange/streamed-response.ts';
-import { checkParameterSize, ownJsonField, sizeCheckedBodyParameters } from '../input/request-json.ts';
+import { checkRequestParameterSize, ownJsonField, sizeCheckedBodyParameters } from '../input/request-json.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
 import { requireDeviceUserSignedIn } from '../request/device-user.ts';
 
@@ -50,7 +50,7 @@ interface SyncContext {
   readonly isWanted: (document: SyncedDocument) => Promise<boolean>;
   readonly tenant: Tenant;
   /** Adds a document. A checkpoint that follows it names `since`. Gives the length of all documents so far. */
-  readonly add: (document: SyncedDocument & RemovedDocumentInfo, since: string) => number;
+  readonly add: (document: SyncedDocument & SyncedDocumentRemovalInfo, since: string) => number;
 }
 
 export async function handleDeviceSync(exchange: HttpExchange, database: Database): Promise<void> {
@@ -150,6 +150,6 @@ function rulesOf({ services }: HttpExchange, database: Database): Pick<SyncRespo
 
 function parseIds(ids: unknown): readonly string[] {
   if (Array.isArray(ids) && ids.length <= idsMax && ids.every((id) => typeof id === 'string'))
-    return ids.map(checkParameterSize);
+    return ids.map(checkRequestParameterSize);
   throw failure('bad_request', `\`ids\` must be a list of at most ${idsMax} ids.`);
 }

@@ -18,15 +18,15 @@ import {
   parseIncomingDocument,
   parseRevisionParameter,
   refuseLoneSurrogates,
-  storeAttachments,
+  storeIncomingAttachments,
 } from '../documents/document-input.ts';
 import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
-import { refuseTooManyRevisions } from '../documents/touched-revisions.ts';
-import { withDocumentsFromBody } from '../exchange/attachment-spooler.ts';
+import { limitRevisionsInTransaction } from '../documents/touched-revisions.ts';
+import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
+import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 
 export async function handleTransaction(exchange: HttpExchange, database: Database): Promise<void> {
@@ -37,10 +37,10 @@ export async function handleTransaction(exchange: HttpExchange, database: Databa
       `A transaction needs a single-leader database, and this one is ${replication.strategy}.`,
     );
   requireJsonContentType(exchange);
-  await withDocumentsFromBody(exchange, database, 'documents', async (value) => {
+  await withDocumentsFromRequestBody(exchange, database, 'documents', async (value) => {
     const transaction = await transactionOf(exchange, database, requireJsonObject(value));
     const ids = transaction.edits.map(({ id }) => id);
-    await refuseTooManyRevisions(exchange, database, ids);
+    await limitRevisionsInTransaction(exchange, database, ids);
     const revisions = await database.transact(transaction, exchange.writeOptions);
     const rows = ids.map((id, index) => ({ ok: true, id, rev: revisions[index] }));
     sendJsonResponse(exchange, 201, rows);
@@ -57,12 +57,12 @@ async function transactionOf(
   if (unknownField !== undefined)
     throw failure(
       'bad_request',
-      `A transaction has \`reads\` and \`docs\`, not ${JSON.stringify(checkParameterSize(unknownField))}.`,
+      `A transaction has \`reads\` and \`docs\`, not ${JSON.stringify(checkRequestParameterSize(unknownField))}.`,
     );
   const reads = parseReads(ownJsonField(body, 'reads') ?? {});
   const edits: DocumentEdit[] = [];
   for (const incoming of await admitAll(exchange, database, ownJsonField(body, 'docs') ?? [])) {
-    const attachments = await storeAttachments(exchange, database, incoming);
+    const attachments = await storeIncomingAttachments(exchange, database, incoming);
     edits.push(buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments));
   }
   return idempotencyKeyOf(exchange) === undefined ? { reads, edits } : withCommonKey({ reads, edits });

@@ -3,7 +3,7 @@
 import {
   grantedDatabaseRight,
   higherAccessRight,
-  includesAccessRight,
+  isAccessRightAtLeast,
   isPublicDatabase,
 } from '../../access/database-security.ts';
 import { userDocumentIdPrefix } from '../../access/user-documents.ts';
@@ -42,7 +42,7 @@ function rowOf(
   const isOpen = isPublicDatabase(security) && !isSystemDatabase(database);
   const right = higherAccessRight(grantedDatabaseRight(person, security), isOpen ? 'write' : 'none');
   if (right === 'none') return undefined;
-  const isByName = includesAccessRight(grantedDatabaseRight({ name: person.name, roles: [] }, security), right);
+  const isByName = isAccessRightAtLeast(grantedDatabaseRight({ name: person.name, roles: [] }, security), right);
   const givesIt = (role: string) => grantedDatabaseRight({ name: undefined, roles: [role] }, security) === right;
   return {
     name: database,

@@ -18,7 +18,11 @@ import type {
   ReducedViewRow,
   ReduceFunctionSource,
 } from '../../services/indexes.ts';
-import { type DocumentOutput, includedDocumentOptions, streamDocument } from '../documents/document-response.ts';
+import {
+  type DocumentResponseContext,
+  responseOptionsForIncludeDocs,
+  streamDocumentToResponse,
+} from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readMultiQueryParameters, readQueryParameters } from '../exchange/read-query-parameters.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
@@ -191,7 +195,7 @@ interface Prefetched<Item> {
 }
 
 async function writeRows(
-  output: DocumentOutput,
+  output: DocumentResponseContext,
   { first, rest: pages }: Prefetched<readonly string[]>,
   wanted: ViewQuery,
 ): Promise<void> {
@@ -207,7 +211,11 @@ async function writeRows(
   }
 }
 
-async function writeWithDocuments(output: DocumentOutput, page: readonly string[], wanted: ViewQuery): Promise<void> {
+async function writeWithDocuments(
+  output: DocumentResponseContext,
+  page: readonly string[],
+  wanted: ViewQuery,
+): Promise<void> {
   const { stream } = output;
   for (const [at, row] of page.entries()) {
     if (at > 0) stream.text(',\n');
@@ -220,7 +228,7 @@ async function writeWithDocuments(output: DocumentOutput, page: readonly string[
 
 /** Adds the row's document, or the document that the row's value names. */
 async function writeWithDocument(
-  { stream, database, exchange }: DocumentOutput,
+  { stream, database, exchange }: DocumentResponseContext,
   lines: string,
   { attachments, conflicts }: ViewQuery,
 ): Promise<void> {
@@ -236,7 +244,13 @@ async function writeWithDocument(
   });
   stream.text(`${row.slice(0, -1)},"doc":`);
   if (outcome.kind === 'found') {
-    await streamDocument(exchange, database, stream, outcome.document, includedDocumentOptions(attachments));
+    await streamDocumentToResponse(
+      exchange,
+      database,
+      stream,
+      outcome.document,
+      responseOptionsForIncludeDocs(attachments),
+    );
   } else stream.text('null');
   stream.text('}');
 }

@@ -17,7 +17,7 @@
  * The node that a client is connected to watches the account. A node to which it forwards the request watches `_security` only.
  */
 
-import { effectiveDatabaseRight, includesAccessRight, requireDatabaseReader } from '../../access/database-security.ts';
+import { effectiveDatabaseRight, isAccessRightAtLeast, requireDatabaseReader } from '../../access/database-security.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { runInTimeSlices } from '../../runtime/time-slices.ts';
@@ -27,7 +27,7 @@ import type { NodeServices, Principal } from '../../services/node-services.ts';
 /** Changes within this time share one comparison. It is longer than the time for which written settings, and so admins, are cached. */
 const debounceMs = 250;
 
-export interface InFlightAccessGrant {
+export interface OpenRequestAccessGrant {
   principal: Principal;
   readonly database: string | undefined;
   /** Undefined while this node has no such database. */
@@ -38,7 +38,7 @@ export interface InFlightAccessGrant {
 /** The grants that depend on one database, and its `_security` when they were last told of a change. */
 interface Watched {
   security: SecurityObject | undefined;
-  readonly grants: Set<InFlightAccessGrant>;
+  readonly grants: Set<OpenRequestAccessGrant>;
 }
 
 type Context = Pick<NodeServices, 'access' | 'clock' | 'databases' | 'reportDefect' | 'sharing'>;
@@ -46,7 +46,7 @@ type Context = Pick<NodeServices, 'access' | 'clock' | 'databases' | 'reportDefe
 export class AccessRevocationMonitor {
   readonly #context: Context;
   /** Each open grant, with the names of the databases on which it depends. */
-  readonly #open = new Map<InFlightAccessGrant, readonly string[]>();
+  readonly #open = new Map<OpenRequestAccessGrant, readonly string[]>();
   readonly #watched = new Map<string, Watched>();
   readonly #stops: readonly (() => void)[];
   #changed = new Set<string>();
@@ -72,22 +72,25 @@ export class AccessRevocationMonitor {
   }
 
   /** Compares the grant after changes of users, and of the `_security` of these databases, until it is released. */
-  keep(grant: InFlightAccessGrant, databases: readonly string[]): void {
+  keep(grant: OpenRequestAccessGrant, databases: readonly string[]): void {
     this.release(grant);
     this.#open.set(grant, databases);
     for (const name of databases) {
       const watched = this.#watched.get(name);
       if (watched !== undefined) watched.grants.add(grant);
       else
-        this.#watched.set(name, { security: this.securityOf(name), grants: new Set<InFlightAccessGrant>().add(grant) });
+        this.#watched.set(name, {
+          security: this.securityOf(name),
+          grants: new Set<OpenRequestAccessGrant>().add(grant),
+        });
     }
   }
 
-  has(grant: InFlightAccessGrant): boolean {
+  has(grant: OpenRequestAccessGrant): boolean {
     return this.#open.has(grant);
   }
 
-  release(grant: InFlightAccessGrant): void {
+  release(grant: OpenRequestAccessGrant): void {
     const databases = this.#open.get(grant);
     if (databases === undefined) return;
     this.#open.delete(grant);
@@ -98,7 +101,7 @@ export class AccessRevocationMonitor {
   }
 
   /** Tells the holder what has become of its rights. A node that cannot read its users ends the grant, too. */
-  compare(grant: InFlightAccessGrant, present = this.#context.access.refreshPrincipal): void {
+  compare(grant: OpenRequestAccessGrant, present = this.#context.access.refreshPrincipal): void {
     if (!this.#open.has(grant)) return;
     try {
       const principal = present(grant.principal);
@@ -125,7 +128,7 @@ export class AccessRevocationMonitor {
 
   /** A loss that leaves the user a reader. @throws TercetError for a loss that does not */
   #loss(
-    before: InFlightAccessGrant,
+    before: OpenRequestAccessGrant,
     principal: Principal,
     security: SecurityObject | undefined,
   ): TercetError | undefined {
@@ -135,7 +138,7 @@ export class AccessRevocationMonitor {
       const had = effectiveDatabaseRight(before.principal, before.security);
       if (had !== 'none') requireDatabaseReader(principal, security);
       // The leader checks a manager's change when it applies the change.
-      hasLost ||= !includesAccessRight(effectiveDatabaseRight(principal, security), had === 'manage' ? 'write' : had);
+      hasLost ||= !isAccessRightAtLeast(effectiveDatabaseRight(principal, security), had === 'manage' ? 'write' : had);
     }
     return hasLost ? failure('forbidden', 'You lost a right while this request was open.') : undefined;
   }

@@ -9,7 +9,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { isDatabaseReader, readOnlyAccessError } from '../../access/database-security.ts';
+import { hasReadOnlyDatabaseRight, readOnlyAccessError } from '../../access/database-security.ts';
 import type { Database } from '../../database/database.ts';
 import type { IncomingBlob } from '../../database/storage/blobs.ts';
 import { type ErrorCode, TercetError } from '../../errors/errors.ts';
@@ -17,8 +17,8 @@ import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import {
   type AttachmentScanSegment,
-  type DocumentBodyShape,
   InlineAttachmentScanner,
+  type RequestBodyDocumentShape,
 } from '../input/attachment-scanner.ts';
 import { StreamingBase64Decoder } from '../input/base64-decoder.ts';
 import type { BodyMemoryReservation } from '../memory/body-memory.ts';
@@ -47,10 +47,10 @@ const attachmentsName = Buffer.from('"_attachments"');
 const invalidPlaceholder = Buffer.from('!');
 
 /** Reads a body's JSON and passes it to the handler. @throws as readJsonBody */
-export async function withDocumentsFromBody(
+export async function withDocumentsFromRequestBody(
   exchange: HttpExchange,
   database: Database,
-  shape: DocumentBodyShape,
+  shape: RequestBodyDocumentShape,
   use: (value: unknown) => Promise<void>,
 ): Promise<void> {
   if (!mayHaveLargeAttachments(exchange)) {
@@ -102,7 +102,7 @@ export class AttachmentSpooler {
     this.#database = database;
   }
 
-  async read(shape: DocumentBodyShape): Promise<unknown> {
+  async read(shape: RequestBodyDocumentShape): Promise<unknown> {
     const reservation = reserveBodyMemory(this.#exchange);
     await this.#receive(shape, reservation);
     reservation.complete();
@@ -112,7 +112,7 @@ export class AttachmentSpooler {
     return parseJsonBody(this.#exchange, text, { depthMin: documentBodyDepthMax, contentType });
   }
 
-  async #receive(shape: DocumentBodyShape, reservation: Pick<BodyMemoryReservation, 'resize'>): Promise<void> {
+  async #receive(shape: RequestBodyDocumentShape, reservation: Pick<BodyMemoryReservation, 'resize'>): Promise<void> {
     const { attachedBodyBytesMax, requestBodyBytesMax } = this.#exchange.services.http.limits;
     const bytesMax = Math.max(attachedBodyBytesMax, requestBodyBytesMax);
     const tooLong = () => bodyTooLargeError('attachedBodyBytesMax', bytesMax);
@@ -189,7 +189,7 @@ export class AttachmentSpooler {
     const quota = reserveStorageQuota(this.#exchange, this.#database);
     const content = this.#database.blobs.arriving(attachmentBytesMax, quota);
     this.#contents.push(content);
-    const isRefused = isDatabaseReader(this.#exchange.principal, this.#database.security());
+    const isRefused = hasReadOnlyDatabaseRight(this.#exchange.principal, this.#database.security());
     return {
       content,
       decoder: new StreamingBase64Decoder(),

@@ -15,9 +15,14 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { assert } from '../../errors/errors.ts';
-import { isEventLoopOverdue, queueForNextTimeSlice, type Tenant } from '../../runtime/time-slices.ts';
+import { isEventLoopLagging, queueForNextTimeSlice, type Tenant } from '../../runtime/time-slices.ts';
 import type { ClientSocket, RequestResponsePair } from '../memory/client-socket.ts';
-import { endsWithBlankLine, findEndOfChunkedBody, findEndOfHttpHead, isLineBreakByte } from './request-boundaries.ts';
+import {
+  endsWithBlankLine,
+  findEndOfHttpHead,
+  findPossibleEndOfChunkedBody,
+  isLineBreakByte,
+} from './request-boundaries.ts';
 
 const noBytes: Buffer = Buffer.alloc(0);
 /** The socket is read until so many bytes wait, so that the node hears when the client leaves. */
@@ -42,7 +47,7 @@ export interface ClientConnectionHooks {
 }
 
 /** A socket that HTTP has stopped reading, with the bytes that were read from it and not parsed. */
-export interface ReleasedSocket {
+export interface SocketReleasedFromHttp {
   readonly socket: SocketTransport;
   readonly head: Buffer;
 }
@@ -121,7 +126,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
   }
 
   /** Stops reading, and leaves the socket paused. Both still close together. */
-  release(): ReleasedSocket {
+  release(): SocketReleasedFromHttp {
     this.#socket.pause().off('data', this.#onData);
     const head = this.#unread;
     this.#unread = noBytes;
@@ -198,7 +203,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
       this.#hooks.onHalfClosed(this);
       this.#feed();
     };
-    if (isEventLoopOverdue()) queueForNextTimeSlice(closingTenant, goOn);
+    if (isEventLoopLagging()) queueForNextTimeSlice(closingTenant, goOn);
     else goOn();
   };
 
@@ -224,7 +229,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
     this.#reportHeldBytes();
     if (!this.#isWanted || this.#waitsForSlice || this.#waitsForAnswer) return;
     if (this.#hasCompleteHead && this.writable) this.#hooks.onUnparsed(this);
-    else if (this.#unread.length > quickBytesMax && isEventLoopOverdue()) this.#feedInNextSlice();
+    else if (this.#unread.length > quickBytesMax && isEventLoopLagging()) this.#feedInNextSlice();
     else if (this.#unread.length > 0) this.#give(this.#nextPiece());
     else if (this.isHalfClosed) this.#give(null);
   }
@@ -244,7 +249,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
       ? findEndOfHttpHead(bytes)
       : this.#bodyBytesLeft > 0
         ? this.#bodyBytesLeft
-        : findEndOfChunkedBody(bytes);
+        : findPossibleEndOfChunkedBody(bytes);
     const piece = end < bytes.length ? bytes.subarray(0, end) : bytes;
     this.#unread = end < bytes.length ? bytes.subarray(end) : noBytes;
     if (this.#unread.length === 0) this.#socket.resume();

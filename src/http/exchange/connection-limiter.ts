@@ -24,7 +24,7 @@ export interface ConnectionLimiterOptions {
 }
 
 /** The latest request of a connection. */
-export interface ConnectionUsage {
+export interface ConnectionTenantAndKind {
   readonly tenant: Tenant;
   readonly by: 'client' | 'editor' | 'peer';
 }
@@ -36,7 +36,7 @@ export class FairConnectionLimiter {
   readonly #options: ConnectionLimiterOptions;
   /** Oldest first. */
   readonly #sockets = new Set<ClientSocket>();
-  readonly #usages = new WeakMap<ClientSocket, ConnectionUsage>();
+  readonly #usages = new WeakMap<ClientSocket, ConnectionTenantAndKind>();
   /** Choosing looks at all connections, so the node closes several at once. */
   readonly #shedAtOnce: number;
   readonly #silentKept: number;
@@ -76,7 +76,7 @@ export class FairConnectionLimiter {
     return this.#greedy !== undefined;
   }
 
-  recordUsage(socket: ClientSocket, usage: ConnectionUsage): void {
+  recordUsage(socket: ClientSocket, usage: ConnectionTenantAndKind): void {
     this.#usages.set(socket, usage);
   }
 

@@ -5,7 +5,7 @@ import { diskStallMsMax, formatStallDuration } from '../../store/disk-stall-moni
 import type { StoreHealth } from '../../store/store.ts';
 
 /** Until the node counts again, other nodes have writes that it lacks. */
-export const diskLostWritesMessage =
+export const diskLostWritesErrorText =
   'the disk lost writes that it had confirmed: this node is being taken in anew, as with a new disk';
 
 /** Undefined: no fault. A write to a silent disk waits, and is refused only after a while. */

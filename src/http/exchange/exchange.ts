@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { peerProofHeader } from '../../access/peer-proof.ts';
+import { peerAuthProofHeader } from '../../access/peer-proof.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentReader } from '../../database/reading/overlay-reads.ts';
 import type { DatabaseWriteOptions } from '../../database/writing/write-path.ts';
@@ -15,9 +15,9 @@ import { parseRequestUrl } from '../input/request-url.ts';
 import type { RequestBodyMemoryLimiter } from '../memory/body-memory.ts';
 import type { CompressionLimiter } from '../memory/compression-limiter.ts';
 import type { ResponseMemoryLimiter } from '../memory/response-memory.ts';
-import type { AccessRevocationMonitor, InFlightAccessGrant } from './access-revocation.ts';
+import type { AccessRevocationMonitor, OpenRequestAccessGrant } from './access-revocation.ts';
 import type { AttachmentSpooler } from './attachment-spooler.ts';
-import { clientConnectionOf, type ReleasedSocket } from './client-connection.ts';
+import { clientConnectionOf, type SocketReleasedFromHttp } from './client-connection.ts';
 import type { ConnectionDrainer } from './connection-drainer.ts';
 import type { FairConnectionLimiter } from './connection-limiter.ts';
 import type { DatabaseUpdatesFeed } from './database-updates-feed.ts';
@@ -58,7 +58,7 @@ export interface ConsistencyHeaders {
 }
 
 /** For a write: a success becomes 202 if too few replicas confirmed it in time. */
-export function writeAckHeaders(
+export function consistencyHeadersForWrite(
   receipts: readonly { readonly met: boolean }[],
   headers: ConsistencyHeaders['headers'],
 ): ConsistencyHeaders {
@@ -67,7 +67,7 @@ export function writeAckHeaders(
 }
 
 /** Set for a handler by the database's strategy. */
-export interface RequestHandlingOptions {
+export interface StrategyHandlerOptions {
   readonly writeOptions?: DatabaseWriteOptions | undefined;
   /** Reads documents in the joined state of several replicas, if that is newer than this node's. */
   readonly documents?: DocumentReader | undefined;
@@ -82,12 +82,12 @@ export interface RequestHandlingOptions {
   readonly leadership?: LeadershipServices | undefined;
 }
 
-export const defaultRequestHandling: RequestHandlingOptions = {};
+export const defaultStrategyHandlerOptions: StrategyHandlerOptions = {};
 
 /** `answered`: another node has answered the client. */
-export type RequestRoutingResult = RequestHandlingOptions | 'answered';
+export type RequestRoutingResult = StrategyHandlerOptions | 'answered';
 /** A step of routing makes a promise only if it has to wait. */
-export type PendingRouting = RequestRoutingResult | Promise<RequestRoutingResult>;
+export type RequestRoutingResultOrPromise = RequestRoutingResult | Promise<RequestRoutingResult>;
 
 export type ReadWriteIntent = 'read' | 'write' | 'neither';
 
@@ -137,7 +137,7 @@ export interface HttpExchangeOptions {
   /** The client waits for `100 Continue` before it sends its body. */
   readonly expectsContinue: boolean;
   /** Present when the client wants a WebSocket. Gives the connection to the caller, who then has to answer. */
-  readonly takeOver?: (() => ReleasedSocket) | undefined;
+  readonly takeOver?: (() => SocketReleasedFromHttp) | undefined;
 }
 
 /** Records the steps of a traced write that go over HTTP; see request/tracing.ts. */
@@ -162,14 +162,14 @@ export class HttpExchange {
   /** Set by the router before any handler runs, and again when the user's roles change. */
   principal: Principal = anonymousPrincipal;
   /** Present for a request that was not answered at once, if its rights can end. */
-  grant: InFlightAccessGrant | undefined;
+  grant: OpenRequestAccessGrant | undefined;
   /** Set by the router once the user is known to have the right to the route. Until then only a small body is read. */
   hasRight = false;
   /** A `Set-Cookie` value for the answer. */
   renewedCookie: string | undefined;
   closesConnection: boolean;
   /** Set before a handler runs, from the result of routing the request. */
-  handling: RequestHandlingOptions = defaultRequestHandling;
+  handling: StrategyHandlerOptions = defaultStrategyHandlerOptions;
   /** The replica that the database had when the request was routed. */
   replica: Database | undefined;
   /** The reference that the database had when the request was routed. A switch of strategy raises it. */
@@ -252,7 +252,7 @@ export class HttpExchange {
 function methodOf({ headers, method = 'GET' }: IncomingMessage): string {
   const override = headers['x-http-method-override'];
   // A peer's proof covers the method of the request line, not this header.
-  if (method !== 'POST' || override === undefined || headers[peerProofHeader] !== undefined) return method;
+  if (method !== 'POST' || override === undefined || headers[peerAuthProofHeader] !== undefined) return method;
   return overriddenMethods.get(String(override).trim().toUpperCase()) ?? method;
 }
 

@@ -27,7 +27,7 @@ import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type In
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { formatOnBehalfOfHeader, onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import type { PeerNode } from '../../config/config.ts';
-import { databaseSwitchedError } from '../../database/write-gate.ts';
+import { strategySwitchedError } from '../../database/write-gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { sharedDnsLookup } from '../../runtime/dns-lookups.ts';
 import type { Clock } from '../../runtime/ports.ts';
@@ -66,7 +66,7 @@ const notForwarded: ReadonlySet<string> = new Set([
 ]);
 const notRelayed: ReadonlySet<string> = new Set([...hopByHopHeaders, 'date', 'x-couch-request-id']);
 
-export type ForwardingResult =
+export type RequestForwardingResult =
   /** The client has the other node's answer, or the part of it that arrived. */
   | { readonly kind: 'answered' }
   /** The other node certainly did nothing, and the client has no answer yet. `isRepeatable`: the body is still available. */
@@ -76,7 +76,7 @@ export type ForwardingResult =
  * How long to wait. `always`: without a limit. `whileLeading`: until another node leads there. A time: the body is held back until
  * the other node asks for it.
  */
-export type ForwardingTimeout =
+export type RequestForwardingTimeout =
   | 'always'
   | { readonly whileLeading: LeadershipServices }
   | { readonly answerMsMax: number };
@@ -86,7 +86,7 @@ export interface RequestForwarder {
    * @param timeout whether to give up when the other node stops leading, or when it has not begun to answer in time
    * @throws TercetError, clientDisconnectedError when the request cannot be tried again
    */
-  forward(exchange: HttpExchange, to: PeerNode, timeout: ForwardingTimeout): Promise<ForwardingResult>;
+  forward(exchange: HttpExchange, to: PeerNode, timeout: RequestForwardingTimeout): Promise<RequestForwardingResult>;
   close(): void;
 }
 
@@ -211,13 +211,13 @@ function relay(
   to: PeerNode,
   /** `awaitsContinue`: the body is held back until the other node asks for it. */
   { outgoing, awaitsContinue }: { readonly outgoing: ClientRequest; readonly awaitsContinue: boolean },
-): Promise<ForwardingResult> {
+): Promise<RequestForwardingResult> {
   const link = { isConnected: false };
   watchConnecting(exchange.services.clock, outgoing, link);
   const stopWatching = exchange.whenOver(() => outgoing.destroy(clientDisconnectedError));
   let isRepeatable = !hasUnbufferedBody(exchange) || awaitsContinue;
-  const notTaken = (error: TercetError): ForwardingResult => ({ kind: 'not_taken', isRepeatable, error });
-  const answered = new Promise<ForwardingResult>((resolve, reject) => {
+  const notTaken = (error: TercetError): RequestForwardingResult => ({ kind: 'not_taken', isRepeatable, error });
+  const answered = new Promise<RequestForwardingResult>((resolve, reject) => {
     outgoing.once('response', (reply) => {
       exchange.trace?.recordHop('arrived', 'reply', to.name);
       if (isNotTaken(reply)) {
@@ -227,7 +227,7 @@ function relay(
       }
       if (isSentBack(reply)) {
         reply.resume();
-        reject(databaseSwitchedError());
+        reject(strategySwitchedError());
         return;
       }
       try {

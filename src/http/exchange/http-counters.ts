@@ -7,7 +7,7 @@ export interface HttpCounters {
   /** By the name of the limit that refused. */
   readonly refusals: Map<string, number>;
   /**
-   * Answers that began within each of {@link latencyBucketBounds}, but not within the bound before it. The last count is for all
+   * Answers that began within each of {@link httpLatencyBucketBounds}, but not within the bound before it. The last count is for all
    * later ones.
    */
   readonly durationCounts: number[];
@@ -18,7 +18,7 @@ export interface HttpCounters {
 }
 
 /** In seconds: from a read in memory to a write that waits for a leader. */
-export const latencyBucketBounds: readonly number[] = [
+export const httpLatencyBucketBounds: readonly number[] = [
   0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ];
 
@@ -28,14 +28,14 @@ export function createHttpCounters(): HttpCounters {
     methods: new Map(),
     statuses: new Map(),
     refusals: new Map(),
-    durationCounts: [...latencyBucketBounds.map(() => 0), 0],
+    durationCounts: [...httpLatencyBucketBounds.map(() => 0), 0],
     durationSum: 0,
   };
 }
 
 export function recordRequestLatency(counters: HttpCounters, seconds: number): void {
-  const bucket = latencyBucketBounds.findIndex((bound) => seconds <= bound);
-  counters.durationCounts[bucket < 0 ? latencyBucketBounds.length : bucket]! += 1;
+  const bucket = httpLatencyBucketBounds.findIndex((bound) => seconds <= bound);
+  counters.durationCounts[bucket < 0 ? httpLatencyBucketBounds.length : bucket]! += 1;
   counters.durationSum += seconds;
 }
 

@@ -12,7 +12,7 @@ import {
   withKeysParameter,
 } from '../input/query-parameters.ts';
 import {
-  checkParameterSize,
+  checkRequestParameterSize,
   ownJsonField,
   requireJsonObject,
   sizeCheckedBodyParameters,
@@ -61,7 +61,7 @@ async function parametersOf(
   const keys: unknown[] = [];
   // One key beyond the limit is enough for the list to refuse them.
   for (const key of sent.slice(0, limits.bulkDocumentsMax + 1)) {
-    keys.push(exactNumbersToDoubles(checkParameterSize(key)));
+    keys.push(exactNumbersToDoubles(checkRequestParameterSize(key)));
     const pause = yieldIfTimeSliceOver(tenant);
     if (pause !== undefined) await pause;
   }

@@ -16,7 +16,7 @@ export function findEndOfHttpHead(bytes: Buffer): number {
 }
 
 /** A body in chunks ends with a blank line too. The parser skips line breaks after a request, so a run of them needs no cut. */
-export function findEndOfChunkedBody(bytes: Buffer): number {
+export function findPossibleEndOfChunkedBody(bytes: Buffer): number {
   let end = findEndOfHttpHead(bytes);
   while (isLineBreakByte(bytes[end])) end += 1;
   return end;

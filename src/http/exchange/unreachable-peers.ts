@@ -5,13 +5,13 @@ import type { LeadershipServices, NodeServices, RaftGroupStatus } from '../../se
 /** A node that restarts, or is busy for a moment, answers again within this time. */
 const silentMsMin = 3_000;
 
-export interface UnreachableDuration {
+export interface PeerOrRegionUnreachableDuration {
   readonly name: string;
   /** The time since its last answer; 0 while it answers. */
   readonly silentMs: number;
 }
 
-interface PeerUnreachableDuration extends UnreachableDuration {
+interface PeerUnreachableDuration extends PeerOrRegionUnreachableDuration {
   /** Undefined for a node that has named no region since this one started, and for a witness, which keeps no documents. */
   readonly region: string | undefined;
 }
@@ -32,7 +32,7 @@ export function peerUnreachableDurations({ cluster, node, region }: NodeServices
 }
 
 /** The other regions. A region answers as long as one of its nodes does. */
-export function regionUnreachableDurations(services: NodeServices): readonly UnreachableDuration[] {
+export function regionUnreachableDurations(services: NodeServices): readonly PeerOrRegionUnreachableDuration[] {
   const regions = new Map<string, number>();
   for (const { region, silentMs } of peerUnreachableDurations(services)) {
     if (region !== undefined && region !== services.node.region)
@@ -42,7 +42,9 @@ export function regionUnreachableDurations(services: NodeServices): readonly Unr
 }
 
 /** The silent ones among these nodes or regions, as JSON shows them. */
-export function listUnreachableAsJson(durations: readonly UnreachableDuration[]): readonly object[] {
+export function unreachablePeersOrRegionsToJson(
+  durations: readonly PeerOrRegionUnreachableDuration[],
+): readonly object[] {
   return durations.flatMap(({ name, silentMs }) => (silentMs > 0 ? [{ name, silent_ms: silentMs }] : []));
 }
 

@@ -19,7 +19,7 @@ import {
   type QueryParameters,
   queryParametersOfBody,
 } from '../input/query-parameters.ts';
-import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
+import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 
 const secretHeaders = /^(?:authorization|cookie|x-auth-couchdb-token|tercet-.*)$/;
 
@@ -51,7 +51,9 @@ export async function buildChangesFilter(
       return selectorFilter(exchange, body);
     default: {
       const filterName = parseChangesFilterName(name, query.get('view'));
-      return { filter: await functionFilter(exchange, database, { filterName, body: checkParameterSize(body) }) };
+      return {
+        filter: await functionFilter(exchange, database, { filterName, body: checkRequestParameterSize(body) }),
+      };
     }
   }
 }

@@ -5,12 +5,12 @@
 
 import type { AckSettings } from '../../database/model.ts';
 import { defaultAckSettings } from '../../database/replication-default.ts';
-import type { RequestedAck } from '../../database/writing/write-path.ts';
+import type { RequestedAckSettings } from '../../database/writing/write-path.ts';
 import {
-  type ParameterSource,
-  parameterSourceOfQuery,
+  type RequestParameterSource,
   readEnumParameter,
   readIntegerParameter,
+  requestParameterSourceOfQuery,
 } from './parameter-source.ts';
 import type { QueryParameters } from './query-parameters.ts';
 
@@ -23,14 +23,17 @@ const timeoutMsMax = 600_000;
 export const ackParameterNames: readonly string[] = ['ack', 'followers', 'on_timeout', 'ack_timeout_ms'];
 
 /** Undefined: the request names no options for its own write. @throws TercetError `query_parse_error` */
-export function parseRequestedAck(query: QueryParameters): RequestedAck | undefined {
+export function parseRequestedWriteAck(query: QueryParameters): RequestedAckSettings | undefined {
   return ackParameterNames.some((name) => query.has(name))
-    ? readAckParameters(parameterSourceOfQuery(query))
+    ? readAckParameters(requestParameterSourceOfQuery(query))
     : undefined;
 }
 
 /** @throws TercetError as `parameters.invalid` makes it */
-export function parseAckSettings(parameters: ParameterSource, base: AckSettings = defaultAckSettings): AckSettings {
+export function parseAckSettings(
+  parameters: RequestParameterSource,
+  base: AckSettings = defaultAckSettings,
+): AckSettings {
   const { followers, onTimeout, policy, timeoutMs } = readAckParameters(parameters);
   return {
     policy: policy ?? base.policy,
@@ -51,7 +54,7 @@ export function ackSettingsToJson(ack: AckSettings): object {
 }
 
 /** Refuses a number of followers that the policy would ignore, because it would look like a promise. */
-function readAckParameters(parameters: ParameterSource): RequestedAck {
+function readAckParameters(parameters: RequestParameterSource): RequestedAckSettings {
   const followers = followersOf(parameters);
   const policy = readEnumParameter(parameters, 'ack', policies) ?? (followers === undefined ? undefined : 'semi-sync');
   if (followers !== undefined && policy !== 'semi-sync')
@@ -61,7 +64,7 @@ function readAckParameters(parameters: ParameterSource): RequestedAck {
   return { policy, followers, onTimeout, timeoutMs };
 }
 
-function followersOf(parameters: ParameterSource): number | 'majority' | undefined {
+function followersOf(parameters: RequestParameterSource): number | 'majority' | undefined {
   if (parameters.read('followers') === 'majority') return 'majority';
   return readIntegerParameter(parameters, 'followers', { max: followersMax });
 }

@@ -6,7 +6,7 @@
 
 import { limits } from '../../config/config.ts';
 import { failure } from '../../errors/errors.ts';
-import { type DocumentIdRange, parseDocumentIdRange, rangeBoundParametersIn } from './id-range.ts';
+import { type DocumentIdRange, keyRangeParameterNamesIn, parseDocumentIdRange } from './id-range.ts';
 import {
   booleanQueryParameter,
   integerQueryParameter,
@@ -58,7 +58,7 @@ function wantedKeys(query: QueryParameters): readonly unknown[] | undefined {
 
 /** Clients that ask for one document may name it in `keys` and in the range at once. */
 function keysAgreeWithRange(keys: readonly unknown[], query: QueryParameters, range: DocumentIdRange): boolean {
-  if (keys.length === 0 || rangeBoundParametersIn(query).length === 0) return true;
+  if (keys.length === 0 || keyRangeParameterNamesIn(query).length === 0) return true;
   const [key] = keys;
   if (keys.length > 1 || range.kind === 'nothing') return false;
   return [range.startKey, range.endKey].every((end) => end === undefined || end === key);

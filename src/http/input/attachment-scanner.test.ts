@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { type DocumentBodyShape, InlineAttachmentScanner } from './attachment-scanner.ts';
+import { InlineAttachmentScanner, type RequestBodyDocumentShape } from './attachment-scanner.ts';
 
 /** Scans a text in pieces of `pieceBytes`. Gives the contents, and the text with `#` in their place. */
-function scanned(text: string, shape: DocumentBodyShape, pieceBytes: number) {
+function scanned(text: string, shape: RequestBodyDocumentShape, pieceBytes: number) {
   const scanner = new InlineAttachmentScanner(shape);
   const bytes = Buffer.from(text);
   const contents: string[] = [];

@@ -10,7 +10,7 @@
  */
 
 /** Where a body has documents: it is one itself, or an object with a list of them, `docs`. */
-export type DocumentBodyShape = 'document' | 'documents';
+export type RequestBodyDocumentShape = 'document' | 'documents';
 
 export type AttachmentScanSegment =
   | { readonly kind: 'text'; readonly bytes: Uint8Array }
@@ -24,7 +24,7 @@ const [openObject, closeObject, openArray, closeArray] = [...'{}[]'].map(code);
 const [colon, comma] = [...':,'].map(code);
 
 /** The path to a content. Undefined stands for any name. */
-const paths: Readonly<Record<DocumentBodyShape, readonly (string | undefined)[]>> = {
+const paths: Readonly<Record<RequestBodyDocumentShape, readonly (string | undefined)[]>> = {
   document: ['_attachments', undefined, 'data'],
   documents: ['docs', undefined, '_attachments', undefined, 'data'],
 };
@@ -46,7 +46,7 @@ export class InlineAttachmentScanner {
   /** The last byte of the string so far is a backslash that escapes the next byte. */
   #isEscaping = false;
 
-  constructor(shape: DocumentBodyShape) {
+  constructor(shape: RequestBodyDocumentShape) {
     this.#path = paths[shape];
   }
 

@@ -6,10 +6,10 @@
 
 import {
   booleanQueryParameter,
+  booleanQueryParameterDefaultTrue,
   jsonQueryParameter,
+  keyRangeParameterNames,
   type QueryParameters,
-  queryFlagDefaultTrue,
-  rangeBoundParameterNames,
 } from './query-parameters.ts';
 
 export type DocumentIdRange =
@@ -30,16 +30,16 @@ type Bound =
   | { readonly kind: 'after_all' };
 
 /** The parameters of a query that set an end, in their order. */
-export function rangeBoundParametersIn(query: QueryParameters): readonly string[] {
+export function keyRangeParameterNamesIn(query: QueryParameters): readonly string[] {
   return [...query.keys()].filter(
-    (name) => rangeBoundParameterNames.includes(name) && (name === 'key' || jsonQueryParameter(query, name) !== null),
+    (name) => keyRangeParameterNames.includes(name) && (name === 'key' || jsonQueryParameter(query, name) !== null),
   );
 }
 
 /** @throws TercetError `query_parse_error`, `bad_request` */
 export function parseDocumentIdRange(query: QueryParameters): DocumentIdRange {
   const descending = booleanQueryParameter(query, 'descending');
-  const inclusiveEnd = queryFlagDefaultTrue(query, 'inclusive_end');
+  const inclusiveEnd = booleanQueryParameterDefaultTrue(query, 'inclusive_end');
   const { start, end } = bounds(query);
   // Null, a number, a list or an object never equals an id.
   if (query.has('key') && start === end && start.kind !== 'id') return { kind: 'nothing' };
@@ -79,7 +79,7 @@ export function clampIdRange(
 function bounds(query: QueryParameters): { readonly start: Bound; readonly end: Bound } {
   let start = idOf(query, 'startkey_docid', 'start_key_doc_id');
   let end = idOf(query, 'endkey_docid', 'end_key_doc_id');
-  for (const name of rangeBoundParametersIn(query)) {
+  for (const name of keyRangeParameterNamesIn(query)) {
     const named = bound(query, name);
     if (!name.startsWith('end')) start = named;
     if (!name.startsWith('start')) end = named;

@@ -4,17 +4,17 @@ import { failure, type TercetError } from '../../errors/errors.ts';
 import type { ClientJsonDocument } from '../../services/node-services.ts';
 import type { QueryParameters } from './query-parameters.ts';
 
-export interface ParameterSource {
+export interface RequestParameterSource {
   read(name: string): unknown;
   /** `query_parse_error` for a URL, `bad_request` for a body. */
   invalid(reason: string): TercetError;
 }
 
-export function parameterSourceOfQuery(query: QueryParameters): ParameterSource {
+export function requestParameterSourceOfQuery(query: QueryParameters): RequestParameterSource {
   return { read: (name) => query.get(name), invalid: (reason) => failure('query_parse_error', reason) };
 }
 
-export function parameterSourceOfJson(object: ClientJsonDocument): ParameterSource {
+export function requestParameterSourceOfJson(object: ClientJsonDocument): RequestParameterSource {
   return {
     read: (name) => (Object.hasOwn(object, name) ? object[name] : undefined),
     invalid: (reason) => failure('bad_request', reason),
@@ -22,7 +22,7 @@ export function parameterSourceOfJson(object: ClientJsonDocument): ParameterSour
 }
 
 export function readEnumParameter<Value extends string>(
-  { invalid, read }: ParameterSource,
+  { invalid, read }: RequestParameterSource,
   name: string,
   allowed: readonly Value[],
 ): Value | undefined {
@@ -34,7 +34,7 @@ export function readEnumParameter<Value extends string>(
 }
 
 export function readIntegerParameter(
-  { invalid, read }: ParameterSource,
+  { invalid, read }: RequestParameterSource,
   name: string,
   { min = 1, max }: { readonly min?: number; readonly max: number },
 ): number | undefined {
@@ -46,7 +46,7 @@ export function readIntegerParameter(
   return number;
 }
 
-export function readBooleanParameter({ invalid, read }: ParameterSource, name: string): boolean | undefined {
+export function readBooleanParameter({ invalid, read }: RequestParameterSource, name: string): boolean | undefined {
   const value = read(name);
   if (value === undefined) return undefined;
   if (value === true || value === 'true') return true;

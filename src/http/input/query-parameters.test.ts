@@ -2,12 +2,12 @@ import { expect, test } from 'vitest';
 import { TercetError } from '../../errors/errors.ts';
 import {
   booleanQueryParameter,
+  booleanQueryParameterDefaultTrue,
   decodePercentEncoding,
   integerQueryParameter,
   jsonQueryParameter,
   mergeQueryParameters,
   parseQueryString,
-  queryFlagDefaultTrue,
   queryParametersOfBody,
 } from './query-parameters.ts';
 
@@ -47,7 +47,7 @@ test('a flag is true, false or an error, and absent means false', () => {
     booleanQueryParameter(query, 'no'),
     booleanQueryParameter(query, 'absent'),
   ]).toEqual([true, false, false]);
-  expect(queryFlagDefaultTrue(query, 'absent')).toBe(true);
+  expect(booleanQueryParameterDefaultTrue(query, 'absent')).toBe(true);
   expect(() => booleanQueryParameter(query, 'odd')).toThrow('Invalid boolean parameter: "1"');
 });
 

@@ -12,11 +12,11 @@ export type QueryParameters = ReadonlyMap<string, string>;
 const emptyQuery: QueryParameters = new Map();
 
 /** Parameters that set the ends of a range. */
-export const rangeBoundParameterNames: readonly string[] = ['key', 'startkey', 'start_key', 'endkey', 'end_key'];
+export const keyRangeParameterNames: readonly string[] = ['key', 'startkey', 'start_key', 'endkey', 'end_key'];
 
 /** Parameters whose value is JSON, so that a string is written with its quotes. */
 const jsonParameterNames: ReadonlySet<string> = new Set([
-  ...rangeBoundParameterNames,
+  ...keyRangeParameterNames,
   'keys',
   'doc_ids',
   'open_revs',
@@ -42,7 +42,7 @@ export function queryParametersOfBody(body: object): QueryParameters {
   const query = new Map<string, string>();
   for (const [name, value] of Object.entries(body)) {
     // Null is a key like any other. Elsewhere it stands for a field that is left out.
-    if (value === undefined || (value === null && !rangeBoundParameterNames.includes(name))) continue;
+    if (value === undefined || (value === null && !keyRangeParameterNames.includes(name))) continue;
     query.set(name, typeof value === 'string' && !jsonParameterNames.has(name) ? value : stringifyLosslessJson(value));
   }
   return query;
@@ -78,7 +78,7 @@ export function booleanQueryParameter(query: QueryParameters, name: string): boo
   throw failure('query_parse_error', `Invalid boolean parameter: ${JSON.stringify(value)}`);
 }
 
-export function queryFlagDefaultTrue(query: QueryParameters, name: string): boolean {
+export function booleanQueryParameterDefaultTrue(query: QueryParameters, name: string): boolean {
   return !query.has(name) || booleanQueryParameter(query, name);
 }
 

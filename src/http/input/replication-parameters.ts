@@ -11,7 +11,7 @@ import {
   leaderlessSettingsToJson,
   parseLeaderlessSettings,
 } from './leaderless-parameters.ts';
-import { type ParameterSource, readEnumParameter } from './parameter-source.ts';
+import { type RequestParameterSource, readEnumParameter } from './parameter-source.ts';
 import type { QueryParameters } from './query-parameters.ts';
 
 const settingNames: Readonly<Record<ReplicationStrategyName, readonly string[]>> = {
@@ -31,7 +31,7 @@ export interface ReplicationSettingsDefaults {
 
 /** @throws TercetError as `parameters.invalid` makes it */
 export function parseReplicationSettings(
-  parameters: ParameterSource,
+  parameters: RequestParameterSource,
   { nodes, defaultStrategy, present }: ReplicationSettingsDefaults,
 ): ReplicationStrategyChoice {
   const strategy = readEnumParameter(parameters, 'strategy', replicationStrategyNames) ?? defaultStrategy;
@@ -56,8 +56,8 @@ export function hasStrategySettings({ ack, settings }: ReplicationStrategyChoice
  * How the leaders of a database treat conflicts. Undefined: the request does not say, or there are no leaders.
  * @throws as `parameters.invalid` makes it
  */
-export function parseConflictResolver(
-  parameters: ParameterSource,
+export function parseConflictResolverSetting(
+  parameters: RequestParameterSource,
   { strategy }: ReplicationStrategyChoice,
 ): ConflictResolverSetting | undefined {
   return strategy === 'leaderless' ? undefined : readEnumParameter(parameters, 'resolver', conflictResolvers[strategy]);
@@ -88,14 +88,17 @@ export function rejectOtherStrategySettings(query: QueryParameters, { strategy }
 }
 
 /** Refuses unknown settings, which may be misspelt. @throws TercetError `bad_request` */
-export function rejectUnknownSettings(object: ClientJsonDocument, { strategy }: ReplicationStrategyChoice): void {
+export function rejectUnknownReplicationSettings(
+  object: ClientJsonDocument,
+  { strategy }: ReplicationStrategyChoice,
+): void {
   const extra = Object.keys(object).find((name) => name !== 'strategy' && !settingNames[strategy].includes(name));
   if (extra !== undefined)
     throw failure('bad_request', `A ${strategy} database has no setting ${JSON.stringify(extra)}.`);
 }
 
 /** The settings in the form that creates a database with them. */
-export function replicationWithResolverToJson(
+export function strategyAndResolverToJson(
   replication: ReplicationStrategyChoice,
   resolver: ConflictResolverSetting,
 ): object {

@@ -110,18 +110,18 @@ export function ownJsonField(object: ClientJsonDocument, name: string): unknown 
 }
 
 /** A value that is short enough to be looked at, copied and shown in one step. @throws TercetError `too_large` */
-export function checkParameterSize<Value>(value: Value): Value {
+export function checkRequestParameterSize<Value>(value: Value): Value {
   if (!isLargeJsonValue(value, limits.parameterBytesMax)) return value;
   const reason = `A key or the other parameters have more than ${limits.parameterBytesMax} bytes (parameterBytesMax).`;
   throw failure('too_large', reason, { limit: 'parameterBytesMax' });
 }
 
-/** The parameters in a body, without its `long` fields, which have limits of their own. @throws as {@link checkParameterSize} */
+/** The parameters in a body, without its `long` fields, which have limits of their own. @throws as {@link checkRequestParameterSize} */
 export function sizeCheckedBodyParameters(body: ClientJsonDocument, long: readonly string[]): ClientJsonDocument {
   const names = keysInSourceOrder(body);
   if (names.length > parametersMax)
     throw failure('too_large', `The request has more than ${parametersMax} parameters.`);
-  return checkParameterSize(
+  return checkRequestParameterSize(
     Object.fromEntries(names.flatMap((name) => (long.includes(name) ? [] : [[name, body[name]]]))),
   );
 }

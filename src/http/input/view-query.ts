@@ -8,11 +8,11 @@ import type { IndexRowQuery, IndexUpdateMode } from '../../services/indexes.ts';
 import type { AllDocsQuery } from './all-docs-query.ts';
 import {
   booleanQueryParameter,
+  booleanQueryParameterDefaultTrue,
   integerQueryParameter,
   jsonQueryParameter,
+  keyRangeParameterNames,
   type QueryParameters,
-  queryFlagDefaultTrue,
-  rangeBoundParameterNames,
 } from './query-parameters.ts';
 
 export interface ViewQuery extends Omit<AllDocsQuery, 'keys' | 'range'> {
@@ -98,7 +98,7 @@ function rangesOf(
   compare: Compare,
 ): readonly IndexRowQuery[] {
   const descending = booleanQueryParameter(query, 'descending');
-  const inclusiveEnd = queryFlagDefaultTrue(query, 'inclusive_end');
+  const inclusiveEnd = booleanQueryParameterDefaultTrue(query, 'inclusive_end');
   // An id without a key has no effect: it only tells apart rows with the same key.
   const rangeOf = ({ end, start }: KeyBounds): IndexRowQuery => ({
     start: start && { ...start, id: query.get('startkey_docid') ?? query.get('start_key_doc_id') },
@@ -127,7 +127,7 @@ type KeyBounds = Record<'start' | 'end', { readonly key: unknown } | undefined>;
 function keyBoundsOf(query: QueryParameters): KeyBounds {
   const bounds: KeyBounds = { start: undefined, end: undefined };
   for (const name of query.keys()) {
-    if (!rangeBoundParameterNames.includes(name)) continue;
+    if (!keyRangeParameterNames.includes(name)) continue;
     const named = { key: jsonQueryParameter(query, name) };
     if (!name.startsWith('end')) bounds.start = named;
     if (!name.startsWith('start')) bounds.end = named;

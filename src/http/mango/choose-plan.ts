@@ -16,7 +16,7 @@ export async function chooseQueryPlan(
   if (plan === undefined) throw await missingSortIndexError(database, request);
   if (allowFallback || plan.kind === 'nothing') return plan;
   if (wanted.useIndex !== undefined && !planUsesNamedIndex(plan, wanted.useIndex)) {
-    const reason = `${formatIndexName(wanted.useIndex)} specified by \`use_index\` could not be found or it is not suitable.`;
+    const reason = `${formatMangoIndexName(wanted.useIndex)} specified by \`use_index\` could not be found or it is not suitable.`;
     throw failure('invalid_index', reason);
   }
   if (plan.kind === 'documents') {
@@ -52,28 +52,28 @@ export function planUsesNamedIndex(plan: QueryPlan, name: MangoIndexName): boole
 }
 
 /** The name in CouchDB's messages: `_design/books, by-year`. */
-export function formatIndexName({ design, name }: MangoIndexName): string {
+export function formatMangoIndexName({ design, name }: MangoIndexName): string {
   return name === undefined ? design : `${design}, ${name}`;
 }
 
 async function missingSortIndexError(database: string, { selector, wanted }: MangoFindRequest): Promise<TercetError> {
   const [fields] = await selector.missingIndexes(wanted.sort);
-  const request = fields && formatCreateIndexRequest(database, fields);
+  const request = fields && formatCreateMangoIndexRequest(database, fields);
   const reason = 'No index exists for this sort, try indexing by the sort fields.';
   const remedy = request && ` Only an admin of the database or the server adds one. Create it with ${request}`;
   return failure('no_usable_index', reason + (remedy ?? ''));
 }
 
-export function formatCreateIndexRequest(database: string, fields: readonly string[]): string {
+export function formatCreateMangoIndexRequest(database: string, fields: readonly string[]): string {
   return `POST /${encodeURIComponent(database)}/_index ${JSON.stringify({ index: { fields } })}`;
 }
 
 /** The requests that would create the indexes for a query that reads all documents. */
-export async function formatMissingIndexRequests(
+export async function suggestCreateMangoIndexRequests(
   database: string,
   { selector, wanted }: MangoFindRequest,
   plan: QueryPlan,
 ): Promise<readonly string[]> {
   const missing = plan.kind === 'documents' ? await selector.missingIndexes(wanted.sort) : [];
-  return missing.map((fields) => formatCreateIndexRequest(database, fields));
+  return missing.map((fields) => formatCreateMangoIndexRequest(database, fields));
 }

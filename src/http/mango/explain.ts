@@ -6,7 +6,7 @@ import { matchesIndexName, type QueryPlan } from '../../query/mango/planner.ts';
 import type { QueryExplainAnalysis } from '../../selectors/selector-evaluator.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { chooseQueryPlan, formatCreateIndexRequest } from './choose-plan.ts';
+import { chooseQueryPlan, formatCreateMangoIndexRequest } from './choose-plan.ts';
 import { type MangoFindRequest, readMangoFindRequest } from './find-request.ts';
 import {
   allDocsIndexJson,
@@ -61,7 +61,7 @@ export async function handleMangoExplain(exchange: HttpExchange, database: Datab
     ],
     ...(plan && { ranges: rangesToJson(plan), mrargs: viewArguments(request, plan), covering: false }),
     ...(missing.length > 0 && {
-      missing_indexes: missing.map((each) => formatCreateIndexRequest(database.name, each)),
+      missing_indexes: missing.map((each) => formatCreateMangoIndexRequest(database.name, each)),
     }),
   });
 }

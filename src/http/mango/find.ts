@@ -8,7 +8,12 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 import type { FlatHeaderList } from '../exchange/respond.ts';
 import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
 import { encodePaginationBookmark, type PaginationBookmark } from './bookmark.ts';
-import { chooseQueryPlan, formatIndexName, formatMissingIndexRequests, planUsesNamedIndex } from './choose-plan.ts';
+import {
+  chooseQueryPlan,
+  formatMangoIndexName,
+  planUsesNamedIndex,
+  suggestCreateMangoIndexRequests,
+} from './choose-plan.ts';
 import { type MangoFindRequest, readMangoFindRequest } from './find-request.ts';
 import { loadMangoIndexesWithinLimit } from './index-documents.ts';
 import { type MangoExecutionStats, type MangoQueryExecution, scanQueryCandidates } from './scan-candidates.ts';
@@ -21,7 +26,7 @@ const headerLengthMax = 1_000;
 export async function handleMangoFind(exchange: HttpExchange, database: Database): Promise<void> {
   const request = await readMangoFindRequest(exchange);
   const plan = await chooseQueryPlan(database.name, request, await loadMangoIndexesWithinLimit(exchange, database));
-  const missing = await formatMissingIndexRequests(database.name, request, plan);
+  const missing = await suggestCreateMangoIndexRequests(database.name, request, plan);
   const stream = startStreamedResponse(exchange, { headers: missingHeaders(missing) });
   if (stream === undefined) return;
   const counts: MangoExecutionStats = { keys: 0, documents: 0, quorumDocuments: 0 };
@@ -98,7 +103,7 @@ function warningsOf({ wanted: { useIndex } }: MangoFindRequest, plan: QueryPlan,
       useIndex.name === undefined
         ? 'it does not contain a valid index for this query'
         : 'it is not a valid index for this query';
-    warnings.push(`${formatIndexName(useIndex)} was not used because ${why}.`);
+    warnings.push(`${formatMangoIndexName(useIndex)} was not used because ${why}.`);
   }
   if (plan.kind === 'documents') {
     warnings.push('No matching index found, create an index to optimize query time.');

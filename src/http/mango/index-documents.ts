@@ -11,7 +11,7 @@
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
-import { indexFieldOrderOf } from '../../document/index-field-order.ts';
+import { mangoIndexFieldOrderOf } from '../../document/index-field-order.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
@@ -23,7 +23,7 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { type MangoSortSpec, parseMangoSortSpec } from './request-fields.ts';
 
-export const mangoDesignLanguage = 'query';
+export const mangoDesignDocumentLanguage = 'query';
 
 export interface StoredMangoIndex extends MangoIndex {
   /** Only for display: an index is read in both directions. */
@@ -89,7 +89,7 @@ async function readIndexes(database: Database, design: string): Promise<readonly
   if (outcome.kind !== 'found') return [];
   const body = requireJsonObject(JSON.parse(Buffer.from(outcome.document.body).toString()));
   const views = ownJsonField(body, 'views');
-  if (ownJsonField(body, 'language') !== mangoDesignLanguage || !isJsonObject(views)) return [];
+  if (ownJsonField(body, 'language') !== mangoDesignDocumentLanguage || !isJsonObject(views)) return [];
   const indexes: StoredMangoIndex[] = [];
   for (const name of Object.keys(views).sort()) {
     const index = await parseMangoIndexFromView(database, { design, name }, views[name]);
@@ -109,7 +109,7 @@ export async function parseMangoIndexFromView(
   const mapped = isJsonObject(map) ? ownJsonField(map, 'fields') : undefined;
   if (!isJsonObject(view) || !isJsonObject(map) || !isJsonObject(mapped)) return undefined;
   try {
-    const order = indexFieldOrderOf(view, mapped);
+    const order = mangoIndexFieldOrderOf(view, mapped);
     const { descending, fields } = parseMangoSortSpec(order.map((field) => ({ [field]: mapped[field] })));
     if (fields.length === 0) return undefined;
     for (const field of fields) parseFieldPath(field);
@@ -134,7 +134,7 @@ export function mangoIndexDefinitionOf({ fields, filter }: MangoIndex): IndexDef
 }
 
 /** An index that a request asks for, before it has a design document. */
-export interface CreateIndexRequest {
+export interface CreateMangoIndexRequest {
   /** The definition as the client wrote it. */
   readonly definition: JsonObject;
   readonly spec: MangoSortSpec;
@@ -142,7 +142,7 @@ export interface CreateIndexRequest {
   readonly filter: JsonObject;
 }
 
-export function buildMangoIndexView({ definition, filter, spec }: CreateIndexRequest): JsonObject {
+export function buildMangoIndexView({ definition, filter, spec }: CreateMangoIndexRequest): JsonObject {
   const direction = spec.descending ? 'desc' : 'asc';
   return {
     map: {

@@ -26,15 +26,15 @@ import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse, toErrorJson } from '../exchange/respond.ts';
 import { streamJsonList } from '../exchange/streamed-response.ts';
 import { integerQueryParameter } from '../input/query-parameters.ts';
-import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
+import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { toDesignDocumentId } from './find-request.ts';
 import {
   allDocsIndexJson,
   buildMangoIndexView,
-  type CreateIndexRequest,
+  type CreateMangoIndexRequest,
   loadMangoIndexes,
   loadMangoIndexesWithinLimit,
-  mangoDesignLanguage,
+  mangoDesignDocumentLanguage,
   mangoIndexToJson,
   type StoredMangoIndex,
 } from './index-documents.ts';
@@ -92,7 +92,7 @@ async function createIndex(exchange: HttpExchange, database: Database): Promise<
 }
 
 /** @throws TercetError `invalid_index`, `invalid_sort_json`, … */
-async function parseCreateIndexRequest({ tenant }: HttpExchange, index: unknown): Promise<CreateIndexRequest> {
+async function parseCreateIndexRequest({ tenant }: HttpExchange, index: unknown): Promise<CreateMangoIndexRequest> {
   if (!isJsonObject(index))
     throw failure('invalid_index', `JSON indexes must be an object, not: ${formatValueForError(index)}`);
   const spec = parseMangoSortSpec(readRequiredField(index, 'fields'));
@@ -123,7 +123,7 @@ async function loadIndexesAfterWrites(database: Database, id: string): Promise<r
 }
 
 /** The same definition gets the same name on every node. */
-function digestOf(name: string | undefined, { filter, spec }: CreateIndexRequest): string {
+function digestOf(name: string | undefined, { filter, spec }: CreateMangoIndexRequest): string {
   const text = textOf([name ?? null, spec.fields, spec.descending, filter]);
   return createHash('sha1').update(text).digest('hex');
 }
@@ -150,7 +150,7 @@ function omitFields(views: JsonObject, names: readonly string[]): JsonObject {
 async function deleteDesigns(exchange: HttpExchange, database: Database): Promise<void> {
   const body = await readJsonObjectBody(exchange);
   const ids = readRequiredField(body, 'docids');
-  refuseUnknownFields(checkParameterSize(body), ['docids', 'w']);
+  refuseUnknownFields(checkRequestParameterSize(body), ['docids', 'w']);
   if (!Array.isArray(ids) || !ids.every((id) => typeof id === 'string'))
     throw failure('bad_request', `\`docids\` must be a list of names, not ${formatValueForError(ids)}.`);
   const success: object[] = [];
@@ -173,7 +173,7 @@ async function deleteDesigns(exchange: HttpExchange, database: Database): Promis
 
 function isSameIndex(
   { descending, fields, filter = {} }: StoredMangoIndex,
-  { filter: other, spec }: CreateIndexRequest,
+  { filter: other, spec }: CreateMangoIndexRequest,
 ): boolean {
   return textOf([fields, descending, filter]) === textOf([spec.fields, spec.descending, other]);
 }
@@ -212,9 +212,11 @@ async function changeOnce(
   const present = database.read(id);
   const document = present.kind === 'found' ? present.document : undefined;
   const before =
-    document === undefined ? { language: mangoDesignLanguage } : requireJsonObject(parseLosslessJson(document.body));
+    document === undefined
+      ? { language: mangoDesignDocumentLanguage }
+      : requireJsonObject(parseLosslessJson(document.body));
   const language = ownJsonField(before, 'language');
-  if (language !== mangoDesignLanguage) {
+  if (language !== mangoDesignDocumentLanguage) {
     throw failure('invalid_ddoc_lang', `Existing design doc has an invalid language: ${formatValueForError(language)}`);
   }
   const views = change(requireJsonObject(ownJsonField(before, 'views') ?? {}));

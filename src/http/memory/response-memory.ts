@@ -32,10 +32,10 @@ export interface ResponseMemoryOptions {
   /** Called for each client that is cut off. */
   readonly onRefusal: (limit: Limit) => void;
   /** Called at most about once a second with the number of clients that were cut off since the last call, and one example. */
-  readonly onCut: (cut: DroppedClientsReport) => void;
+  readonly onCut: (cut: DroppedSlowClientsReport) => void;
 }
 
-export interface DroppedClientsReport {
+export interface DroppedSlowClientsReport {
   readonly connections: number;
   readonly client: string;
 }
@@ -61,7 +61,7 @@ export class ResponseMemoryLimiter {
   readonly #known = new WeakSet<ServerResponse | ClientSocket>();
   readonly #ticker: Ticker;
   readonly #throttle: LargeResponseThrottle;
-  #dropped: DroppedClientsReport | undefined;
+  #dropped: DroppedSlowClientsReport | undefined;
 
   constructor(settings: ResponseMemoryOptions) {
     this.#settings = settings;

@@ -17,15 +17,15 @@ import {
   requireServerAdmin,
 } from '../../access/database-security.ts';
 import { onBehalfOfHeader } from '../../access/on-behalf-of.ts';
-import { peerProofHeader } from '../../access/peer-proof.ts';
-import { metricsRole, settingsAllowSignUp, userDocumentIdPrefix } from '../../access/user-documents.ts';
+import { peerAuthProofHeader } from '../../access/peer-proof.ts';
+import { metricsReaderRole, settingsAllowSignUp, userDocumentIdPrefix } from '../../access/user-documents.ts';
 import type { Database } from '../../database/database.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import { isLockedByRestore } from '../../database/unfinished-restores.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { DocumentAccessHooks, Principal, RequestCredentials } from '../../services/node-services.ts';
 import type { HttpExchange, ReadWriteIntent } from '../exchange/exchange.ts';
-import { cookiesIfOriginTrusted, isBehindTls, proxyPathPrefixOf, requireLoopbackHost } from './browser-guard.ts';
+import { cookiesIfOriginTrusted, isClientUsingTls, proxyPathPrefixOf, requireLoopbackHost } from './browser-guard.ts';
 
 export type ServerAccessLevel =
   /** Credentials are not even read: signing in, signing out. */
@@ -64,7 +64,7 @@ function credentialsOf(exchange: HttpExchange): RequestCredentials {
   return {
     authorization: headers.authorization,
     cookie: cookiesIfOriginTrusted(exchange),
-    peerProof: exchange.header(peerProofHeader),
+    peerProof: exchange.header(peerAuthProofHeader),
     onBehalfOf: exchange.header(onBehalfOfHeader),
     method: exchange.method,
     target: url ?? '/',
@@ -88,12 +88,12 @@ export function setRequestPrincipal(exchange: HttpExchange, principal: Principal
  */
 export function setCookieHeaderFor(exchange: HttpExchange, setCookie: string): string {
   const cookie = setCookie.replace('; Path=/;', `; Path=${proxyPathPrefixOf(exchange) ?? '/'};`);
-  return isBehindTls(exchange) ? `${cookie}; Secure` : cookie;
+  return isClientUsingTls(exchange) ? `${cookie}; Secure` : cookie;
 }
 
 /** @throws TercetError `unauthorized`, `forbidden` */
 export function requireServerAccessLevel(exchange: HttpExchange, level: ServerAccessLevel): void {
-  const mayWatch = level === 'metrics' && exchange.principal.roles.includes(metricsRole);
+  const mayWatch = level === 'metrics' && exchange.principal.roles.includes(metricsReaderRole);
   if (level === 'admin' || (level === 'metrics' && !mayWatch)) requireServerAdmin(exchange.principal);
 }
 

@@ -76,7 +76,7 @@ export function warnOfCrossSiteCookie(exchange: HttpExchange): void {
 }
 
 /** Whether the client speaks TLS, to this node or to a proxy. */
-export function isBehindTls({ request }: HttpExchange): boolean {
+export function isClientUsingTls({ request }: HttpExchange): boolean {
   if (clientConnectionOf(request).encrypted) return true;
   const { headers } = request;
   const proto = headers['x-forwarded-proto'] ?? /(?:^|[;,\s])proto="?(\w+)/i.exec(headers.forwarded ?? '')?.[1];

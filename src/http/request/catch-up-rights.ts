@@ -3,7 +3,7 @@
  * calls it. The user may just have got the right. PouchDB ends its sync at a 403, and a device sets its edits aside.
  */
 
-import { effectiveDatabaseRight, includesAccessRight } from '../../access/database-security.ts';
+import { effectiveDatabaseRight, isAccessRightAtLeast } from '../../access/database-security.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { isLocalDocumentWrite } from './access-control.ts';
@@ -21,7 +21,7 @@ export function catchUpBeforeDenyingAccess(exchange: HttpExchange, name: string)
   const writes =
     segments[1] === '_may_write' || (readWriteIntentOf(exchange) === 'write' && !isLocalDocumentWrite(exchange));
   const right = effectiveDatabaseRight(principal, databases.get(name).applySettings().security);
-  if (isCreation || includesAccessRight(right, writes ? 'write' : 'read')) return undefined;
+  if (isCreation || isAccessRightAtLeast(right, writes ? 'write' : 'read')) return undefined;
   return awaitReadBarrier(exchange, cluster).catch((cause: unknown) => {
     if (!(cause instanceof TercetError) || cause.code === 'removed_from_cluster') throw cause;
     const reason = 'This node cannot tell whether you have the right: no leader confirmed its rights. Try again.';

@@ -8,7 +8,7 @@ import { failure, TercetError } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { LeadershipServices } from '../../services/node-services.ts';
 import {
-  defaultRequestHandling,
+  defaultStrategyHandlerOptions,
   forwardedByNodeHeader,
   type HttpExchange,
   type RequestRoutingResult,
@@ -41,7 +41,7 @@ export async function forwardUnlessLeader(
   const { clock } = exchange.services;
   while (true) {
     const leader = await cluster.leader(Math.max(0, deadline - clock.monotonic()));
-    if (leader.kind === 'here') return defaultRequestHandling;
+    if (leader.kind === 'here') return defaultStrategyHandlerOptions;
     if (leader.kind === 'none') throw noLeaderError(exchange, cluster);
     if (leader.kind === 'removed') throw failure('removed_from_cluster', leader.advice);
     const isForwarded = exchange.header(forwardedByNodeHeader) !== undefined;
@@ -134,7 +134,7 @@ export async function handleOrForwardToLeader(
       if (!isRefused || exchange.response.headersSent || clock.monotonic() >= deadline) throw error;
     }
     // The leader's answer has its own headers for this.
-    exchange.handling = defaultRequestHandling;
+    exchange.handling = defaultStrategyHandlerOptions;
     // This node still leads while its successor stands for election.
     if ((await cluster.leader(0)).kind === 'here') await awaitLeaderChange(clock, cluster);
     if ((await forwardUnlessLeader(exchange, cluster, { deadline })) === 'answered') return;

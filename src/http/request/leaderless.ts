@@ -18,16 +18,16 @@ import type { SessionPosition } from '../../replication/session-positions.ts';
 import type { LeaderlessPlacement, LeaderlessServices, QuorumReadResult } from '../../services/leaderless-services.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 import {
-  defaultRequestHandling,
+  consistencyHeadersForWrite,
+  defaultStrategyHandlerOptions,
   forwardedByNodeHeader,
   type HttpExchange,
-  type PendingRouting,
   type ReadWriteIntent,
-  type RequestHandlingOptions,
   type RequestRoutingResult,
-  writeAckHeaders,
+  type RequestRoutingResultOrPromise,
+  type StrategyHandlerOptions,
 } from '../exchange/exchange.ts';
-import { parameterSourceOfQuery, readEnumParameter, readIntegerParameter } from '../input/parameter-source.ts';
+import { readEnumParameter, readIntegerParameter, requestParameterSourceOfQuery } from '../input/parameter-source.ts';
 import { bufferBodyIfSmall } from './leader-forwarding.ts';
 import { withSessionConsistency } from './session-consistency.ts';
 
@@ -52,12 +52,12 @@ export function routeLeaderlessRequest(
   exchange: HttpExchange,
   cluster: ClusterServices,
   access: ReadWriteIntent,
-): PendingRouting {
+): RequestRoutingResultOrPromise {
   const [name = '', second] = exchange.segments;
   const { leaderless } = exchange.services;
   const placement = leaderless?.placementOf(name);
-  if (leaderless === undefined || placement === undefined) return defaultRequestHandling;
-  if (second !== undefined && anyNodeEndpoints.has(second)) return defaultRequestHandling;
+  if (leaderless === undefined || placement === undefined) return defaultStrategyHandlerOptions;
+  if (second !== undefined && anyNodeEndpoints.has(second)) return defaultStrategyHandlerOptions;
   rejectIfRemoved(exchange, cluster, access);
   if (isClientCoordinated(exchange)) return singleReplicaHandling(exchange, placement, access);
   const requestedQuorum = parseRequestedQuorum(exchange, placement);
@@ -79,7 +79,7 @@ export function routeLeaderlessRequest(
         needsHere: (position) => !isMetByQuorum(exchange, { name, placement, requestedQuorum }, position),
       });
     case 'neither':
-      return defaultRequestHandling;
+      return defaultStrategyHandlerOptions;
   }
 }
 
@@ -89,7 +89,7 @@ export function routeLeaderlessRequest(
  */
 function needsReadyReplica(exchange: HttpExchange, access: ReadWriteIntent): boolean {
   const [second = ''] = (exchange.segments[1] ?? '').split('/', 1);
-  return access !== 'neither' && documentId(exchange) === undefined && !perReplicaEndpoints.has(second);
+  return access !== 'neither' && idOfDocumentRead(exchange) === undefined && !perReplicaEndpoints.has(second);
 }
 
 /**
@@ -108,7 +108,7 @@ function rejectIfRemoved({ query }: HttpExchange, cluster: ClusterServices, acce
 /** @throws TercetError `query_parse_error` */
 function isClientCoordinated({ query }: HttpExchange): boolean {
   if (!query.has('coordinator')) return false;
-  const parameters = parameterSourceOfQuery(query);
+  const parameters = requestParameterSourceOfQuery(query);
   if (readEnumParameter(parameters, 'coordinator', ['node', 'client']) === 'node') return false;
   const name = countNames.find((count) => query.has(count));
   if (name === undefined) return true;
@@ -120,12 +120,12 @@ function singleReplicaHandling(
   exchange: HttpExchange,
   placement: LeaderlessPlacement,
   access: ReadWriteIntent,
-): RequestHandlingOptions {
+): StrategyHandlerOptions {
   if (!placement.isOwner) throw noReplicaError(placement);
   const { n } = placement.settings;
   const { name } = exchange.services.node;
   const isRead = access === 'read';
-  const needsAll = documentId(exchange) !== undefined || needsReadyReplica(exchange, access);
+  const needsAll = idOfDocumentRead(exchange) !== undefined || needsReadyReplica(exchange, access);
   if (needsAll && !placement.isCaughtUp) throw bootstrappingError();
   if (isRead) return readHandling(`eventual; r=1/${n}; ${name}`);
   return {
@@ -150,7 +150,7 @@ function noReplicaError({ owners }: LeaderlessPlacement): TercetError {
 function parseRequestedQuorum(exchange: HttpExchange, { settings: { n } }: LeaderlessPlacement): RequestedQuorum {
   const { query } = exchange;
   if (!countNames.some((name) => query.has(name))) return noRequestedQuorum;
-  const parameters = parameterSourceOfQuery(query);
+  const parameters = requestParameterSourceOfQuery(query);
   const counts: { -readonly [Name in keyof RequestedQuorum]: RequestedQuorum[Name] } = {};
   for (const name of countNames) {
     counts[name] = readIntegerParameter(parameters, name, { min: name.startsWith('p') ? 0 : 1, max: n });
@@ -168,11 +168,11 @@ function writeHandling(
   { services }: HttpExchange,
   { owners: all, settings }: LeaderlessPlacement,
   quorum: RequestedQuorum,
-): RequestHandlingOptions {
+): StrategyHandlerOptions {
   const receipts: QuorumWriteReceipt[] = [];
   return {
     writeOptions: { quorum, onQuorum: (receipt) => receipts.push(receipt) },
-    consistencyHeaders: writeAckHeaders(receipts, () => quorumHeader(receipts, quorum.w ?? settings.w)),
+    consistencyHeaders: consistencyHeadersForWrite(receipts, () => quorumHeader(receipts, quorum.w ?? settings.w)),
     sessionPositions: () =>
       receipts.length === 0
         ? [heldBy(all)]
@@ -202,11 +202,11 @@ function routeRead(
   exchange: HttpExchange,
   leaderless: LeaderlessServices,
   { name, placement, requestedQuorum }: LeaderlessRead,
-): RequestHandlingOptions | Promise<RequestHandlingOptions> {
+): StrategyHandlerOptions | Promise<StrategyHandlerOptions> {
   const level = exchange.query.get('consistency');
   if (level !== undefined && level !== 'eventual')
     throw failure('query_parse_error', 'A leaderless database reads by quorum: ask for `r` replicas.');
-  const id = documentId(exchange);
+  const id = idOfDocumentRead(exchange);
   const r = level === 'eventual' ? 1 : (requestedQuorum.r ?? placement.settings.r);
   if (id === undefined || (r === 1 && placement.isCaughtUp)) {
     if (id === undefined && (requestedQuorum.r ?? 1) > 1)
@@ -246,17 +246,17 @@ function isMetByQuorum(
   position: SessionPosition,
 ): boolean {
   const isByOwners =
-    settings.quorum === 'strict' && documentId(exchange) !== undefined && !exchange.query.has('consistency');
+    settings.quorum === 'strict' && idOfDocumentRead(exchange) !== undefined && !exchange.query.has('consistency');
   if (!isByOwners || position.kind !== 'holders') return false;
   return owners.filter((owner) => !position.nodes.includes(owner)).length < (requestedQuorum.r ?? settings.r);
 }
 
-function readHandling(consistency: string): RequestHandlingOptions {
+function readHandling(consistency: string): StrategyHandlerOptions {
   return { consistencyHeaders: { headers: () => ['Tercet-Consistency', consistency] } };
 }
 
 /** The document that a GET reads. Undefined for lists, feeds and documents that stay on one replica. */
-function documentId({ method, segments }: HttpExchange): string | undefined {
+function idOfDocumentRead({ method, segments }: HttpExchange): string | undefined {
   const [, second, third] = segments;
   if (second === undefined || (method !== 'GET' && method !== 'HEAD')) return undefined;
   // A client may encode the slash of `_design/x`, which is then one segment.

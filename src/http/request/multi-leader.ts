@@ -3,10 +3,10 @@
 import { failure } from '../../errors/errors.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 import {
-  defaultRequestHandling,
+  defaultStrategyHandlerOptions,
   type HttpExchange,
   type ReadWriteIntent,
-  type RequestHandlingOptions,
+  type StrategyHandlerOptions,
 } from '../exchange/exchange.ts';
 
 /**
@@ -14,16 +14,16 @@ import {
  * right before. Peers may still write their checkpoints.
  * @throws TercetError `removed_from_cluster`, `service_unavailable`
  */
-export function routeMultiLeaderRequest(
+export function refuseWriteWhileLeaving(
   exchange: HttpExchange,
   cluster: ClusterServices,
   access: ReadWriteIntent,
-): RequestHandlingOptions {
+): StrategyHandlerOptions {
   const { principal, segments, services } = exchange;
-  if (principal.isPeer || segments[1] === '_local' || access !== 'write') return defaultRequestHandling;
+  if (principal.isPeer || segments[1] === '_local' || access !== 'write') return defaultStrategyHandlerOptions;
   const advice = cluster.removal();
   if (advice !== undefined) throw failure('removed_from_cluster', advice);
-  if (services.departures?.isLeaving() !== true) return defaultRequestHandling;
+  if (services.departures?.isLeaving() !== true) return defaultStrategyHandlerOptions;
   const reason = `${services.node.name} is being removed from the cluster: ask another node.`;
   throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
 }

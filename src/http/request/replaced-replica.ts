@@ -10,7 +10,7 @@
 import { leaderWaitTimeoutMs } from '../../config/config.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { awaitWithTimeout } from '../../runtime/timeouts.ts';
-import { defaultRequestHandling, type HttpExchange } from '../exchange/exchange.ts';
+import { defaultStrategyHandlerOptions, type HttpExchange } from '../exchange/exchange.ts';
 import { hasUnbufferedBody } from '../exchange/request-body.ts';
 import { awaitStrategySwitchOutcome } from './switching.ts';
 
@@ -27,7 +27,7 @@ export function retryIfReplicaReplaced(exchange: HttpExchange, attempt: () => Ou
       () => {
         if (services.databases.get(segments[0]!) === replica) throw error;
         exchange.mustHaveClient();
-        exchange.handling = defaultRequestHandling;
+        exchange.handling = defaultStrategyHandlerOptions;
         return again();
       },
     );

@@ -6,7 +6,7 @@
 import type { TercetError } from '../../errors/errors.ts';
 import type { AccessChangeListener } from '../../services/live-editing.ts';
 import type { Principal } from '../../services/node-services.ts';
-import type { AccessRevocationMonitor, InFlightAccessGrant } from '../exchange/access-revocation.ts';
+import type { AccessRevocationMonitor, OpenRequestAccessGrant } from '../exchange/access-revocation.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
 import { isSharingChangeRequest, readWriteIntentOf } from './strategy-routing.ts';
@@ -23,7 +23,7 @@ export function abortRequestIfAccessRevoked(exchange: HttpExchange, addressed: s
   // Rule 5. A loss that this node learns late may be older than the request.
   const database = isSharingChangeRequest(exchange) ? undefined : addressed;
   const holder = new OpenExchange(exchange);
-  const grant: InFlightAccessGrant = { principal, database, security: grants.securityOf(database), holder };
+  const grant: OpenRequestAccessGrant = { principal, database, security: grants.securityOf(database), holder };
   exchange.grant = grant;
   grants.keep(grant, database === undefined ? [] : [database]);
   // The answer to an editor closes with the editor's connection.
@@ -38,7 +38,7 @@ export function abortRequestIfAccessRevoked(exchange: HttpExchange, addressed: s
 }
 
 /** A function of its own, so that the listener does not keep the exchange in memory. */
-function releaseOf(grants: AccessRevocationMonitor, grant: InFlightAccessGrant): () => void {
+function releaseOf(grants: AccessRevocationMonitor, grant: OpenRequestAccessGrant): () => void {
   return () => grants.release(grant);
 }
 

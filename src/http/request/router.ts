@@ -34,12 +34,12 @@ import { beginWriteTrace, traceRequestHeader } from './tracing.ts';
 
 type Outcome = void | Promise<void>;
 
-export interface ServerEndpoint {
+export interface ServerLevelEndpoint {
   readonly level: ServerAccessLevel;
   handle(exchange: HttpExchange): Outcome;
 }
 
-export interface DatabaseEndpoint {
+export interface DatabaseLevelEndpoint {
   readonly level: DatabaseAccessLevel;
   handle(exchange: HttpExchange, database: Database): Outcome;
 }
@@ -49,7 +49,7 @@ export interface DocumentOrAttachmentPath {
   readonly attachment: string | undefined;
 }
 
-export interface DocumentEndpoint {
+export interface DocumentLevelEndpoint {
   readonly level: DatabaseAccessLevel;
   handle(exchange: HttpExchange, database: Database, target: DocumentOrAttachmentPath): Outcome;
 }
@@ -58,30 +58,30 @@ export interface DocumentEndpoint {
 export type EndpointsByMethod<Endpoint> = ReadonlyMap<string, Endpoint>;
 
 export interface HttpRouteTable {
-  readonly root: EndpointsByMethod<ServerEndpoint>;
+  readonly root: EndpointsByMethod<ServerLevelEndpoint>;
   /** By the first segment; what follows is in `exchange.segments`. */
-  readonly server: ReadonlyMap<string, EndpointsByMethod<ServerEndpoint>>;
+  readonly server: ReadonlyMap<string, EndpointsByMethod<ServerLevelEndpoint>>;
   /** Names that tools expect. They are endpoints of the node unless a database has that name. */
-  readonly unlessDatabase: ReadonlyMap<string, EndpointsByMethod<ServerEndpoint>>;
+  readonly unlessDatabase: ReadonlyMap<string, EndpointsByMethod<ServerLevelEndpoint>>;
   /** Requests that create a database, or that do not need it to exist. */
-  readonly databaseName: EndpointsByMethod<ServerEndpoint>;
-  readonly database: EndpointsByMethod<DatabaseEndpoint>;
+  readonly databaseName: EndpointsByMethod<ServerLevelEndpoint>;
+  readonly database: EndpointsByMethod<DatabaseLevelEndpoint>;
   /** By the segment after the database's name. */
-  readonly inDatabase: ReadonlyMap<string, EndpointsByMethod<DatabaseEndpoint>>;
+  readonly inDatabase: ReadonlyMap<string, EndpointsByMethod<DatabaseLevelEndpoint>>;
   /** Names in `server` and `inDatabase` whose handlers read further segments. All other names end the path. */
   readonly open: ReadonlySet<string>;
-  readonly signUp: DatabaseEndpoint['handle'];
-  readonly document: EndpointsByMethod<DocumentEndpoint>;
-  readonly attachment: EndpointsByMethod<DocumentEndpoint>;
+  readonly signUp: DatabaseLevelEndpoint['handle'];
+  readonly document: EndpointsByMethod<DocumentLevelEndpoint>;
+  readonly attachment: EndpointsByMethod<DocumentLevelEndpoint>;
   /** Paths below a design document, by their first segment. */
-  readonly inDesign: ReadonlyMap<string, EndpointsByMethod<DatabaseEndpoint>>;
+  readonly inDesign: ReadonlyMap<string, EndpointsByMethod<DatabaseLevelEndpoint>>;
 }
 
 /** An orchestrator restarts a node whose probes wait. */
 const probes: ReadonlySet<string | undefined> = new Set(['livez', 'readyz', '_up']);
 
 /** Answers the request. Throws or rejects with the error to be sent. */
-export function dispatchRequest(routes: HttpRouteTable, exchange: HttpExchange): Outcome {
+export function dispatchHttpRequest(routes: HttpRouteTable, exchange: HttpExchange): Outcome {
   const preflight = corsPreflightHeaders(exchange);
   if (preflight !== undefined) return sendEmptyResponse(exchange, 204, preflight);
   const first = exchange.segments[0];
@@ -129,7 +129,7 @@ function isOfServer(first: string): boolean {
 
 /** GET and HEAD of the session show the user of the credentials. Signing in and out must work with expired ones. */
 async function serveLogin(routes: HttpRouteTable, exchange: HttpExchange, name: string): Promise<void> {
-  const endpoint = selectEndpoint(exchange, routes.server.get(name) ?? new Map<string, ServerEndpoint>());
+  const endpoint = selectEndpoint(exchange, routes.server.get(name) ?? new Map<string, ServerLevelEndpoint>());
   if (endpoint === undefined) return;
   if (endpoint.level !== 'nobody_asked') setRequestPrincipal(exchange, await authenticateRequest(exchange));
   await endpoint.handle(exchange);
@@ -160,7 +160,7 @@ function rightsReady(exchange: HttpExchange, name: string): Promise<unknown> | u
   return userDatabaseReady ?? catchUpBeforeDenyingAccess(exchange, name);
 }
 
-function onServer(exchange: HttpExchange, methods: EndpointsByMethod<ServerEndpoint>): Outcome {
+function onServer(exchange: HttpExchange, methods: EndpointsByMethod<ServerLevelEndpoint>): Outcome {
   const endpoint = selectEndpoint(exchange, methods);
   if (endpoint === undefined) return;
   requireServerAccessLevel(exchange, endpoint.level);
@@ -172,7 +172,7 @@ function inDatabase(routes: HttpRouteTable, exchange: HttpExchange, name: string
   const { cluster, databases } = exchange.services;
   const isAlone = exchange.segments.length === 1;
   if (isAlone && routes.unlessDatabase.has(name) && !databases.has(name) && isReading(exchange))
-    return onServer(exchange, routes.unlessDatabase.get(name) as EndpointsByMethod<ServerEndpoint>);
+    return onServer(exchange, routes.unlessDatabase.get(name) as EndpointsByMethod<ServerLevelEndpoint>);
   if (cluster === undefined) return throttleAndDispatch(routes, exchange, name);
   const attempt = () =>
     retryIfReplicaReplaced(
@@ -252,7 +252,7 @@ function dispatchInDatabase(routes: HttpRouteTable, exchange: HttpExchange, name
 function onDatabase(
   exchange: HttpExchange,
   database: Database,
-  methods: EndpointsByMethod<DatabaseEndpoint>,
+  methods: EndpointsByMethod<DatabaseLevelEndpoint>,
   alsoAllowed: Iterable<string> = [],
 ): Outcome {
   const endpoint = selectEndpoint(exchange, methods, alsoAllowed);

@@ -15,14 +15,14 @@ import {
 import type { SessionConsistencyService } from '../../services/sessions.ts';
 import type {
   HttpExchange,
-  PendingRouting,
   ReadWriteIntent,
-  RequestHandlingOptions,
   RequestRoutingResult,
+  RequestRoutingResultOrPromise,
+  StrategyHandlerOptions,
 } from '../exchange/exchange.ts';
 import { hasDatabaseAccessLevel, requireDatabaseAccessLevel } from './access-control.ts';
 
-export const sessionNotReachedMessage = 'This node has not got as far as Tercet-After says.';
+export const sessionNotReachedErrorText = 'This node has not got as far as Tercet-After says.';
 const nothingSent: ClientSessionPositions = { inLog: [], positions: [] };
 
 /** The positions of a request whose data this replica has, and the others. */
@@ -36,13 +36,13 @@ const noProgress: Progress = { reached: [], open: [] };
 interface SessionStep {
   readonly access: ReadWriteIntent;
   /** The step of the database's strategy. */
-  readonly route: () => PendingRouting;
+  readonly route: () => RequestRoutingResultOrPromise;
   /** Whether the request needs the data of this position on this replica. Default: it does. */
   readonly needsHere?: (sent: SessionPosition) => boolean;
 }
 
 /** @throws TercetError `bad_request` for a read, which would otherwise be weaker than its client believes */
-export function parseSessionHeader(
+export function parseSessionPositionsHeader(
   exchange: HttpExchange,
   access: ReadWriteIntent,
   database?: string,
@@ -55,13 +55,13 @@ export function parseSessionHeader(
 }
 
 /** Makes no promise of its own for a request without positions. */
-export function withSessionConsistency(exchange: HttpExchange, step: SessionStep): PendingRouting {
+export function withSessionConsistency(exchange: HttpExchange, step: SessionStep): RequestRoutingResultOrPromise {
   const { databases, node, sessions } = exchange.services;
   if (sessions === undefined || step.access === 'neither') return step.route();
   const database = databases.get(exchange.segments[0]!);
   const replication = databases.replication(database.name);
   const identity = 'identity' in replication ? replication.identity.slice(0, 8) : '0';
-  const { positions } = parseSessionHeader(exchange, step.access, identity);
+  const { positions } = parseSessionPositionsHeader(exchange, step.access, identity);
   const withPosition = (handling: RequestRoutingResult, progress: Progress): RequestRoutingResult => {
     if (handling === 'answered') return handling;
     // A position counts the writes of the database, so strangers get none.
@@ -84,7 +84,7 @@ export function withSessionConsistency(exchange: HttpExchange, step: SessionStep
       position,
       sessionPositions,
       writeOptions,
-    } satisfies Record<keyof RequestHandlingOptions, unknown>;
+    } satisfies Record<keyof StrategyHandlerOptions, unknown>;
   };
   const route = (progress: Progress) => {
     const routed = step.route();
@@ -119,7 +119,7 @@ async function reachAll(
       });
     if (equivalent !== undefined) reached.push(...equivalent);
     else if (access === 'read')
-      throw failure('consistency_unavailable', `${sessionNotReachedMessage} ${why}`, {
+      throw failure('consistency_unavailable', `${sessionNotReachedErrorText} ${why}`, {
         subcode: 'session_not_reached',
       });
     else open.push(sent);

@@ -10,40 +10,40 @@
 
 import { formatOnBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { leaderWaitTimeoutMs } from '../../config/config.ts';
-import { lateRevisionsHeader } from '../../database/writing/late-revision.ts';
+import { deposedLeaderRevisionsHeader } from '../../database/writing/late-revision.ts';
 import type { WriteAckReceipt } from '../../database/writing/write-path.ts';
 import { type ErrorSubcode, failure, TercetError } from '../../errors/errors.ts';
 import { laterLogPosition } from '../../replication/feed-position.ts';
-import type { GroupLogPosition, LeadershipServices } from '../../services/node-services.ts';
+import type { LeadershipServices, RaftGroupLogPosition } from '../../services/node-services.ts';
 import {
-  defaultRequestHandling,
+  consistencyHeadersForWrite,
+  defaultStrategyHandlerOptions,
   forwardedByNodeHeader,
   type HttpExchange,
-  type PendingRouting,
   type ReadWriteIntent,
-  type RequestHandlingOptions,
   type RequestRoutingResult,
-  writeAckHeaders,
+  type RequestRoutingResultOrPromise,
+  type StrategyHandlerOptions,
 } from '../exchange/exchange.ts';
 import { explainLostQuorum } from '../exchange/unreachable-peers.ts';
-import { parseRequestedAck } from '../input/ack-parameters.ts';
+import { parseRequestedWriteAck } from '../input/ack-parameters.ts';
 import { booleanQueryParameter, integerQueryParameter } from '../input/query-parameters.ts';
 import { awaitReadBarrier, bufferBodyIfSmall, forwardUnlessLeader, localCauseOfNoLeader } from './leader-forwarding.ts';
-import { parseSessionHeader, sessionNotReachedMessage } from './session-consistency.ts';
+import { parseSessionPositionsHeader, sessionNotReachedErrorText } from './session-consistency.ts';
 
 /** @throws TercetError at once, even though other errors reject the promise */
 export function routeSingleLeaderRequest(
   exchange: HttpExchange,
   cluster: LeadershipServices,
   access: ReadWriteIntent,
-): PendingRouting {
+): RequestRoutingResultOrPromise {
   switch (access) {
     case 'read':
       return awaitReadConsistency(exchange, cluster);
     case 'write':
       return routeWrite(exchange, cluster);
     case 'neither':
-      return defaultRequestHandling;
+      return defaultStrategyHandlerOptions;
   }
 }
 
@@ -53,7 +53,7 @@ export function routeSingleLeaderRequest(
 const lateRevisionOptions = { onOvertaken: () => {} };
 
 async function routeWrite(exchange: HttpExchange, cluster: LeadershipServices): Promise<RequestRoutingResult> {
-  const ack = parseRequestedAck(exchange.query);
+  const ack = parseRequestedWriteAck(exchange.query);
   const wantsReceipt = booleanQueryParameter(exchange.query, 'receipt');
   const { connections } = exchange.shared;
   if (connections.isLeaving && !(await bufferBodyIfSmall(exchange)))
@@ -74,12 +74,14 @@ async function routeWrite(exchange: HttpExchange, cluster: LeadershipServices): 
       ack,
       onBehalfOf: isForwarded ? formatOnBehalfOfHeader(exchange.principal) : undefined,
       onReceipt: (receipt) => receipts.push(receipt),
-      ...(exchange.principal.isPeer && exchange.header(lateRevisionsHeader) !== undefined && lateRevisionOptions),
+      ...(exchange.principal.isPeer &&
+        exchange.header(deposedLeaderRevisionsHeader) !== undefined &&
+        lateRevisionOptions),
     },
-    consistencyHeaders: writeAckHeaders(receipts, () => (wantsReceipt ? receiptHeader(receipts) : [])),
+    consistencyHeaders: consistencyHeadersForWrite(receipts, () => (wantsReceipt ? receiptHeader(receipts) : [])),
     position: () =>
       formatGroupPosition(
-        [...receipts, ...parseSessionHeader(exchange, 'write').inLog].reduce(
+        [...receipts, ...parseSessionPositionsHeader(exchange, 'write').inLog].reduce(
           laterLogPosition,
           cluster.visiblePosition(),
         ),
@@ -130,13 +132,13 @@ function formatReceipt({ met, policy, term, index, durableOn, elapsedMs }: Write
 export async function awaitReadConsistency(
   exchange: HttpExchange,
   cluster: LeadershipServices,
-): Promise<RequestHandlingOptions> {
+): Promise<StrategyHandlerOptions> {
   const level = exchange.query.get('consistency') ?? 'linearizable';
   const awaitLevel = consistencyWaiter(exchange, level);
-  const { inLog } = parseSessionHeader(exchange, 'read');
+  const { inLog } = parseSessionPositionsHeader(exchange, 'read');
   if (inLog.length > 0)
     await awaitPosition(exchange, cluster, inLog.reduce(laterLogPosition)).catch(
-      consistencyRefusal(exchange, cluster, sessionNotReachedMessage, 'session_not_reached'),
+      consistencyRefusal(exchange, cluster, sessionNotReachedErrorText, 'session_not_reached'),
     );
   const achieved = await awaitLevel(cluster);
   return {
@@ -184,7 +186,7 @@ function formatStaleness(stalenessMs: number | undefined): string {
 async function awaitPosition(
   exchange: HttpExchange,
   cluster: LeadershipServices,
-  position: GroupLogPosition,
+  position: RaftGroupLogPosition,
 ): Promise<void> {
   const { databases, region } = exchange.services;
   if (cluster === region?.leadership || databases.replication(exchange.segments[0]!).past !== undefined) {
@@ -196,7 +198,7 @@ async function awaitPosition(
 }
 
 /** A position of an earlier term may have been lost with its leader. That does not matter to a database that was created later. */
-function isBeforeCreation({ segments: [name = ''], services }: HttpExchange, { term }: GroupLogPosition): boolean {
+function isBeforeCreation({ segments: [name = ''], services }: HttpExchange, { term }: RaftGroupLogPosition): boolean {
   const { reference = 0 } = services.databases.replication(name);
   return services.cluster?.status().epochs.some((epoch) => epoch.term > term && epoch.firstIndex <= reference) === true;
 }
@@ -217,6 +219,6 @@ function consistencyRefusal(
 }
 
 /** Opaque for clients; equal on all nodes. */
-function formatGroupPosition({ term, index }: GroupLogPosition): string {
+function formatGroupPosition({ term, index }: RaftGroupLogPosition): string {
   return `${term}-${index}`;
 }

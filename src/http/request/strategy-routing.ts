@@ -3,29 +3,29 @@
  *
  *     is the database here? ─► a change of the catalog goes to the leader ─► is the replica ready? ─► the strategy's step
  *
- * Each step returns the {@link RequestHandlingOptions} for the handler, or reports that another node has answered.
+ * Each step returns the {@link StrategyHandlerOptions} for the handler, or reports that another node has answered.
  */
 
 import { isLogReplicated, type ReplicationStrategyName, replicationStrategyNames } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
-import { databaseSwitchedError } from '../../database/write-gate.ts';
+import { strategySwitchedError } from '../../database/write-gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { DatabaseAccessKind } from '../../replication/readiness.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 import {
-  defaultRequestHandling,
+  defaultStrategyHandlerOptions,
   forwardedByNodeHeader,
   type HttpExchange,
-  type PendingRouting,
   type ReadWriteIntent,
   type RequestRoutingResult,
+  type RequestRoutingResultOrPromise,
   routedDatabaseReferenceHeader,
 } from '../exchange/exchange.ts';
-import { parameterSourceOfQuery, readEnumParameter } from '../input/parameter-source.ts';
+import { readEnumParameter, requestParameterSourceOfQuery } from '../input/parameter-source.ts';
 import { requireDatabaseAccessLevel } from './access-control.ts';
 import { awaitReadBarrier, forwardUnlessLeader, localCauseOfNoLeader, retryIfLiveFeed } from './leader-forwarding.ts';
 import { routeLeaderlessRequest } from './leaderless.ts';
-import { routeMultiLeaderRequest } from './multi-leader.ts';
+import { refuseWriteWhileLeaving } from './multi-leader.ts';
 import { withSessionConsistency } from './session-consistency.ts';
 import { routeSingleLeaderRequest } from './single-leader.ts';
 
@@ -55,20 +55,28 @@ const loggedSettings: ReadonlySet<string> = new Set([
 /** Endpoints that change `_security` with every method that writes. */
 const sharingEndpoints: ReadonlySet<string> = new Set(['_people', '_invitations', '_join']);
 
-type StrategyRouter = (exchange: HttpExchange, cluster: ClusterServices, access: ReadWriteIntent) => PendingRouting;
+type StrategyRouter = (
+  exchange: HttpExchange,
+  cluster: ClusterServices,
+  access: ReadWriteIntent,
+) => RequestRoutingResultOrPromise;
 
 const routerByStrategy: Readonly<Record<ReplicationStrategyName, StrategyRouter>> = {
   'single-leader': routeSingleLeaderRequest,
   'multi-leader': (exchange, cluster, access) =>
-    withSessionConsistency(exchange, { access, route: () => routeMultiLeaderRequest(exchange, cluster, access) }),
+    withSessionConsistency(exchange, { access, route: () => refuseWriteWhileLeaving(exchange, cluster, access) }),
   leaderless: routeLeaderlessRequest,
 };
 
 /** @throws TercetError at once, even though other errors reject the promise */
-export function routeByStrategy(exchange: HttpExchange, cluster: ClusterServices, name: string): PendingRouting {
+export function routeByStrategy(
+  exchange: HttpExchange,
+  cluster: ClusterServices,
+  name: string,
+): RequestRoutingResultOrPromise {
   // The handler reads the settings of a new database before it asks the leader.
   const isCreation = exchange.segments.length === 1 && exchange.method === 'PUT';
-  if (isCreation) return defaultRequestHandling;
+  if (isCreation) return defaultStrategyHandlerOptions;
   const isHere = exchange.services.databases.has(name);
   return isHere ? routeToKnownDatabase(exchange, cluster, name) : routeToUnknownDatabase(exchange, cluster, name);
 }
@@ -89,10 +97,16 @@ async function routeToUnknownDatabase(
     const advice = localCauseOfNoLeader(exchange) ?? 'Try again.';
     throw failure('no_leader', `It cannot be told whether there is such a database: no leader confirmed it. ${advice}`);
   });
-  return exchange.services.databases.has(name) ? routeToKnownDatabase(exchange, cluster, name) : defaultRequestHandling;
+  return exchange.services.databases.has(name)
+    ? routeToKnownDatabase(exchange, cluster, name)
+    : defaultStrategyHandlerOptions;
 }
 
-function routeToKnownDatabase(exchange: HttpExchange, cluster: ClusterServices, name: string): PendingRouting {
+function routeToKnownDatabase(
+  exchange: HttpExchange,
+  cluster: ClusterServices,
+  name: string,
+): RequestRoutingResultOrPromise {
   const replication = exchange.services.databases.replication(name);
   exchange.replica = exchange.services.databases.get(name);
   if (exchange.query.has('if_strategy')) requireStrategy(exchange, exchange.replica, replication.strategy);
@@ -100,12 +114,12 @@ function routeToKnownDatabase(exchange: HttpExchange, cluster: ClusterServices, 
   if (isOfThisNodeAlone)
     return withSessionConsistency(exchange, {
       access: readWriteIntentOf(exchange),
-      route: () => defaultRequestHandling,
+      route: () => defaultStrategyHandlerOptions,
     });
   exchange.routedReference = replication.reference;
   // The other node chose this one under a former strategy, and routes the request anew when it gets this refusal.
   if (replication.past !== undefined && Number(exchange.header(routedDatabaseReferenceHeader)) < replication.reference)
-    throw databaseSwitchedError();
+    throw strategySwitchedError();
   // If the log carries all writes of the database, this is a write like any other.
   if (!isLogReplicated(replication) && isCatalogChangeRequest(exchange)) return forwardUnlessLeader(exchange, cluster);
   const { region, readiness } = exchange.services;
@@ -113,7 +127,7 @@ function routeToKnownDatabase(exchange: HttpExchange, cluster: ClusterServices, 
   if (replication.region !== undefined && region !== undefined) {
     const access = readWriteIntentOf(exchange);
     // The last node of a region has writes that no other one has until they are copied.
-    if (region.isAlone) routeMultiLeaderRequest(exchange, cluster, access);
+    if (region.isAlone) refuseWriteWhileLeaving(exchange, cluster, access);
     // Inside its region, such a database is led like a single-leader one.
     return withSessionConsistency(exchange, {
       access,
@@ -128,7 +142,11 @@ function routeToKnownDatabase(exchange: HttpExchange, cluster: ClusterServices, 
  * option is refused after a switch. @throws TercetError `bad_request`, `query_parse_error`
  */
 function requireStrategy(exchange: HttpExchange, database: Database, present: ReplicationStrategyName): void {
-  const needed = readEnumParameter(parameterSourceOfQuery(exchange.query), 'if_strategy', replicationStrategyNames);
+  const needed = readEnumParameter(
+    requestParameterSourceOfQuery(exchange.query),
+    'if_strategy',
+    replicationStrategyNames,
+  );
   if (needed === present) return;
   // A stranger gets the same refusal under every strategy.
   requireDatabaseAccessLevel(exchange, database, 'document');

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
-import { databaseSwitchedError } from '../../database/write-gate.ts';
+import { strategySwitchedError } from '../../database/write-gate.ts';
 import { failure } from '../../errors/errors.ts';
 import { handleDuringStrategySwitch } from './switching.ts';
 
@@ -19,7 +19,7 @@ it('refuses a waiting write when the successor of its database cannot be opened'
 
   vi.spyOn(databases, 'load').mockRejectedValue(failure('damaged_data'));
   const exchanging = databases.exchange(
-    { placed: [], dropped: ['notes'], refusal: databaseSwitchedError() },
+    { placed: [], dropped: ['notes'], refusal: strategySwitchedError() },
     async () => false,
   );
   await expect(exchanging).rejects.toMatchObject({ code: 'damaged_data' });

@@ -8,7 +8,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { isDatabaseSwitchedError } from '../../database/write-gate.ts';
+import { isStrategySwitchedError } from '../../database/write-gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
@@ -49,7 +49,7 @@ export async function awaitStrategySwitchOutcome(
   replica: Database,
 ): Promise<void> {
   await replica.gate.opened().catch(async (cause: unknown) => {
-    if (!isDatabaseSwitchedError(cause)) throw cause;
+    if (!isStrategySwitchedError(cause)) throw cause;
     await databases.exchanged();
     // The retired replica stays if the disk fails while the node opens the successor.
     if (databases.get(replica.name) === replica) throw cause;

@@ -9,13 +9,13 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, type Server as Listener, Socket } from 'node:net';
 import { failure } from '../../errors/errors.ts';
-import { isEventLoopOverdue, prioritizeNewConnections, queueForNextTimeSlice } from '../../runtime/time-slices.ts';
+import { isEventLoopLagging, prioritizeNewConnections, queueForNextTimeSlice } from '../../runtime/time-slices.ts';
 import type { PeerConnectionHandler } from '../../services/node-services.ts';
 import {
   ClientConnection,
   type ClientConnectionHooks,
   clientConnectionOf,
-  type ReleasedSocket,
+  type SocketReleasedFromHttp,
   type SocketTransport,
 } from '../exchange/client-connection.ts';
 import type { HttpExchangeOptions, HttpServerState } from '../exchange/exchange.ts';
@@ -154,7 +154,7 @@ export class HttpServer {
     const takeOver = isEditor ? () => this.#handToEditor(connection) : undefined;
     const begin = () => connection.writable && this.#handle(request, response, { expectsContinue, takeOver });
     // Authentication comes before a request's own time slice. In a flood it waits too, as work of the connection's last user.
-    const tenant = isEventLoopOverdue() ? connectionLimiter.tenantOf(connection) : undefined;
+    const tenant = isEventLoopLagging() ? connectionLimiter.tenantOf(connection) : undefined;
     if (tenant?.startsWith('user:')) queueForNextTimeSlice(tenant, begin);
     else begin();
   }
@@ -173,7 +173,7 @@ export class HttpServer {
   }
 
   /** The caller has to listen to the socket at once. */
-  #handToEditor(connection: ClientConnection): ReleasedSocket {
+  #handToEditor(connection: ClientConnection): SocketReleasedFromHttp {
     this.#shared.connections.release(connection);
     const released = connection.release();
     released.socket.resume();

@@ -7,7 +7,11 @@ import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { DesignDocumentIndexes, IndexDefinition, ReduceFunctionSource } from '../../services/indexes.ts';
 import { ownJsonField } from '../input/request-json.ts';
-import { mangoDesignLanguage, mangoIndexDefinitionOf, parseMangoIndexFromView } from '../mango/index-documents.ts';
+import {
+  mangoDesignDocumentLanguage,
+  mangoIndexDefinitionOf,
+  parseMangoIndexFromView,
+} from '../mango/index-documents.ts';
 
 export interface MapReduceView {
   readonly definition: IndexDefinition;
@@ -68,7 +72,7 @@ async function readViews(database: Database, { body, id }: DocumentRevision): Pr
     const view = objectIn(written, name);
     const reduce = typeof view.reduce === 'string' ? { source: view.reduce, library } : undefined;
     const index =
-      language === mangoDesignLanguage
+      language === mangoDesignDocumentLanguage
         ? await parseMangoIndexFromView(database, { design: id, name }, view)
         : undefined;
     if (index !== undefined) views.set(name, { definition: mangoIndexDefinitionOf(index), reduce });

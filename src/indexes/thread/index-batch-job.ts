@@ -5,14 +5,14 @@
  */
 
 import type { IndexFeedPosition } from '../../database/feed/index-feed.ts';
-import { functionErrorLengthMax } from '../../functions/sandbox.ts';
+import { designFunctionErrorLengthMax } from '../../functions/sandbox.ts';
 import { isUnderMapFailureLimit, type MapFunctionFailures, requireUnderMapFailureLimit } from '../map-failures.ts';
 import {
   IndexNotOpenError,
+  type IndexProgressCallback,
   type IndexRequestOfKind,
   indexTimeSliceMs,
-  parseDocumentRevision,
-  type ReportIndexProgress,
+  revisionOfDocumentToIndex,
 } from '../thread-messages.ts';
 import type { IndexSizeTracker } from './index-size-tracker.ts';
 import type { IndexRowMapper, MapFunctionResult } from './mappers.ts';
@@ -31,7 +31,7 @@ export type StoredIndexHeader = IndexFeedPosition & Partial<MapFunctionFailures>
 export class IndexBatchJob {
   readonly #steps: AsyncGenerator<undefined, void>;
   /** These two belong to the request in which the batch goes on. */
-  #reportProgress: ReportIndexProgress | undefined;
+  #reportProgress: IndexProgressCallback | undefined;
   #endsAt = 0;
 
   constructor(
@@ -44,7 +44,7 @@ export class IndexBatchJob {
   }
 
   /** Works for one time slice. @returns whether the batch is written */
-  async runTimeSlice(reportProgress: ReportIndexProgress): Promise<boolean> {
+  async runTimeSlice(reportProgress: IndexProgressCallback): Promise<boolean> {
     this.#reportProgress = reportProgress;
     this.#endsAt = performance.now() + indexTimeSliceMs;
     return (await this.#steps.next()).done === true;
@@ -65,13 +65,13 @@ export class IndexBatchJob {
     // A document that is known to be over a limit is not mapped again, and has no rows.
     const others = documents.filter(
       (document) =>
-        !known.some(({ id, revision }) => id === document.id && revision === parseDocumentRevision(document)),
+        !known.some(({ id, revision }) => id === document.id && revision === revisionOfDocumentToIndex(document)),
     );
     const overLimit = known.filter(({ id }) => !others.some((document) => document.id === id));
     const present = new Set(others.filter(({ text }) => text !== undefined));
     const together = blamed ? undefined : mapper.mapAll?.([...present].map(({ text }) => text!))?.values();
     const alone = ({ id, text }: (typeof documents)[number]): MapFunctionResult => {
-      if (blamed?.has(id) && blamed.get(id) === parseDocumentRevision({ id, text })) return timedOut;
+      if (blamed?.has(id) && blamed.get(id) === revisionOfDocumentToIndex({ id, text })) return timedOut;
       // The main thread learns which document is to blame if the thread has to be ended.
       if (blamed !== undefined || mapper.mapAll !== undefined) this.#reportProgress?.(id);
       return mapper.mapOne(text!);
@@ -84,9 +84,9 @@ export class IndexBatchJob {
       indexed.push({ id, rows: 'error' in found ? [] : found });
       if (!('error' in found)) continue;
       failures += 1;
-      lastFailure = { id, reason: found.error.slice(0, functionErrorLengthMax) };
+      lastFailure = { id, reason: found.error.slice(0, designFunctionErrorLengthMax) };
       if (found.isOverLimit !== true) continue;
-      overLimit.push({ id, revision: parseDocumentRevision(document) });
+      overLimit.push({ id, revision: revisionOfDocumentToIndex(document) });
       if (isUnderMapFailureLimit({ overLimit })) continue;
       // The batch is taken again once some of these documents have changed.
       const before = header ?? { place: 0, purged: through.purged };

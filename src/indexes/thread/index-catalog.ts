@@ -11,7 +11,7 @@ import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { IndexDefinition, ReduceFunctionSource } from '../../services/indexes.ts';
 import type { IndexLevelDb } from '../../store/index-leveldb.ts';
 import type { IndexedReplicaIdentity, IndexRequestOfKind } from '../thread-messages.ts';
-import { encodeUint32, indexKeyRange } from './row-keys.ts';
+import { encodeUint32, keyRangeOfWholeIndex } from './row-keys.ts';
 
 const lastNumberKey = Buffer.of(0, 0, 0, 0);
 
@@ -70,7 +70,7 @@ export class IndexCatalog {
 
   async #remove(key: Buffer, number: number): Promise<void> {
     this.#close(number);
-    await this.#level.clear(indexKeyRange(number));
+    await this.#level.clear(keyRangeOfWholeIndex(number));
     await this.#level.del(key);
   }
 }

@@ -15,10 +15,10 @@ import {
   type IndexBuildState,
   type IndexedReplicaIdentity,
   IndexNotOpenError,
+  type IndexProgressCallback,
   type IndexThreadRequest,
   indexTimeSliceMs,
   isCustomReduceFunction,
-  type ReportIndexProgress,
 } from '../thread-messages.ts';
 import { loadCollationTable } from './collation.ts';
 import { IndexBatchJob, type StoredIndexHeader } from './index-batch-job.ts';
@@ -27,7 +27,7 @@ import { IndexSizeTracker } from './index-size-tracker.ts';
 import { createMangoIndexMapper, createViewMapper, type IndexRowMapper } from './mappers.ts';
 import { IndexQueryPager } from './query-pager.ts';
 import { IndexRowCache } from './row-cache.ts';
-import { indexKeyRange } from './row-keys.ts';
+import { keyRangeOfWholeIndex } from './row-keys.ts';
 import { IndexRowStore } from './row-store.ts';
 import { type CompiledSandboxFunction, createCustomReducer } from './user-reducer.ts';
 
@@ -79,7 +79,7 @@ export class IndexRequestHandler {
   }
 
   /** @param reportProgress called with the document that a function is about to process, when documents are processed one by one */
-  async handle(request: IndexThreadRequest, reportProgress: ReportIndexProgress): Promise<unknown> {
+  async handle(request: IndexThreadRequest, reportProgress: IndexProgressCallback): Promise<unknown> {
     switch (request.kind) {
       case 'begin':
         return undefined;
@@ -186,12 +186,12 @@ export class IndexRequestHandler {
       this.#opened.get(number)?.rows ??
       (await IndexRowStore.open<StoredIndexHeader>(this.#level, number, this.#sortKeys));
     const { failures = 0, lastFailure, place = 0 } = rows.header ?? {};
-    const { gte, lt } = indexKeyRange(number);
+    const { gte, lt } = keyRangeOfWholeIndex(number);
     return { place, failures, lastFailure, fileBytes: await this.#level.approximateSize(gte, lt) };
   }
 
   /** Undefined: the batch needs another time slice. */
-  async #continueBatch(index: number, reportProgress: ReportIndexProgress): Promise<IndexBuildState | undefined> {
+  async #continueBatch(index: number, reportProgress: IndexProgressCallback): Promise<IndexBuildState | undefined> {
     const opened = this.#indexOf(index);
     const { batchJob } = opened;
     if (batchJob === undefined) throw new IndexNotOpenError();
@@ -201,7 +201,7 @@ export class IndexRequestHandler {
     return undefined;
   }
 
-  #reducer(index: number, reduce: ReduceFunctionSource, reportProgress: ReportIndexProgress): ViewReducer {
+  #reducer(index: number, reduce: ReduceFunctionSource, reportProgress: IndexProgressCallback): ViewReducer {
     if (!isCustomReduceFunction(reduce)) {
       const builtIn = findBuiltInReducer(reduce.source);
       if (builtIn !== undefined) return builtIn;

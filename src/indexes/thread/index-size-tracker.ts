@@ -8,7 +8,7 @@
 import { failure } from '../../errors/errors.ts';
 import type { IndexLevelDb } from '../../store/index-leveldb.ts';
 import type { IndexCatalog } from './index-catalog.ts';
-import { indexKeyRange } from './row-keys.ts';
+import { keyRangeOfWholeIndex } from './row-keys.ts';
 import type { DocumentIndexRows } from './row-store.ts';
 
 /** About what the keys of a row take besides its own key and id. */
@@ -29,7 +29,7 @@ export class IndexSizeTracker {
   async bytes(database: number, { reclaims }: { readonly reclaims: boolean }): Promise<number> {
     let bytes = 0;
     for (const index of await this.#catalog.indexesOf(database)) {
-      const { gte, lt } = indexKeyRange(index);
+      const { gte, lt } = keyRangeOfWholeIndex(index);
       if (reclaims) await this.#level.compactRange(gte, lt);
       bytes += await this.#level.approximateSize(gte, lt);
     }

@@ -3,7 +3,7 @@
 import { parseFieldPath, valueAtFieldPath } from '../../document/json/field-paths.ts';
 import { SandboxFault } from '../../functions/sandbox.ts';
 import { compileSelector } from '../../query/selector.ts';
-import { runInterruptibly } from '../../runtime/safepoints.ts';
+import { runAllowingThreadTermination } from '../../runtime/safepoints.ts';
 import type { IndexDefinition } from '../../services/indexes.ts';
 import type { EmittedViewRow } from './row-store.ts';
 import type { CompiledSandboxFunction } from './user-reducer.ts';
@@ -61,11 +61,11 @@ export function createMangoIndexMapper({
   filter,
 }: Extract<IndexDefinition, { kind: 'fields' }>): IndexRowMapper {
   const paths = fields.map(parseFieldPath);
-  const matches = filter === undefined ? () => true : runInterruptibly(() => compileSelector(filter));
+  const matches = filter === undefined ? () => true : runAllowingThreadTermination(() => compileSelector(filter));
   const rowsOf = (text: string): MapFunctionResult => {
     const document: unknown = JSON.parse(text);
     const key = paths.map((path) => valueAtFieldPath(document, path));
     return key.includes(undefined) || !matches(document) ? [] : [{ key, value: null }];
   };
-  return { mapOne: (text) => runInterruptibly(() => rowsOf(text)) };
+  return { mapOne: (text) => runAllowingThreadTermination(() => rowsOf(text)) };
 }

@@ -7,7 +7,7 @@
  * date.
  */
 
-import { findPartitionPoint } from './row-spans.ts';
+import { binarySearchPartitionPoint } from './row-spans.ts';
 
 /** About the memory of a row beside the characters of its key and text. */
 const rowOverheadBytes = 64;
@@ -32,7 +32,7 @@ export class CachedIndexRows {
 
   #rowsBefore(bound: Buffer): number {
     const wanted = bound.toString('latin1');
-    return findPartitionPoint(this.#keys, (key) => key < wanted);
+    return binarySearchPartitionPoint(this.#keys, (key) => key < wanted);
   }
 }
 

@@ -4,7 +4,7 @@
  */
 
 import type { ReduceInputRow, ViewReducer } from '../../query/built-in-reduces.ts';
-import { type IndexKeyLayout, type IndexRowKeyRange, intersectKeyRanges, keyRangeContains } from './row-keys.ts';
+import { type IndexKeyLayout, type IndexRowKeyRange, intersectKeyRanges, keyRangeEnclosesRange } from './row-keys.ts';
 import { type IndexRowSpanList, parseIndexRow, type StoredIndexRows } from './row-spans.ts';
 
 export interface ReduceGroupingOptions {
@@ -52,7 +52,7 @@ export async function* reduceRowsByGroup(
   };
   let group: OpenGroup | undefined;
   for (const [{ summary }, bounds] of spans.overlapping(range, descending)) {
-    if (group && summary && keyRangeContains(range, bounds) && keyRangeContains(group.range, bounds)) {
+    if (group && summary && keyRangeEnclosesRange(range, bounds) && keyRangeEnclosesRange(group.range, bounds)) {
       if (summary.count === 0) continue;
       reduceRows(group);
       group.reductions.push(summary.reductions[reducer.name]);

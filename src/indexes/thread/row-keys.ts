@@ -8,7 +8,7 @@
  *             │ s key             a span of rows from that key on: their number and their reductions
  */
 
-import { type SortKeyEncoder, sortKeyGroupPrefixEnd } from '../../query/sort-key.ts';
+import { type SortKeyEncoder, sortKeyGroupPrefixEndOffset } from '../../query/sort-key.ts';
 import type { IndexRowBound, IndexRowQuery } from '../../services/indexes.ts';
 
 const kindAt = 4;
@@ -85,13 +85,13 @@ export class IndexKeyLayout {
   /** The rows that are in one group with this row. */
   groupRange(rowKey: Buffer, level: number | undefined): IndexRowKeyRange {
     if (level === 0) return this.rows;
-    const from = rowKey.subarray(0, sortKeyGroupPrefixEnd(rowKey, kindAt + 1, level));
+    const from = rowKey.subarray(0, sortKeyGroupPrefixEndOffset(rowKey, kindAt + 1, level));
     return { from, to: Buffer.concat([from, Buffer.of(0xff)]) };
   }
 }
 
 /** The keys of all entries of an index, in the form that LevelDB takes. */
-export function indexKeyRange(index: number): { readonly gte: Buffer; readonly lt: Buffer } {
+export function keyRangeOfWholeIndex(index: number): { readonly gte: Buffer; readonly lt: Buffer } {
   return { gte: encodeUint32(index), lt: encodeUint32(index + 1) };
 }
 
@@ -102,7 +102,7 @@ export function intersectKeyRanges(one: IndexRowKeyRange, other: IndexRowKeyRang
   };
 }
 
-export function keyRangeContains(outer: IndexRowKeyRange, inner: IndexRowKeyRange): boolean {
+export function keyRangeEnclosesRange(outer: IndexRowKeyRange, inner: IndexRowKeyRange): boolean {
   return Buffer.compare(inner.from, outer.from) >= 0 && Buffer.compare(inner.to, outer.to) <= 0;
 }
 

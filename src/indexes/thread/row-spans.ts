@@ -40,7 +40,7 @@ export class IndexRowSpanList {
 
   /** The position of a row's span: the last one that does not begin after the row. */
   positionOf(key: Buffer): number {
-    return Math.max(0, findPartitionPoint(this.all, ({ from }) => Buffer.compare(from, key) <= 0) - 1);
+    return Math.max(0, binarySearchPartitionPoint(this.all, ({ from }) => Buffer.compare(from, key) <= 0) - 1);
   }
 
   boundsAt(position: number): IndexRowKeyRange {
@@ -98,7 +98,7 @@ export function parseIndexRow(text: string): ReduceInputRow {
 }
 
 /** The number of items at the beginning of a sorted list that pass the test, found by binary search. */
-export function findPartitionPoint<Item>(items: readonly Item[], passes: (item: Item) => boolean): number {
+export function binarySearchPartitionPoint<Item>(items: readonly Item[], passes: (item: Item) => boolean): number {
   let [low, high] = [0, items.length];
   while (low < high) {
     const middle = (low + high) >> 1;

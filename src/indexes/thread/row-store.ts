@@ -12,7 +12,7 @@
  */
 
 import type { ViewReducer } from '../../query/built-in-reduces.ts';
-import { compareCollatedStrictly } from '../../query/collation.ts';
+import { compareCollatedWithTieBreak } from '../../query/collation.ts';
 import type { SortKeyEncoder } from '../../query/sort-key.ts';
 import type { IndexLevelDb, IndexLevelDbSnapshot } from '../../store/index-leveldb.ts';
 import { CachedIndexRows, IndexRowCache } from './row-cache.ts';
@@ -20,9 +20,9 @@ import { type KeyGroupReduction, type ReduceGroupingOptions, reduceRowsByGroup }
 import {
   IndexKeyLayout,
   type IndexRowKeyRange,
-  indexKeyRange,
   intersectKeyRanges,
-  keyRangeContains,
+  keyRangeEnclosesRange,
+  keyRangeOfWholeIndex,
   replaceIndexKeyKind,
 } from './row-keys.ts';
 import {
@@ -196,7 +196,7 @@ export class IndexRowStore<Header> {
   ): Promise<IndexRowKeyRange> {
     let left = skip;
     for (const [{ summary }, bounds] of this.#spans.overlapping(range, descending)) {
-      if (summary !== undefined && summary.count <= left && keyRangeContains(range, bounds)) {
+      if (summary !== undefined && summary.count <= left && keyRangeEnclosesRange(range, bounds)) {
         left -= summary.count;
         continue;
       }
@@ -217,7 +217,7 @@ export class IndexRowStore<Header> {
     // Only the rows of spans that are not within the range as a whole are counted one by one.
     for (let at = first; at <= last; at++) {
       const span = spans.all[at]!;
-      if ((at > first && at < last) || keyRangeContains(range, spans.boundsAt(at))) sum += span.summary!.count;
+      if ((at > first && at < last) || keyRangeEnclosesRange(range, spans.boundsAt(at))) sum += span.summary!.count;
       else if (Buffer.compare(range.from, range.to) < 0)
         sum += (await this.#rowsOf(span, spans.boundsAt(at))).between(range.from, range.to).length;
     }
@@ -287,7 +287,7 @@ export class IndexRowStore<Header> {
   }
 
   async clear(): Promise<void> {
-    await this.#level.clear(indexKeyRange(this.#number));
+    await this.#level.clear(keyRangeOfWholeIndex(this.#number));
     this.#header = undefined;
     this.#spans = new IndexRowSpanList([], this.keys.rows);
   }
@@ -327,7 +327,7 @@ export class IndexRowStore<Header> {
 
 /** Sorts the rows of one document with the same key by their values. */
 function inOrder(rows: readonly EmittedViewRow[]): readonly EmittedViewRow[] {
-  return rows.length < 2 ? rows : rows.toSorted((a, b) => compareCollatedStrictly(a.value, b.value));
+  return rows.length < 2 ? rows : rows.toSorted((a, b) => compareCollatedWithTieBreak(a.value, b.value));
 }
 
 function rowText(id: string, { key, value }: EmittedViewRow): string {

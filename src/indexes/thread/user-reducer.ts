@@ -6,7 +6,7 @@
 import { failure } from '../../errors/errors.ts';
 import { type JavaScriptSandbox, SandboxFault } from '../../functions/sandbox.ts';
 import type { ViewReducer } from '../../query/built-in-reduces.ts';
-import type { ReportIndexProgress } from '../thread-messages.ts';
+import type { IndexProgressCallback } from '../thread-messages.ts';
 
 /** A longer reduction must be at most half as long as its input. Otherwise queries would carry whole documents. */
 const reductionLengthMin = 4_906;
@@ -20,7 +20,7 @@ export interface CompiledSandboxFunction {
 export function createCustomReducer(
   name: string,
   { number, sandbox }: CompiledSandboxFunction,
-  reportProgress: ReportIndexProgress,
+  reportProgress: IndexProgressCallback,
 ): ViewReducer {
   const call = (keys: string, values: string, isRereduce: boolean): unknown => {
     // A user's function may never return, so each call is announced first.

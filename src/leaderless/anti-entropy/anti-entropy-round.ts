@@ -4,12 +4,12 @@
  */
 
 import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
-import { type FullRevision, readFullLeafRevisions } from '../../database/reading/full-revisions.ts';
+import { type RevisionWithHistory, readLeafRevisionsWithHistory } from '../../database/reading/full-revisions.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { assert, TercetError } from '../../errors/errors.ts';
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
+import { type PeerRequester, sendPeerRequest } from '../../peers/typed-requests.ts';
 import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { sleepOnClock } from '../../runtime/sleep.ts';
@@ -25,11 +25,11 @@ import {
   startAntiEntropyRound,
   stepAntiEntropyRound,
 } from '../core/anti-entropy.ts';
-import { countItemsInNextBatch, replicaBatchBytesMax } from '../core/batches.ts';
+import { countItemsInNextBatch, replicaMessageBatchBytesMax } from '../core/batches.ts';
 import type { DocumentRevisionIds, MerkleBucketEntry } from '../core/bucket-entries.ts';
 import type { DeletedDocumentGrave } from '../core/graves.ts';
 import { spendTokens, type TokenBucket, tokenBucketWaitMs } from '../core/token-bucket.ts';
-import { graveToJson, replicaControlMessage } from '../messages/control-messages.ts';
+import { graveToJson, replicaControlPeerRequest } from '../messages/control-messages.ts';
 import { decodeMerkleTreeResponse, encodeMerkleTreeRequest } from '../messages/merkle-tree-codec.ts';
 import type { RemoteRevisionApplier } from '../messages/remote-revision-applier.ts';
 import type { ReplicaRpcClient } from '../messages/replica-rpc-client.ts';
@@ -39,7 +39,7 @@ import {
   type ReplicaRevisionSender,
   type RevisionDeliveryOutcome,
 } from '../messages/revision-sender.ts';
-import type { ReplicaSet } from '../owners/replica-sets.ts';
+import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 
 export interface AntiEntropyRoundContext {
   readonly transport: PeerRequester;
@@ -64,7 +64,7 @@ const responseTimeoutMs = 15_000;
 const documentsPerRequest = 100;
 /** Reading a bucket takes several ticks of the event loop, and each tick of a busy node is long. */
 const bucketsAtOnce = 16;
-const batchLimits = { itemsMax: 100, bytesMax: replicaBatchBytesMax };
+const batchLimits = { itemsMax: 100, bytesMax: replicaMessageBatchBytesMax };
 
 /** A failed exchange; the next round finds the differences that are left. */
 class RoundFailure extends Error {
@@ -73,12 +73,12 @@ class RoundFailure extends Error {
 
 export class AntiEntropyRound {
   readonly #context: AntiEntropyRoundContext;
-  readonly #set: ReplicaSet;
+  readonly #set: LeaderlessReplicaSet;
   readonly #peer: string;
   #comparedBytes = 0;
   #error: string | undefined;
 
-  constructor(context: AntiEntropyRoundContext, set: ReplicaSet, peer: string) {
+  constructor(context: AntiEntropyRoundContext, set: LeaderlessReplicaSet, peer: string) {
     this.#context = context;
     this.#set = set;
     this.#peer = peer;
@@ -131,7 +131,7 @@ export class AntiEntropyRound {
   async #requestMerkleTree(request: MerkleTreeRequest): Promise<AntiEntropyEvent> {
     const bytes = encodeMerkleTreeRequest(this.#set.identity, request);
     const { transport } = this.#context;
-    const responseBytes = await transport.request(this.#peer, peerMessages.replicaCompare.kind, bytes, {
+    const responseBytes = await transport.request(this.#peer, peerMessageRegistry.replicaCompare.kind, bytes, {
       timeoutMs: responseTimeoutMs,
     });
     this.#comparedBytes += bytes.length + responseBytes.length;
@@ -144,8 +144,8 @@ export class AntiEntropyRound {
   async #sendGraves(graves: readonly DeletedDocumentGrave[]): Promise<void> {
     const { identity } = this.#set;
     const request = { op: 'bury', identity, graves: graves.map(graveToJson) } as const;
-    this.#spendTokens(replicaControlMessage.request.encode(request).length);
-    await requestPeer(this.#context.transport, this.#peer, replicaControlMessage, request, responseTimeoutMs);
+    this.#spendTokens(replicaControlPeerRequest.request.encode(request).length);
+    await sendPeerRequest(this.#context.transport, this.#peer, replicaControlPeerRequest, request, responseTimeoutMs);
   }
 
   async #fetch(documents: readonly DocumentRevisionIds[]): Promise<void> {
@@ -174,7 +174,7 @@ export class AntiEntropyRound {
     let isRejected = false;
     const left = documents.flatMap(({ id, revisions }) => revisions.map((revision) => ({ id, revision })));
     for (let at = 0; at < left.length; ) {
-      const loaded: (readonly FullRevision[])[] = [];
+      const loaded: (readonly RevisionWithHistory[])[] = [];
       const taken = countItemsInNextBatch(this.#loadAndMeasure(left, at, loaded), batchLimits);
       at += taken;
       const revisions = loaded.slice(0, taken).flat();
@@ -187,18 +187,20 @@ export class AntiEntropyRound {
   *#loadAndMeasure(
     named: readonly { readonly id: string; readonly revision: Revision }[],
     at: number,
-    loaded: (readonly FullRevision[])[],
+    loaded: (readonly RevisionWithHistory[])[],
   ): Iterable<number> {
     const committed = leaderlessReadContextOf(this.#set.database);
     for (let next = at; next < named.length; next += 1) {
       const { id, revision } = named[next]!;
-      const found = readFullLeafRevisions(committed, id, [revision]).filter((leaf) => leaf.revision === revision);
+      const found = readLeafRevisionsWithHistory(committed, id, [revision]).filter(
+        (leaf) => leaf.revision === revision,
+      );
       loaded.push(found);
       yield estimateRevisionWireBytes(found);
     }
   }
 
-  async #sendBatch(revisions: readonly FullRevision[]): Promise<'durable' | 'rejected'> {
+  async #sendBatch(revisions: readonly RevisionWithHistory[]): Promise<'durable' | 'rejected'> {
     await this.#throttle();
     this.#spendTokens(estimateRevisionWireBytes(revisions));
     const outcome = await new Promise<RevisionDeliveryOutcome>((resolve) => {
@@ -220,14 +222,14 @@ export class AntiEntropyRound {
   }
 }
 
-function leaderlessStateOf({ database: { leaderless } }: Pick<ReplicaSet, 'database'>) {
+function leaderlessStateOf({ database: { leaderless } }: Pick<LeaderlessReplicaSet, 'database'>) {
   assert(leaderless !== undefined, 'the database is leaderless');
   return leaderless;
 }
 
 /** The other side of a round, which the router of replica requests calls. */
 export async function handleMerkleTreeRequest(
-  set: Pick<ReplicaSet, 'database'>,
+  set: Pick<LeaderlessReplicaSet, 'database'>,
   request: MerkleTreeRequest,
 ): Promise<MerkleTreeResponse> {
   const { tree, committed } = leaderlessStateOf(set);
@@ -240,7 +242,7 @@ export async function handleMerkleTreeRequest(
 }
 
 async function entriesOf(
-  { database }: Pick<ReplicaSet, 'database'>,
+  { database }: Pick<LeaderlessReplicaSet, 'database'>,
   buckets: readonly number[],
 ): Promise<readonly MerkleBucketEntry[]> {
   const entries: MerkleBucketEntry[][] = new Array(buckets.length);

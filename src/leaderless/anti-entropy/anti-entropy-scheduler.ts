@@ -14,14 +14,14 @@ import type { Clock, RandomSource } from '../../runtime/ports.ts';
 import { Semaphore } from '../../runtime/semaphore.ts';
 import type { AntiEntropyRoundCounts } from '../core/anti-entropy.ts';
 import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
-import type { ReplicaSet, ReplicaSetRegistry } from '../owners/replica-sets.ts';
+import type { LeaderlessReplicaSet, LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
 import { AntiEntropyRound, type AntiEntropyRoundContext, type AntiEntropyRoundResult } from './anti-entropy-round.ts';
 import { DueAntiEntropyRounds } from './due-rounds.ts';
 import type { MerkleRootComparer } from './merkle-roots.ts';
 import type { TombstoneCollector } from './tombstone-collector.ts';
 
 export interface AntiEntropySchedulerOptions {
-  readonly sets: ReplicaSetRegistry;
+  readonly sets: LeaderlessReplicaSetRegistry;
   readonly roots: MerkleRootComparer;
   readonly comparison: AntiEntropyRoundContext;
   readonly liveness: PeerLivenessMonitor;
@@ -96,7 +96,7 @@ export class AntiEntropyScheduler extends BackgroundTask {
   }
 
   /** Compares with one other owner, now. @throws TercetError */
-  async compare(set: ReplicaSet, peer: string): Promise<FinishedAntiEntropyRound> {
+  async compare(set: LeaderlessReplicaSet, peer: string): Promise<FinishedAntiEntropyRound> {
     const { clock, tombstoneCollector, log } = this.#options;
     const { database } = set;
     const { name, place } = database;
@@ -174,7 +174,7 @@ export class AntiEntropyScheduler extends BackgroundTask {
     });
   }
 
-  async #run(set: ReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
+  async #run(set: LeaderlessReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
     const roots = await this.#options.roots.compare(set, peer);
     switch (roots.kind) {
       case 'equal':
@@ -192,7 +192,7 @@ export class AntiEntropyScheduler extends BackgroundTask {
     }
   }
 
-  #enqueueCopy(set: ReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
+  #enqueueCopy(set: LeaderlessReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
     const { database } = set;
     const copy = () => this.#copy(set, peer);
     const round = this.#copying.get(database)?.then(copy, copy) ?? copy();
@@ -202,7 +202,7 @@ export class AntiEntropyScheduler extends BackgroundTask {
     });
   }
 
-  async #copy(set: ReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
+  async #copy(set: LeaderlessReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
     const { clock, comparison, onCaughtUp } = this.#options;
     const { database } = set;
     const release = await this.#copySemaphore.acquire(1);

@@ -9,19 +9,19 @@
  * 2. It stays due until a round that began afterwards finds the two replicas equal.
  */
 
-import type { ReplicaSet, ReplicaSetRegistry } from '../owners/replica-sets.ts';
+import type { LeaderlessReplicaSet, LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
 
 export class DueAntiEntropyRounds {
-  readonly #sets: ReplicaSetRegistry;
+  readonly #sets: LeaderlessReplicaSetRegistry;
   /** Names of databases, by peer. */
   readonly #due = new Map<string, Set<string>>();
 
-  constructor(sets: ReplicaSetRegistry) {
+  constructor(sets: LeaderlessReplicaSetRegistry) {
     this.#sets = sets;
   }
 
   /** Makes a database due with one owner, or with all others. */
-  add(set: ReplicaSet, only?: string): void {
+  add(set: LeaderlessReplicaSet, only?: string): void {
     for (const peer of only === undefined ? set.owners : [only]) {
       if (this.#isScheduled(set, peer)) this.#due.set(peer, (this.#due.get(peer) ?? new Set()).add(set.database.name));
     }
@@ -40,12 +40,12 @@ export class DueAntiEntropyRounds {
   }
 
   /** A database that was taken, as it is now. Undefined: it needs no scheduled rounds with this peer any more. */
-  current(name: string, peer: string): ReplicaSet | undefined {
+  current(name: string, peer: string): LeaderlessReplicaSet | undefined {
     const set = this.#sets.of(name);
     return set !== undefined && this.#isScheduled(set, peer) ? set : undefined;
   }
 
-  #isScheduled({ isOwner, owners, settings }: ReplicaSet, peer: string): boolean {
+  #isScheduled({ isOwner, owners, settings }: LeaderlessReplicaSet, peer: string): boolean {
     return isOwner && settings.antiEntropy && peer !== this.#sets.self && owners.includes(peer);
   }
 }

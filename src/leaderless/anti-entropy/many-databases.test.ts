@@ -6,7 +6,7 @@ import {
   startLeaderlessNode,
 } from '../../../test/support/leaderless-nodes.ts';
 import { documentEdit, writtenRevisionOf } from '../../../test/support/memory-database.ts';
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
@@ -74,7 +74,7 @@ async function started() {
 it('compares all databases in one message, and then neither asks about them nor looks at them', async () => {
   const { asked, n1, runRound } = await started();
   await runRound();
-  expect(asked.splice(0)).toEqual([peerMessages.replicaRoots.kind]);
+  expect(asked.splice(0)).toEqual([peerMessageRegistry.replicaRoots.kind]);
   n1.replicas.sets.bootstrapping();
   const looks = vi.spyOn(n1.databases, 'replication');
   await runRound();
@@ -87,10 +87,10 @@ it('repairs what nobody reads, also after a round that failed', async () => {
   const { asked, n1, n2, refused, runRound } = await started();
   await runRound();
   await n1.databases.get('person-7').edit([documentEdit('note', {})], alone);
-  refused.add(peerMessages.replicaInsert.kind);
+  refused.add(peerMessageRegistry.replicaInsert.kind);
   await runRound();
   expect(n2.databases.get('person-7').documentCount()).toBe(0);
-  refused.delete(peerMessages.replicaInsert.kind);
+  refused.delete(peerMessageRegistry.replicaInsert.kind);
   await runRound();
   expect(n2.databases.get('person-7').documentCount()).toBe(1);
   await runRound();

@@ -11,12 +11,12 @@ import type { Database } from '../../database/database.ts';
 import { merkleTreeNotReadyMessage } from '../../database/leaderless/leaderless-replica.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { merkleSumBytes } from '../core/merkle-buckets.ts';
 import { PeerCallBatcher } from '../messages/peer-call-batcher.ts';
-import type { ReplicaSet } from '../owners/replica-sets.ts';
+import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 
 interface RootRequest {
   readonly identity: string;
@@ -51,7 +51,7 @@ export class MerkleRootComparer {
   }
 
   /** Compares the root that the replica has at the call. */
-  compare({ database, identity }: ReplicaSet, peer: string): Promise<RootOutcome> {
+  compare({ database, identity }: LeaderlessReplicaSet, peer: string): Promise<RootOutcome> {
     if (database.leaderless?.isTreeStale === true)
       return Promise.resolve({ kind: 'unanswered', reason: merkleTreeNotReadyMessage });
     const request = { identity, root: rootOf(database), sequence: database.currentSequence() };
@@ -72,7 +72,7 @@ async function requestRootComparison(
 ): Promise<readonly boolean[]> {
   const writer = new ByteWriter(roots.reduce((sum, request) => sum + bytesOf(request), 0));
   for (const { identity, root, sequence } of roots) writer.utf8(identity).hex(root).utf8(sequence);
-  const answer = await transport.request(peer, peerMessages.replicaRoots.kind, writer.written(), {
+  const answer = await transport.request(peer, peerMessageRegistry.replicaRoots.kind, writer.written(), {
     timeoutMs: responseTimeoutMs,
   });
   return Array.from(answer, (byte) => byte === 1);

@@ -5,18 +5,18 @@ import type { PeerDocumentCopies } from '../../database/repair/replica-repairer.
 import type { RemoteRevisionApplier } from '../messages/remote-revision-applier.ts';
 import type { ReplicaRpcClient } from '../messages/replica-rpc-client.ts';
 import type { ReplicaDocumentLeaves, ReplicaDocumentResponse } from '../messages/revision-codec.ts';
-import type { ReplicaSet } from '../owners/replica-sets.ts';
+import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 
-export interface OwnerCopiesContext {
+export interface OwnerRepairFetchContext {
   readonly self: string;
   readonly caller: Pick<ReplicaRpcClient, 'documents'>;
   readonly applier: Pick<RemoteRevisionApplier, 'fetchAttachments'>;
 }
 
 /** Asks every owner, since each may have leaves that no other has. */
-export async function fetchCopiesFromOwners(
-  context: OwnerCopiesContext,
-  set: ReplicaSet,
+export async function fetchRepairCopiesFromOwners(
+  context: OwnerRepairFetchContext,
+  set: LeaderlessReplicaSet,
   ids: readonly string[],
 ): Promise<PeerDocumentCopies> {
   const revisions = new Map<string, readonly ReplicatedRevision[]>();
@@ -40,9 +40,9 @@ export async function fetchCopiesFromOwners(
 
 /** Undefined: the node does not answer, or does not send everything. */
 async function fetchDocumentsFrom(
-  { caller }: OwnerCopiesContext,
+  { caller }: OwnerRepairFetchContext,
   node: string,
-  { identity }: ReplicaSet,
+  { identity }: LeaderlessReplicaSet,
   ids: readonly string[],
 ): Promise<readonly ReplicaDocumentLeaves[] | undefined> {
   const documents: ReplicaDocumentLeaves[] = [];

@@ -6,7 +6,7 @@
 
 import { TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
+import { type PeerRequester, sendPeerRequest } from '../../peers/typed-requests.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -18,13 +18,13 @@ import {
   canBootstrapFromOwner,
   ReplicaBootstrapState,
 } from '../core/bootstrap.ts';
-import { type ReplicaReadinessReport, replicaControlMessage } from '../messages/control-messages.ts';
+import { type ReplicaReadinessReport, replicaControlPeerRequest } from '../messages/control-messages.ts';
 import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
-import type { ReplicaSet, ReplicaSetRegistry } from '../owners/replica-sets.ts';
+import type { LeaderlessReplicaSet, LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
 import type { AntiEntropyScheduler } from './anti-entropy-scheduler.ts';
 
 export interface ReplicaBootstrapperOptions {
-  readonly sets: ReplicaSetRegistry;
+  readonly sets: LeaderlessReplicaSetRegistry;
   readonly antiEntropy: Pick<AntiEntropyScheduler, 'compare'>;
   readonly liveness: Pick<PeerLivenessMonitor, 'isSuspected'>;
   /** Whether the node still replays the cluster's log, and so may know the owners of long ago. */
@@ -60,7 +60,7 @@ export class ReplicaBootstrapper extends BackgroundTask {
   }
 
   /** Undefined: the replica has everything that it once acknowledged, or this node is no owner. */
-  progress(set: ReplicaSet): ReplicaBootstrapProgress | undefined {
+  progress(set: LeaderlessReplicaSet): ReplicaBootstrapProgress | undefined {
     if (!set.isOwner || set.isCaughtUp) return undefined;
     const { error, expected, state, currentSource, startedAtMs } = this.#bootstrapOf(set);
     const taken = state.copiedSources();
@@ -88,7 +88,7 @@ export class ReplicaBootstrapper extends BackgroundTask {
     });
   }
 
-  #bootstrapOf(set: ReplicaSet): Bootstrap {
+  #bootstrapOf(set: LeaderlessReplicaSet): Bootstrap {
     const known = this.#bootstraps.get(set.identity);
     if (known?.state.isFor(set) === true) return known;
     const startedAtMs = this.#options.clock.now();
@@ -98,7 +98,7 @@ export class ReplicaBootstrapper extends BackgroundTask {
     return bootstrap;
   }
 
-  async #bootstrap(set: ReplicaSet, bootstrap: Bootstrap): Promise<void> {
+  async #bootstrap(set: LeaderlessReplicaSet, bootstrap: Bootstrap): Promise<void> {
     const { antiEntropy, liveness, log, sets } = this.#options;
     const { state } = bootstrap;
     const isEnough = () => state.isComplete(set.settings, sets.byIdentity(set.identity) ?? set);
@@ -130,7 +130,7 @@ export class ReplicaBootstrapper extends BackgroundTask {
 
   /** Has to be asked before the comparison, which then finds everything that the peer had when it answered. */
   async #requestReadiness(
-    { identity }: ReplicaSet,
+    { identity }: LeaderlessReplicaSet,
     node: string,
   ): Promise<BootstrapSourceReport & { readonly documents: number }> {
     const { sets, transport } = this.#options;
@@ -147,6 +147,6 @@ export async function requestReplicaReadiness(
   timeoutMs?: number,
 ): Promise<ReplicaReadinessReport | undefined> {
   const request = { op: 'standing', identity } as const;
-  const response = await requestPeer(transport, peer, replicaControlMessage, request, timeoutMs);
+  const response = await sendPeerRequest(transport, peer, replicaControlPeerRequest, request, timeoutMs);
   return response.kind === 'standing' ? response : undefined;
 }

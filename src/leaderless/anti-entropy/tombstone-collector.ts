@@ -16,7 +16,7 @@ import {
   nextTombstoneCheckAtMs,
   selectExpiredTombstones,
 } from '../core/tombstone-horizon.ts';
-import type { ReplicaSet } from '../owners/replica-sets.ts';
+import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 
 interface CollectionState {
   /** By owner: the position in this node's feed up to which that owner has everything. */
@@ -43,7 +43,7 @@ export class TombstoneCollector {
   }
 
   /** `peer` has everything up to `position` of this feed. Resolves with the number of forgotten documents. */
-  async collectAfterRound(set: ReplicaSet, peer: string, position: number): Promise<number> {
+  async collectAfterRound(set: LeaderlessReplicaSet, peer: string, position: number): Promise<number> {
     const { database } = set;
     if (database.tombstoneCount() === 0 && !this.#states.has(database)) return 0;
     const state = this.#states.get(database) ?? { owners: new Map(), checkpoints: new Map(), scanned: 0 };
@@ -72,7 +72,7 @@ export class TombstoneCollector {
     this.#firstDueAtMs = Math.min(this.#firstDueAtMs, atMs);
   }
 
-  async #forget({ database, owners, settings }: ReplicaSet, state: CollectionState): Promise<number> {
+  async #forget({ database, owners, settings }: LeaderlessReplicaSet, state: CollectionState): Promise<number> {
     const times = { nowMs: this.#clock.now(), horizonMs: settings.tombstoneHorizonMs };
     const sequence = database.place;
     const compared = owners.filter((owner) => owner !== this.#self).map((owner) => state.owners.get(owner));

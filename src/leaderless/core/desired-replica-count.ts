@@ -15,7 +15,7 @@ import type { LeaderlessSettings } from './leaderless-settings.ts';
 import { defaultReplicationFactor } from './presets.ts';
 
 /** The facts from which the age of a voter follows. */
-export interface VoterSeniority {
+export interface VoterSeniorityFacts {
   readonly voters: readonly string[];
   /** The voters that founded the cluster. They are older than every database. */
   readonly founders: readonly string[];
@@ -37,7 +37,7 @@ export function inferDesiredReplicaCount({ n, voters }: { readonly n: number; re
 
 export function desiredReplicaCountOf(
   { owners, reference, settings }: OwnedDatabase,
-  seniority: VoterSeniority,
+  seniority: VoterSeniorityFacts,
 ): number {
   const { n, nWanted } = settings;
   if (nWanted !== undefined) return Math.max(n, nWanted);

@@ -23,9 +23,9 @@ import { purgeLeafRevisions, stemRevisionGraph } from '../../document/graph/grap
 import { compareRevisions, generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
 import {
   buildRevisionGraph,
-  findRevisionNode,
+  findRevisionGraphNode,
   type RevisionGraph,
-  type RevisionNode,
+  type RevisionGraphNode,
   unionRevisionGraphs,
 } from '../../document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
@@ -53,7 +53,7 @@ export function createDocumentGrave(idDigest: string, graph: RevisionGraph): Del
 }
 
 /** A grave of which only the tombstones are known. */
-export function graphFromTombstones(tombstones: readonly Revision[]): RevisionGraph {
+export function revisionGraphFromTombstones(tombstones: readonly Revision[]): RevisionGraph {
   const falling = tombstones.toSorted((a, b) => compareRevisions(b, a));
   return buildRevisionGraph(falling.map((revision) => ({ revision, parents: [], deleted: true, stored: false })));
 }
@@ -94,18 +94,18 @@ export function dropResurrectedLeaves<Leaf extends RevisionAncestry>(
 }
 
 /** What the grave of another replica means for this replica's document. */
-export type KeepOrBuryDecision =
+export type RemoteGraveReconciliation =
   /** The document was written anew, or is dead here too. It stays, and its graph takes over the grave's ancestors. */
   | { readonly kind: 'keep'; readonly graph: RevisionGraph }
   /** The document is dead. `live` are the revisions that go to quarantine; it is empty when none is left alive. */
-  | { readonly kind: 'bury'; readonly live: readonly RevisionNode[]; readonly grave: RevisionGraph };
+  | { readonly kind: 'bury'; readonly live: readonly RevisionGraphNode[]; readonly grave: RevisionGraph };
 
-export function reconcileWithRemoteGrave(here: RevisionGraph, grave: RevisionGraph): KeepOrBuryDecision {
+export function reconcileWithRemoteGrave(here: RevisionGraph, grave: RevisionGraph): RemoteGraveReconciliation {
   const joined = unionRevisionGraphs(here, grave);
   const live = joined.leaves.filter((leaf) => !leaf.deleted);
   const tombstones = new Set(grave.leaves.map(({ revision }) => revision));
   const hasUnknownTombstone = grave.leaves.some(
-    ({ revision }) => !looksLikeDerivedTombstone(revision) && findRevisionNode(here, revision) === undefined,
+    ({ revision }) => !looksLikeDerivedTombstone(revision) && findRevisionGraphNode(here, revision) === undefined,
   );
   const isRecreated = live.some((leaf) => descendsFrom(joined, leaf, tombstones));
   // A replica that knows as much as the grave forgets the document in its own time.
@@ -125,7 +125,7 @@ function isMadeFrom({ path, parents = [] }: RevisionAncestry, tombstones: readon
 }
 
 /** Follows all parents. Children stand before their parents in a graph, so one pass finds all ancestors. */
-function descendsFrom(graph: RevisionGraph, leaf: RevisionNode, ancestors: ReadonlySet<Revision>): boolean {
+function descendsFrom(graph: RevisionGraph, leaf: RevisionGraphNode, ancestors: ReadonlySet<Revision>): boolean {
   const reached = new Set<Revision>(leaf.parents);
   for (const { parents, revision } of graph.nodes) {
     if (reached.has(revision)) for (const parent of parents) reached.add(parent);
@@ -133,6 +133,6 @@ function descendsFrom(graph: RevisionGraph, leaf: RevisionNode, ancestors: Reado
   return [...reached].some((revision) => ancestors.has(revision));
 }
 
-function withoutContent(node: RevisionNode): RevisionNode {
+function withoutContent(node: RevisionGraphNode): RevisionGraphNode {
   return node.stored ? { ...node, stored: false } : node;
 }

@@ -23,9 +23,9 @@
  */
 
 import { assert } from '../../errors/errors.ts';
-import { countItemsInNextBatch, type ReplicaBatchLimits, replicaBatchBytesMax } from './batches.ts';
+import { countItemsInNextBatch, type ReplicaMessageBatchLimits, replicaMessageBatchBytesMax } from './batches.ts';
 
-export interface HintSize {
+export interface HintOwnerAndBytes {
   /** Name of the node that missed the write. */
   readonly owner: string;
   readonly bytes: number;
@@ -35,7 +35,7 @@ export interface HintedHandoffLimits {
   /** Most bytes of all owners' hints together. */
   readonly bytesMax: number;
   /** Limits of one batch; its items are hints. */
-  readonly batch: ReplicaBatchLimits;
+  readonly batch: ReplicaMessageBatchLimits;
   /** Delay after the first failure; each further failure doubles it. */
   readonly backOffMsMin: number;
   readonly backOffMsMax: number;
@@ -43,7 +43,7 @@ export interface HintedHandoffLimits {
 
 export const defaultHintedHandoffLimits: HintedHandoffLimits = {
   bytesMax: 256 * 1_048_576,
-  batch: { itemsMax: 500, bytesMax: replicaBatchBytesMax },
+  batch: { itemsMax: 500, bytesMax: replicaMessageBatchBytesMax },
   backOffMsMin: 500,
   backOffMsMax: 60_000,
 };
@@ -65,7 +65,7 @@ interface OwnerBacklog {
 }
 
 /** When something happens: monotonic milliseconds, and a number that is uniform in [0, 1). */
-export interface HintRetryTimeAndJitter {
+export interface HintSchedulerNowAndRandom {
   readonly nowMs: number;
   readonly random: number;
 }
@@ -80,7 +80,7 @@ export class HintDeliveryScheduler {
   }
 
   /** `full`: they do not all fit, and none is kept. The first try waits a little, because the owner has just failed. */
-  reserve(hints: readonly HintSize[], timing: HintRetryTimeAndJitter): 'kept' | 'full' {
+  reserve(hints: readonly HintOwnerAndBytes[], timing: HintSchedulerNowAndRandom): 'kept' | 'full' {
     const bytes = hints.reduce((sum, hint) => sum + hint.bytes, 0);
     if (this.#bytes + bytes > this.#limits.bytesMax) return 'full'; // Invariant 1.
     for (const hint of hints) this.#count(hint, this.#nextAttemptAtMs(0, timing));
@@ -88,12 +88,12 @@ export class HintDeliveryScheduler {
   }
 
   /** Counts a hint from before the start of the process, even beyond the limit. Its first try is due at once. */
-  countExisting(hint: HintSize): void {
+  countExisting(hint: HintOwnerAndBytes): void {
     this.#count(hint, 0);
   }
 
   /** Uncounts hints that were delivered, have expired or are void. */
-  removed(hints: readonly HintSize[]): void {
+  removed(hints: readonly HintOwnerAndBytes[]): void {
     for (const { owner, bytes } of hints) {
       const backlog = this.#backlogs.get(owner);
       assert(backlog !== undefined && backlog.hints > 0, 'a hint that is removed was counted before');
@@ -126,7 +126,7 @@ export class HintDeliveryScheduler {
   }
 
   /** Ends a batch that did not reach its owner. */
-  failed(owner: string, timing: HintRetryTimeAndJitter): void {
+  failed(owner: string, timing: HintSchedulerNowAndRandom): void {
     this.#end(owner, (backlog) => {
       backlog.notBeforeMs = this.#nextAttemptAtMs(backlog.failures, timing);
       backlog.failures += 1;
@@ -153,7 +153,7 @@ export class HintDeliveryScheduler {
     return new Map(pending.map(([owner, { bytes, failures, hints }]) => [owner, { bytes, failures, hints }]));
   }
 
-  #count({ bytes, owner }: HintSize, notBeforeMs: number): void {
+  #count({ bytes, owner }: HintOwnerAndBytes, notBeforeMs: number): void {
     const none = { hints: 0, bytes: 0, failures: 0, isUnderWay: false, notBeforeMs };
     const backlog = this.#backlogs.get(owner) ?? none;
     this.#backlogs.set(owner, backlog);
@@ -170,7 +170,7 @@ export class HintDeliveryScheduler {
     if (backlog.hints === 0) this.#backlogs.delete(owner);
   }
 
-  #nextAttemptAtMs(failures: number, { nowMs, random }: HintRetryTimeAndJitter): number {
+  #nextAttemptAtMs(failures: number, { nowMs, random }: HintSchedulerNowAndRandom): number {
     const { backOffMsMax, backOffMsMin } = this.#limits;
     return nowMs + Math.min(backOffMsMax, backOffMsMin * 2 ** Math.min(failures, 30)) * (0.5 + random / 2);
   }

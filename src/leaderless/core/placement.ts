@@ -1,6 +1,6 @@
 /**
  * Chooses the nodes that own a leaderless database, and their fallback nodes. The cluster calls it for a new database,
- * and `ReplicaSetRegistry` on each node.
+ * and `LeaderlessReplicaSetRegistry` on each node.
  *
  * Rendezvous hashing (Thaler and Ravishankar, 1998): every node's name is hashed together with the database's, and the hashes
  * give the order of the nodes.

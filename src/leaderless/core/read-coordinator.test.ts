@@ -8,7 +8,7 @@ import {
   discardReplicaReadReply,
   decideQuorumRead as findingOutcome,
   planReadRepairs as findingRepairs,
-  onReplicaReadLate,
+  onReplicaReadReplyOverdue,
   type QuorumReadPlan,
   type QuorumReadState,
   type ReplicaReadReply,
@@ -106,13 +106,13 @@ describe('a leaderless read', () => {
 
 describe('a read whose replicas do not answer', () => {
   it('asks another one for a late one, for all when nobody else was asked for that', () => {
-    expect(onReplicaReadLate(begin().state, 'n2').requests).toEqual([{ to: 'n3', want: 'digest' }]);
-    expect(onReplicaReadLate(begin().state, 'n1').requests).toEqual([{ to: 'n3', want: 'full' }]);
-    expect(onReplicaReadLate(toldOf({}, fullReadReply('n1', v7)), 'n1').requests).toEqual([]);
+    expect(onReplicaReadReplyOverdue(begin().state, 'n2').requests).toEqual([{ to: 'n3', want: 'digest' }]);
+    expect(onReplicaReadReplyOverdue(begin().state, 'n1').requests).toEqual([{ to: 'n3', want: 'full' }]);
+    expect(onReplicaReadReplyOverdue(toldOf({}, fullReadReply('n1', v7)), 'n1').requests).toEqual([]);
   });
 
   it('fetches from those with digests when the one with everything is late and nobody is left', () => {
-    const { requests } = onReplicaReadLate(toldOf({ r: 3 }, digestFrom('n2', v7), digestFrom('n3', v7)), 'n1');
+    const { requests } = onReplicaReadReplyOverdue(toldOf({ r: 3 }, digestFrom('n2', v7), digestFrom('n3', v7)), 'n1');
     expect(requests).toEqual([{ to: 'n2', want: 'full' }]);
   });
 
@@ -120,9 +120,9 @@ describe('a read whose replicas do not answer', () => {
     const refused = addReadReply(begin().state, { kind: 'refused', from: 'n2' });
     expect(refused.requests).toEqual([{ to: 'n3', want: 'digest' }]);
     const late = toldOf({}, fullReadReply('n1', v7));
-    expect(readOutcome(addReadReply(onReplicaReadLate(late, 'n2').state, digestFrom('n2', v7)).state).kind).toBe(
-      'answered',
-    );
+    expect(
+      readOutcome(addReadReply(onReplicaReadReplyOverdue(late, 'n2').state, digestFrom('n2', v7)).state).kind,
+    ).toBe('answered');
   });
 
   it('is never weaker than asked: too few in time is an outcome of its own, with their names', () => {
@@ -144,7 +144,7 @@ describe('a read whose replicas do not answer', () => {
   });
 
   it('repairs those whose answers come after the read was answered', () => {
-    const late = onReplicaReadLate(toldOf({}, fullReadReply('n1', v7)), 'n2').state;
+    const late = onReplicaReadReplyOverdue(toldOf({}, fullReadReply('n1', v7)), 'n2').state;
     const done = closeQuorumRead(addReadReply(late, digestFrom('n3', v7)).state);
     expect(readRepairs(addReadReply(done, digestFrom('n2', v6)).state)).toEqual([
       { to: 'n2', revisions: [v7], grave: [] },

@@ -21,7 +21,7 @@
  *    The replica that holds it is told of the grave: until then a read of other replicas would give another answer.
  * 5. With blocking repair the answer waits until R replicas hold all of it, so that no later read can see less.
  *
- * Left out: bodies (types that extend `Leaf` add them), deadlines (the driver calls `onReplicaReadLate` and `closeQuorumRead`), and the
+ * Left out: bodies (types that extend `Leaf` add them), deadlines (the driver calls `onReplicaReadReplyOverdue` and `closeQuorumRead`), and the
  * transport of repairs.
  */
 
@@ -169,7 +169,7 @@ export function* addQuorumReadReply<Leaf extends RevisionWithPath>(
 }
 
 /** The replica answers later than it usually does, so another one is asked as well (speculative retry). */
-export function onReplicaReadLate<Leaf extends RevisionWithPath>(
+export function onReplicaReadReplyOverdue<Leaf extends RevisionWithPath>(
   state: QuorumReadState<Leaf>,
   node: string,
 ): QuorumReadStep<Leaf> {

@@ -18,7 +18,7 @@ import {
 } from '../../document/graph/revision-graph.ts';
 import { revisionPathToNodes, revisionsMissingFromGraph } from '../../document/graph/revision-path.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
-import { compareLeaves } from '../../document/graph/winner.ts';
+import { compareLeavesByWinnerRule } from '../../document/graph/winner.ts';
 import type { PausableWork } from './pausable-work.ts';
 
 /** A revision with the data that joins it into a graph. Types that extend this add bodies and attachments. */
@@ -32,7 +32,7 @@ export interface RevisionWithPath {
 }
 
 /** The graph that follows from these leaves and their paths. Graphs are joined in pairs, because a busy document has hundreds. */
-export function* buildGraphFromLeaves(
+export function* buildRevisionGraphFromLeaves(
   held: readonly RevisionWithPath[],
   digest: DigestFunction,
 ): PausableWork<RevisionGraph> {
@@ -65,9 +65,9 @@ export function* unionReplicaLeaves<Leaf extends RevisionWithPath>(
   digest: DigestFunction,
 ): PausableWork<readonly Leaf[]> {
   // The leaves of a single replica need no union.
-  if (leavesByReplica.length === 1) return leavesByReplica[0]!.toSorted(compareLeaves);
+  if (leavesByReplica.length === 1) return leavesByReplica[0]!.toSorted(compareLeavesByWinnerRule);
   const all = new Map(leavesByReplica.flat().map((held) => [held.revision, held] as const));
-  return graphLeavesOf(yield* buildGraphFromLeaves([...all.values()], digest)).flatMap(
+  return graphLeavesOf(yield* buildRevisionGraphFromLeaves([...all.values()], digest)).flatMap(
     (leaf) => all.get(leaf.revision) ?? [],
   );
 }
@@ -80,7 +80,7 @@ export function* findLeavesMissingOnReplica<Leaf extends RevisionWithPath>(
 ): PausableWork<readonly Leaf[]> {
   const revisions = leaves.map((leaf) => leaf.revision);
   const missingRevisions = new Set(
-    revisionsMissingFromGraph(yield* buildGraphFromLeaves(held, digest), revisions, digest).missing,
+    revisionsMissingFromGraph(yield* buildRevisionGraphFromLeaves(held, digest), revisions, digest).missing,
   );
   return leaves.filter((leaf) => missingRevisions.has(leaf.revision));
 }

@@ -26,12 +26,12 @@ export interface FeedReaderCheckpoint {
 }
 
 /** Wall-clock milliseconds, and how long a tombstone is kept for readers without a checkpoint. */
-export interface TombstoneExpiryTimes {
+export interface TombstoneExpiryInput {
   readonly nowMs: number;
   readonly horizonMs: number;
 }
 
-export interface TombstoneHorizonInput extends TombstoneExpiryTimes {
+export interface TombstoneHorizonInput extends TombstoneExpiryInput {
   /** The last position in this replica's changes feed. */
   readonly sequence: number;
   /**
@@ -71,7 +71,7 @@ export interface TombstoneFeedEntry {
  */
 export function selectExpiredTombstones<Found extends TombstoneFeedEntry>(
   found: { readonly dead: readonly Found[]; readonly through: number },
-  { horizonMs, nowMs }: TombstoneExpiryTimes,
+  { horizonMs, nowMs }: TombstoneExpiryInput,
 ): { readonly due: readonly Found[]; readonly through: number } {
   const timed = found.dead.filter(({ deletedAtMs }) => deletedAtMs !== undefined);
   const young = timed.findIndex(({ deletedAtMs = nowMs }) => nowMs - deletedAtMs <= horizonMs);
@@ -83,7 +83,7 @@ export function selectExpiredTombstones<Found extends TombstoneFeedEntry>(
 /** The time at which the next of these deletions, or movements of checkpoints, becomes old. Infinity when all are old. */
 export function nextTombstoneCheckAtMs(
   timestampsMs: readonly number[],
-  { horizonMs, nowMs }: TombstoneExpiryTimes,
+  { horizonMs, nowMs }: TombstoneExpiryInput,
 ): number {
   return timestampsMs
     .filter((ms) => nowMs - ms <= horizonMs)

@@ -5,7 +5,7 @@ import {
   closeQuorumWrite,
   decideQuorumWrite,
   discardReplicaWriteAck,
-  onReplicaWriteLate,
+  onReplicaWriteReplyOverdue,
   ownersNeedingHints,
   type QuorumWritePlan,
   type QuorumWriteState,
@@ -56,7 +56,7 @@ describe('a write with a strict quorum', () => {
   });
 
   it('never asks a fallback node', () => {
-    const late = onReplicaWriteLate(startQuorumWrite({ ...plan, suspected: ['n3'] }).state, 'n2');
+    const late = onReplicaWriteReplyOverdue(startQuorumWrite({ ...plan, suspected: ['n3'] }).state, 'n2');
     expect(late.sends).toEqual([]);
     expect(addQuorumWriteReply(late.state, { from: 'n1', kind: 'refused' }).sends).toEqual([]);
   });
@@ -103,7 +103,7 @@ describe('hints', () => {
   it('are owed to owners that are late, suspected or gone, and not to those that may still answer in time', () => {
     const state = toldOf({ suspected: ['n2'] }, ['n1', 'durable']);
     expect(ownersNeedingHints(state)).toEqual(['n2']);
-    expect(ownersNeedingHints(onReplicaWriteLate(state, 'n3').state)).toEqual(['n2', 'n3']);
+    expect(ownersNeedingHints(onReplicaWriteReplyOverdue(state, 'n3').state)).toEqual(['n2', 'n3']);
     expect(ownersNeedingHints(closeQuorumWrite(toldOf({}, ['n1', 'durable'])))).toEqual(['n2', 'n3']);
   });
 
@@ -117,7 +117,7 @@ describe('a write with a sloppy quorum', () => {
   const sloppy = { quorum: 'sloppy' } as const;
 
   it('asks the next fallback node for an owner that is late, and for a fallback node that fails too', () => {
-    const late = onReplicaWriteLate(toldOf(sloppy), 'n2');
+    const late = onReplicaWriteReplyOverdue(toldOf(sloppy), 'n2');
     expect(late.sends).toEqual([{ to: 'n4', fallbackFor: 'n2' }]);
     const refused = addQuorumWriteReply(late.state, { from: 'n4', kind: 'refused' });
     expect(refused.sends).toEqual([{ to: 'n5', fallbackFor: 'n2' }]);
@@ -130,7 +130,7 @@ describe('a write with a sloppy quorum', () => {
 
   it('counts a fallback node towards W and not towards PW', () => {
     const held = (pw: number) => {
-      const late = onReplicaWriteLate(toldOf({ ...sloppy, pw }, ['n1', 'durable']), 'n2').state;
+      const late = onReplicaWriteReplyOverdue(toldOf({ ...sloppy, pw }, ['n1', 'durable']), 'n2').state;
       return addQuorumWriteReply(late, { from: 'n4', kind: 'durable' }).state;
     };
     expect(decideQuorumWrite(held(0))).toMatchObject({
@@ -142,7 +142,7 @@ describe('a write with a sloppy quorum', () => {
   });
 
   it('counts an owner and its fallback node once', () => {
-    const late = onReplicaWriteLate(toldOf({ ...sloppy, w: 3 }, ['n1', 'durable']), 'n2').state;
+    const late = onReplicaWriteReplyOverdue(toldOf({ ...sloppy, w: 3 }, ['n1', 'durable']), 'n2').state;
     const both = addQuorumWriteReply(addQuorumWriteReply(late, { from: 'n4', kind: 'durable' }).state, {
       from: 'n2',
       kind: 'durable',
@@ -167,7 +167,7 @@ describe('any write', () => {
 
   function applyHappening(state: QuorumWriteState, { from, kind }: Happening): QuorumWriteState {
     if (kind === 'close') return closeQuorumWrite(state);
-    if (kind === 'late') return onReplicaWriteLate(state, from).state;
+    if (kind === 'late') return onReplicaWriteReplyOverdue(state, from).state;
     return addQuorumWriteReply(state, { from, kind }).state;
   }
 

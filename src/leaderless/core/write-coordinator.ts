@@ -18,7 +18,7 @@
  * 4. The confirmation of a node that is removed from the cluster is void, unless the client has its answer already.
  * 5. Only a write that is stored somewhere gets hints: a write that failed must not appear later.
  *
- * Left out: revisions and bodies, deadlines (the driver calls `onReplicaWriteLate` and `closeQuorumWrite`), and the storage of hints
+ * Left out: revisions and bodies, deadlines (the driver calls `onReplicaWriteReplyOverdue` and `closeQuorumWrite`), and the storage of hints
  * (hint-scheduler.ts).
  */
 
@@ -115,7 +115,7 @@ export function addQuorumWriteReply(state: QuorumWriteState, reply: ReplicaWrite
 }
 
 /** The node answers later than it usually does: its answer still counts, but a fallback node is asked too. */
-export function onReplicaWriteLate(state: QuorumWriteState, node: string): QuorumWriteStep {
+export function onReplicaWriteReplyOverdue(state: QuorumWriteState, node: string): QuorumWriteStep {
   const before = progressOf(state, node);
   if (before?.status !== 'waiting') return { state, sends: [] };
   return sendToFallback(withStatus(state, node, 'late'), before.owner);

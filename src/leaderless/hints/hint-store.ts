@@ -24,7 +24,12 @@ import {
   storeKeyToString,
 } from '../../store/keys.ts';
 import type { KeyValueStore, StoreEntry, StoreOperation } from '../../store/store.ts';
-import { type HintBacklog, type HintDeliveryScheduler, type HintSize, isHintExpired } from '../core/hint-scheduler.ts';
+import {
+  type HintBacklog,
+  type HintDeliveryScheduler,
+  type HintOwnerAndBytes,
+  isHintExpired,
+} from '../core/hint-scheduler.ts';
 
 const REMOVED_PER_BATCH = 1_000;
 /** Approximate bytes of an entry beside its key and value. */
@@ -219,6 +224,6 @@ function decodeHint({ key, value }: StoreEntry): StoredHandoffHint {
 }
 
 /** Approximate bytes of a hint in the store. */
-function sizeOf({ key, value }: StoreEntry): HintSize {
+function sizeOf({ key, value }: StoreEntry): HintOwnerAndBytes {
   return { owner: parseHandoffHintKey(key).owner, bytes: key.length + value.length + ENTRY_BYTES };
 }

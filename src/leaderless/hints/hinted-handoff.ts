@@ -8,7 +8,7 @@
  */
 
 import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
-import { type FullRevision, readFullLeafRevisions } from '../../database/reading/full-revisions.ts';
+import { type RevisionWithHistory, readLeafRevisionsWithHistory } from '../../database/reading/full-revisions.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -20,7 +20,7 @@ import {
   type ReplicaRevisionSender,
   type RevisionDeliveryOutcome,
 } from '../messages/revision-sender.ts';
-import type { ReplicaSet, ReplicaSetRegistry } from '../owners/replica-sets.ts';
+import type { LeaderlessReplicaSet, LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
 import type { HandoffHint, HintRetentionWindows, HintStore, StoredHandoffHint } from './hint-store.ts';
 
 export interface HintedHandoffOptions {
@@ -31,7 +31,10 @@ export interface HintedHandoffOptions {
   readonly clock: Clock;
   readonly random: Pick<RandomSource, 'next'>;
   readonly log: Logger;
-  readonly sets: Pick<ReplicaSetRegistry, 'byIdentity' | 'hintWindowMsMin' | 'mayBeReplaced' | 'self' | 'successorOf'>;
+  readonly sets: Pick<
+    LeaderlessReplicaSetRegistry,
+    'byIdentity' | 'hintWindowMsMin' | 'mayBeReplaced' | 'self' | 'successorOf'
+  >;
   readonly isReachable: (node: string) => boolean;
 }
 
@@ -69,11 +72,11 @@ export class HintedHandoff {
   }
 
   /** Stores the hints at the end of the tick, in one commit with others. No write waits for this. */
-  enqueueHints(owner: string, set: ReplicaSet, revisions: readonly FullRevision[]): void {
+  enqueueHints(owner: string, set: LeaderlessReplicaSet, revisions: readonly RevisionWithHistory[]): void {
     // The store closes next. Anti-entropy brings the owner a write that was still open.
     if (this.#expiry.isClosed) return;
     if (this.#waiting.length === 0) runAtEndOfTick(() => void this.#runInBackground(() => this.#flushWaiting()));
-    for (const { id, revision } of revisions) this.#waiting.push(createHint(owner, set, id, revision));
+    for (const { id, revision } of revisions) this.#waiting.push(createHandoffHint(owner, set, id, revision));
   }
 
   /** Stores hints and resolves once they are durable, for a caller that counts them as copies. @throws TercetError */
@@ -172,7 +175,7 @@ export class HintedHandoff {
   async #deliverBatch(owner: string, hints: readonly StoredHandoffHint[]): Promise<number> {
     const { scheduler, delivery, sets, store } = this.#options;
     const windows = this.#windows();
-    const loaded: (readonly FullRevision[])[] = [];
+    const loaded: (readonly RevisionWithHistory[])[] = [];
     const taken = scheduler.batchLength(this.#loadAndMeasure(hints, windows, loaded));
     const batch = hints.slice(0, taken);
     await store.removeInvalid(batch, windows);
@@ -199,14 +202,16 @@ export class HintedHandoff {
   *#loadAndMeasure(
     hints: readonly StoredHandoffHint[],
     windows: HintRetentionWindows,
-    loaded: (readonly FullRevision[])[],
+    loaded: (readonly RevisionWithHistory[])[],
   ): Iterable<number> {
     const { sets, store } = this.#options;
     const seen = new Set<string>();
     for (const hint of hints) {
       const set = store.dropReasonOf(hint, windows) === undefined ? sets.byIdentity(hint.identity) : undefined;
       const found =
-        set === undefined ? [] : readFullLeafRevisions(leaderlessReadContextOf(set.database), hint.id, [hint.revision]);
+        set === undefined
+          ? []
+          : readLeafRevisionsWithHistory(leaderlessReadContextOf(set.database), hint.id, [hint.revision]);
       // Several hints of one document often lead to the same revision by now.
       const unseen = found.filter(({ revision }) => !seen.has(`${hint.identity} ${hint.id} ${revision}`));
       for (const { revision } of unseen) seen.add(`${hint.identity} ${hint.id} ${revision}`);
@@ -232,9 +237,9 @@ export class HintedHandoff {
   }
 }
 
-export function createHint(
+export function createHandoffHint(
   owner: string,
-  { database, identity }: Pick<ReplicaSet, 'database' | 'identity'>,
+  { database, identity }: Pick<LeaderlessReplicaSet, 'database' | 'identity'>,
   id: string,
   revision: string,
 ): HandoffHint {

@@ -9,7 +9,7 @@
 import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
@@ -63,7 +63,7 @@ export class AttachmentSender {
       const bytes = database.blobs.chunk(chunkSet, index);
       const frame = new ByteWriter(16 + 3 * (identity.length + chunkSet.length) + bytes.length);
       frame.u8(chunkPart).utf8(identity).utf8(chunkSet).u32(index).bytes(bytes);
-      await this.#transport.request(to, peerMessages.replicaContent.kind, frame.written(), {
+      await this.#transport.request(to, peerMessageRegistry.replicaContent.kind, frame.written(), {
         timeoutMs: chunkTimeoutMs,
       });
     }
@@ -71,7 +71,7 @@ export class AttachmentSender {
     const end = new ByteWriter(24 + texts.reduce((sum, text) => sum + 3 * text.length, 0));
     end.u8(endPart);
     for (const text of texts) end.utf8(text);
-    await this.#transport.request(to, peerMessages.replicaContent.kind, end.f64(length).written(), {
+    await this.#transport.request(to, peerMessageRegistry.replicaContent.kind, end.f64(length).written(), {
       timeoutMs: chunkTimeoutMs,
     });
   }

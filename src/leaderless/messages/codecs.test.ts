@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import { formatRevisionId, type Revision } from '../../document/graph/revision.ts';
 import { buildRevisionGraph } from '../../document/graph/revision-graph.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
@@ -17,9 +17,9 @@ import {
   type ReplicaInsertResult,
 } from './response-codec.ts';
 import {
-  decodeDocumentResponses,
+  decodeReplicaDocumentResponses,
   decodeReplicaInserts,
-  encodeDocumentResponses,
+  encodeReplicaDocumentResponses,
   encodeReplicaInserts,
 } from './revision-codec.ts';
 
@@ -33,7 +33,7 @@ const attachment = fc.record({
   revpos: fc.nat(9),
   blob: fc.record({ blob: hex, digest: text, length: fc.nat() }),
 });
-const revision: fc.Arbitrary<FullRevision> = fc
+const revision: fc.Arbitrary<RevisionWithHistory> = fc
   .record({
     id: text,
     ids: fc.array(pathId, { minLength: 1, maxLength: 30 }),
@@ -100,7 +100,7 @@ describe('frames between replicas', () => {
     const response = fc.oneof(held, fc.constantFrom('not_now' as const, 'no_database' as const));
     fc.assert(
       fc.property(fc.array(response, { maxLength: 4 }), (documents) => {
-        expect(decodeDocumentResponses(encodeDocumentResponses(documents))).toEqual(documents);
+        expect(decodeReplicaDocumentResponses(encodeReplicaDocumentResponses(documents))).toEqual(documents);
       }),
       { numRuns: 100 },
     );
@@ -152,7 +152,7 @@ describe('frames between replicas', () => {
   });
 
   it('are refused where they end too early or name what was not said', () => {
-    const sent: FullRevision = {
+    const sent: RevisionWithHistory = {
       id: 'x',
       revision: formatRevisionId(1, 'a'),
       path: { start: 1, ids: ['a'] },

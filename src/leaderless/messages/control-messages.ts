@@ -1,6 +1,6 @@
 /** Declares the rare JSON requests between leaderless replicas, which bootstrap, purge and anti-entropy send. */
 
-import { DamagedGraphError } from '../../document/graph/graph-bytes.ts';
+import { DamagedRevisionGraphError } from '../../document/graph/graph-bytes.ts';
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
@@ -9,8 +9,8 @@ import { declarePeerRequest } from '../../peers/typed-requests.ts';
 import type { ReplicaBootstrapProgress } from '../../services/leaderless-services.ts';
 import { createDocumentGrave, type DeletedDocumentGrave } from '../core/graves.ts';
 
-export type ReplicaControlRequest = DecodedValueOf<typeof replicaControlMessage.request>;
-export type ReplicaControlResponse = DecodedValueOf<typeof replicaControlMessage.response>;
+export type ReplicaControlRequest = DecodedValueOf<typeof replicaControlPeerRequest.request>;
+export type ReplicaControlResponse = DecodedValueOf<typeof replicaControlPeerRequest.response>;
 export type ReplicaReadinessReport = Omit<Extract<ReplicaControlResponse, { kind: 'standing' }>, 'kind'>;
 type GraveJson = DecodedValueOf<typeof grave>;
 
@@ -28,7 +28,7 @@ const bootstrapProgress = json.objectOf<ReplicaBootstrapProgress>({
   error: json.string.nullable(),
 });
 
-export const replicaControlMessage = declarePeerRequest('replicaControl', {
+export const replicaControlPeerRequest = declarePeerRequest('replicaControl', {
   request: json.union('op', {
     /** Asks for attachment contents: their chunks come as frames of their own, before the answer. */
     contents: { identity, blobs: json.strings },
@@ -75,7 +75,7 @@ export function graveFromBytes(idDigest: string, bytes: Uint8Array): DeletedDocu
   try {
     return createDocumentGrave(idDigest, decodeRevisionGraph(bytes));
   } catch (cause) {
-    if (cause instanceof DamagedGraphError) throw new MalformedMessageError('a grave that is none', { cause });
+    if (cause instanceof DamagedRevisionGraphError) throw new MalformedMessageError('a grave that is none', { cause });
     throw cause;
   }
 }

@@ -14,12 +14,16 @@
  *             revision each, as revision-codec.ts writes them
  */
 
-import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import type { QualifiedDocumentId } from './response-codec.ts';
-import { decodeDocumentResponses, encodeDocumentResponses, type ReplicaDocumentLeaves } from './revision-codec.ts';
+import {
+  decodeReplicaDocumentResponses,
+  encodeReplicaDocumentResponses,
+  type ReplicaDocumentLeaves,
+} from './revision-codec.ts';
 
 export interface DocumentPartRequest extends QualifiedDocumentId {
   /** Only a replica that may count for a read answers such a request. */
@@ -32,14 +36,14 @@ export interface DocumentPartResponse {
   /** All leaves of the document. */
   readonly leaves: readonly Revision[];
   /** Some of the leaves that the requester does not know. */
-  readonly revisions: readonly FullRevision[];
+  readonly revisions: readonly RevisionWithHistory[];
 }
 
 /** @throws MalformedMessageError, and all errors of `requestPart` */
 export async function fetchDocumentInParts(
   requestPart: (known: readonly Revision[]) => Promise<DocumentPartResponse | 'no_database'>,
 ): Promise<ReplicaDocumentLeaves | 'no_database'> {
-  const received = new Map<Revision, FullRevision>();
+  const received = new Map<Revision, RevisionWithHistory>();
   for (;;) {
     const before = received.size;
     const part = await requestPart([...received.keys()]);
@@ -72,7 +76,7 @@ export function decodeDocumentPartRequest(bytes: Uint8Array): DocumentPartReques
 export function encodeDocumentPartResponse(part: DocumentPartResponse | 'no_database', isOldest = false): Uint8Array {
   if (part === 'no_database') return Uint8Array.of(notHere);
   const { isLast, leaves, revisions } = part;
-  const held = encodeDocumentResponses(
+  const held = encodeReplicaDocumentResponses(
     revisions.map((revision) => ({ revisions: [revision], grave: [] })),
     isOldest,
   );
@@ -89,7 +93,7 @@ export function decodeDocumentPartResponse(bytes: Uint8Array): DocumentPartRespo
   if (code === notHere) return 'no_database';
   const leaves: Revision[] = [];
   for (let left = reader.u32(); left > 0; left--) leaves.push(reader.utf8() as Revision);
-  const revisions = decodeDocumentResponses(reader.rest()).flatMap((document) =>
+  const revisions = decodeReplicaDocumentResponses(reader.rest()).flatMap((document) =>
     typeof document === 'string' ? [] : document.revisions,
   );
   return { isLast: code === last, leaves, revisions };

@@ -3,15 +3,15 @@
 import type { Database } from '../../database/database.ts';
 import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
 import {
-  type FullRevision,
-  readFullLeafRevisions,
+  type RevisionWithHistory,
+  readLeafIdsWithDerivedTombstones,
   readLeafRevisionIds,
-  readTreeLeafRevisionIds,
+  readLeafRevisionsWithHistory,
 } from '../../database/reading/full-revisions.ts';
 import type { OpenRevisionsOptions } from '../../database/reading/reads.ts';
 import { formatRevisionId, type Revision } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
-import { replicaBatchBytesMax } from '../core/batches.ts';
+import { replicaMessageBatchBytesMax } from '../core/batches.ts';
 import { hashLeafRevisions } from '../core/merkle-buckets.ts';
 import type { PausableWork } from '../core/pausable-work.ts';
 import type { DocumentPartResponse } from './document-parts.ts';
@@ -33,7 +33,7 @@ export function localDocumentDigest(database: Database, id: string): string | un
 
 /** Reads one part in each step. The document may change in between, so the result has the leaves that the last part names. */
 export function* readLocalReplicaDocument(database: Database, id: string): PausableWork<ReplicaDocumentLeaves> {
-  const collected = new Map<Revision, FullRevision>();
+  const collected = new Map<Revision, RevisionWithHistory>();
   for (;;) {
     const { isLast, leaves, revisions } = readLocalDocumentPart(database, id, collected);
     for (const revision of revisions) collected.set(revision.revision, revision);
@@ -52,19 +52,19 @@ export function readLocalDocumentPart(
   known: Pick<ReadonlySet<Revision>, 'has'>,
 ): DocumentPartResponse {
   const committed = leaderlessReadContextOf(database);
-  const leaves = readTreeLeafRevisionIds(committed, id);
-  const revisions: FullRevision[] = [];
+  const leaves = readLeafIdsWithDerivedTombstones(committed, id);
+  const revisions: RevisionWithHistory[] = [];
   const last: OpenRevisionsOptions['last'] = {};
   const sentRevisions = leaves.length > fullPathsMax ? new Set<Revision>() : undefined;
   let bytes = 0;
   for (const leaf of leaves) {
     if (known.has(leaf)) continue;
-    const found = readFullLeafRevisions(committed, id, [leaf], {
+    const found = readLeafRevisionsWithHistory(committed, id, [leaf], {
       last,
       pathUntil: looksLikeDerivedTombstone(leaf) ? sentRevisions : undefined,
     });
     bytes += estimateRevisionEncodingCost(found);
-    const isFull = bytes > replicaBatchBytesMax || revisions.length >= partLeavesMax;
+    const isFull = bytes > replicaMessageBatchBytesMax || revisions.length >= partLeavesMax;
     if (revisions.length > 0 && isFull) return { isLast: false, leaves, revisions };
     revisions.push(...found);
     for (const { path } of sentRevisions === undefined ? [] : found)

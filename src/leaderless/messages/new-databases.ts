@@ -12,7 +12,7 @@ import type { ClusterServices } from '../../services/node-services.ts';
 const waitMsMax = 2_000;
 
 /** Resolves when this node has all databases that existed at the call, or cannot get them soon. */
-export async function waitForNewDatabases(
+export async function waitForCatalogToCatchUp(
   cluster: Pick<ClusterServices, 'leader' | 'readBarrier'>,
   clock: Clock,
 ): Promise<void> {

@@ -1,22 +1,22 @@
 /** Writes revisions and graves of other leaderless replicas into the local one, for read repair and anti-entropy. */
 
-import { takeDocumentsUntilBatchFull } from '../../database/conflicts/in-batch-resolution.ts';
+import { takeRevisionsUntilWriteBatchFull } from '../../database/conflicts/in-batch-resolution.ts';
 import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
-import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import { applyReplicatedRevisions } from '../../database/writing/apply-writes.ts';
 import { processInWriteBatches } from '../../database/writing/write-batch-cost.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
+import { type PeerRequester, sendPeerRequest } from '../../peers/typed-requests.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { awaitWithTimeout } from '../../runtime/timeouts.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
-import { createDocumentGrave, graphFromTombstones } from '../core/graves.ts';
+import { createDocumentGrave, revisionGraphFromTombstones } from '../core/graves.ts';
 import { hashDocumentId } from '../core/merkle-buckets.ts';
-import type { ReplicaSet } from '../owners/replica-sets.ts';
-import { graveToJson, replicaControlMessage } from './control-messages.ts';
+import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
+import { graveToJson, replicaControlPeerRequest } from './control-messages.ts';
 import type { ReplicaRpcClient } from './replica-rpc-client.ts';
 import type { ReplicaDocumentResponse } from './revision-codec.ts';
 
@@ -30,7 +30,7 @@ export interface RemoteRevisionApplierOptions {
 
 export type RevisionApplyOutcome = 'durable' | 'rejected' | 'not_now';
 
-type ReplicaTarget = Pick<ReplicaSet, 'database' | 'identity'>;
+type ReplicaTarget = Pick<LeaderlessReplicaSet, 'database' | 'identity'>;
 
 const attachmentsTimeoutMs = 60_000;
 /** How long a write waits for the other replicas to send the revision that it is based on. */
@@ -44,14 +44,17 @@ export class RemoteRevisionApplier {
   }
 
   /** `rejected`: this replica will never take some of the revisions. `not_now`: a later try may succeed. */
-  async applyLocally({ database }: ReplicaTarget, revisions: readonly FullRevision[]): Promise<RevisionApplyOutcome> {
+  async applyLocally(
+    { database }: ReplicaTarget,
+    revisions: readonly RevisionWithHistory[],
+  ): Promise<RevisionApplyOutcome> {
     try {
       const settings = database.applySettings();
       const outcomes = await processInWriteBatches(revisions, (rest) =>
         database.submit((batch) =>
           applyReplicatedRevisions(
             batch,
-            takeDocumentsUntilBatchFull(batch, rest, ({ id }) => id),
+            takeRevisionsUntilWriteBatchFull(batch, rest, ({ id }) => id),
             settings,
           ),
         ),
@@ -70,14 +73,14 @@ export class RemoteRevisionApplier {
   async fetchAttachments(
     from: string,
     { database, identity }: ReplicaTarget,
-    revisions: readonly FullRevision[],
+    revisions: readonly RevisionWithHistory[],
   ): Promise<void> {
     const named = revisions.flatMap(({ attachments }) => attachments.map(({ blob }) => blob.blob));
     const blobs = [...new Set(named)].filter((blob) => !database.blobs.isWhole(blob));
     if (blobs.length === 0) return;
     const request = { op: 'contents', identity, blobs } as const;
     try {
-      await requestPeer(this.#options.transport, from, replicaControlMessage, request, attachmentsTimeoutMs);
+      await sendPeerRequest(this.#options.transport, from, replicaControlPeerRequest, request, attachmentsTimeoutMs);
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
       this.#options.log.warn({ err: error, from }, 'contents of attachments cannot be had from a replica');
@@ -94,12 +97,12 @@ export class RemoteRevisionApplier {
     const { log, self, transport } = this.#options;
     const grave = createDocumentGrave(
       hashDocumentId(id, leaderlessReadContextOf(database).digest),
-      graphFromTombstones(tombstones),
+      revisionGraphFromTombstones(tombstones),
     );
     try {
       if (to === self) return (await database.leaderless?.bury([grave])) === 0;
       const request = { op: 'bury', identity, graves: [graveToJson(grave)] } as const;
-      await requestPeer(transport, to, replicaControlMessage, request);
+      await sendPeerRequest(transport, to, replicaControlPeerRequest, request);
       return true;
     } catch (error) {
       if (!(error instanceof TercetError || error instanceof PeerRequestError)) throw error;
@@ -109,7 +112,7 @@ export class RemoteRevisionApplier {
   }
 
   /** Joins the revisions of these documents from all other owners that answer in time. */
-  catchUp(set: ReplicaSet, ids: readonly string[]): Promise<void> {
+  catchUp(set: LeaderlessReplicaSet, ids: readonly string[]): Promise<void> {
     return this.#fetchFromOtherOwners(set, ids, async (node, responses) => {
       const revisions = responses.flatMap((response) => (typeof response === 'string' ? [] : response.revisions));
       if (revisions.length === 0) return;
@@ -119,7 +122,7 @@ export class RemoteRevisionApplier {
   }
 
   /** Takes over the graves of this document from all other owners that answer in time. Resolves with whether there is one. */
-  async fetchGraves(set: ReplicaSet, id: string): Promise<boolean> {
+  async fetchGraves(set: LeaderlessReplicaSet, id: string): Promise<boolean> {
     let isBuried = false;
     await this.#fetchFromOtherOwners(set, [id], async (_, [response]) => {
       if (response === undefined || typeof response === 'string' || response.grave.length === 0) return;
@@ -129,7 +132,7 @@ export class RemoteRevisionApplier {
   }
 
   async #fetchFromOtherOwners(
-    set: ReplicaSet,
+    set: LeaderlessReplicaSet,
     ids: readonly string[],
     take: (node: string, responses: readonly ReplicaDocumentResponse[]) => Promise<void>,
   ): Promise<void> {

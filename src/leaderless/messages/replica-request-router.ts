@@ -5,18 +5,18 @@ import { merkleTreeNotReadyMessage } from '../../database/leaderless/leaderless-
 import { applyPurgeRequest } from '../../database/writing/local-store-write-path.ts';
 import { TercetError } from '../../errors/errors.ts';
 import type { PeerInbox, PeerInboxRequestHandler, PeerRequestSpec } from '../../peers/inbox.ts';
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
 import { handleMerkleTreeRequest } from '../anti-entropy/anti-entropy-round.ts';
 import { handleMerkleRootsRequest } from '../anti-entropy/merkle-roots.ts';
-import type { ReplicaSetRegistry } from '../owners/replica-sets.ts';
+import type { LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
 import { type AttachmentSender, receiveAttachmentChunk } from './attachment-transfer.ts';
 import {
   graveFromJson,
   type ReplicaControlRequest,
   type ReplicaControlResponse,
   type ReplicaReadinessReport,
-  replicaControlMessage,
+  replicaControlPeerRequest,
 } from './control-messages.ts';
 import { requireClusterMember } from './members-only.ts';
 import { decodeMerkleTreeRequest, encodeMerkleTreeResponse } from './merkle-tree-codec.ts';
@@ -25,7 +25,7 @@ import type { ReplicaRpcServer } from './replica-rpc-server.ts';
 export interface ReplicaRequestRouterContext {
   readonly server: ReplicaRpcServer;
   readonly attachments: AttachmentSender;
-  readonly sets: ReplicaSetRegistry;
+  readonly sets: LeaderlessReplicaSetRegistry;
   /** @throws TercetError of the store */
   readonly readiness: (identity: string) => Promise<ReplicaReadinessReport>;
 }
@@ -45,19 +45,19 @@ export class ReplicaRequestRouter {
         requireClusterMember(from, isMember);
         return handler(from, bytes, isOldest);
       });
-    route(peerMessages.replicaInsert, (from, bytes) => server.insert(from, bytes));
-    route(peerMessages.replicaDigests, (from, bytes) => server.digests(from, bytes));
-    route(peerMessages.replicaDocuments, (_, bytes, isOldest) => server.documents(bytes, isOldest));
-    route(peerMessages.replicaRead, (from, bytes, isOldest) => server.read(from, bytes, isOldest));
-    route(peerMessages.replicaPart, (from, bytes, isOldest) => server.part(from, bytes, isOldest));
-    route(peerMessages.replicaContent, (_, bytes) =>
+    route(peerMessageRegistry.replicaInsert, (from, bytes) => server.insert(from, bytes));
+    route(peerMessageRegistry.replicaDigests, (from, bytes) => server.digests(from, bytes));
+    route(peerMessageRegistry.replicaDocuments, (_, bytes, isOldest) => server.documents(bytes, isOldest));
+    route(peerMessageRegistry.replicaRead, (from, bytes, isOldest) => server.read(from, bytes, isOldest));
+    route(peerMessageRegistry.replicaPart, (from, bytes, isOldest) => server.part(from, bytes, isOldest));
+    route(peerMessageRegistry.replicaContent, (_, bytes) =>
       receiveAttachmentChunk(bytes, (identity) => sets.databaseOf(identity)),
     );
-    route(peerMessages.replicaRoots, (_, bytes) =>
+    route(peerMessageRegistry.replicaRoots, (_, bytes) =>
       handleMerkleRootsRequest(bytes, (identity) => sets.databaseOf(identity)),
     );
-    route(peerMessages.replicaCompare, (_, bytes) => this.#compare(bytes));
-    inbox.handleRequest(replicaControlMessage, (from, request) => {
+    route(peerMessageRegistry.replicaCompare, (_, bytes) => this.#compare(bytes));
+    inbox.handleRequest(replicaControlPeerRequest, (from, request) => {
       requireClusterMember(from, isMember);
       return this.#handleControlRequest(from, request);
     });

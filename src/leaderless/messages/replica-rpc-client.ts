@@ -3,10 +3,10 @@
  * nodes through it. Many calls share a frame, and large ones go in several. replica-rpc-server.ts answers them.
  */
 
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { countItemsInNextBatch, replicaBatchBytesMax } from '../core/batches.ts';
+import { countItemsInNextBatch, replicaMessageBatchBytesMax } from '../core/batches.ts';
 import { decodeDocumentPartResponse, encodeDocumentPartRequest, fetchDocumentInParts } from './document-parts.ts';
 import { type BatchedPeerReply, PeerCallBatcher } from './peer-call-batcher.ts';
 import {
@@ -18,11 +18,11 @@ import {
   type ReplicaInsertResult,
 } from './response-codec.ts';
 import {
-  decodeDocumentResponses,
+  decodeReplicaDocumentResponses,
   encodeReplicaInserts,
   type ReplicaDocumentResponse,
   type ReplicaInsertItem,
-  type WireDocumentResponse,
+  type WireReplicaDocumentResponse,
 } from './revision-codec.ts';
 import { estimateRevisionEncodingCost, estimateRevisionWireBytes } from './revision-sender.ts';
 
@@ -44,8 +44,8 @@ export class ReplicaRpcClient {
   readonly #onDefect: (error: unknown) => void;
   readonly #inserts: PeerCallBatcher<ReplicaInsertItem, ReplicaInsertResult>;
   readonly #digests: PeerCallBatcher<QualifiedDocumentId, DigestReadResponse>;
-  readonly #documents: PeerCallBatcher<QualifiedDocumentId, WireDocumentResponse>;
-  readonly #reads: PeerCallBatcher<QualifiedDocumentId, WireDocumentResponse>;
+  readonly #documents: PeerCallBatcher<QualifiedDocumentId, WireReplicaDocumentResponse>;
+  readonly #reads: PeerCallBatcher<QualifiedDocumentId, WireReplicaDocumentResponse>;
 
   constructor({ transport, ...rest }: ReplicaRpcClientOptions) {
     const request = (peer: string, kind: number, bytes: Uint8Array) =>
@@ -60,7 +60,7 @@ export class ReplicaRpcClient {
       send: async (peer, items) => {
         const link = transport.linkState(peer);
         const bytes = encodeReplicaInserts(items, link.kind === 'up' && link.isOldest === true);
-        return decodeReplicaInsertResults(await request(peer, peerMessages.replicaInsert.kind, bytes));
+        return decodeReplicaInsertResults(await request(peer, peerMessageRegistry.replicaInsert.kind, bytes));
       },
     });
     this.#digests = new PeerCallBatcher({
@@ -70,19 +70,19 @@ export class ReplicaRpcClient {
       bytesOf: () => revisionBytes,
       send: async (peer, names) =>
         decodeDigestReadResponses(
-          await request(peer, peerMessages.replicaDigests.kind, encodeQualifiedDocumentIds(names)),
+          await request(peer, peerMessageRegistry.replicaDigests.kind, encodeQualifiedDocumentIds(names)),
         ),
     });
     const documents = (kind: number) =>
-      new PeerCallBatcher<QualifiedDocumentId, WireDocumentResponse>({
+      new PeerCallBatcher<QualifiedDocumentId, WireReplicaDocumentResponse>({
         ...rest,
         flushAfter: 'tick',
         bytesOf: () => revisionBytes,
         send: async (peer, names) =>
-          decodeDocumentResponses(await request(peer, kind, encodeQualifiedDocumentIds(names))),
+          decodeReplicaDocumentResponses(await request(peer, kind, encodeQualifiedDocumentIds(names))),
       });
-    this.#documents = documents(peerMessages.replicaDocuments.kind);
-    this.#reads = documents(peerMessages.replicaRead.kind);
+    this.#documents = documents(peerMessageRegistry.replicaDocuments.kind);
+    this.#reads = documents(peerMessageRegistry.replicaRead.kind);
   }
 
   /** Sends revisions to be joined. The result `kept` means that the revision is durable there. */
@@ -124,7 +124,7 @@ export class ReplicaRpcClient {
   /** When documents come in parts, gathers the first of them; the caller has to ask for the others again. */
   #fetchParts(
     request: DocumentsRequest,
-    reply: BatchedPeerReply<WireDocumentResponse>,
+    reply: BatchedPeerReply<WireReplicaDocumentResponse>,
     done: (reply: BatchedPeerReply<ReplicaDocumentResponse>) => void,
   ): void {
     const at = reply.kind === 'answered' ? reply.answers.indexOf('in_parts') : -1;
@@ -133,7 +133,7 @@ export class ReplicaRpcClient {
     const { id, identity } = names[at]!;
     const parts = fetchDocumentInParts(async (known) => {
       const bytes = encodeDocumentPartRequest({ identity, id, isRead, known });
-      return decodeDocumentPartResponse(await this.#request(peer, peerMessages.replicaPart.kind, bytes));
+      return decodeDocumentPartResponse(await this.#request(peer, peerMessageRegistry.replicaPart.kind, bytes));
     });
     parts.then(
       (document) => {
@@ -157,7 +157,7 @@ interface DocumentsRequest {
   readonly isRead: boolean;
 }
 
-const insertLimits = { itemsMax: Number.POSITIVE_INFINITY, bytesMax: 2 * replicaBatchBytesMax };
+const insertLimits = { itemsMax: Number.POSITIVE_INFINITY, bytesMax: 2 * replicaMessageBatchBytesMax };
 
 function insertBytesOf({ hasFullPath, revision }: ReplicaInsertItem): number {
   return hasFullPath ? estimateRevisionEncodingCost([revision]) : estimateRevisionWireBytes([revision]);

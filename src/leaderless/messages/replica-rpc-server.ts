@@ -7,16 +7,16 @@
  */
 
 import {
-  takeDocumentsUntilBatchFull,
+  takeRevisionsUntilWriteBatchFull,
   withDeferredSiblingResolution,
 } from '../../database/conflicts/in-batch-resolution.ts';
 import type { Database } from '../../database/database.ts';
-import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import { applyReplicatedRevision } from '../../database/writing/apply-writes.ts';
 import type { WriteBatch } from '../../database/writing/write-batch.ts';
 import { processInWriteBatches } from '../../database/writing/write-batch-cost.ts';
 import { formatRevisionId } from '../../document/graph/revision.ts';
-import { findRevisionNode } from '../../document/graph/revision-graph.ts';
+import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { isDamagedDataError, readUnlessDamaged } from '../../store/damaged-values.ts';
 import { decodeDocumentPartRequest, encodeDocumentPartResponse } from './document-parts.ts';
@@ -31,10 +31,10 @@ import {
 } from './response-codec.ts';
 import {
   decodeReplicaInserts,
-  encodeDocumentResponses,
+  encodeReplicaDocumentResponses,
   type ReceivedReplicaInsert,
   type ReplicaDocumentResponse,
-  type WireDocumentResponse,
+  type WireReplicaDocumentResponse,
 } from './revision-codec.ts';
 import { estimateRevisionEncodingCost } from './revision-sender.ts';
 
@@ -103,7 +103,7 @@ export class ReplicaRpcServer {
   /** Answers with documents for a read, if this replica may count for it. */
   read(from: string, bytes: Uint8Array, isOldest: boolean): Uint8Array | Promise<Uint8Array> {
     return this.#whenDatabasesKnown(bytes, (names) =>
-      encodeDocumentResponses(
+      encodeReplicaDocumentResponses(
         this.#documents(names, (identity) => this.#readableDatabase(from, identity), 'no_database'),
         isOldest,
       ),
@@ -126,7 +126,7 @@ export class ReplicaRpcServer {
 
   /** Answers with the documents that are here, even if this replica may not count for a read. */
   documents(bytes: Uint8Array, isOldest: boolean): Uint8Array {
-    return encodeDocumentResponses(
+    return encodeReplicaDocumentResponses(
       this.#documents(decodeQualifiedDocumentIds(bytes), this.#context.databaseOf, nothingHeld),
       isOldest,
     );
@@ -141,9 +141,9 @@ export class ReplicaRpcServer {
     names: readonly QualifiedDocumentId[],
     databaseOf: ReplicaRpcServerContext['databaseOf'],
     lost: ReplicaDocumentResponse,
-  ): WireDocumentResponse[] {
+  ): WireReplicaDocumentResponse[] {
     let left = responseBytesMax;
-    return names.map(({ identity, id }): WireDocumentResponse => {
+    return names.map(({ identity, id }): WireReplicaDocumentResponse => {
       if (left <= 0) return 'not_now';
       const database = databaseOf(identity);
       if (database === undefined) return 'no_database';
@@ -178,7 +178,7 @@ export class ReplicaRpcServer {
       const settings = database.applySettings();
       const results = await processInWriteBatches(arrivals, (rest) =>
         database.submit((batch) => {
-          const some = takeDocumentsUntilBatchFull(batch, rest, ({ revision }) => revision.id);
+          const some = takeRevisionsUntilWriteBatchFull(batch, rest, ({ revision }) => revision.id);
           return withDeferredSiblingResolution(batch, settings, () =>
             Array.from(some, (arrival) => joinRevision(batch, arrival, settings)),
           );
@@ -213,15 +213,16 @@ function joinRevision(
 }
 
 /** Whether this replica knows the oldest revision of a shortened path, so that the path joins its graph. */
-function knowsPath(batch: WriteBatch, { id, path }: FullRevision): boolean {
+function knowsPath(batch: WriteBatch, { id, path }: RevisionWithHistory): boolean {
   const graph = readUnlessDamaged(() => batch.head(id))?.graph;
   const last = path.ids.length - 1;
   return (
-    graph !== undefined && findRevisionNode(graph, formatRevisionId(path.start - last, path.ids[last]!)) !== undefined
+    graph !== undefined &&
+    findRevisionGraphNode(graph, formatRevisionId(path.start - last, path.ids[last]!)) !== undefined
   );
 }
 
-function missingBlobs(batch: WriteBatch, { attachments }: FullRevision): readonly string[] {
+function missingBlobs(batch: WriteBatch, { attachments }: RevisionWithHistory): readonly string[] {
   if (attachments.length === 0) return [];
   const missing = attachments.filter(({ blob }) => !batch.willNameBlob(blob.blob));
   return [...new Set(missing.map(({ blob }) => blob.blob))];

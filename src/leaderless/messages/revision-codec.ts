@@ -16,7 +16,7 @@ import {
   prepareRevisionForEncoding,
   type RevisionReadyToEncode,
 } from '../../cluster/revision-codec.ts';
-import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
@@ -24,7 +24,7 @@ import { MalformedMessageError } from '../../peers/peer-frames.ts';
 export interface ReplicaInsertItem {
   /** See ClusterDatabaseIdentity in database/model.ts. */
   readonly identity: string;
-  readonly revision: FullRevision;
+  readonly revision: RevisionWithHistory;
   readonly hasFullPath?: boolean;
   readonly owner?: string | undefined;
 }
@@ -70,18 +70,24 @@ export function decodeReplicaInserts(bytes: Uint8Array): ReceivedReplicaInsert[]
 }
 
 /** All leaves of a document, or the tombstones of its grave. */
-export interface ReplicaDocumentLeaves<Leaf = FullRevision> {
+export interface ReplicaDocumentLeaves<Leaf = RevisionWithHistory> {
   readonly revisions: readonly Leaf[];
   readonly grave: readonly Revision[];
 }
 
 /** `not_now`: the answer was full, ask again. `no_database`: the database is not here or, for a read, still bootstrapping. */
-export type ReplicaDocumentResponse<Leaf = FullRevision> = ReplicaDocumentLeaves<Leaf> | 'not_now' | 'no_database';
+export type ReplicaDocumentResponse<Leaf = RevisionWithHistory> =
+  | ReplicaDocumentLeaves<Leaf>
+  | 'not_now'
+  | 'no_database';
 
 /** `in_parts`: the document does not fit into one response, so the requester fetches it as document-parts.ts says. */
-export type WireDocumentResponse = ReplicaDocumentResponse | 'in_parts';
+export type WireReplicaDocumentResponse = ReplicaDocumentResponse | 'in_parts';
 
-export function encodeDocumentResponses(documents: readonly WireDocumentResponse[], isOldest = false): Uint8Array {
+export function encodeReplicaDocumentResponses(
+  documents: readonly WireReplicaDocumentResponse[],
+  isOldest = false,
+): Uint8Array {
   const prepared = documents.map((response) =>
     typeof response === 'string'
       ? []
@@ -104,9 +110,9 @@ export function encodeDocumentResponses(documents: readonly WireDocumentResponse
 }
 
 /** @throws MalformedMessageError */
-export function decodeDocumentResponses(bytes: Uint8Array): WireDocumentResponse[] {
+export function decodeReplicaDocumentResponses(bytes: Uint8Array): WireReplicaDocumentResponse[] {
   const reader = new ByteReader(bytes);
-  const documents: WireDocumentResponse[] = [];
+  const documents: WireReplicaDocumentResponse[] = [];
   while (!reader.isAtEnd) {
     const count = reader.u32();
     const status = statuses.find((each) => codes[each] === count);
@@ -124,7 +130,7 @@ const statuses = ['not_now', 'no_database', 'in_parts'] as const;
 function readLeaves(reader: ByteReader, count: number): ReplicaDocumentLeaves {
   const grave: Revision[] = [];
   for (let left = reader.u16(); left > 0; left--) grave.push(reader.utf8() as Revision);
-  const revisions: FullRevision[] = [];
+  const revisions: RevisionWithHistory[] = [];
   while (revisions.length < count) revisions.push(decodeWireRevision(reader).revision);
   return { revisions, grave };
 }

@@ -4,17 +4,17 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import type { ReplicaWriteReply } from '../core/write-coordinator.ts';
-import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
+import type { LeaderlessDatabaseHandle, LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 import type { AttachmentSender } from './attachment-transfer.ts';
 import type { BatchedPeerReply } from './peer-call-batcher.ts';
 import type { ReplicaRpcClient } from './replica-rpc-client.ts';
 import type { ReplicaInsertResult } from './response-codec.ts';
 
-export interface RevisionDeliveryRequest<Leaf = FullRevision, Own extends LeaderlessDatabaseHandle = Database> {
+export interface RevisionDeliveryRequest<Leaf = RevisionWithHistory, Own extends LeaderlessDatabaseHandle = Database> {
   readonly to: string;
-  readonly set: Pick<ReplicaSet<Own>, 'identity' | 'database'>;
+  readonly set: Pick<LeaderlessReplicaSet<Own>, 'identity' | 'database'>;
   readonly revisions: readonly Leaf[];
   /** The owner for which the receiver stands in. */
   readonly owner?: string | undefined;
@@ -29,7 +29,7 @@ export interface RevisionDeliveryRequest<Leaf = FullRevision, Own extends Leader
 export type RevisionDeliveryOutcome = ReplicaWriteReply['kind'] | 'rejected';
 
 /** Calls back once, never before it returns. */
-export type SendRevisionsToReplica<Leaf = FullRevision, Own extends LeaderlessDatabaseHandle = Database> = (
+export type SendRevisionsToReplica<Leaf = RevisionWithHistory, Own extends LeaderlessDatabaseHandle = Database> = (
   request: RevisionDeliveryRequest<Leaf, Own>,
   done: (outcome: RevisionDeliveryOutcome) => void,
 ) => void;
@@ -38,7 +38,7 @@ export type SendRevisionsToReplica<Leaf = FullRevision, Own extends LeaderlessDa
 const revisionBytes = 200;
 const idBytes = 17;
 
-export function estimateRevisionWireBytes(revisions: readonly FullRevision[]): number {
+export function estimateRevisionWireBytes(revisions: readonly RevisionWithHistory[]): number {
   return revisions.reduce((sum, { attachments, body, id, marks: fieldVersions, path }) => {
     const overhead = revisionBytes * (1 + attachments.length) + id.length + idBytes * path.ids.length;
     return sum + overhead + body.length + (fieldVersions?.length ?? 0);
@@ -49,7 +49,7 @@ export function estimateRevisionWireBytes(revisions: readonly FullRevision[]): n
 const idLoadBytes = 150;
 
 /** The size by which frames with whole paths are cut, so that none takes long to make or to read. */
-export function estimateRevisionEncodingCost(revisions: readonly FullRevision[]): number {
+export function estimateRevisionEncodingCost(revisions: readonly RevisionWithHistory[]): number {
   return revisions.reduce((sum, { path }) => sum + idLoadBytes * path.ids.length, estimateRevisionWireBytes(revisions));
 }
 

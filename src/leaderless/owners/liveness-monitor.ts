@@ -4,7 +4,7 @@
  * because of it.
  */
 
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { scheduleAlignedTimer } from '../../runtime/aligned-timer.ts';
 import type { Clock } from '../../runtime/ports.ts';
@@ -115,7 +115,7 @@ export class PeerLivenessMonitor {
 
   #beat(): void {
     const { clock, detector, peers, transport } = this.#options;
-    for (const peer of peers()) transport.send(peer, peerMessages.replicaHeartbeat.kind, nothing, 'any');
+    for (const peer of peers()) transport.send(peer, peerMessageRegistry.replicaHeartbeat.kind, nothing, 'any');
     this.#assessPeers();
     this.#cancelBeat = scheduleAlignedTimer(clock, detector.heartbeatMs, () => this.#beat());
   }

@@ -20,8 +20,8 @@ import type { Logger } from '../../runtime/logger.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { createThrottledLogger } from '../../runtime/throttled-logger.ts';
 import type { LeaderlessServices } from '../../services/leaderless-services.ts';
-import type { ClusterServices, ReplicaOwnersService } from '../../services/node-services.ts';
-import { desiredReplicaCountOf, type VoterSeniority } from '../core/desired-replica-count.ts';
+import type { ClusterServices, LeaderlessOwnersService } from '../../services/node-services.ts';
+import { desiredReplicaCountOf, type VoterSeniorityFacts } from '../core/desired-replica-count.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import { defaultReplicationFactor } from '../core/presets.ts';
 import {
@@ -36,7 +36,7 @@ const changedAtOnce = 64;
 
 /** The group, whose log lists the owners. */
 interface OwnersLog extends Pick<ClusterServices, 'leader' | 'replaceOwner' | 'status'> {
-  seniority(): VoterSeniority;
+  seniority(): VoterSeniorityFacts;
   changeOwners(
     name: string,
     change: { readonly nodes: readonly string[]; readonly settings: LeaderlessSettings },
@@ -65,12 +65,12 @@ interface DatabaseOwners {
 }
 
 /** The facts that all databases of one pass share. The status of the cluster costs too much to read it for each of them. */
-interface ReconcilePass extends VoterSeniority {
+interface ReconcilePass extends VoterSeniorityFacts {
   readonly members: readonly string[];
   readonly isAppliedEverywhere: () => Promise<boolean>;
 }
 
-export class ReplicaOwnerReconciler extends BackgroundTask implements ReplicaOwnersService {
+export class ReplicaOwnerReconciler extends BackgroundTask implements LeaderlessOwnersService {
   readonly #context: ReplicaOwnerReconcilerContext;
   /** Names of the databases that the next pass covers. */
   readonly #due = new Set<string>();

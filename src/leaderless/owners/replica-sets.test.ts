@@ -5,7 +5,7 @@ import type { DatabaseReplicationConfig } from '../../database/model.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import { computeReplicaPlacement } from '../core/placement.ts';
-import { ReplicaSetRegistry } from './replica-sets.ts';
+import { LeaderlessReplicaSetRegistry } from './replica-sets.ts';
 
 const settings = buildLeaderlessSettings({}, 3);
 const inLog = { strategy: 'leaderless', reference: 1, identity: 'carts-1', settings } as const;
@@ -15,7 +15,7 @@ async function setsOf(replication: DatabaseReplicationConfig) {
   const databases = await openTestDatabases(createMemoryStore());
   await databases.create('carts', { incarnation: 'abcd', replication });
   let nodes: readonly string[] = ['n1', 'n2', 'n3', 'n4'];
-  const sets = new ReplicaSetRegistry({
+  const sets = new LeaderlessReplicaSetRegistry({
     self: 'n1',
     disk: '00000000',
     nodes: () => nodes,

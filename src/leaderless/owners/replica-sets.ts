@@ -21,7 +21,7 @@ interface DatabasesOf<Own extends LeaderlessDatabaseHandle>
 }
 
 /** One leaderless database as this node sees it now. */
-export interface ReplicaSet<Own extends LeaderlessDatabaseHandle = Database> extends ReplicaPlacement {
+export interface LeaderlessReplicaSet<Own extends LeaderlessDatabaseHandle = Database> extends ReplicaPlacement {
   readonly database: Own;
   /** Names the database on all nodes, for as long as it exists. */
   readonly identity: string;
@@ -33,7 +33,7 @@ export interface ReplicaSet<Own extends LeaderlessDatabaseHandle = Database> ext
   readonly since: string;
 }
 
-export interface ReplicaSetRegistryOptions {
+export interface LeaderlessReplicaSetRegistryOptions {
   readonly self: string;
   /** Id of this node's disk, as the list of owners records it. */
   readonly disk: string;
@@ -48,7 +48,7 @@ export interface ReplicaSetRegistryOptions {
 
 /** A set, and what it was computed from. */
 interface CachedSet<Own extends LeaderlessDatabaseHandle> {
-  readonly set: ReplicaSet<Own>;
+  readonly set: LeaderlessReplicaSet<Own>;
   readonly replication: DatabaseReplicationConfig;
   readonly nodes: readonly string[];
   readonly renewed: string | undefined;
@@ -56,8 +56,8 @@ interface CachedSet<Own extends LeaderlessDatabaseHandle> {
 
 type LeaderlessReplication = Extract<DatabaseReplicationConfig, { readonly settings: LeaderlessSettings }>;
 
-export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database> {
-  readonly #options: ReplicaSetRegistryOptions;
+export class LeaderlessReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database> {
+  readonly #options: LeaderlessReplicaSetRegistryOptions;
   readonly #sets = new Map<string, CachedSet<Own>>();
   /** Names of the databases that changed since {@link takeChanged} was called. */
   readonly #changed = new Set<string>();
@@ -70,7 +70,7 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
   #databases: DatabasesOf<Own> | undefined;
   #stops: readonly (() => void)[] = [];
 
-  constructor(options: ReplicaSetRegistryOptions) {
+  constructor(options: LeaderlessReplicaSetRegistryOptions) {
     this.#options = options;
   }
 
@@ -94,7 +94,7 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
   }
 
   /** Undefined: there is no such database here, or it is not leaderless. */
-  of(name: string): ReplicaSet<Own> | undefined {
+  of(name: string): LeaderlessReplicaSet<Own> | undefined {
     const databases = this.#databases;
     const replication = databases?.replication(name);
     if (replication?.settings === undefined || databases === undefined || !databases.has(name)) {
@@ -118,7 +118,7 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
     return set;
   }
 
-  byIdentity(identity: string): ReplicaSet<Own> | undefined {
+  byIdentity(identity: string): LeaderlessReplicaSet<Own> | undefined {
     const name = this.#databases?.nameOf(identity);
     return name === undefined ? undefined : this.of(name);
   }
@@ -130,7 +130,7 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
   }
 
   /** Rereads the database after the record that it has caught up became durable: from now on it counts for reads. */
-  onCaughtUp({ database }: ReplicaSet<Own>): void {
+  onCaughtUp({ database }: LeaderlessReplicaSet<Own>): void {
     this.#sets.delete(database.name);
   }
 
@@ -162,7 +162,7 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
   }
 
   /** A bootstrapping replica keeps most of its documents if its disk forgot writes, or if it missed a switch. */
-  beganEmpty({ database, identity, since }: ReplicaSet<Own>): boolean {
+  beganEmpty({ database, identity, since }: LeaderlessReplicaSet<Own>): boolean {
     if (this.#options.renewedDisk?.() !== undefined) return false;
     return since !== identity || this.isDiskLost(database.name);
   }
@@ -187,12 +187,12 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
   }
 
   /** Goes through all databases, so work on a timer does not use it. */
-  all(): readonly ReplicaSet<Own>[] {
+  all(): readonly LeaderlessReplicaSet<Own>[] {
     return (this.#databases?.names() ?? []).flatMap((name) => this.of(name) ?? []);
   }
 
   /** The databases that had a commit, or may have other owners or settings, since the last call; all at the first call. */
-  takeChanged(): readonly ReplicaSet<Own>[] {
+  takeChanged(): readonly LeaderlessReplicaSet<Own>[] {
     this.#checkNodesAndDisk();
     const names = [...this.#changed];
     this.#changed.clear();
@@ -200,9 +200,9 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
   }
 
   /** The databases of which this node is an owner whose replica has not caught up. */
-  bootstrapping(): readonly ReplicaSet<Own>[] {
+  bootstrapping(): readonly LeaderlessReplicaSet<Own>[] {
     this.#checkNodesAndDisk();
-    const bootstrapping: ReplicaSet<Own>[] = [];
+    const bootstrapping: LeaderlessReplicaSet<Own>[] = [];
     for (const name of this.#maybeBootstrapping) {
       const set = this.of(name);
       if (set?.isOwner === true && !set.isCaughtUp) bootstrapping.push(set);

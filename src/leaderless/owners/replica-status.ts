@@ -6,17 +6,22 @@ import type { LeaderlessReplicaStatus, ReplicaBootstrapProgress } from '../../se
 import type { ActiveTask } from '../../services/node-services.ts';
 import type { ActiveAntiEntropyRound } from '../anti-entropy/anti-entropy-scheduler.ts';
 import { requestReplicaReadiness } from '../anti-entropy/replica-bootstrapper.ts';
-import type { LeaderlessComponents } from '../leaderless-strategy.ts';
+import type { LeaderlessStrategyComponents } from '../leaderless-strategy.ts';
 import type { ReplicaReadinessReport } from '../messages/control-messages.ts';
-import type { ReplicaSet } from './replica-sets.ts';
+import type { LeaderlessReplicaSet } from './replica-sets.ts';
 
 const readinessTimeoutMs = 1_000;
 /** Phi is cut off here: for a dead peer it grows without end. */
-export const reportedPhiMax = 1_000;
+export const reportedFailureDetectorPhiMax = 1_000;
 
 export function listReplicaStatuses(
-  set: ReplicaSet,
-  { antiEntropy, hints, liveness, self }: Pick<LeaderlessComponents, 'antiEntropy' | 'hints' | 'liveness' | 'self'>,
+  set: LeaderlessReplicaSet,
+  {
+    antiEntropy,
+    hints,
+    liveness,
+    self,
+  }: Pick<LeaderlessStrategyComponents, 'antiEntropy' | 'hints' | 'liveness' | 'self'>,
 ): readonly LeaderlessReplicaStatus[] {
   const healths = new Map(liveness.health().map((health) => [health.peer, health]));
   const rounds = new Map(antiEntropy.lastRounds(set.database).map((round) => [round.peer, round]));
@@ -27,7 +32,7 @@ export function listReplicaStatuses(
       node,
       kind: set.owners.includes(node) ? 'owner' : 'stand-in',
       health: node === self ? 'here' : (health?.status ?? 'no_link'),
-      phi: Math.min(health?.phi ?? 0, reportedPhiMax),
+      phi: Math.min(health?.phi ?? 0, reportedFailureDetectorPhiMax),
       latencyMs: health?.latencyMs ?? 0,
       hints: backlog?.hints ?? 0,
       hintBytes: backlog?.bytes ?? 0,
@@ -41,7 +46,7 @@ export function listReplicaStatuses(
  * node without the database reports that it knows nothing. @throws TercetError of the store
  */
 export async function reportLocalReplicaReadiness(
-  set: ReplicaSet | undefined,
+  set: LeaderlessReplicaSet | undefined,
   { bootstrapper, members }: Pick<ReadinessComponents, 'bootstrapper' | 'members'>,
 ): Promise<ReplicaReadinessReport> {
   if (set === undefined) return { isWhole: false, members };
@@ -52,13 +57,14 @@ export async function reportLocalReplicaReadiness(
   return { isOwner, isWhole: isCaughtUp, owners, ...content, members, ...(progress && { fill: progress }) };
 }
 
-interface ReadinessComponents extends Pick<LeaderlessComponents, 'liveness' | 'bootstrapper' | 'self' | 'transport'> {
+interface ReadinessComponents
+  extends Pick<LeaderlessStrategyComponents, 'liveness' | 'bootstrapper' | 'self' | 'transport'> {
   readonly members: readonly string[];
 }
 
 /** Asks these nodes for the state of their replicas. Nodes that do not answer in time are left out. */
 export async function collectReplicaReadiness(
-  set: ReplicaSet,
+  set: LeaderlessReplicaSet,
   nodes: readonly string[],
   { liveness, members, bootstrapper, self, transport }: ReadinessComponents,
 ): Promise<ReadonlyMap<string, ReplicaReadinessReport>> {
@@ -81,7 +87,7 @@ interface TaskOrigin {
   readonly nowMs: number;
 }
 
-export function bootstrapToActiveTask(
+export function replicaBootstrapToActiveTask(
   database: string,
   progress: ReplicaBootstrapProgress,
   { node, nowMs }: TaskOrigin,

@@ -5,7 +5,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import { openLeaderlessDatabase, replicatedRevision } from '../../../test/support/memory-database.ts';
 import type { Database } from '../../database/database.ts';
-import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
@@ -16,7 +16,7 @@ import type { QuorumReadPorts } from './read-round.ts';
 
 const count = 2_500;
 
-function leavesNamed(letter: string): FullRevision[] {
+function leavesNamed(letter: string): RevisionWithHistory[] {
   return Array.from({ length: count }, (_, at) => ({
     ...replicatedRevision('c1', 2, [`${letter}${at}`, 'root']),
     attachments: [],
@@ -30,7 +30,7 @@ function unasked(): never {
 /** Gives the leaves that a read shows, the best first. The other replica has `theirs`. Repairs are acknowledged, but not stored. */
 async function readBeside(
   database: Database,
-  theirs: readonly FullRevision[],
+  theirs: readonly RevisionWithHistory[],
   readRepair: LeaderlessSettings['readRepair'],
 ) {
   const replied = <Answer>(answer: Answer) => ({ kind: 'answered', answers: [answer], elapsedMs: 1 }) as const;
@@ -79,7 +79,7 @@ function tellTimeBy(now: () => number): void {
   });
 }
 
-function bestFirst(leaves: readonly Pick<FullRevision, 'revision'>[]) {
+function bestFirst(leaves: readonly Pick<RevisionWithHistory, 'revision'>[]) {
   return leaves
     .map(({ revision }) => revision)
     .sort()

@@ -1,18 +1,18 @@
 /** Reads a document of a leaderless database from R of N replicas and joins the answers, for `LeaderlessStrategy`. */
 
 import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
-import { type FullRevision, readTreeLeafRevisionIds } from '../../database/reading/full-revisions.ts';
+import { type RevisionWithHistory, readLeafIdsWithDerivedTombstones } from '../../database/reading/full-revisions.ts';
 import {
+  createDocumentReaderFromLeaves,
   createOverlayDocumentReader,
-  createReaderOverLeaves,
   type DocumentReader,
 } from '../../database/reading/overlay-reads.ts';
 import { revisionsMissingFromGraph } from '../../document/graph/revision-path.ts';
 import { failure } from '../../errors/errors.ts';
 import { runInTimeSlices } from '../../runtime/time-slices.ts';
 import type { PausableWork } from '../core/pausable-work.ts';
-import { buildGraphFromLeaves } from '../core/replica-leaves.ts';
-import type { ReplicaSet } from '../owners/replica-sets.ts';
+import { buildRevisionGraphFromLeaves } from '../core/replica-leaves.ts';
+import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 import {
   type QuorumReadDecision,
   type QuorumReadPorts,
@@ -20,7 +20,7 @@ import {
   QuorumReadRound,
 } from './read-round.ts';
 
-export interface QuorumReadView {
+export interface JoinedQuorumReadResult {
   /** Reads the joined state of the document. Undefined: this node's replica has exactly that state. */
   readonly reader: DocumentReader | undefined;
   /** Nodes whose answers counted. */
@@ -33,7 +33,10 @@ export interface QuorumReadView {
  * Only an owner may call this.
  * @throws TercetError `consistency_unavailable` when too few replicas answer in time
  */
-export async function runQuorumRead(ports: QuorumReadPorts, request: QuorumReadRequest): Promise<QuorumReadView> {
+export async function runQuorumRead(
+  ports: QuorumReadPorts,
+  request: QuorumReadRequest,
+): Promise<JoinedQuorumReadResult> {
   const { set, settings } = request;
   const tenant = `database:${set.database.name}` as const;
   let isDecided = false;
@@ -76,15 +79,18 @@ function* readerFor(
   const { database } = set;
   // With blocking repair only the decided leaves are shown: newer ones here may not be on R replicas yet.
   const isExact = settings.readRepair === 'blocking' && grave.length === 0;
-  const decided = isExact ? yield* buildGraphFromLeaves(leaves, digest) : undefined;
+  const decided = isExact ? yield* buildRevisionGraphFromLeaves(leaves, digest) : undefined;
   const endsAtMs = clock.monotonic() + settings.readTimeoutMs;
   do {
     if (
       decided &&
-      revisionsMissingFromGraph(decided, readTreeLeafRevisionIds(leaderlessReadContextOf(database), id), digest).missing
-        .length > 0
+      revisionsMissingFromGraph(
+        decided,
+        readLeafIdsWithDerivedTombstones(leaderlessReadContextOf(database), id),
+        digest,
+      ).missing.length > 0
     )
-      return yield* createReaderOverLeaves(database, id, leaves);
+      return yield* createDocumentReaderFromLeaves(database, id, leaves);
     const missingLeaves = leavesMissingLocally(set, id, leaves);
     if (missingLeaves.length === 0 && grave.length === 0) return undefined;
     const reader = yield* createOverlayDocumentReader(database, missingLeaves, { id, grave });
@@ -95,10 +101,10 @@ function* readerFor(
 
 /** Leaves of the answer that this node's replica does not have by now. */
 function leavesMissingLocally(
-  { database }: ReplicaSet,
+  { database }: LeaderlessReplicaSet,
   id: string,
-  leaves: readonly FullRevision[],
-): readonly FullRevision[] {
+  leaves: readonly RevisionWithHistory[],
+): readonly RevisionWithHistory[] {
   const revisions = leaves.map(({ revision }) => revision);
   const missing = new Set(database.revisionsDifference(new Map([[id, revisions]])).get(id)?.missing);
   return leaves.filter(({ revision }) => missing.has(revision));

@@ -9,7 +9,7 @@
  * The write batch of this node with its fsync, and the round trip to the others, run at the same time.
  */
 
-import { takeDocumentsUntilBatchFull } from '../../database/conflicts/in-batch-resolution.ts';
+import { takeRevisionsUntilWriteBatchFull } from '../../database/conflicts/in-batch-resolution.ts';
 import type { Database } from '../../database/database.ts';
 import type {
   BlobReference,
@@ -18,7 +18,7 @@ import type {
   PurgeOutcome,
   ReplicatedRevision,
 } from '../../database/model.ts';
-import { type FullRevision, readFullRevisionsInBatch } from '../../database/reading/full-revisions.ts';
+import { type RevisionWithHistory, readBatchRevisionsWithHistory } from '../../database/reading/full-revisions.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
 import type { BlobContent } from '../../database/storage/blobs.ts';
 import {
@@ -33,11 +33,11 @@ import type {
   LocalDocumentUpdate,
   QuorumWriteReceipt,
 } from '../../database/writing/write-path.ts';
-import { clampStampToNow } from '../../document/hlc-stamp.ts';
+import { clampHlcStampToNow } from '../../document/hlc-stamp.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import { applyQuorumOverrides } from '../core/presets.ts';
-import type { ReplicaSet } from '../owners/replica-sets.ts';
+import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 import { type QuorumWriteDecision, type QuorumWritePorts, QuorumWriteRound } from './write-round.ts';
 
 /** A request with more writes is cut into parts of this many, so that it does not delay others. */
@@ -53,12 +53,12 @@ export interface QuorumWritePathContext {
   readonly local: DatabaseWritePath;
   /** Available once the node is open. */
   readonly round: () => QuorumWritePorts;
-  readonly setOf: (database: string) => ReplicaSet | undefined;
+  readonly setOf: (database: string) => LeaderlessReplicaSet | undefined;
   /** Fetches these documents from the other owners and joins them. */
-  readonly catchUp: (set: ReplicaSet, ids: readonly string[]) => Promise<void>;
+  readonly catchUp: (set: LeaderlessReplicaSet, ids: readonly string[]) => Promise<void>;
   /** Changes settings through the group's log, so that all nodes have the same ones. */
   readonly changeSettings: (database: string, change: Partial<DatabaseSettings>) => Promise<void>;
-  readonly purge: (set: ReplicaSet, request: PurgeRequest) => Promise<PurgeOutcome>;
+  readonly purge: (set: LeaderlessReplicaSet, request: PurgeRequest) => Promise<PurgeOutcome>;
 }
 
 type PurgeRequest = Parameters<DatabaseWritePath['purge']>[0];
@@ -94,7 +94,7 @@ export class QuorumWritePath implements DatabaseWritePath {
   }
 
   /** Fetches documents that edits without a base revision name: a replica that lost its disk would take them for new. */
-  async #fetchUnknownDocuments(set: ReplicaSet, edits: readonly DocumentEdit[]): Promise<void> {
+  async #fetchUnknownDocuments(set: LeaderlessReplicaSet, edits: readonly DocumentEdit[]): Promise<void> {
     const unnamed = edits.filter(({ base }) => base === undefined).map(({ id }) => id);
     if (unnamed.length > 0) await this.#context.catchUp(set, [...new Set(unnamed)]);
   }
@@ -109,7 +109,7 @@ export class QuorumWritePath implements DatabaseWritePath {
     const now = this.#context.round().clock.now();
     const arrivals = revisions.map((revision) => {
       const { stamp } = revision;
-      return stamp === undefined ? revision : { ...revision, stamp: clampStampToNow(stamp, now) };
+      return stamp === undefined ? revision : { ...revision, stamp: clampHlcStampToNow(stamp, now) };
     });
     return this.#context.local.insert(arrivals, options);
   }
@@ -140,7 +140,7 @@ export class QuorumWritePath implements DatabaseWritePath {
     return this.#designBatches.size === 0 ? undefined : Promise.all(this.#designBatches).then(() => undefined);
   }
 
-  #set(): ReplicaSet {
+  #set(): LeaderlessReplicaSet {
     const set = this.#context.setOf(this.#context.database.name);
     if (set === undefined) throw databaseNotFoundError();
     return set;
@@ -208,7 +208,7 @@ export class QuorumWritePath implements DatabaseWritePath {
     const { database } = this.#context;
     const ports = this.#context.round();
     return new Promise((resolve, reject) => {
-      let made: FullRevision[] = [];
+      let made: RevisionWithHistory[] = [];
       let outcomes: EditOutcome[] = [];
       let localError: unknown;
       let hasBegun = false;
@@ -224,12 +224,12 @@ export class QuorumWritePath implements DatabaseWritePath {
         const applySettings = database.applySettings();
         const taken = hasBegun
           ? writes.slice(0, outcomes.length)
-          : takeDocumentsUntilBatchFull(batch, writes, ({ id }) => id);
+          : takeRevisionsUntilWriteBatchFull(batch, writes, ({ id }) => id);
         outcomes = apply(batch, taken, applySettings);
         made = [];
         for (const outcome of outcomes) {
           if (outcome.kind === 'failed') continue;
-          made.push(...readFullRevisionsInBatch(batch, outcome.id, outcome.revision, applySettings.digest));
+          made.push(...readBatchRevisionsWithHistory(batch, outcome.id, outcome.revision, applySettings.digest));
         }
         // The database may run this callback twice, so the round sends the result of the last run.
         if (!hasBegun) queueMicrotask(begin);
@@ -255,7 +255,7 @@ export class QuorumWritePath implements DatabaseWritePath {
 type Apply<Write> = (batch: WriteBatch, writes: Iterable<Write>, settings: WriteApplySettings) => EditOutcome[];
 
 interface WriteRequest {
-  readonly set: ReplicaSet;
+  readonly set: LeaderlessReplicaSet;
   readonly settings: LeaderlessSettings;
   readonly options: DatabaseWriteOptions;
 }
@@ -283,7 +283,7 @@ function refusalOf(
   }
 }
 
-function transferMsOf(revisions: readonly FullRevision[]): number {
+function transferMsOf(revisions: readonly RevisionWithHistory[]): number {
   let bytes = 0;
   for (const { attachments, body } of revisions) {
     bytes += body.length;

@@ -5,13 +5,13 @@ import { systemClock } from '../../runtime/system-clock.ts';
 import type { RevisionWithPath } from '../core/replica-leaves.ts';
 import type { BatchedPeerReply } from '../messages/peer-call-batcher.ts';
 import type { DigestReadResponse } from '../messages/response-codec.ts';
-import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
+import type { LeaderlessDatabaseHandle, LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 import { type QuorumReadPorts, QuorumReadRound } from './read-round.ts';
 
 type Ports = QuorumReadPorts<RevisionWithPath, LeaderlessDatabaseHandle>;
 
 const settings = buildLeaderlessSettings({ n: 3, r: 3, w: 1 }, 3);
-const set: ReplicaSet<LeaderlessDatabaseHandle> = {
+const set: LeaderlessReplicaSet<LeaderlessDatabaseHandle> = {
   database: { name: 'carts', leaderless: undefined },
   identity: 'carts-1',
   settings,

@@ -9,7 +9,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
@@ -20,7 +20,7 @@ import {
   closeQuorumRead,
   decideQuorumRead,
   discardReplicaReadReply,
-  onReplicaReadLate,
+  onReplicaReadReplyOverdue,
   planReadRepairs,
   type QuorumReadOutcome,
   type QuorumReadState,
@@ -37,7 +37,7 @@ import type { DigestReadResponse, QualifiedDocumentId } from '../messages/respon
 import type { ReplicaDocumentLeaves, ReplicaDocumentResponse } from '../messages/revision-codec.ts';
 import type { SendRevisionsToReplica } from '../messages/revision-sender.ts';
 import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
-import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
+import type { LeaderlessDatabaseHandle, LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 
 /** Requests to other replicas. Each calls `done` once, never before it returns. */
 export interface ReplicaReadClient<Leaf extends RevisionWithPath> {
@@ -61,7 +61,7 @@ export interface ReplicaReadClient<Leaf extends RevisionWithPath> {
  * which may have nothing to fetch.
  */
 export interface QuorumReadPorts<
-  Leaf extends RevisionWithPath = FullRevision,
+  Leaf extends RevisionWithPath = RevisionWithHistory,
   Own extends LeaderlessDatabaseHandle = Database,
 > {
   readonly self: string;
@@ -75,45 +75,50 @@ export interface QuorumReadPorts<
   readonly caller: ReplicaReadClient<Leaf>;
   readonly send: SendRevisionsToReplica<Leaf, Own>;
   readonly applyLocally: (
-    set: ReplicaSet<Own>,
+    set: LeaderlessReplicaSet<Own>,
     revisions: readonly Leaf[],
     done: (outcome: RevisionApplyOutcome) => void,
   ) => void;
   /** Fetches missing contents of these revisions from the replica that sent them. */
-  readonly fetchAttachments: (from: string, set: ReplicaSet<Own>, revisions: readonly Leaf[], done: () => void) => void;
+  readonly fetchAttachments: (
+    from: string,
+    set: LeaderlessReplicaSet<Own>,
+    revisions: readonly Leaf[],
+    done: () => void,
+  ) => void;
   /** Tells a replica, this one or another, that a document is forgotten elsewhere. Gives whether the replica knows that now. */
   readonly sendGrave: (
     to: string,
-    set: ReplicaSet<Own>,
+    set: LeaderlessReplicaSet<Own>,
     grave: { readonly id: string; readonly tombstones: readonly Revision[] },
     done: (isBuried: boolean) => void,
   ) => void;
   readonly onRepair: () => void;
 }
 
-export type QuorumReadDecision<Leaf extends RevisionWithPath = FullRevision> =
+export type QuorumReadDecision<Leaf extends RevisionWithPath = RevisionWithHistory> =
   /** This node's replica has the same state as the others. */
   { readonly kind: 'agreed'; readonly from: readonly string[] } | Exclude<QuorumReadOutcome<Leaf>, { kind: 'open' }>;
 
 export interface QuorumReadRequest<Own extends LeaderlessDatabaseHandle = Database> {
-  readonly set: ReplicaSet<Own>;
+  readonly set: LeaderlessReplicaSet<Own>;
   readonly settings: LeaderlessSettings;
   readonly id: string;
 }
 
 export function canReadFromLocalReplica(
-  { isCaughtUp }: Pick<ReplicaSet, 'isCaughtUp'>,
+  { isCaughtUp }: Pick<LeaderlessReplicaSet, 'isCaughtUp'>,
   { r }: Pick<LeaderlessSettings, 'r'>,
 ): boolean {
   return r === 1 && isCaughtUp;
 }
 
 export class QuorumReadRound<
-  Leaf extends RevisionWithPath = FullRevision,
+  Leaf extends RevisionWithPath = RevisionWithHistory,
   Own extends LeaderlessDatabaseHandle = Database,
 > {
   readonly #ports: QuorumReadPorts<Leaf, Own>;
-  readonly #set: ReplicaSet<Own>;
+  readonly #set: LeaderlessReplicaSet<Own>;
   readonly #settings: LeaderlessSettings;
   readonly #id: string;
   readonly #onDecided: (decided: QuorumReadDecision<Leaf>) => void;
@@ -322,7 +327,8 @@ export class QuorumReadRound<
   *#onLate(nodes: readonly string[]): PausableWork<void> {
     const answered = new Set(this.#agreeing);
     yield* this.#handOver();
-    for (const node of nodes) if (!answered.has(node)) yield* this.#applyStep(onReplicaReadLate(this.#state, node));
+    for (const node of nodes)
+      if (!answered.has(node)) yield* this.#applyStep(onReplicaReadReplyOverdue(this.#state, node));
     if (!this.#isDecided) this.#setTimer();
   }
 

@@ -8,7 +8,7 @@ import type { RemoteRevisionApplier } from '../messages/remote-revision-applier.
 import type { ReplicaRpcClient } from '../messages/replica-rpc-client.ts';
 import type { ReplicaRevisionSender } from '../messages/revision-sender.ts';
 import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
-import type { ReplicaSetRegistry } from '../owners/replica-sets.ts';
+import type { LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
 import type { QuorumReadPorts } from './read-round.ts';
 import type { QuorumWritePorts } from './write-round.ts';
 
@@ -24,7 +24,7 @@ export interface QuorumRoundComponents {
 
 export function createQuorumWritePorts(
   { clock, delivery, handoff, liveness, self }: QuorumRoundComponents,
-  sets: ReplicaSetRegistry,
+  sets: LeaderlessReplicaSetRegistry,
 ): QuorumWritePorts {
   return {
     self,
@@ -38,7 +38,7 @@ export function createQuorumWritePorts(
 
 export function createQuorumReadPorts(
   { caller, clock, delivery, applier, liveness, self }: QuorumRoundComponents,
-  sets: ReplicaSetRegistry,
+  sets: LeaderlessReplicaSetRegistry,
   { digest, onRepair }: { readonly digest: DigestFunction; readonly onRepair: () => void },
 ): QuorumReadPorts {
   return {

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import type { RevisionDeliveryOutcome } from '../messages/revision-sender.ts';
-import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
+import type { LeaderlessDatabaseHandle, LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 import { type QuorumWritePorts, QuorumWriteRound } from './write-round.ts';
 
 /** Starts a write with five owners and W = 3, which n1 coordinates. */
@@ -23,7 +23,7 @@ function begun(isMember: (node: string) => boolean, here: 'durable' | 'refused' 
     liveness: { isSuspected: () => false, hedgeDelayMs: () => 100 },
     keepHints: (owner) => void hinted.push(owner),
   };
-  const set: ReplicaSet<LeaderlessDatabaseHandle> = {
+  const set: LeaderlessReplicaSet<LeaderlessDatabaseHandle> = {
     database: { name: 'carts', leaderless: undefined },
     identity: 'carts-1',
     settings,

@@ -10,7 +10,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import {
@@ -18,7 +18,7 @@ import {
   closeQuorumWrite,
   decideQuorumWrite,
   discardReplicaWriteAck,
-  onReplicaWriteLate,
+  onReplicaWriteReplyOverdue,
   ownersNeedingHints,
   type QuorumWriteOutcome,
   type QuorumWriteState,
@@ -29,23 +29,23 @@ import {
 } from '../core/write-coordinator.ts';
 import type { SendRevisionsToReplica } from '../messages/revision-sender.ts';
 import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
-import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
+import type { LeaderlessDatabaseHandle, LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 
-export interface QuorumWritePorts<Leaf = FullRevision, Own extends LeaderlessDatabaseHandle = Database> {
+export interface QuorumWritePorts<Leaf = RevisionWithHistory, Own extends LeaderlessDatabaseHandle = Database> {
   readonly self: string;
   readonly clock: Clock;
   readonly liveness: Pick<PeerLivenessMonitor, 'isSuspected' | 'hedgeDelayMs'>;
   readonly isMember: (node: string) => boolean;
   readonly send: SendRevisionsToReplica<Leaf, Own>;
   /** Stores hints, to bring the revisions to that owner once it is back. */
-  readonly keepHints: (owner: string, set: ReplicaSet<Own>, revisions: readonly Leaf[]) => void;
+  readonly keepHints: (owner: string, set: LeaderlessReplicaSet<Own>, revisions: readonly Leaf[]) => void;
 }
 
 export type QuorumWriteDecision = Exclude<QuorumWriteOutcome, { kind: 'open' }>;
 
-export class QuorumWriteRound<Leaf = FullRevision, Own extends LeaderlessDatabaseHandle = Database> {
+export class QuorumWriteRound<Leaf = RevisionWithHistory, Own extends LeaderlessDatabaseHandle = Database> {
   readonly #ports: QuorumWritePorts<Leaf, Own>;
-  readonly #set: ReplicaSet<Own>;
+  readonly #set: LeaderlessReplicaSet<Own>;
   readonly #settings: LeaderlessSettings;
   #hinted: Set<string> | undefined;
   #state: QuorumWriteState;
@@ -60,7 +60,7 @@ export class QuorumWriteRound<Leaf = FullRevision, Own extends LeaderlessDatabas
 
   constructor(
     ports: QuorumWritePorts<Leaf, Own>,
-    { set, settings }: { readonly set: ReplicaSet<Own>; readonly settings: LeaderlessSettings },
+    { set, settings }: { readonly set: LeaderlessReplicaSet<Own>; readonly settings: LeaderlessSettings },
     onDecided: (outcome: QuorumWriteDecision) => void,
   ) {
     this.#ports = ports;
@@ -102,7 +102,7 @@ export class QuorumWriteRound<Leaf = FullRevision, Own extends LeaderlessDatabas
     });
     // A late answer matters only when a fallback node could be asked.
     if (fallbackFor !== undefined || this.#set.fallbackNodes.length === 0) return;
-    clock.after(liveness.hedgeDelayMs(to), () => this.#applyStep(onReplicaWriteLate(this.#state, to)));
+    clock.after(liveness.hedgeDelayMs(to), () => this.#applyStep(onReplicaWriteReplyOverdue(this.#state, to)));
   }
 
   #onReply(reply: ReplicaWriteReply): void {

@@ -23,10 +23,14 @@ import type { CommittedLogEntry } from '../group/raft-group.ts';
 import type { RaftStateMachine } from '../group/state-machine.ts';
 import { AppliedLogIndexTracker, type AppliedLogIndexTrackerContext } from './applied-index-tracker.ts';
 import { CommittedWriteApplier, isDatabaseContentCommand } from './committed-write-applier.ts';
-import { identityAfterForcedMembership, renewIncarnationsForLineage } from './feed-lineage.ts';
+import { databaseIdAfterForcedMembership, renewFeedIdsAfterForcedMembership } from './feed-lineage.ts';
 import type { CatalogDatabaseDescriptor, RaftGroupDatabases } from './group-databases.ts';
 import { deriveReplicaIncarnation } from './incarnation.ts';
-import { nodeLocalDatabaseNameOf, prepareNodeLocalDatabase, restrictBeforeRenaming } from './node-local-databases.ts';
+import {
+  nodeLocalDatabaseNameOf,
+  prepareSetAsideAsNodeLocalDatabase,
+  restrictToAdminsBeforeRename,
+} from './node-local-databases.ts';
 import type { DatabaseRef, RaftCommand, StrategySwitchRaftCommand } from './raft-commands.ts';
 import { decodeRaftCommand } from './raft-commands.ts';
 import {
@@ -81,7 +85,8 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
 
   enterLineage(forced: LogPosition): Promise<void> {
     return this.log.runExclusive(async () => {
-      if (this.#forced?.term !== forced.term) await renewIncarnationsForLineage(this.#context, this.#names, forced);
+      if (this.#forced?.term !== forced.term)
+        await renewFeedIdsAfterForcedMembership(this.#context, this.#names, forced);
       this.#forced = forced;
     });
   }
@@ -142,7 +147,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
   async renameToNodeLocal(name: string, into?: string): Promise<void> {
     const { databases, onMovedAside } = this.#context;
     const database = databases.get(name);
-    await restrictBeforeRenaming(database);
+    await restrictToAdminsBeforeRename(database);
     const newName = nodeLocalDatabaseNameOf(name, database.incarnation);
     const replication =
       into === undefined
@@ -157,7 +162,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
   async keepDroppedIfNeeded(name: string): Promise<ReplacementDatabase | undefined> {
     const { databases, keepsDropped } = this.#context;
     if (this.logsContentOf(name) || (await keepsDropped?.(name)) !== true) return undefined;
-    return prepareNodeLocalDatabase({ catalog: this, databases }, name);
+    return prepareSetAsideAsNodeLocalDatabase({ catalog: this, databases }, name);
   }
 
   /** The incarnation of a database that leaves the group. No other replica has it, on this node or in its region. */
@@ -216,7 +221,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     { name, incarnation, replication: choice }: Extract<RaftCommand, { kind: 'create' }>,
   ): Promise<void> {
     const { databases } = this.#context;
-    const identity = identityAfterForcedMembership(this.#forced, { reference, identity: incarnation, choice });
+    const identity = databaseIdAfterForcedMembership(this.#forced, { reference, identity: incarnation, choice });
     const descriptor = { name, reference, identity, choice };
     // Either a crash repeated this entry, or two creations of one name were on their way at once. The first creation counts.
     if (databases.has(name) && databases.replication(name).reference !== undefined) return;
@@ -281,7 +286,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
       assert(step.kind === 'succeed', 'only `succeed` ends a database');
       const { identity: planned, to: choice } = outcome.switching;
       const reference = position.index;
-      const identity = identityAfterForcedMembership(this.#forced, { reference, identity: planned, choice });
+      const identity = databaseIdAfterForcedMembership(this.#forced, { reference, identity: planned, choice });
       const cutover = { ...outcome, name, reference, identity, step, feeds };
       await applyStrategySwitchCutover({ ...this.#context, catalog: this }, cutover, applied).finally(() => {
         // A disk that reports a failure may have stored the batch nevertheless.

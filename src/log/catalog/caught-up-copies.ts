@@ -1,11 +1,11 @@
 /**
  * Records on disk that this node's copy of a database equals the base replica of a strategy switch. The cluster may then delete
  * the base, so the copy has to outlive a crash: the record replaces the marker by which the next start would remove the copy.
- * LiveReplicaCopy writes the record, and switch-cutover.ts turns the copy into the new replica.
+ * LiveReplicaCopier writes the record, and switch-cutover.ts turns the copy into the new replica.
  */
 
 import type { FeedPosition } from '../../replication/feed-position.ts';
-import { droppedDatabaseKey, switchCopyKey, switchCopyKeyRange } from '../../store/keys.ts';
+import { droppedDatabaseKey, strategySwitchCopyKey, strategySwitchCopyKeyRange } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 
 export interface CaughtUpReplicaCopy {
@@ -21,7 +21,7 @@ export interface CaughtUpReplicaCopy {
 export function recordCaughtUpReplicaCopy(store: KeyValueStore, copy: CaughtUpReplicaCopy): Promise<void> {
   return store.commit([
     { kind: 'delete', key: droppedDatabaseKey(copy.number) },
-    { kind: 'put', key: switchCopyKey(copy.prepared), value: Buffer.from(JSON.stringify(copy)) },
+    { kind: 'put', key: strategySwitchCopyKey(copy.prepared), value: Buffer.from(JSON.stringify(copy)) },
   ]);
 }
 
@@ -31,7 +31,7 @@ export async function releaseCaughtUpReplicaCopy(store: KeyValueStore, prepared:
   if (copy === undefined) return;
   await store.commit([
     { kind: 'put', key: droppedDatabaseKey(copy.number), value: Buffer.from('reserved') },
-    { kind: 'delete', key: switchCopyKey(prepared) },
+    { kind: 'delete', key: strategySwitchCopyKey(prepared) },
   ]);
 }
 
@@ -43,18 +43,18 @@ export function findCaughtUpReplicaCopy(
 ): { readonly number: number; readonly operations: readonly StoreOperation[] } | undefined {
   const copy = readCopy(store, prepared);
   if (copy?.at.incarnation !== at.incarnation || copy.at.place !== at.place) return undefined;
-  return { number: copy.number, operations: [{ kind: 'delete', key: switchCopyKey(prepared) }] };
+  return { number: copy.number, operations: [{ kind: 'delete', key: strategySwitchCopyKey(prepared) }] };
 }
 
 export async function listCaughtUpReplicaCopies(store: KeyValueStore): Promise<readonly CaughtUpReplicaCopy[]> {
   const copies: CaughtUpReplicaCopy[] = [];
-  for await (const entries of store.scan(switchCopyKeyRange))
+  for await (const entries of store.scan(strategySwitchCopyKeyRange))
     for (const { value } of entries) copies.push(decode(value));
   return copies;
 }
 
 function readCopy(store: KeyValueStore, prepared: number): CaughtUpReplicaCopy | undefined {
-  const bytes = store.get(switchCopyKey(prepared));
+  const bytes = store.get(strategySwitchCopyKey(prepared));
   return bytes && decode(bytes);
 }
 

@@ -8,14 +8,14 @@ import type { Database } from '../../database/database.ts';
 import { putLocalDocument } from '../../database/local-documents.ts';
 import type { AttachmentEdit, EditOutcome, ReplicatedRevision } from '../../database/model.ts';
 import { applyReplicatedRevision, type WriteApplySettings } from '../../database/writing/apply-writes.ts';
-import { applyPurgeRequest, applySettingsChange } from '../../database/writing/local-store-write-path.ts';
+import { applyDatabaseSettingsChange, applyPurgeRequest } from '../../database/writing/local-store-write-path.ts';
 import type { WriteBatch } from '../../database/writing/write-batch.ts';
 import { processInWriteBatches, takeUntilBatchFull } from '../../database/writing/write-batch-cost.ts';
 import type { KeyValueStore, StoreCommitOptions } from '../../store/store.ts';
 import type { LogPosition } from '../group/raft/log-entry.ts';
 import { UnappliableLogEntryError } from '../group/state-machine.ts';
 import type { AppliedLogIndexTracker } from './applied-index-tracker.ts';
-import type { DatabaseRef, LoggedRevision, RaftCommand } from './raft-commands.ts';
+import type { DatabaseRef, RaftCommand, RaftLoggedRevision } from './raft-commands.ts';
 
 type BatchCommand = Extract<RaftCommand, { kind: 'write' | 'local' | 'purge' | 'settings' }>;
 type BlobCommand = Extract<RaftCommand, { kind: 'chunk' | 'blob' }>;
@@ -189,9 +189,9 @@ function unappliableError(
 
 type EverySetting = Record<keyof WriteApplySettings, unknown>;
 
-function toReplicatedRevision(logged: LoggedRevision): ReplicatedRevision {
+function toReplicatedRevision(logged: RaftLoggedRevision): ReplicatedRevision {
   const { body, deleted, id, marks: fieldVersions, parents, path, revision, stamp } = logged;
-  const attachments = logged.attachments.map(loggedStubToAttachmentEdit);
+  const attachments = logged.attachments.map(loggedAttachmentStubToEdit);
   return { id, revision, path, deleted, body, attachments, parents, stamp, marks: fieldVersions };
 }
 
@@ -216,12 +216,12 @@ function applyCommand(batch: WriteBatch, command: BatchCommand, { batchContext }
       applyPurgeRequest(batch, new Map(command.request), batchContext);
       return;
     case 'settings':
-      applySettingsChange(batch, command.change, batchContext);
+      applyDatabaseSettingsChange(batch, command.change, batchContext);
       return;
   }
 }
 
-export function loggedStubToAttachmentEdit(stub: LoggedRevision['attachments'][number]): AttachmentEdit {
+export function loggedAttachmentStubToEdit(stub: RaftLoggedRevision['attachments'][number]): AttachmentEdit {
   const { blob, contentType, digest, length, name, revpos } = stub;
   return { kind: 'stored', name, contentType, revpos, blob: { blob, digest, length } };
 }

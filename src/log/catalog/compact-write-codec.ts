@@ -15,7 +15,7 @@
 import type { Revision } from '../../document/graph/revision.ts';
 import { type HlcStamp, hlcCounterMax } from '../../document/hlc-stamp.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import type { LoggedRevision, RaftCommand } from './raft-commands.ts';
+import type { RaftCommand, RaftLoggedRevision } from './raft-commands.ts';
 
 const writeFormat = 2;
 const regionFormat = 3;
@@ -90,13 +90,13 @@ export function decodeCompactWriteCommand(bytes: Uint8Array): Write {
   const isOfRegion = reader.u8() === regionFormat;
   const [database, isToldEarly, count] = [reader.u48(), reader.u8() === 1, reader.u16()];
   const identity = isOfRegion ? { identity: reader.utf8() } : undefined;
-  const revisions: LoggedRevision[] = [];
+  const revisions: RaftLoggedRevision[] = [];
   for (let at = 0; at < count; at += 1) revisions.push(readRevision(reader, isOfRegion));
   reader.end();
   return { kind: 'write', database, ...identity, revisions, ...(isToldEarly && { isToldEarly }) };
 }
 
-function readRevision(reader: ByteReader, isOfRegion: boolean): LoggedRevision {
+function readRevision(reader: ByteReader, isOfRegion: boolean): RaftLoggedRevision {
   const id = reader.utf8();
   const deleted = reader.u8() === 1;
   const start = reader.u48();
@@ -113,7 +113,7 @@ function readStamp(reader: ByteReader): HlcStamp | undefined {
   return stamp.counter === noStamp ? undefined : stamp;
 }
 
-function isOrdinary({ attachments, id, marks: fieldVersions, parents, path, revision }: LoggedRevision): boolean {
+function isOrdinary({ attachments, id, marks: fieldVersions, parents, path, revision }: RaftLoggedRevision): boolean {
   const { ids, start } = path;
   return (
     attachments.length === 0 &&

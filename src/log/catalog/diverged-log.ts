@@ -28,7 +28,7 @@ export interface LastCommonLogPosition {
   readonly index: number;
 }
 
-export interface DivergedLogRecord {
+export interface LogDivergenceRecord {
   /** The term in which the membership was forced. This log has entries of earlier terms. */
   readonly lineage: number;
   /**
@@ -40,7 +40,10 @@ export interface DivergedLogRecord {
 }
 
 /** The operations belong in the batch that installs the snapshot. */
-export function putDivergedLogOperations(store: KeyValueStore, diverged: DivergedLogRecord): readonly StoreOperation[] {
+export function putLogDivergenceOperations(
+  store: KeyValueStore,
+  diverged: LogDivergenceRecord,
+): readonly StoreOperation[] {
   const known = readDivergedLogs(store);
   // The first record of a lineage stays. A later snapshot of the same lineage also replaces entries that came from the group.
   if (diverged.lineage === 0 || known.some(({ lineage }) => lineage === diverged.lineage)) return [];
@@ -48,14 +51,14 @@ export function putDivergedLogOperations(store: KeyValueStore, diverged: Diverge
 }
 
 /** The log that had entries of this term, if the group went on without some of them. */
-export function findDivergedLogRecord(store: KeyValueStore, term: number): DivergedLogRecord | undefined {
+export function findLogDivergenceRecord(store: KeyValueStore, term: number): LogDivergenceRecord | undefined {
   const later = readDivergedLogs(store).filter(({ lineage }) => term < lineage);
   return later.toSorted((left, right) => left.lineage - right.lineage)[0];
 }
 
-function readDivergedLogs(store: KeyValueStore): readonly DivergedLogRecord[] {
+function readDivergedLogs(store: KeyValueStore): readonly LogDivergenceRecord[] {
   const bytes = store.get(formerRaftLogsKey);
-  return bytes === undefined ? [] : (JSON.parse(Buffer.from(bytes).toString()) as DivergedLogRecord[]);
+  return bytes === undefined ? [] : (JSON.parse(Buffer.from(bytes).toString()) as LogDivergenceRecord[]);
 }
 
 export interface LogEpochHistory {

@@ -51,7 +51,7 @@ export function findDatabaseRefByIdentity(
  * The identity of a database under a forced membership. Every replica computes the same one, however often.
  * @param forced the entry that forced the membership under which entries are applied; undefined: none did
  */
-export function identityAfterForcedMembership(
+export function databaseIdAfterForcedMembership(
   forced: LogPosition | undefined,
   { choice, identity, reference }: DatabaseIdentity,
 ): string {
@@ -61,7 +61,7 @@ export function identityAfterForcedMembership(
 }
 
 /** The changes feeds of these databases end and tell clients to try again, as when a snapshot is installed. */
-export async function renewIncarnationsForLineage(
+export async function renewFeedIdsAfterForcedMembership(
   { databases, store }: { readonly databases: Databases; readonly store: KeyValueStore },
   names: ReadonlyMap<DatabaseRef, string>,
   forced: LogPosition,
@@ -69,7 +69,7 @@ export async function renewIncarnationsForLineage(
   const placed = [...names].flatMap(([reference, name]) => {
     const { incarnation: identity } = databases.get(name);
     const replication = databases.replication(name);
-    const incarnation = identityAfterForcedMembership(forced, { reference, identity, choice: replication });
+    const incarnation = databaseIdAfterForcedMembership(forced, { reference, identity, choice: replication });
     return incarnation === identity ? [] : [{ name, number: databases.numberOf(name), incarnation, replication }];
   });
   if (placed.length === 0) return;

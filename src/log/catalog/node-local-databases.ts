@@ -8,7 +8,7 @@
 import type { Database } from '../../database/database.ts';
 import { type Databases, isSystemDatabase, type ReplacementDatabase } from '../../database/databases.ts';
 import { adminsOnlySecurity } from '../../database/settings.ts';
-import { applySettingsChange } from '../../database/writing/local-store-write-path.ts';
+import { applyDatabaseSettingsChange } from '../../database/writing/local-store-write-path.ts';
 import type { CatalogStateMachine } from './catalog-state-machine.ts';
 import { clusterWideDatabaseIdentityOf } from './replication-choice.ts';
 
@@ -22,18 +22,18 @@ export function nodeLocalDatabaseNameOf(name: string, incarnation: string): stri
  * Leaves a database to admins if its protection depends on its name. `_users` would lose the access rules of a system database,
  * and show its password hashes. A shared database would lose the quota and the validation function of its template.
  */
-export async function restrictBeforeRenaming(database: Database): Promise<void> {
+export async function restrictToAdminsBeforeRename(database: Database): Promise<void> {
   if (!isSystemDatabase(database.name) && database.applySettings().security.tercet_managers === undefined) return;
   const change = { security: adminsOnlySecurity };
-  await database.submitPastGate((batch) => applySettingsChange(batch, change, database.batchContext));
+  await database.submitPastGate((batch) => applyDatabaseSettingsChange(batch, change, database.batchContext));
 }
 
 /** Sets a database of the group aside, in the same batch that drops it or replaces it. */
-export async function prepareNodeLocalDatabase(
+export async function prepareSetAsideAsNodeLocalDatabase(
   { catalog, databases }: { readonly catalog: CatalogStateMachine; readonly databases: Databases },
   name: string,
 ): Promise<ReplacementDatabase> {
-  await restrictBeforeRenaming(databases.get(name));
+  await restrictToAdminsBeforeRename(databases.get(name));
   const identity = clusterWideDatabaseIdentityOf(databases, name);
   const wanted = nodeLocalDatabaseNameOf(name, identity);
   let free = wanted;

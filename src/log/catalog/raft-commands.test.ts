@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { AttachmentStub } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { decodeCompactWriteCommand, encodeCompactWriteCommand } from './compact-write-codec.ts';
-import { decodeRaftCommand, encodeRaftCommand, type LoggedRevision, type RaftCommand } from './raft-commands.ts';
+import { decodeRaftCommand, encodeRaftCommand, type RaftCommand, type RaftLoggedRevision } from './raft-commands.ts';
 
 const stub: AttachmentStub = {
   name: 'a',
@@ -18,7 +18,7 @@ const digest = fc.oneof(
   { weight: 1, arbitrary: fc.constant('other') },
 );
 
-const revision: fc.Arbitrary<LoggedRevision> = fc
+const revision: fc.Arbitrary<RaftLoggedRevision> = fc
   .record({
     id: fc.string({ unit: 'grapheme', minLength: 1 }),
     start: fc.integer({ min: 1, max: 2 ** 31 }),
@@ -59,7 +59,7 @@ it('writes read back as they were, in whichever format they go', () => {
 
 it('only ordinary writes go in the short format', () => {
   const id = 'a'.repeat(32);
-  const ordinary: LoggedRevision = {
+  const ordinary: RaftLoggedRevision = {
     id: 'x',
     revision: `2-${id}` as Revision,
     path: { start: 2, ids: [id] },
@@ -67,7 +67,7 @@ it('only ordinary writes go in the short format', () => {
     attachments: [],
     body: Buffer.from('{}'),
   };
-  const encoded = (change: Partial<LoggedRevision>) =>
+  const encoded = (change: Partial<RaftLoggedRevision>) =>
     encodeCompactWriteCommand({ kind: 'write', database: 1, revisions: [{ ...ordinary, ...change }] })?.[0];
   const bytes = encoded({}) as Uint8Array;
   expect(plain(decodeCompactWriteCommand(bytes))).toMatchObject({ revisions: [{ id: 'x', revision: `2-${id}` }] });

@@ -40,7 +40,7 @@ const encoder = new TextEncoder();
 /** A database of the group, named by the index of the entry that created it: a name may be used again, an index never. */
 export type DatabaseRef = number;
 
-export interface LoggedRevision {
+export interface RaftLoggedRevision {
   readonly id: string;
   readonly revision: Revision;
   /** The path from the revision back at least to its parent. */
@@ -110,7 +110,7 @@ export type RaftCommand =
   | (WithChapter & {
       readonly kind: 'write';
       readonly database: DatabaseRef;
-      readonly revisions: readonly LoggedRevision[];
+      readonly revisions: readonly RaftLoggedRevision[];
       /** A client may hear of this write before it is committed. A node that holds it alone must therefore not throw it away. */
       readonly isToldEarly?: true;
       /** The revisions count only together. Applying does not need this flag, so a node that does not know it may ignore it. */
@@ -205,7 +205,7 @@ type Header =
   | Exclude<RaftCommand, { kind: 'write' | 'local' | 'chunk' | 'create' | 'configure' }>
   | (Extract<RaftCommand, { kind: 'create' | 'configure' }> & SingleLeaderOnly)
   | (Omit<Extract<RaftCommand, { kind: 'write' }>, 'revisions'> & {
-      readonly revisions: readonly Bodiless<LoggedRevision>[];
+      readonly revisions: readonly Bodiless<RaftLoggedRevision>[];
     })
   | Bodiless<Extract<RaftCommand, { kind: 'local' }>>
   | (Omit<Extract<RaftCommand, { kind: 'chunk' }>, 'bytes'> & { readonly length: number });

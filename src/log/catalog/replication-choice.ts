@@ -21,7 +21,7 @@ import type {
 import { failure } from '../../errors/errors.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
 import type { ReplicaOwnerReplacement } from '../../services/node-services.ts';
-import { diskIdOf } from '../group/node-id.ts';
+import { diskIdOfNodeId } from '../group/node-id.ts';
 import type { RaftMemberStatus } from '../group/raft-group.ts';
 import type { DatabaseRef } from './raft-commands.ts';
 
@@ -88,7 +88,7 @@ export function assignInitialReplicaOwners(
 ): ReplicationStrategyChoice {
   if (choice.settings === undefined) return choice;
   const { n } = choice.settings;
-  const disks = new Map(members.filter(canMemberOwnReplicas).map(({ id, name }) => [name, diskIdOf(id)]));
+  const disks = new Map(members.filter(canMemberOwnReplicas).map(({ id, name }) => [name, diskIdOfNodeId(id)]));
   if (n > disks.size) {
     throw failure('bad_request', `n=${n} replicas need as many voters; the cluster has ${disks.size}.`);
   }
@@ -97,7 +97,10 @@ export function assignInitialReplicaOwners(
 }
 
 /** @throws TercetError `bad_request`: a new owner would have to bootstrap first, and the others to wait for one that goes */
-export function requireSameReplicaCount(present: ReplicationStrategyChoice, wanted: ReplicationStrategyChoice): void {
+export function requireUnchangedReplicaCount(
+  present: ReplicationStrategyChoice,
+  wanted: ReplicationStrategyChoice,
+): void {
   if (present.settings === undefined || wanted.settings === undefined) return;
   const { n } = present.settings;
   if (wanted.settings.n !== n)
@@ -124,7 +127,7 @@ export function buildReplacementReplicaOwner(
       `${node} is a member of the cluster: only an owner that is gone for good is replaced. Stop it, and take it out with "tercet node remove ${node}" first.`,
     );
   }
-  return { node: by, disk: diskIdOf(successor.id), joined };
+  return { node: by, disk: diskIdOfNodeId(successor.id), joined };
 }
 
 interface ReassignmentOptions {
@@ -148,7 +151,7 @@ export function reassignReplicaOwners(
     if (owner !== undefined) return owner;
     const member = members.find((each) => each.name === node && canMemberOwnReplicas(each));
     if (member === undefined) throw failure('bad_request', `${node} is no voter of the cluster.`);
-    return { node, disk: diskIdOf(member.id), joined };
+    return { node, disk: diskIdOfNodeId(member.id), joined };
   });
   return { strategy: present.strategy, settings, owners };
 }

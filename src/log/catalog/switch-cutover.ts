@@ -18,7 +18,7 @@
 
 import { isLogReplicated } from '../../config/strategies.ts';
 import type { Databases, ReplacementDatabase } from '../../database/databases.ts';
-import { continueFeedAfterSwitch } from '../../database/feed/pre-switch-history.ts';
+import { continueFeedAfterStrategySwitch } from '../../database/feed/pre-switch-history.ts';
 import { identityForInstanceStartTime } from '../../database/instance-start-time.ts';
 import type { ActiveStrategySwitch, EndedStrategySwitch, PreSwitchDatabase } from '../../database/model.ts';
 import {
@@ -27,9 +27,9 @@ import {
   encodeDatabaseSettings,
   settingsForConflictResolver,
 } from '../../database/settings.ts';
-import { databaseSwitchedError } from '../../database/write-gate.ts';
+import { strategySwitchedError } from '../../database/write-gate.ts';
 import type { DatabaseCounters } from '../../database/writing/write-batch.ts';
-import { planReplicaAfterSwitch } from '../../replication/post-switch-replica.ts';
+import { planReplicaAfterStrategySwitch } from '../../replication/post-switch-replica.ts';
 import type { PreSwitchFeed } from '../../replication/pre-switch-feeds.ts';
 import { isReplicaHolder, type SwitchCutoverCommand } from '../../replication/switch-state.ts';
 import { DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
@@ -75,7 +75,7 @@ export async function applyStrategySwitchCutover(
   const successor = { name, reference, identity, choice };
   const { number, operations, placed } = await preparePostSwitchReplica(context, successor, { feeds });
   const from = databases.numberOf(name);
-  await databases.exchange({ placed, dropped: [], refusal: databaseSwitchedError() }, async (exchanging) => {
+  await databases.exchange({ placed, dropped: [], refusal: strategySwitchedError() }, async (exchanging) => {
     await store.commit([
       ...exchanging,
       ...operations(),
@@ -126,7 +126,7 @@ export async function preparePostSwitchReplica(
   const copy = former.switching && findCaughtUpReplicaCopy(store, former.switching.prepared, at);
   const own = { incarnation: old.needsBootstrap ? '' : old.incarnation, place: old.place };
   const holds = isReplicaHolder(choice, self);
-  const decided = planReplicaAfterSwitch({ own, copy: copy && at, isHolder: holds }, predecessor);
+  const decided = planReplicaAfterStrategySwitch({ own, copy: copy && at, isHolder: holds }, predecessor);
   const options = catalog.createOptions(successor);
   const hasLog = isLogReplicated(choice) || options.replication.region !== undefined;
   const isDirect = predecessor === choice.past?.at(-1);
@@ -223,7 +223,7 @@ function continueReplicaOperations(
     key: keys.single(databaseKeyKinds.caughtUp),
     value: Buffer.from(identity),
   };
-  return [...(feeds === undefined ? [] : continueFeedAfterSwitch({ keys, store }, feeds)), caughtUp];
+  return [...(feeds === undefined ? [] : continueFeedAfterStrategySwitch({ keys, store }, feeds)), caughtUp];
 }
 
 /** The cluster's log says the settings, so those of this node count, not those of the base. */

@@ -4,7 +4,7 @@
  */
 
 import type { ActiveStrategySwitch, DatabaseReplicationConfig, EndedStrategySwitch } from '../../database/model.ts';
-import { applySwitchCommand } from '../../replication/switch-state.ts';
+import { applyStrategySwitchCommand } from '../../replication/switch-state.ts';
 import type { StrategySwitchRaftCommand } from './raft-commands.ts';
 
 export type StrategySwitchEntryOutcome =
@@ -19,7 +19,7 @@ export function applyStrategySwitchEntry(
 ): StrategySwitchEntryOutcome {
   const { switching, ...withoutSwitch } = present;
   const { atMs, plan, step } = entry;
-  const applied = applySwitchCommand(switching, step, index);
+  const applied = applyStrategySwitchCommand(switching, step, index);
   if (applied.kind === 'ignored') return applied;
   if (applied.kind === 'changed') {
     const { identity, resolver, startedAtMs } = switching ?? { ...plan!, startedAtMs: atMs };

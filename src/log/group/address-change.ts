@@ -5,7 +5,7 @@ import type { RaftMembership } from './raft/log-entry.ts';
 import { findRaftMember, type MembershipChange } from './raft/membership.ts';
 
 /** Undefined: the group knows the address, or there is no other member to tell. */
-export function addressChangeToAnnounce(
+export function ownUrlChangeToAnnounce(
   membership: RaftMembership | undefined,
   { id, url }: { readonly id: NodeId; readonly url: string | undefined },
 ): Extract<MembershipChange, { kind: 'move' }> | undefined {

@@ -22,7 +22,7 @@ export interface NewRaftMember {
 }
 
 /** Other members, by name, that change when a node gets its vote. */
-export interface AccompanyingMemberChanges {
+export interface MemberChangesWithVoteGrant {
   /** A silent member that loses its vote first. Only the leader can do that. */
   readonly replaced?: string | undefined;
   /** A learner that becomes a voter in the same change. */
@@ -112,7 +112,7 @@ export class RaftGroupAdministration {
   /** Takes a node in, whichever node leads. The new node must be reachable, also from here. */
   async addMember(
     { name, kind, url }: NewRaftMember,
-    accompanying: AccompanyingMemberChanges = {},
+    accompanying: MemberChangesWithVoteGrant = {},
   ): Promise<AddRaftMemberOutcome> {
     if (this.#memberNamed(name) !== undefined) return 'already_so';
     const hello = await this.#awaitHello(name);
@@ -153,12 +153,15 @@ export class RaftGroupAdministration {
     );
   }
 
-  async promoteLearner(name: string, accompanying: AccompanyingMemberChanges = {}): Promise<MembershipChangeOutcome> {
+  async promoteLearner(name: string, accompanying: MemberChangesWithVoteGrant = {}): Promise<MembershipChangeOutcome> {
     const node = this.#memberNamed(name);
     return node === undefined ? 'no_such_member' : this.#giveVote({ kind: 'promote_learner', node }, accompanying);
   }
 
-  async #giveVote(vote: VoteGrantingChange, accompanying: AccompanyingMemberChanges): Promise<MembershipChangeOutcome> {
+  async #giveVote(
+    vote: VoteGrantingChange,
+    accompanying: MemberChangesWithVoteGrant,
+  ): Promise<MembershipChangeOutcome> {
     if (accompanying.partner !== undefined) {
       const partner = this.#memberNamed(accompanying.partner);
       return partner === undefined ? 'no_such_member' : this.#rpc.changeMembers({ ...vote, partner });

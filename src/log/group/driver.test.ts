@@ -1,11 +1,15 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeId, ReplicationCoreEffect, ReplicationCoreEvent } from '../../replication/replication-core.ts';
+import type {
+  NodeId,
+  ReplicationStateMachineEffect,
+  ReplicationStateMachineEvent,
+} from '../../replication/replication-core.ts';
 import { type DiskWriteCallback, ReplicationCoreDriver } from './driver.ts';
 
 type Ask = { readonly kind: 'ask'; readonly what: string };
 type Told = { readonly kind: 'told'; readonly what: string };
-type Event = ReplicationCoreEvent<string, Ask>;
-type Effect = ReplicationCoreEffect<string, string, string, Told>;
+type Event = ReplicationStateMachineEvent<string, Ask>;
+type Effect = ReplicationStateMachineEffect<string, string, string, Told>;
 
 const n2 = 'n2' as NodeId;
 

@@ -19,9 +19,9 @@
 import { assert } from '../../errors/errors.ts';
 import type {
   NodeId,
-  ReplicationCore,
-  ReplicationCoreEffect,
-  ReplicationCoreEvent,
+  ReplicationStateMachine,
+  ReplicationStateMachineEffect,
+  ReplicationStateMachineEvent,
 } from '../../replication/replication-core.ts';
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
 
@@ -45,9 +45,9 @@ export interface ReplicationDriverPorts<Message, Write, Entry, Notice> {
 }
 
 export interface ReplicationDriverOptions<Message, Request, Write, Entry, Notice> {
-  readonly core: ReplicationCore<
-    ReplicationCoreEvent<Message, Request>,
-    ReplicationCoreEffect<Message, Write, Entry, Notice>
+  readonly core: ReplicationStateMachine<
+    ReplicationStateMachineEvent<Message, Request>,
+    ReplicationStateMachineEffect<Message, Write, Entry, Notice>
   >;
   readonly ports: ReplicationDriverPorts<Message, Write, Entry, Notice>;
   /** Milliseconds of monotonic time in one tick of the core. */
@@ -81,7 +81,7 @@ export class ReplicationCoreDriver<
   readonly #ports: ReplicationDriverPorts<Message, Write, Entry, Notice>;
   readonly #tickMs: number;
   readonly #idleTicks: number;
-  #events: QueuedEvent<ReplicationCoreEvent<Message, Request>, Write>[] = [];
+  #events: QueuedEvent<ReplicationStateMachineEvent<Message, Request>, Write>[] = [];
   #isStepping = false;
   #isStopped = false;
   #tick = -1;
@@ -134,7 +134,7 @@ export class ReplicationCoreDriver<
     this.#enqueue(request, write);
   }
 
-  #enqueue(event: ReplicationCoreEvent<Message, Request>, write?: Write): void {
+  #enqueue(event: ReplicationStateMachineEvent<Message, Request>, write?: Write): void {
     if (this.#isStopped) return;
     this.#events.push({ event, write });
     // A port that is called during a step may tell the core something. That waits for the end of the step (1).
@@ -192,7 +192,7 @@ export class ReplicationCoreDriver<
     if (wasIdle && this.#timerTick > this.#tick + 1) this.#setTimer();
   }
 
-  #step(event: ReplicationCoreEvent<Message, Request>, write?: Write): void {
+  #step(event: ReplicationStateMachineEvent<Message, Request>, write?: Write): void {
     if (event.kind !== 'tick' && event.kind !== 'received') this.#endIdle();
     if (write !== undefined) this.#queue(write);
     for (const effect of this.#core.step(event)) {
@@ -204,7 +204,7 @@ export class ReplicationCoreDriver<
     this.#applyNext();
   }
 
-  #begin(effect: ReplicationCoreEffect<Message, Write, Entry, Notice>): void {
+  #begin(effect: ReplicationStateMachineEffect<Message, Write, Entry, Notice>): void {
     if (!isOwn<Message, Write, Entry, Notice>(effect)) {
       this.#ports.notice(effect);
       return;
@@ -273,7 +273,7 @@ export class ReplicationCoreDriver<
 }
 
 function isOwn<Message, Write, Entry, Notice extends { readonly kind: string }>(
-  effect: ReplicationCoreEffect<Message, Write, Entry, Notice>,
-): effect is ReplicationCoreEffect<Message, Write, Entry, never> {
+  effect: ReplicationStateMachineEffect<Message, Write, Entry, Notice>,
+): effect is ReplicationStateMachineEffect<Message, Write, Entry, never> {
   return effect.kind === 'send' || effect.kind === 'persist' || effect.kind === 'apply';
 }

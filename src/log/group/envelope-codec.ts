@@ -16,7 +16,7 @@ import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import type { NodeId } from '../../replication/replication-core.ts';
 import { raftMembershipShape, snapshotMetadataShape } from './group-shapes.ts';
 import { encodeLogEntryPayload, raftEntryKinds } from './log-storage.ts';
-import { diskIdHexDigits, diskIdOf, isNodeId } from './node-id.ts';
+import { diskIdHexDigits, diskIdOfNodeId, isNodeId } from './node-id.ts';
 import { asLogIndex, asRaftTerm, type LogPosition, type RaftEntryBody, type RaftLogEntry } from './raft/log-entry.ts';
 import type { AppendEntriesRequest, CandidacyReason, RaftMessage } from './raft/messages.ts';
 
@@ -51,7 +51,7 @@ export function encodeRaftEnvelope({ from, to, message }: RaftMessageEnvelope): 
     0,
   );
   const writer = new ByteWriter(headerBytes + fieldsBytesMax + payloadBytes);
-  writer.u8(kinds.indexOf(message.kind)).text(diskIdOf(from)).text(diskIdOf(to));
+  writer.u8(kinds.indexOf(message.kind)).text(diskIdOfNodeId(from)).text(diskIdOfNodeId(to));
   writer.u48(message.term).u48(message.lineage);
   writeFields(writer, message, payloads);
   return writer.pieces();

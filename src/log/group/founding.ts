@@ -26,26 +26,26 @@ import {
   type RaftStorageWrite,
   raftLogKeyRange,
   type SnapshotStoreWrite,
-  type StoredLogBounds,
+  type StoredRaftLogBounds,
 } from './log-storage.ts';
-import { nodeNameOf } from './node-id.ts';
+import { nodeNameOfNodeId } from './node-id.ts';
 import type { RaftLogWrite } from './raft/events.ts';
 import type { LogPosition, RaftMember, RaftMemberKind, RaftMembership } from './raft/log-entry.ts';
 import { asLogIndex, asRaftTerm } from './raft/log-entry.ts';
 import { initialRaftDurableState } from './raft/raft.ts';
 import type { RaftGroupOptions } from './raft-group.ts';
-import type { InitializedRaftLog } from './replica.ts';
+import type { RaftLogWithDurableState } from './replica.ts';
 import type { RaftHelloResponse } from './rpc-messages.ts';
 
 /** The index that stands for data from before the log. The log begins behind it, so every other member fetches a snapshot. */
-export const preLogSnapshotIndex = asLogIndex(1);
+export const snapshotIndexOfPreRaftData = asLogIndex(1);
 
 export interface RaftGroupKeyspace {
   readonly store: KeyValueStore;
   readonly group: number;
 }
 
-export interface RaftGroupRecord {
+export interface RaftGroupFoundingRecord {
   readonly founders: readonly NodeId[];
   /** This node came after the founding, and waits to be taken in. */
   readonly isJoining: boolean;
@@ -58,13 +58,13 @@ export interface RaftGroupRecord {
   readonly disk?: string;
 }
 
-export function toJoinedGroupRecord({ disk, founders }: RaftGroupRecord): RaftGroupRecord {
+export function toJoinedGroupRecord({ disk, founders }: RaftGroupFoundingRecord): RaftGroupFoundingRecord {
   return { founders, isJoining: false, ...(disk !== undefined && { disk }) };
 }
 
 export interface StoredRaftGroup {
-  readonly record: RaftGroupRecord;
-  readonly log: InitializedRaftLog;
+  readonly record: RaftGroupFoundingRecord;
+  readonly log: RaftLogWithDurableState;
 }
 
 /** Undefined: this disk knows no group. */
@@ -75,7 +75,7 @@ export async function readStoredRaftGroup(keyspace: RaftGroupKeyspace): Promise<
   const record = keyspace.store.get(raftGroupRecordKey(keyspace.group));
   if (log.durable === undefined || record === undefined) return undefined;
   return {
-    record: JSON.parse(new TextDecoder().decode(record)) as RaftGroupRecord,
+    record: JSON.parse(new TextDecoder().decode(record)) as RaftGroupFoundingRecord,
     log: { ...log, durable: log.durable },
   };
 }
@@ -102,13 +102,13 @@ async function repairLog(
 /** Makes this disk one of the group, durably: as a founder, or as one that waits. */
 export async function initializeStoredRaftGroup(
   keyspace: RaftGroupKeyspace,
-  record: RaftGroupRecord,
+  record: RaftGroupFoundingRecord,
   { hasState = false, urlOf = () => undefined }: Pick<RaftGroupOptions, 'hasState' | 'urlOf'> = {},
 ): Promise<void> {
   const fresh = initialRaftDurableState(record.isJoining ? undefined : initialMembership(record.founders, urlOf));
   const { hardState } = fresh;
   const beginsAfterSnapshot = hasState && !record.isJoining;
-  const start = beginsAfterSnapshot ? { ...fresh.start, index: preLogSnapshotIndex } : fresh.start;
+  const start = beginsAfterSnapshot ? { ...fresh.start, index: snapshotIndexOfPreRaftData } : fresh.start;
   const found = { start: start.index, last: start.index };
   const recordWrite: SnapshotStoreWrite = {
     kind: 'state',
@@ -121,7 +121,7 @@ export async function initializeStoredRaftGroup(
 
 function persistWrites(
   { group, store }: RaftGroupKeyspace,
-  bounds: StoredLogBounds,
+  bounds: StoredRaftLogBounds,
   writes: readonly RaftStorageWrite[],
 ): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -134,18 +134,21 @@ function persistWrites(
   });
 }
 
-export async function writeRaftGroupRecord(keyspace: RaftGroupKeyspace, record: RaftGroupRecord): Promise<void> {
+export async function writeRaftGroupFoundingRecord(
+  keyspace: RaftGroupKeyspace,
+  record: RaftGroupFoundingRecord,
+): Promise<void> {
   await keyspace.store.commit([recordOperation(keyspace, record)]);
 }
 
-function recordOperation({ group }: RaftGroupKeyspace, record: RaftGroupRecord): StoreOperation {
+function recordOperation({ group }: RaftGroupKeyspace, record: RaftGroupFoundingRecord): StoreOperation {
   return { kind: 'put', key: raftGroupRecordKey(group), value: new TextEncoder().encode(JSON.stringify(record)) };
 }
 
 /** Each founder writes down the addresses that it knows. The first change of members makes those of the leader common to all. */
 function initialMembership(founders: readonly NodeId[], urlOf: (name: string) => string | undefined): RaftMembership {
   const members = founders.map((id): RaftMember => {
-    const url = urlOf(nodeNameOf(id));
+    const url = urlOf(nodeNameOfNodeId(id));
     return { id, kind: 'voter', ...(url !== undefined && { url }) };
   });
   return { members, lineage: asRaftTerm(0) };
@@ -161,9 +164,9 @@ export interface RaftGroupFoundingInput {
 }
 
 export type RaftGroupFoundingDecision =
-  | { readonly kind: 'found'; readonly record: RaftGroupRecord }
+  | { readonly kind: 'found'; readonly record: RaftGroupFoundingRecord }
   /** There is a group already. */
-  | { readonly kind: 'belong'; readonly record: RaftGroupRecord }
+  | { readonly kind: 'belong'; readonly record: RaftGroupFoundingRecord }
   | { readonly kind: 'wait'; readonly reason: string };
 
 export function decideRaftGroupFounding(input: RaftGroupFoundingInput): RaftGroupFoundingDecision {
@@ -175,12 +178,14 @@ export function decideRaftGroupFounding(input: RaftGroupFoundingInput): RaftGrou
   if (groups.size > 1) return { kind: 'wait', reason: 'the peers belong to different groups' };
   if (founders !== undefined) return { kind: 'belong', record: { founders, isJoining: !founders.includes(self) } };
   if (!mayFound) return { kind: 'wait', reason: 'none of the nodes that it was told to join knows a group' };
-  const silent = names.find((name) => name !== nodeNameOf(self) && !hellos.some(({ id }) => nodeNameOf(id) === name));
+  const silent = names.find(
+    (name) => name !== nodeNameOfNodeId(self) && !hellos.some(({ id }) => nodeNameOfNodeId(id) === name),
+  );
   if (silent !== undefined) return { kind: 'wait', reason: `${silent} does not answer` };
   const other = hellos.find((hello) => hello.names.join() !== names.join());
   if (other !== undefined)
-    return { kind: 'wait', reason: `${nodeNameOf(other.id)} was told of other nodes: ${other.names.join(', ')}` };
-  if (names[0] !== nodeNameOf(self)) return { kind: 'wait', reason: `${names[0]} founds the group` };
+    return { kind: 'wait', reason: `${nodeNameOfNodeId(other.id)} was told of other nodes: ${other.names.join(', ')}` };
+  if (names[0] !== nodeNameOfNodeId(self)) return { kind: 'wait', reason: `${names[0]} founds the group` };
   const ids = [self, ...hellos.map(({ id }) => id)].sort();
   return { kind: 'found', record: { founders: ids, isJoining: false } };
 }

@@ -14,7 +14,7 @@
 
 import type { PeerInbox } from '../../peers/inbox.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import { messageBuffersOf, type PeerMessageBytes } from '../../peers/peer-frames.ts';
 import { clusterRaftGroupNumber } from './group-numbers.ts';
 import type { RaftGroup, RaftGroupOptions } from './raft-group.ts';
@@ -28,13 +28,17 @@ export class RaftGroupRouter {
   constructor(transport: RaftGroupOptions['transport'], inbox: PeerInbox) {
     this.#transport = transport;
     // Frames of a group that this node has no part in are dropped, or refused.
-    for (const notice of [peerMessages.raftMessage, peerMessages.groupTruncate, peerMessages.numberedGroupNotice]) {
+    for (const notice of [
+      peerMessageRegistry.raftMessage,
+      peerMessageRegistry.groupTruncate,
+      peerMessageRegistry.numberedGroupNotice,
+    ]) {
       inbox.handleNotice(notice, (from, bytes) => {
         const { group, kind, body } = unwrapRaftGroupFrame(notice.kind, bytes);
         this.#groups.get(group)?.receive(from, kind, body);
       });
     }
-    for (const request of [peerMessages.raftGroupRpc, peerMessages.numberedGroupCall]) {
+    for (const request of [peerMessageRegistry.raftGroupRpc, peerMessageRegistry.numberedGroupCall]) {
       inbox.handleRequest(request, (from, bytes) => {
         const { group, kind, body } = unwrapRaftGroupFrame(request.kind, bytes);
         return this.#groups.get(group)?.serve(from, kind, body);
@@ -47,9 +51,14 @@ export class RaftGroupRouter {
     if (group === clusterRaftGroupNumber) return this.#transport;
     return {
       send: (peer, kind, bytes, order) =>
-        this.#transport.send(peer, peerMessages.numberedGroupNotice.kind, wrapFrame(group, kind, bytes), order),
+        this.#transport.send(peer, peerMessageRegistry.numberedGroupNotice.kind, wrapFrame(group, kind, bytes), order),
       request: (peer, kind, bytes, options) =>
-        this.#transport.request(peer, peerMessages.numberedGroupCall.kind, wrapFrame(group, kind, bytes), options),
+        this.#transport.request(
+          peer,
+          peerMessageRegistry.numberedGroupCall.kind,
+          wrapFrame(group, kind, bytes),
+          options,
+        ),
       reportMalformed: (error) => this.#transport.reportMalformed(error),
     };
   }
@@ -72,7 +81,8 @@ interface GroupFrame {
 }
 
 export function unwrapRaftGroupFrame(kind: number, bytes: Uint8Array): GroupFrame {
-  if (kind !== peerMessages.numberedGroupNotice.kind) return { group: clusterRaftGroupNumber, kind, body: bytes };
+  if (kind !== peerMessageRegistry.numberedGroupNotice.kind)
+    return { group: clusterRaftGroupNumber, kind, body: bytes };
   const reader = new ByteReader(bytes);
   return { group: reader.u32(), kind: reader.u8(), body: reader.rest() };
 }

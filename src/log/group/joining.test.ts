@@ -13,8 +13,8 @@ import {
   type TestRaftCoreGroup,
   tickGroup,
 } from '../../../test/support/raft-cores.ts';
-import { decideNextJoinStep, type JoiningNodesView, type RaftJoinStep } from './joining.ts';
-import { nodeNameOf } from './node-id.ts';
+import { decideNextRaftJoinStep, type JoiningNodesView, type RaftJoinStep } from './joining.ts';
+import { nodeNameOfNodeId } from './node-id.ts';
 import { currentMembershipOf } from './raft/log-changes.ts';
 import { asRaftTerm } from './raft/log-entry.ts';
 import { votingMembersOf } from './raft/membership.ts';
@@ -44,10 +44,10 @@ function ask(
   const id = nodeId(node);
   if (!group.replicas.has(id)) addRaftCore(group, id);
   const asked = raftCoreNamed(group, n1);
-  requests.set(nodeNameOf(id), { id });
+  requests.set(nodeNameOfNodeId(id), { id });
   let step: RaftJoinStep | undefined;
   for (let done = 0; done < times; done += 1) {
-    step = decideNextJoinStep(asked.raft, { id }, { ...arrivals, ...facts });
+    step = decideNextRaftJoinStep(asked.raft, { id }, { ...arrivals, ...facts });
     if (typeof step === 'object')
       giveRaftEvent(group, asked, { kind: 'change_membership', id: nextRequestId(), change: step });
     runUntilIdle(group);
@@ -69,7 +69,7 @@ function known(group: TestRaftCoreGroup): readonly string[] {
 it('a node that leads on its new disk has its old one removed', () => {
   const before = disk('n1', 2);
   const { raft } = raftCoreNamed(groupLedBy([n1, before, n2]), n1);
-  expect(decideNextJoinStep(raft, { id: n1 }, arrivals)).toEqual({ kind: 'remove', node: before });
+  expect(decideNextRaftJoinStep(raft, { id: n1 }, arrivals)).toEqual({ kind: 'remove', node: before });
 });
 
 describe.each(['voter', 'witness', 'learner'])('a %s that loses one disk after the other', (kind) => {

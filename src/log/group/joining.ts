@@ -22,13 +22,13 @@
 
 import { majoritySizeOf } from '../../replication/quorum.ts';
 import type { NodeId } from '../../replication/replication-core.ts';
-import { nodeNameOf } from './node-id.ts';
+import { nodeNameOfNodeId } from './node-id.ts';
 import type { MembershipChangeOutcome } from './raft/events.ts';
 import { currentMembershipOf, isMembershipCommitted } from './raft/log-changes.ts';
 import type { RaftMember, RaftMemberKind, RaftMembership } from './raft/log-entry.ts';
 import { findRaftMember, type MembershipChange, type VoteGrantingChange, votingMembersOf } from './raft/membership.ts';
 import {
-  isActiveFollower,
+  isFollowerActiveAndJoined,
   isLearnerCaughtUp,
   isMemberRecentlyActive,
   mayRevokeSecondVoter,
@@ -57,7 +57,7 @@ export interface JoiningNodesView {
   readonly promotesAll?: boolean | undefined;
 }
 
-export function decideNextJoinStep(
+export function decideNextRaftJoinStep(
   raft: RaftState,
   joinRequest: RaftJoinRequest,
   joiningNodes: JoiningNodesView,
@@ -107,7 +107,7 @@ function targetKindOf(
   { isExpected, promotesAll }: JoiningNodesView,
 ): RaftMemberKind | undefined {
   if (promotesAll === true && findRaftMember(membership, id) !== undefined) return 'voter';
-  return oldDisks(membership, id).before?.kind ?? was ?? (isExpected(nodeNameOf(id)) ? 'voter' : undefined);
+  return oldDisks(membership, id).before?.kind ?? was ?? (isExpected(nodeNameOfNodeId(id)) ? 'voter' : undefined);
 }
 
 /** The learners that have asked for a vote. */
@@ -132,14 +132,14 @@ function expectsThird(membership: RaftMembership, vote: VoteGrantingChange, join
     : [];
   // A forced membership names all nodes that it expects back, and an operator can remove them from it.
   const announced = lineage === 0 ? joiningNodes.announced : [];
-  const two = [vote.node, ...votingMembersOf(membership).map(({ id }) => id)].map(nodeNameOf);
-  return [...announced, ...known.map(nodeNameOf)].some((name) => !two.includes(name));
+  const two = [vote.node, ...votingMembersOf(membership).map(({ id }) => id)].map(nodeNameOfNodeId);
+  return [...announced, ...known.map(nodeNameOfNodeId)].some((name) => !two.includes(name));
 }
 
 /** Rule 4. A group that is meant to have two voters promises two disks, so only an operator lets it go on with one. */
 function stepWithoutLeader(raft: RaftState, membership: RaftMembership, id: NodeId): RaftJoinStep {
   const lost = votingOldDisk(membership, id);
-  const isGrowing = new Set(knownTo(membership).map((member) => nodeNameOf(member.id))).size > 2;
+  const isGrowing = new Set(knownTo(membership).map((member) => nodeNameOfNodeId(member.id))).size > 2;
   return lost !== undefined && isGrowing && mayRevokeSecondVoter(raft, lost.id)
     ? { kind: 'leave_behind', node: lost.id }
     : 'not_leader';
@@ -148,7 +148,7 @@ function stepWithoutLeader(raft: RaftState, membership: RaftMembership, id: Node
 /** Rule 2. */
 function wouldNeedNewcomer(raft: RaftState, role: LeaderRole, membership: RaftMembership): boolean {
   const voting = votingMembersOf(membership);
-  const following = voting.filter(({ id }) => isActiveFollower(raft, role, id));
+  const following = voting.filter(({ id }) => isFollowerActiveAndJoined(raft, role, id));
   return voting.length > 1 && following.length < majoritySizeOf(voting.length + 1);
 }
 
@@ -175,7 +175,7 @@ function keepsName({ members }: RaftMembership, disk: RaftMember): boolean {
 }
 
 function isOtherDisk(other: RaftMember, id: NodeId): boolean {
-  return other.id !== id && nodeNameOf(other.id) === nodeNameOf(id);
+  return other.id !== id && nodeNameOfNodeId(other.id) === nodeNameOfNodeId(id);
 }
 
 function knownTo({ leftBehind = [], members }: RaftMembership): readonly RaftMember[] {

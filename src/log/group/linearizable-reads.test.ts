@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../runtime/system-clock.ts';
-import { LinearizableReads } from './linearizable-reads.ts';
+import { LinearizableReadBarrier } from './linearizable-reads.ts';
 
 function readsAt(applied: { index: number; lineage?: number; onAsk?: () => unknown }, readMsMax = 10_000) {
   const hurried = { count: 0 };
   const asked = { count: 0 };
-  const reads = new LinearizableReads({
+  const reads = new LinearizableReadBarrier({
     clock: systemClock,
     readMsMax,
     requestReadIndex: async () => {

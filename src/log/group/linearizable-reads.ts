@@ -19,7 +19,7 @@ import type { Clock } from '../../runtime/ports.ts';
 import { runAtEndOfTick } from '../../runtime/tick-end.ts';
 import { TimerGroup } from '../../runtime/timer-group.ts';
 import type { ReadIndexResult } from './pending-requests.ts';
-import type { ReadBarrier } from './raft-group.ts';
+import type { ConfirmedReadIndex } from './raft-group.ts';
 
 /** The longest pause before a refused read asks again. A new leader ends the pause. */
 const retryMs = 100;
@@ -27,7 +27,7 @@ const retryMs = 100;
 const confirmMs = 200;
 const wantedMs = 10_000;
 
-export interface LinearizableReadsOptions {
+export interface LinearizableReadBarrierOptions {
   readonly clock: Clock;
   readonly readMsMax: number;
   readonly requestReadIndex: () => Promise<ReadIndexResult>;
@@ -45,8 +45,8 @@ interface Waiter {
   readonly end: (isApplied: boolean) => void;
 }
 
-export class LinearizableReads {
-  readonly #options: LinearizableReadsOptions;
+export class LinearizableReadBarrier {
+  readonly #options: LinearizableReadBarrierOptions;
   readonly #waiters = new Set<Waiter>();
   readonly #pauses = new TimerGroup();
   #applyCallbacks: { readonly index: number; readonly callback: () => void }[] = [];
@@ -57,11 +57,11 @@ export class LinearizableReads {
   #isConfirming = false;
   #isClosed = false;
 
-  constructor(options: LinearizableReadsOptions) {
+  constructor(options: LinearizableReadBarrierOptions) {
     this.#options = options;
   }
 
-  async barrier(): Promise<ReadBarrier> {
+  async barrier(): Promise<ConfirmedReadIndex> {
     const { clock, lineage, readMsMax } = this.#options;
     const deadline = clock.monotonic() + readMsMax;
     while (!this.#isClosed) {

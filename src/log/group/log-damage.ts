@@ -14,8 +14,8 @@ import { failure, type TercetError } from '../../errors/errors.ts';
 import type { StoreEntry } from '../../store/store.ts';
 import { type DecodedRaftLog, decodeRaftLog, decodeStoredLogEntry } from './log-storage.ts';
 import type { RaftLogWrite } from './raft/events.ts';
-import { leaderEpochsInEntries } from './raft/leader-epochs.ts';
-import { membershipsInEntries } from './raft/log-changes.ts';
+import { leaderEpochsInLogEntries } from './raft/leader-epochs.ts';
+import { membershipsInLogEntries } from './raft/log-changes.ts';
 import type { LogPosition, RaftLogEntry, RaftSnapshotMetadata } from './raft/log-entry.ts';
 
 export interface DamagedLogRepairPlan {
@@ -49,8 +49,8 @@ export function planDamagedLogRepair(
   const start: RaftSnapshotMetadata = {
     index: applied.index,
     term: applied.term,
-    membership: membershipsInEntries(before).at(-1)?.membership ?? durable.start.membership,
-    epochs: [...durable.start.epochs, ...leaderEpochsInEntries(before)],
+    membership: membershipsInLogEntries(before).at(-1)?.membership ?? durable.start.membership,
+    epochs: [...durable.start.epochs, ...leaderEpochsInLogEntries(before)],
   };
   const last = Math.max(bounds.start, applied.index, ...entries.map(({ index }) => index));
   return {

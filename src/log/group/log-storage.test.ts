@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { NodeId } from '../../replication/replication-core.ts';
-import { fullValueOfPut } from '../../store/large-values.ts';
+import { fullValueOfStorePut } from '../../store/large-values.ts';
 import { SortedKeyValueMap } from '../../store/sorted-key-value-map.ts';
 import type { StoreOperation } from '../../store/store.ts';
 import { decodeRaftLog, RaftLogWriter, type RaftStorageWrite, raftLogKeyRange } from './log-storage.ts';
@@ -35,7 +35,7 @@ function pointAt(index: number, term: number): RaftSnapshotMetadata {
 function logOn(group = 1, store = new SortedKeyValueMap()) {
   const commit = (operations: readonly StoreOperation[], onDone: (error: undefined) => void) => {
     for (const operation of operations) {
-      if (operation.kind === 'put') store.put({ key: operation.key, value: fullValueOfPut(operation) });
+      if (operation.kind === 'put') store.put({ key: operation.key, value: fullValueOfStorePut(operation) });
       else store.delete(operation.key);
     }
     onDone(undefined);

@@ -56,10 +56,10 @@ export interface RaftLogWriterOptions {
   readonly group: number;
   readonly commit: CommitStoreBatch;
   /** The result of {@link decodeRaftLog}. */
-  readonly bounds: StoredLogBounds;
+  readonly bounds: StoredRaftLogBounds;
 }
 
-export interface StoredLogBounds {
+export interface StoredRaftLogBounds {
   readonly start: LogIndex;
   readonly last: LogIndex;
 }
@@ -99,14 +99,14 @@ export class RaftLogWriter {
     const forgotten = new Set(entries.map(({ index, term }) => `${index}:${term}`));
     this.#staged = this.#staged.filter(({ index, term }) => !forgotten.has(`${index}:${term}`));
     this.#commit(
-      entries.map((entry) => ({ kind: 'delete', key: recoveredLogEntryKey(this.#group, entry) })),
+      entries.map((entry) => ({ kind: 'delete', key: truncatedEntryRecoveryKey(this.#group, entry) })),
       onDone,
     );
   }
 
   /** Makes writes durable, in order, as one batch. */
   persist(writes: readonly RaftStorageWrite[], onDone: DiskWriteCallback): void {
-    const operations = this.#staged.map((entry) => putEntry(recoveredLogEntryKey(this.#group, entry), entry));
+    const operations = this.#staged.map((entry) => putEntry(truncatedEntryRecoveryKey(this.#group, entry), entry));
     this.#staged = [];
     for (const write of writes) {
       if ('kind' in write) operations.push(...write.operations);
@@ -154,7 +154,7 @@ export function raftLogKeyRange(group: number): StoreKeyRange {
 export interface DecodedRaftLog {
   /** Undefined: nothing was ever written. */
   readonly durable: Omit<RaftDurableState, 'applied'> | undefined;
-  readonly bounds: StoredLogBounds;
+  readonly bounds: StoredRaftLogBounds;
   /** Entries that wait to be handed to the leader. */
   readonly recovered: readonly RaftLogEntry[];
 }
@@ -200,7 +200,7 @@ export function raftLogEntryKey(group: number, index: number): Uint8Array {
   return key;
 }
 
-export function recoveredLogEntryKey(group: number, { term, index }: LogPosition): Uint8Array {
+export function truncatedEntryRecoveryKey(group: number, { term, index }: LogPosition): Uint8Array {
   const key = keyOf(group, RECOVERED, 2 * NUMBER_BYTES);
   writeUint48BE(key, PREFIX_BYTES, term);
   writeUint48BE(key, PREFIX_BYTES + NUMBER_BYTES, index);

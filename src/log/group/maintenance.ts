@@ -10,18 +10,18 @@
  *     otherwise           hand recovered entries over, and truncate the log where all members have it
  */
 
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
-import { addressChangeToAnnounce } from './address-change.ts';
-import { decideRaftGroupFounding, type RaftGroupRecord, toJoinedGroupRecord } from './founding.ts';
-import { nodeNameOf } from './node-id.ts';
+import { ownUrlChangeToAnnounce } from './address-change.ts';
+import { decideRaftGroupFounding, type RaftGroupFoundingRecord, toJoinedGroupRecord } from './founding.ts';
+import { nodeNameOfNodeId } from './node-id.ts';
 import { currentMembershipOf, isMembershipCommitted } from './raft/log-changes.ts';
 import { asLogIndex } from './raft/log-entry.ts';
 import type { RaftReplica } from './replica.ts';
 import type { RaftReplicaSupervisor } from './replica-supervisor.ts';
 import type { RaftGroupRpcEndpoint } from './rpc-endpoint.ts';
 import { SplitClusterMonitor, type SplitClusterWarning } from './split-cluster.ts';
-import { encodeLogTruncationIndex, findLogTruncationIndex, LogSizeMeter } from './truncation.ts';
+import { encodeLogTruncationIndex, findLogTruncationIndex, RaftLogSizeMeter } from './truncation.ts';
 
 /** An idle group has a round every half second, on the beat of the node's other work. */
 const idleFactor = 2.5;
@@ -29,7 +29,7 @@ const idleFactor = 2.5;
 export class RaftGroupMaintenance extends BackgroundTask {
   readonly #supervisor: RaftReplicaSupervisor;
   readonly #rpc: RaftGroupRpcEndpoint;
-  readonly #meter = new LogSizeMeter();
+  readonly #meter = new RaftLogSizeMeter();
   readonly #splits: SplitClusterMonitor;
   #lastFailure = '';
 
@@ -87,7 +87,7 @@ export class RaftGroupMaintenance extends BackgroundTask {
   }
 
   /** A node that an operator removed stays out. One that a forced membership left behind returns as its former kind of member. */
-  async #join(replica: RaftReplica, record: RaftGroupRecord): Promise<void> {
+  async #join(replica: RaftReplica, record: RaftGroupFoundingRecord): Promise<void> {
     const { id, options } = this.#supervisor;
     const { fencedOut, leftBehind = [], members } = this.#supervisor.status();
     const member = members.find((each) => each.id === id);
@@ -125,19 +125,19 @@ export class RaftGroupMaintenance extends BackgroundTask {
     if (hasArrived || wasRemoved) await this.#supervisor.changeRecord(toJoinedGroupRecord(record));
   }
 
-  async #pollMembership(replica: RaftReplica, { founders }: RaftGroupRecord): Promise<void> {
+  async #pollMembership(replica: RaftReplica, { founders }: RaftGroupFoundingRecord): Promise<void> {
     const { log, onNewerMembers } = this.#supervisor.options;
     const before = this.#supervisor.statusSummary().removal;
     await this.#supervisor.removal.pollIfDue(founders);
     const newer = this.#supervisor.removal.newerMembers(replica.raft);
-    if (newer !== undefined) onNewerMembers?.(newer.map(nodeNameOf));
+    if (newer !== undefined) onNewerMembers?.(newer.map(nodeNameOfNodeId));
     const { removal } = this.#supervisor.statusSummary();
     if (removal !== undefined && before === undefined) log.warn(removal, 'this node was removed from the group');
     this.#supervisor.announce();
   }
 
   /** A peer that an operator named but that is no member may be about to join, or may belong to another group. */
-  async #checkForSplit(record: RaftGroupRecord): Promise<void> {
+  async #checkForSplit(record: RaftGroupFoundingRecord): Promise<void> {
     const { members } = this.#supervisor.status();
     const isMember = (name: string) => members.some((member) => member.name === name);
     if (members.length === 0 || this.isClosed) return;
@@ -148,7 +148,7 @@ export class RaftGroupMaintenance extends BackgroundTask {
   /** Tells the others where to reach this member. A member alone has no other to tell. */
   async #announceAddress({ raft }: RaftReplica): Promise<void> {
     const { id, options } = this.#supervisor;
-    const change = addressChangeToAnnounce(currentMembershipOf(raft), { id, url: options.urlOf?.(options.self) });
+    const change = ownUrlChangeToAnnounce(currentMembershipOf(raft), { id, url: options.urlOf?.(options.self) });
     if (change !== undefined) await this.#rpc.callLeader({ op: 'change', change });
   }
 
@@ -160,7 +160,7 @@ export class RaftGroupMaintenance extends BackgroundTask {
     replica.request({ kind: 'truncate_prefix', through: asLogIndex(through) });
     for (const { id } of currentMembershipOf(raft)?.members ?? []) {
       if (id !== this.#supervisor.id)
-        transport.send(nodeNameOf(id), peerMessages.groupTruncate.kind, encodeLogTruncationIndex(through));
+        transport.send(nodeNameOfNodeId(id), peerMessageRegistry.groupTruncate.kind, encodeLogTruncationIndex(through));
     }
   }
 

@@ -25,12 +25,12 @@ export function isNodeId(value: unknown): value is NodeId {
   return typeof value === 'string' && pattern.test(value);
 }
 
-export function nodeNameOf(id: NodeId): string {
+export function nodeNameOfNodeId(id: NodeId): string {
   return id.slice(0, -diskIdHexDigits - 1);
 }
 
 /** @param id a {@link NodeId}, also as a status shows it */
-export function diskIdOf(id: string): string {
+export function diskIdOfNodeId(id: string): string {
   return id.slice(-diskIdHexDigits);
 }
 

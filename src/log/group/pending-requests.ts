@@ -7,7 +7,7 @@
 
 import type { NodeId } from '../../replication/replication-core.ts';
 import { runAtEndOfTick } from '../../runtime/tick-end.ts';
-import { nodeNameOf } from './node-id.ts';
+import { nodeNameOfNodeId } from './node-id.ts';
 import type { AckPolicyWithTimeout } from './raft/ack-policy.ts';
 import type {
   LeaderPromotionOutcome,
@@ -18,9 +18,9 @@ import type {
   RaftRequest,
 } from './raft/events.ts';
 import type { MembershipChange } from './raft/membership.ts';
-import type { RaftProposalResult, ReadBarrier } from './raft-group.ts';
+import type { ConfirmedReadIndex, RaftProposalResult } from './raft-group.ts';
 
-export type ReadIndexResult = ({ readonly kind: 'ready' } & ReadBarrier) | { readonly kind: 'refused' };
+export type ReadIndexResult = ({ readonly kind: 'ready' } & ConfirmedReadIndex) | { readonly kind: 'refused' };
 
 /** Open promises by the number of their request. Each completes once, whatever happens. */
 class PendingResults<Result> {
@@ -151,7 +151,7 @@ export class PendingRaftRequests {
 const noGroup: RaftProposalResult = { kind: 'rejected', reason: 'no_group', leader: undefined };
 
 function rejected({ reason, leader }: Extract<RaftNotice, { kind: 'proposal_rejected' }>): RaftProposalResult {
-  return { kind: 'rejected', reason, leader: leader === undefined ? undefined : nodeNameOf(leader) };
+  return { kind: 'rejected', reason, leader: leader === undefined ? undefined : nodeNameOfNodeId(leader) };
 }
 
 function acknowledged({ outcome, receipt }: Extract<RaftNotice, { kind: 'acknowledged' }>): RaftProposalResult {

@@ -16,7 +16,7 @@
  * 3. A listener hears of a change after `status` shows it.
  */
 
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { NodeId } from '../../replication/replication-core.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -124,7 +124,7 @@ export interface RaftNodeStatus {
   readonly stopped: boolean;
 }
 
-export interface ReadBarrier {
+export interface ConfirmedReadIndex {
   readonly index: number;
   readonly by: 'quorum' | 'lease';
 }
@@ -140,7 +140,7 @@ export interface RaftGroup extends Pick<RaftGroupAdministration, keyof RaftGroup
    * Resolves once everything that was acknowledged before the call is applied here. Works on any node.
    * @throws TercetError `service_unavailable` when no leader could confirm it in time, `removed_from_cluster`
    */
-  readBarrier(): Promise<ReadBarrier>;
+  readBarrier(): Promise<ConfirmedReadIndex>;
   /** @throws TercetError service_unavailable when `index` is not applied here within `timeoutMs` */
   appliedThrough(index: number, timeoutMs: number): Promise<void>;
   /**
@@ -291,7 +291,7 @@ class LocalRaftGroup extends RaftGroupAdministration implements RaftGroup {
     return this.#supervisor.requests.propose(data, ack);
   }
 
-  readBarrier(): Promise<ReadBarrier> {
+  readBarrier(): Promise<ConfirmedReadIndex> {
     return this.#supervisor.reads.barrier();
   }
 
@@ -335,10 +335,10 @@ class LocalRaftGroup extends RaftGroupAdministration implements RaftGroup {
   receive(from: string, kind: number, bytes: Uint8Array): void {
     const { id, options, replica } = this.#supervisor;
     this.#gone.delete(from);
-    if (kind === peerMessages.raftMessage.kind) {
+    if (kind === peerMessageRegistry.raftMessage.kind) {
       const envelope = decodeRaftEnvelope(copyIfShared(bytes), { fromName: from, toName: options.self });
       if (envelope.to === id) replica?.receive(envelope.from, envelope.message);
-    } else if (kind === peerMessages.groupTruncate.kind) {
+    } else if (kind === peerMessageRegistry.groupTruncate.kind) {
       const through = Math.min(decodeLogTruncationIndex(bytes), replica?.appliedIndex ?? 0);
       if (this.statusSummary().leader === from)
         replica?.request({ kind: 'truncate_prefix', through: asLogIndex(through) });
@@ -353,7 +353,7 @@ class LocalRaftGroup extends RaftGroupAdministration implements RaftGroup {
   }
 
   serve(from: string, kind: number, bytes: Uint8Array): Promise<Uint8Array> | undefined {
-    return kind === peerMessages.raftGroupRpc.kind ? this.#rpc.serve(from, bytes) : undefined;
+    return kind === peerMessageRegistry.raftGroupRpc.kind ? this.#rpc.serve(from, bytes) : undefined;
   }
 
   close(): Promise<void> {

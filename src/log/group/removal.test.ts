@@ -18,7 +18,7 @@ import {
   committedMembershipOf,
   committedMembershipShape,
   detectRemovalFromGroup,
-  formatRemovedNodeMessage,
+  formatNodeWasRemovedText,
   MemberRemovalMonitor,
   type PeerReportedMembership,
 } from './removal.ts';
@@ -79,7 +79,7 @@ describe('whether a node was removed', () => {
     const successor = 'n3#0000000f' as NodeId;
     const removal = detectRemovalFromGroup(own, [reported('n1', 120, [n1, n2, successor])]);
     expect(removal).toEqual({ by: 'n1', index: 120, successor });
-    expect(formatRemovedNodeMessage(n3, removal!)).toContain(
+    expect(formatNodeWasRemovedText(n3, removal!)).toContain(
       '"tercet node remove n3#0000000f" at n1, and then "tercet node add" it',
     );
   });
@@ -172,7 +172,7 @@ describe('a member of a running group', () => {
     });
     expect(await barrier).toMatchObject({ code: 'removed_from_cluster' });
     const { id, removal } = removed.group.status();
-    expect(formatRemovedNodeMessage(id, removal!)).toContain(`${removed.name} was removed from the cluster`);
+    expect(formatNodeWasRemovedText(id, removal!)).toContain(`${removed.name} was removed from the cluster`);
   });
 
   it('that was removed and has not heard of it yet cannot be forced', async () => {

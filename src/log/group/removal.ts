@@ -25,7 +25,7 @@
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import type { NodeId } from '../../replication/replication-core.ts';
 import { nodeIdShape } from './group-shapes.ts';
-import { nodeNameOf } from './node-id.ts';
+import { nodeNameOfNodeId } from './node-id.ts';
 import { findRaftMember, type LoggedMembership } from './raft/membership.ts';
 import type { RaftState } from './raft/state.ts';
 
@@ -74,7 +74,7 @@ export function detectRemovalFromGroup(
   if (own === undefined) return undefined;
   const newest = newestOf(reports);
   if (newest === undefined || newest.members.includes(self) || !isNewer(newest, own)) return undefined;
-  const successor = newest.members.find((member) => nodeNameOf(member) === nodeNameOf(self));
+  const successor = newest.members.find((member) => nodeNameOfNodeId(member) === nodeNameOfNodeId(self));
   return { by: newest.by, index: newest.index, ...(successor !== undefined && { successor }) };
 }
 
@@ -153,11 +153,11 @@ export class MemberRemovalMonitor {
 }
 
 /** The message of a removed node: who says that it was removed, and what an operator can do. */
-export function formatRemovedNodeMessage(self: string, { by, index, successor }: MemberRemovalNotice): string {
+export function formatNodeWasRemovedText(self: string, { by, index, successor }: MemberRemovalNotice): string {
   const addCommand = `"tercet node add" it at ${by}`;
   const advice =
     successor === undefined
       ? `To take it in again, ${addCommand}`
       : `Its name is that of another disk now: to take this one in again instead, "tercet node remove ${successor}" at ${by}, and then ${addCommand}`;
-  return `${nodeNameOf(self as NodeId)} was removed from the cluster (${by} says so, as of index ${index} of the group's log): ask another node. ${advice}; else stop it.`;
+  return `${nodeNameOfNodeId(self as NodeId)} was removed from the cluster (${by} says so, as of index ${index} of the group's log): ask another node. ${advice}; else stop it.`;
 }

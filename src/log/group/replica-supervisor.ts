@@ -8,21 +8,21 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import { laterLogPosition } from '../../replication/feed-position.ts';
 import type { NodeId } from '../../replication/replication-core.ts';
 import { encodeRaftEnvelope } from './envelope-codec.ts';
 import {
   initializeStoredRaftGroup,
+  type RaftGroupFoundingRecord,
   type RaftGroupKeyspace,
-  type RaftGroupRecord,
   readStoredRaftGroup,
-  writeRaftGroupRecord,
+  writeRaftGroupFoundingRecord,
 } from './founding.ts';
 import { clusterRaftGroupNumber } from './group-numbers.ts';
 import { ReplicationLagEstimator } from './lag-estimator.ts';
-import { LinearizableReads } from './linearizable-reads.ts';
-import { buildNodeId, diskIdHexDigits, nodeNameOf } from './node-id.ts';
+import { LinearizableReadBarrier } from './linearizable-reads.ts';
+import { buildNodeId, diskIdHexDigits, nodeNameOfNodeId } from './node-id.ts';
 import { PendingRaftRequests } from './pending-requests.ts';
 import type { RaftNotice } from './raft/events.ts';
 import { lastLogIndex } from './raft/in-memory-log.ts';
@@ -33,7 +33,7 @@ import type { RaftGroupOptions, RaftNodeStatus } from './raft-group.ts';
 import {
   type CommittedMembership,
   committedMembershipOf,
-  formatRemovedNodeMessage,
+  formatNodeWasRemovedText,
   MemberRemovalMonitor,
   type MemberRemovalNotice,
 } from './removal.ts';
@@ -55,12 +55,12 @@ export class RaftReplicaSupervisor {
   readonly options: RaftGroupOptions;
   readonly settings: RaftGroupSettings;
   readonly requests: PendingRaftRequests;
-  readonly reads: LinearizableReads;
+  readonly reads: LinearizableReadBarrier;
   readonly recovered: TruncatedEntryRecovery;
   readonly removal: MemberRemovalMonitor;
   readonly #lag: ReplicationLagEstimator;
   readonly #listeners = new Set<Listener>();
-  #record: RaftGroupRecord | undefined;
+  #record: RaftGroupFoundingRecord | undefined;
   #replica: RaftReplica | undefined;
   #replicaStopped: Promise<void> = Promise.resolve();
   #isBroken = false;
@@ -79,7 +79,7 @@ export class RaftReplicaSupervisor {
     this.options = options;
     this.settings = settings;
     this.requests = new PendingRaftRequests(() => this.#replica);
-    this.reads = new LinearizableReads({
+    this.reads = new LinearizableReadBarrier({
       clock,
       readMsMax: settings.readMsMax,
       requestReadIndex: () => this.requests.read(),
@@ -91,7 +91,7 @@ export class RaftReplicaSupervisor {
       },
       refusal: () => {
         const { removal } = this.statusSummary();
-        return removal && failure('removed_from_cluster', formatRemovedNodeMessage(this.id, removal));
+        return removal && failure('removed_from_cluster', formatNodeWasRemovedText(this.id, removal));
       },
     });
     this.removal = new MemberRemovalMonitor({
@@ -119,7 +119,7 @@ export class RaftReplicaSupervisor {
     return buildNodeId(self, this.#record?.disk ?? diskUuid);
   }
 
-  get record(): RaftGroupRecord | undefined {
+  get record(): RaftGroupFoundingRecord | undefined {
     return this.#record;
   }
 
@@ -138,7 +138,7 @@ export class RaftReplicaSupervisor {
   }
 
   /** Makes this disk a member of a group, then begins a replica. */
-  adopt(record: RaftGroupRecord): Promise<void> {
+  adopt(record: RaftGroupFoundingRecord): Promise<void> {
     return this.#runDiskWork(async () => {
       await initializeStoredRaftGroup(this.#keyspace, record, this.options);
       this.options.log.info({ founders: record.founders, joining: record.isJoining }, 'belongs to a group');
@@ -146,9 +146,9 @@ export class RaftReplicaSupervisor {
     });
   }
 
-  changeRecord(record: RaftGroupRecord): Promise<void> {
+  changeRecord(record: RaftGroupFoundingRecord): Promise<void> {
     return this.#runDiskWork(async () => {
-      await writeRaftGroupRecord(this.#keyspace, record);
+      await writeRaftGroupFoundingRecord(this.#keyspace, record);
       this.#record = record;
     });
   }
@@ -289,7 +289,7 @@ export class RaftReplicaSupervisor {
    * Gives this member a new id after its disk lost writes. A vote may be among them, so the old id must not be used again. The
    * log is still a beginning of the leader's: the node goes on with it, and asks to be taken in.
    */
-  async #rejoinWithNewId(record: RaftGroupRecord): Promise<void> {
+  async #rejoinWithNewId(record: RaftGroupFoundingRecord): Promise<void> {
     const was = this.status().members.find(({ id }) => id === this.id)?.kind;
     this.#isRenewing = true;
     this.#stopReplica();
@@ -325,7 +325,7 @@ export class RaftReplicaSupervisor {
     const envelope = encodeRaftEnvelope({ from: this.id, to, message });
     // Appends keep their order, because one that overtook another would be refused. Other messages need not wait for them.
     const order = message.kind === 'append_request' ? 'kept' : 'any';
-    this.options.transport.send(nodeNameOf(to), peerMessages.raftMessage.kind, envelope, order);
+    this.options.transport.send(nodeNameOfNodeId(to), peerMessageRegistry.raftMessage.kind, envelope, order);
   }
 
   #applied(): void {
@@ -390,7 +390,7 @@ export class RaftReplicaSupervisor {
           return;
         }
         this.options.log.warn({ from: notice.from, scope: notice.scope }, 'the log no longer reaches back');
-        this.options.onSnapshotNeeded({ ...notice, from: nodeNameOf(notice.from) });
+        this.options.onSnapshotNeeded({ ...notice, from: nodeNameOfNodeId(notice.from) });
         return;
       default:
         return;

@@ -13,7 +13,7 @@ import {
   type RaftSnapshotMetadata,
 } from './raft/log-entry.ts';
 import { raftDefaults } from './raft/state.ts';
-import { type InitializedRaftLog, RaftReplica } from './replica.ts';
+import { type RaftLogWithDurableState, RaftReplica } from './replica.ts';
 
 const [self, other] = ['n1#00000001', 'n2#00000001'] as NodeId[] as [NodeId, NodeId];
 const lineage = asRaftTerm(1_000_000);
@@ -23,7 +23,7 @@ const members: readonly RaftMember[] = [
 ];
 
 /** A log through index 5, all of it applied. */
-function writtenLog(): InitializedRaftLog {
+function writtenLog(): RaftLogWithDurableState {
   const start: RaftSnapshotMetadata = {
     index: asLogIndex(0),
     term: asRaftTerm(0),

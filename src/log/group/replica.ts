@@ -30,7 +30,7 @@ import { idleHeartbeatTicksOf, type RaftOptions, type RaftState } from './raft/s
 import type { CommittedLogEntry, RaftGroupOptions } from './raft-group.ts';
 
 /** The log of a group that this node belongs to, as it was read from the disk. */
-export type InitializedRaftLog = DecodedRaftLog & { readonly durable: NonNullable<DecodedRaftLog['durable']> };
+export type RaftLogWithDurableState = DecodedRaftLog & { readonly durable: NonNullable<DecodedRaftLog['durable']> };
 
 /** Sees a batch on its way to the disk, and returns the function to call in place of `onDone`. */
 export type LogPersistObserver = (
@@ -45,7 +45,7 @@ export interface RaftReplicaOptions extends Pick<RaftGroupOptions, 'store' | 'st
   readonly self: NodeId;
   readonly raft: RaftOptions;
   readonly tickMs: number;
-  readonly read: InitializedRaftLog;
+  readonly read: RaftLogWithDurableState;
   readonly watchPersist?: LogPersistObserver | undefined;
   readonly send: (to: NodeId, message: RaftMessage) => void;
   readonly notice: (notice: RaftNotice) => void;

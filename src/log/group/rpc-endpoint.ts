@@ -5,10 +5,10 @@
 
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import { requestPeer, servePeerRequest } from '../../peers/typed-requests.ts';
+import { sendPeerRequest, servePeerRequest } from '../../peers/typed-requests.ts';
 import { sleepOnClock } from '../../runtime/sleep.ts';
-import { decideNextJoinStep, type JoiningNodesView } from './joining.ts';
-import { nodeNameOf } from './node-id.ts';
+import { decideNextRaftJoinStep, type JoiningNodesView } from './joining.ts';
+import { nodeNameOfNodeId } from './node-id.ts';
 import type { MembershipChangeOutcome } from './raft/events.ts';
 import { lastLogPosition } from './raft/in-memory-log.ts';
 import type { RaftReplicaSupervisor } from './replica-supervisor.ts';
@@ -18,7 +18,7 @@ import {
   type RaftHelloResponse,
   type RaftJoinRequest,
   type RequestableMembershipChange,
-  raftGroupRpcMessage,
+  raftGroupRpcPeerRequest,
 } from './rpc-messages.ts';
 
 const helloMsMax = 1_000;
@@ -85,12 +85,12 @@ export class RaftGroupRpcEndpoint {
   }
 
   serve(from: string, bytes: Uint8Array): Promise<Uint8Array> {
-    return servePeerRequest(raftGroupRpcMessage, { bytes, from }, (call) => this.#handle(call));
+    return servePeerRequest(raftGroupRpcPeerRequest, { bytes, from }, (call) => this.#handle(call));
   }
 
   async #call(peer: string, call: RaftGroupRpcRequest, timeoutMs?: number): Promise<RaftGroupRpcResponse | undefined> {
     try {
-      return await requestPeer(this.#supervisor.options.transport, peer, raftGroupRpcMessage, call, timeoutMs);
+      return await sendPeerRequest(this.#supervisor.options.transport, peer, raftGroupRpcPeerRequest, call, timeoutMs);
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
       const mayBeDone = call.op === 'change' && error.delivery === 'unknown';
@@ -120,9 +120,9 @@ export class RaftGroupRpcEndpoint {
 
   async #join(joinRequest: RaftJoinRequest): Promise<RaftGroupRpcResponse> {
     const { replica, requests, options } = this.#supervisor;
-    this.#joinRequests.set(nodeNameOf(joinRequest.id), joinRequest);
+    this.#joinRequests.set(nodeNameOfNodeId(joinRequest.id), joinRequest);
     const step =
-      replica === undefined ? 'not_leader' : decideNextJoinStep(replica.raft, joinRequest, this.#joiningNodes());
+      replica === undefined ? 'not_leader' : decideNextRaftJoinStep(replica.raft, joinRequest, this.#joiningNodes());
     if (step === 'no_majority') this.#waitingSince ??= options.clock.monotonic();
     else if (typeof step === 'object' || step === 'not_leader') this.#waitingSince = undefined;
     if (step === 'not_leader') return { kind: 'elsewhere' };

@@ -6,8 +6,8 @@ import { logPositionShape, nodeIdShape, peerUrlShape, raftMemberKindShape } from
 import type { LeadershipTransferOutcome, MembershipChangeOutcome } from './raft/events.ts';
 import type { MembershipChange } from './raft/membership.ts';
 
-export type RaftGroupRpcRequest = DecodedValueOf<typeof raftGroupRpcMessage.request>;
-export type RaftGroupRpcResponse = DecodedValueOf<typeof raftGroupRpcMessage.response>;
+export type RaftGroupRpcRequest = DecodedValueOf<typeof raftGroupRpcPeerRequest.request>;
+export type RaftGroupRpcResponse = DecodedValueOf<typeof raftGroupRpcPeerRequest.response>;
 export type RaftJoinRequest = DecodedValueOf<typeof joining>;
 export type RaftHelloResponse = DecodedValueOf<typeof hello>;
 /** Only the leader itself makes the other changes. */
@@ -36,7 +36,7 @@ const change = json.unionOf<RequestableMembershipChange, 'kind'>('kind', {
   remove: { node },
 });
 
-export const raftGroupRpcMessage = declarePeerRequest('raftGroupRpc', {
+export const raftGroupRpcPeerRequest = declarePeerRequest('raftGroupRpc', {
   request: json.union('op', {
     /** Who are you, and which group are you in? */
     hello: {},

@@ -15,8 +15,8 @@
  */
 
 import type { Logger } from '../../runtime/logger.ts';
-import type { RaftGroupRecord } from './founding.ts';
-import { nodeNameOf } from './node-id.ts';
+import type { RaftGroupFoundingRecord } from './founding.ts';
+import { nodeNameOfNodeId } from './node-id.ts';
 import type { CommittedMembership } from './removal.ts';
 import type { RaftHelloResponse } from './rpc-messages.ts';
 
@@ -52,7 +52,7 @@ export class SplitClusterMonitor {
   }
 
   /** For a node with a group. `nonMembers` are peers that are no members of it. */
-  async pollIfDue({ founders }: RaftGroupRecord, nonMembers: readonly string[]): Promise<void> {
+  async pollIfDue({ founders }: RaftGroupFoundingRecord, nonMembers: readonly string[]): Promise<void> {
     const { fetchMembership, now, pauseMs, self } = this.#context;
     if (nonMembers.length === 0) {
       this.#split = undefined;
@@ -72,9 +72,9 @@ export class SplitClusterMonitor {
     const [first] = grouped;
     const others = grouped.filter(({ founders }) => founders?.join() !== first?.founders?.join());
     if (first === undefined || others.length === 0) return this.#report(undefined);
-    const otherNames = others.map(({ id }) => nodeNameOf(id));
-    const advice = adviceOn(nodeNameOf(first.id), otherNames);
-    this.#report({ nodes: grouped.map(({ id }) => nodeNameOf(id)), advice });
+    const otherNames = others.map(({ id }) => nodeNameOfNodeId(id));
+    const advice = adviceOn(nodeNameOfNodeId(first.id), otherNames);
+    this.#report({ nodes: grouped.map(({ id }) => nodeNameOfNodeId(id)), advice });
   }
 
   /** Logs a split once. A peer that is away for a moment and comes back unchanged is not logged again. */

@@ -1,7 +1,7 @@
 /** Builds a Raft group's status (role, leader, members, lag) from the state of the core, for RaftReplicaSupervisor. */
 
 import type { NodeId } from '../../replication/replication-core.ts';
-import { nodeNameOf } from './node-id.ts';
+import { nodeNameOfNodeId } from './node-id.ts';
 import { knownLeaderOf } from './raft/announcements.ts';
 import { lastLogIndex, lastLogPosition } from './raft/in-memory-log.ts';
 import { leaderEpochAtIndex } from './raft/leader-epochs.ts';
@@ -26,7 +26,7 @@ export interface RaftStatusSummary {
   readonly removal: MemberRemovalNotice | undefined;
 }
 
-export interface RaftStatusSource {
+export interface RaftStateAndAppliedIndex {
   readonly raft: RaftState;
   readonly appliedIndex: number;
 }
@@ -44,9 +44,12 @@ export interface RaftStatusContext {
 }
 
 /** A node without a replica has either stopped, or has no group yet. */
-export function buildRaftNodeStatus(source: RaftStatusSource | undefined, context: RaftStatusContext): RaftNodeStatus {
+export function buildRaftNodeStatus(
+  source: RaftStateAndAppliedIndex | undefined,
+  context: RaftStatusContext,
+): RaftNodeStatus {
   const { id, founded, isForgetful, mayFound } = context;
-  const identity = { self: nodeNameOf(id), id, founded, isForgetful, stopped: founded && source === undefined };
+  const identity = { self: nodeNameOfNodeId(id), id, founded, isForgetful, stopped: founded && source === undefined };
   if (source === undefined) {
     return {
       awaitsAdmission: !founded && !mayFound,
@@ -72,7 +75,7 @@ export function buildRaftNodeStatus(source: RaftStatusSource | undefined, contex
     ...identity,
     role: raft.role.kind,
     term: raft.term,
-    leader: leader === undefined ? undefined : nodeNameOf(leader),
+    leader: leader === undefined ? undefined : nodeNameOfNodeId(leader),
     commit: raft.commit,
     applied: appliedIndex,
     lastIndex: lastLogIndex(raft.log),
@@ -83,7 +86,7 @@ export function buildRaftNodeStatus(source: RaftStatusSource | undefined, contex
       return (membership?.members ?? []).map((member) => memberStatus(member, raft, context));
     },
     membersSince: raft.memberships.at(-1)?.index,
-    leftBehind: membership?.leftBehind?.map(({ id, url }) => ({ id, name: nodeNameOf(id), url })),
+    leftBehind: membership?.leftBehind?.map(({ id, url }) => ({ id, name: nodeNameOfNodeId(id), url })),
     leaderReady: isLeaderReady(source),
     lineage: raft.lineage,
     fencedOut: isReplicaFencedOut(raft),
@@ -92,14 +95,14 @@ export function buildRaftNodeStatus(source: RaftStatusSource | undefined, contex
 }
 
 export function buildRaftStatusSummary(
-  source: RaftStatusSource | undefined,
+  source: RaftStateAndAppliedIndex | undefined,
   { visible, removal }: { readonly visible: LogPosition; readonly removal: RemovalLookup },
 ): RaftStatusSummary {
   if (source === undefined) return { leader: undefined, term: 0, leaderReady: false, visible, removal: undefined };
   const { raft } = source;
   const leader = knownLeaderOf(raft);
   return {
-    leader: leader === undefined ? undefined : nodeNameOf(leader),
+    leader: leader === undefined ? undefined : nodeNameOfNodeId(leader),
     term: raft.term,
     leaderReady: isLeaderReady(source),
     visible,
@@ -107,12 +110,12 @@ export function buildRaftStatusSummary(
   };
 }
 
-export function isLeaderReady({ raft: { role }, appliedIndex }: RaftStatusSource): boolean {
+export function isLeaderReady({ raft: { role }, appliedIndex }: RaftStateAndAppliedIndex): boolean {
   return role.kind === 'leader' && appliedIndex >= role.epochIndex;
 }
 
 /** The epochs tell the term of an entry, even if the log no longer reaches back to it. */
-export function appliedLogPositionOf({ raft: { epochs }, appliedIndex }: RaftStatusSource): LogPosition {
+export function appliedLogPositionOf({ raft: { epochs }, appliedIndex }: RaftStateAndAppliedIndex): LogPosition {
   const index = asLogIndex(appliedIndex);
   return { index, term: leaderEpochAtIndex(epochs, index)?.term ?? asRaftTerm(0) };
 }
@@ -123,7 +126,7 @@ function memberStatus(
   { tickMs, lagMsOf }: RaftStatusContext,
 ): RaftMemberStatus {
   const { role } = raft;
-  const name = nodeNameOf(id);
+  const name = nodeNameOfNodeId(id);
   if (role.kind !== 'leader') return { id, name, kind, url };
   const progress = role.progress.get(id);
   const match = progress?.match ?? raft.log.persisted;

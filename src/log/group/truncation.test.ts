@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { asLogIndex, asRaftTerm, type RaftLogEntry } from './raft/log-entry.ts';
 import type { RaftState } from './raft/state.ts';
-import { findLogTruncationIndex, LogSizeMeter } from './truncation.ts';
+import { findLogTruncationIndex, RaftLogSizeMeter } from './truncation.ts';
 
 const limits = { logEntriesKept: 10, logEntriesMax: 50, logBytesKept: 1_000, logBytesMax: 5_000 };
 
@@ -27,20 +27,20 @@ describe('The log loses its beginning', () => {
     ['up to so many bytes where a member is away', leader(200, 100, [100, 5]), 75],
     ['from where it begins now', leader(1, 100, [1_100, 1_100], 1_000), 1_090],
   ])('%s', (_, raft, through) => {
-    expect(findLogTruncationIndex(raft, raft.log.start.index + 100, limits, new LogSizeMeter())).toBe(through);
+    expect(findLogTruncationIndex(raft, raft.log.start.index + 100, limits, new RaftLogSizeMeter())).toBe(through);
   });
 
   it('once that is worth it', () => {
-    expect(findLogTruncationIndex(leader(1, 15, [15]), 15, limits, new LogSizeMeter())).toBeUndefined();
-    expect(findLogTruncationIndex(leader(1, 20, [20]), 20, limits, new LogSizeMeter())).toBe(10);
-    expect(findLogTruncationIndex(leader(150, 15, [15]), 15, limits, new LogSizeMeter())).toBe(9);
+    expect(findLogTruncationIndex(leader(1, 15, [15]), 15, limits, new RaftLogSizeMeter())).toBeUndefined();
+    expect(findLogTruncationIndex(leader(1, 20, [20]), 20, limits, new RaftLogSizeMeter())).toBe(10);
+    expect(findLogTruncationIndex(leader(150, 15, [15]), 15, limits, new RaftLogSizeMeter())).toBe(9);
   });
 
   it('where it leads, and where there is anything to lose', () => {
     const follower = { ...leader(1, 100, []), role: { kind: 'follower' } } as unknown as RaftState;
-    expect(findLogTruncationIndex(follower, 100, limits, new LogSizeMeter())).toBeUndefined();
-    expect(findLogTruncationIndex(leader(1, 0, [0]), 0, limits, new LogSizeMeter())).toBeUndefined();
-    expect(findLogTruncationIndex(leader(1, 100, [0]), 20, limits, new LogSizeMeter())).toBeUndefined();
+    expect(findLogTruncationIndex(follower, 100, limits, new RaftLogSizeMeter())).toBeUndefined();
+    expect(findLogTruncationIndex(leader(1, 0, [0]), 0, limits, new RaftLogSizeMeter())).toBeUndefined();
+    expect(findLogTruncationIndex(leader(1, 100, [0]), 20, limits, new RaftLogSizeMeter())).toBeUndefined();
   });
 
   it('at the same place, however the log came to be as long as it is', () => {
@@ -49,7 +49,7 @@ describe('The log loses its beginning', () => {
         fc.array(fc.record({ grows: fc.nat(40), cuts: fc.nat(30), leads: fc.boolean() }), { maxLength: 12 }),
         fc.nat(400),
         (steps, entryBytes) => {
-          const meter = new LogSizeMeter();
+          const meter = new RaftLogSizeMeter();
           let [start, last] = [0, 0];
           let role: RaftState['role'] | undefined;
           for (const { cuts, grows, leads } of steps) {
@@ -61,7 +61,7 @@ describe('The log loses its beginning', () => {
             (role as { progress: unknown }).progress = new Map([['n0', { match: last }]]);
             const now = { ...raft, role } as RaftState;
             expect(findLogTruncationIndex(now, last, limits, meter)).toBe(
-              findLogTruncationIndex(now, last, limits, new LogSizeMeter()),
+              findLogTruncationIndex(now, last, limits, new RaftLogSizeMeter()),
             );
           }
         },

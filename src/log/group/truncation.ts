@@ -25,7 +25,7 @@ export function findLogTruncationIndex(
   raft: RaftState,
   appliedIndex: number,
   { logBytesKept, logBytesMax, logEntriesKept, logEntriesMax }: LogRetentionLimits,
-  meter: LogSizeMeter,
+  meter: RaftLogSizeMeter,
 ): number | undefined {
   if (raft.role.kind !== 'leader') return undefined;
   meter.measure(raft.role, raft.log);
@@ -45,7 +45,7 @@ export function findLogTruncationIndex(
  * Adds up the size of a leader's entries while the log grows. The log may be long and is looked at several times a second, so the
  * beginning of its tail is found by bisection.
  */
-export class LogSizeMeter {
+export class RaftLogSizeMeter {
   /** Each leadership has an object of its own. During one, the log only grows at its end and shrinks at its start. */
   #leadership: object | undefined;
   #first = 0;
@@ -76,7 +76,7 @@ export class LogSizeMeter {
 
 /** The first index after which the entries through `index` stay within both limits. */
 function beforeTail(
-  meter: LogSizeMeter,
+  meter: RaftLogSizeMeter,
   start: number,
   index: number,
   tail: { readonly entries: number; readonly bytes: number },

@@ -14,7 +14,7 @@ import { databaseKeyRange, databaseNumberOfKey, storeKeyToString, stripDatabaseK
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { KeyValueStore } from '../../store/store.ts';
 import { findCaughtUpReplicaCopy } from '../catalog/caught-up-copies.ts';
-import { LiveReplicaCopy } from './live-replica-copy.ts';
+import { LiveReplicaCopier } from './live-replica-copy.ts';
 
 type Records = Map<string, string>;
 
@@ -47,7 +47,7 @@ async function statesOf(base: ReplicaStreamTestNode): Promise<ReadonlySet<string
 
 async function copied(base: ReplicaStreamTestNode, store = createMemoryStore()) {
   const databases = await openTestDatabases(store);
-  const copy = new LiveReplicaCopy({ ...createLossyReaderContext(() => base.inbox), databases }, replicaAt(base));
+  const copy = new LiveReplicaCopier({ ...createLossyReaderContext(() => base.inbox), databases }, replicaAt(base));
   return { copy, databases, store };
 }
 
@@ -81,7 +81,7 @@ describe('a copy of a replica that is being written', () => {
             if (isWriting) wholeMeanwhile += 1;
             return base.inbox;
           }, outcomes);
-          const copy: LiveReplicaCopy = new LiveReplicaCopy({ ...reader, databases }, replicaAt(base));
+          const copy: LiveReplicaCopier = new LiveReplicaCopier({ ...reader, databases }, replicaAt(base));
           try {
             for (const each of meanwhile) await applyRandomWrite(base.database, each);
             isWriting = false;
@@ -124,7 +124,7 @@ describe('a copy of a replica that is being written', () => {
       if (requests === 2) await writeDocument(base.database, 'after the first answer', {});
       return base.inbox;
     }, ['answer_lost']);
-    const copy = new LiveReplicaCopy({ ...reader, databases }, replicaAt(base));
+    const copy = new LiveReplicaCopier({ ...reader, databases }, replicaAt(base));
     await expect.poll(() => copy.catchUp()).toBe(true);
     expect(copy.progress().counters?.documents).toBe(1);
     await copy.abandon();

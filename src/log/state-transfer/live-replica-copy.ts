@@ -28,7 +28,7 @@ import {
 } from './replica-stream-reader.ts';
 import { readDatabaseCounters } from './snapshot-delta.ts';
 
-export interface LiveReplicaCopyContext extends ReplicaStreamReaderContext {
+export interface LiveReplicaCopierContext extends ReplicaStreamReaderContext {
   readonly databases: Databases;
 }
 
@@ -45,7 +45,7 @@ export interface LiveReplicaCopyProgress {
 
 type CutoverAttempt = Pick<CaughtUpReplicaCopy, 'closed' | 'prepared'>;
 
-export class LiveReplicaCopy {
+export class LiveReplicaCopier {
   readonly replica: RemoteReplicaSelector;
   readonly #databases: Databases;
   readonly #reader: ReplicaStreamReader;
@@ -55,7 +55,7 @@ export class LiveReplicaCopy {
   #bytes = 0;
   #heldFor: CutoverAttempt | undefined;
 
-  constructor(context: LiveReplicaCopyContext, replica: RemoteReplicaSelector) {
+  constructor(context: LiveReplicaCopierContext, replica: RemoteReplicaSelector) {
     this.replica = replica;
     this.#databases = context.databases;
     this.#reader = new ReplicaStreamReader(context, replica, {

@@ -10,7 +10,7 @@ import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { copiedBytesCodec, declarePeerRequest } from '../../peers/typed-requests.ts';
 import { decodeSnapshotPiece, encodeSnapshotPiece } from './snapshot-codec.ts';
 
-export const replicaStreamMessage = declarePeerRequest('replicaStream', {
+export const replicaStreamPeerRequest = declarePeerRequest('replicaStream', {
   request: json.object({
     name: json.string,
     incarnation: json.string,
@@ -24,7 +24,7 @@ export const replicaStreamMessage = declarePeerRequest('replicaStream', {
   timeoutMs: 30_000,
 });
 
-export type ReplicaStreamRequest = DecodedValueOf<typeof replicaStreamMessage.request>;
+export type ReplicaStreamRequest = DecodedValueOf<typeof replicaStreamPeerRequest.request>;
 export type ReplicaStreamSelector = Omit<ReplicaStreamRequest, 'session' | 'piece'>;
 
 export interface ReplicaStreamRecord {

@@ -1,11 +1,11 @@
 /**
  * The client of ReplicaStreamServer: it reads all records of a replica at another node, and then each batch that the replica
- * commits. A strategy switch uses it to copy a database (LiveReplicaCopy) and to gather revisions from multi-leader replicas.
+ * commits. A strategy switch uses it to copy a database (LiveReplicaCopier) and to gather revisions from multi-leader replicas.
  */
 
 import { TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
+import { type PeerRequester, sendPeerRequest } from '../../peers/typed-requests.ts';
 import { Poller } from '../../runtime/poller.ts';
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
 import { awaitUnlessAborted } from '../../runtime/timeouts.ts';
@@ -14,7 +14,7 @@ import {
   type ReplicaStreamPiece,
   type ReplicaStreamRecord,
   type ReplicaStreamSelector,
-  replicaStreamMessage,
+  replicaStreamPeerRequest,
 } from './replica-stream-codec.ts';
 
 export interface ReplicaStreamReaderContext {
@@ -88,6 +88,6 @@ export class ReplicaStreamReader {
   #requestPiece(): Promise<Uint8Array> {
     const { from, ...replica } = this.#replica;
     const request = { ...replica, session: this.#session, piece: this.#piece };
-    return requestPeer(this.#context.transport, from, replicaStreamMessage, request);
+    return sendPeerRequest(this.#context.transport, from, replicaStreamPeerRequest, request);
   }
 }

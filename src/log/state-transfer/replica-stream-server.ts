@@ -26,7 +26,7 @@ import {
   stripDatabaseKeyPrefix,
   successorKey,
 } from '../../store/keys.ts';
-import { fullValueOfPut } from '../../store/large-values.ts';
+import { fullValueOfStorePut } from '../../store/large-values.ts';
 import type { StoreKeyRange, StoreOperation } from '../../store/store.ts';
 import {
   encodeReplicaStreamPiece,
@@ -144,7 +144,7 @@ class Session {
       if (Buffer.compare(operation.key, from) < 0 || Buffer.compare(operation.key, to) >= 0) continue;
       const suffix = Buffer.from(stripDatabaseKeyPrefix(operation.key));
       const isLeftOnDisk = operation.kind === 'put' && suffix[0] === databaseKeyKinds.chunk;
-      const value = operation.kind === 'put' && !isLeftOnDisk ? Buffer.from(fullValueOfPut(operation)) : undefined;
+      const value = operation.kind === 'put' && !isLeftOnDisk ? Buffer.from(fullValueOfStorePut(operation)) : undefined;
       last = { suffix, value, isLeftOnDisk, endsBatch: false };
       this.#unsent.push(last);
       this.#unsentBytes += bytesOf(last);

@@ -58,8 +58,8 @@ export const snapshotManifestShape = json.object({
 });
 
 const declaration = { request, response: copiedBytesCodec, timeoutMs: 30_000 };
-export const clusterSnapshotMessage = declarePeerRequest('clusterSnapshot', declaration);
-export const regionSnapshotMessage = declarePeerRequest('regionSnapshot', declaration);
+export const clusterSnapshotPeerRequest = declarePeerRequest('clusterSnapshot', declaration);
+export const regionSnapshotPeerRequest = declarePeerRequest('regionSnapshot', declaration);
 
 export interface SnapshotRecord {
   readonly reference: DatabaseRef;
@@ -75,12 +75,12 @@ export interface SnapshotPiece {
 const pieceHeaderBytes = 5;
 const recordHeaderBytes = 14;
 
-export function snapshotRecordBytes({ suffix, value }: SnapshotRecord): number {
+export function snapshotRecordByteLength({ suffix, value }: SnapshotRecord): number {
   return recordHeaderBytes + suffix.length + value.length;
 }
 
 export function encodeSnapshotPiece({ isLast, records }: SnapshotPiece): Uint8Array {
-  const bytes = records.reduce((sum, record) => sum + snapshotRecordBytes(record), pieceHeaderBytes);
+  const bytes = records.reduce((sum, record) => sum + snapshotRecordByteLength(record), pieceHeaderBytes);
   const writer = new ByteWriter(bytes).u8(isLast ? 1 : 0).u32(records.length);
   for (const { reference, suffix, value } of records) {
     writer.u48(reference).u32(suffix.length).bytes(suffix).u32(value.length).bytes(value);

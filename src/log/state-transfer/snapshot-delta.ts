@@ -15,10 +15,10 @@ import { type DocumentHead, decodeChangesFeedRecord, decodeDocumentHead } from '
 import { type DatabaseCounters, emptyDatabaseCounters } from '../../database/writing/write-batch.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import type { DatabaseKeyBuilder } from '../../store/keys.ts';
-import { databaseKeyKinds, stripDatabaseKeyPrefix, successorKey, trailingNumberOfKey } from '../../store/keys.ts';
+import { databaseKeyKinds, stripDatabaseKeyPrefix, successorKey, trailingNumberOfStoreKey } from '../../store/keys.ts';
 import type { KeyValueStore } from '../../store/store.ts';
 import type { DatabaseRef } from '../catalog/raft-commands.ts';
-import { type SnapshotDeltaStartPosition, type SnapshotRecord, snapshotRecordBytes } from './snapshot-codec.ts';
+import { type SnapshotDeltaStartPosition, type SnapshotRecord, snapshotRecordByteLength } from './snapshot-codec.ts';
 
 /** A compaction may take a body away between two reads of one document, but not again and again. */
 const readsMax = 5;
@@ -83,7 +83,7 @@ export class SnapshotDeltaCollector {
     for await (const entries of this.#store.scan(keys.range(databaseKeyKinds.sequence, from))) {
       for (const { key, value } of entries) {
         this.#read(decodeChangesFeedRecord(value).id);
-        this.#sequence = trailingNumberOfKey(key);
+        this.#sequence = trailingNumberOfStoreKey(key);
       }
       if (this.#bytes > bytesMax) return;
     }
@@ -93,8 +93,8 @@ export class SnapshotDeltaCollector {
 
   #read(id: string): void {
     const records = this.#recordsOf(id);
-    for (const record of this.#documents.get(id) ?? []) this.#bytes -= snapshotRecordBytes(record);
-    for (const record of records) this.#bytes += snapshotRecordBytes(record);
+    for (const record of this.#documents.get(id) ?? []) this.#bytes -= snapshotRecordByteLength(record);
+    for (const record of records) this.#bytes += snapshotRecordByteLength(record);
     this.#documents.set(id, records);
   }
 

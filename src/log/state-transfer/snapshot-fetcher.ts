@@ -17,7 +17,7 @@
 
 import type { Databases } from '../../database/databases.ts';
 import { failure } from '../../errors/errors.ts';
-import { type PeerRequester, requestPeer, type TypedPeerRequest } from '../../peers/typed-requests.ts';
+import { type PeerRequestDeclaration, type PeerRequester, sendPeerRequest } from '../../peers/typed-requests.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Clock } from '../../runtime/ports.ts';
@@ -50,7 +50,7 @@ export interface SnapshotFetcherContext {
   readonly planInstall: (snapshot: ReceivedSnapshot) => Promise<SnapshotInstallPlan>;
   readonly group: () => Pick<RaftGroup, 'installSnapshot' | 'snapshotMetadataAt' | 'status'>;
   readonly transport: PeerRequester;
-  readonly message: TypedPeerRequest<SnapshotTransferRequest, Uint8Array>;
+  readonly message: PeerRequestDeclaration<SnapshotTransferRequest, Uint8Array>;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -211,11 +211,11 @@ export class SnapshotFetcher extends BackgroundTask {
   /** Rejects early when the fetcher is closed. */
   async #request<Result>(
     peer: string,
-    message: TypedPeerRequest<SnapshotTransferRequest, Result>,
+    message: PeerRequestDeclaration<SnapshotTransferRequest, Result>,
     request: SnapshotTransferRequest,
   ) {
     const result = await awaitUnlessAborted(this.signal, () =>
-      requestPeer(this.#context.transport, peer, message, request),
+      sendPeerRequest(this.#context.transport, peer, message, request),
     );
     if (result === undefined) throw failure('service_unavailable', 'The node is closing.');
     return result;

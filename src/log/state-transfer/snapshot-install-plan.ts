@@ -10,12 +10,12 @@ import { DatabaseKeyBuilder } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { CatalogStateMachine } from '../catalog/catalog-state-machine.ts';
 import {
-  type DivergedLogRecord,
   findLastCommonLogPosition,
-  putDivergedLogOperations,
+  type LogDivergenceRecord,
+  putLogDivergenceOperations,
 } from '../catalog/diverged-log.ts';
 import { originalDatabaseIdentityOf } from '../catalog/feed-lineage.ts';
-import { prepareNodeLocalDatabase } from '../catalog/node-local-databases.ts';
+import { prepareSetAsideAsNodeLocalDatabase } from '../catalog/node-local-databases.ts';
 import { clusterWideDatabaseIdentityOf } from '../catalog/replication-choice.ts';
 import {
   findLocalPreSwitchDatabase,
@@ -97,7 +97,7 @@ export async function planClusterSnapshotInstall(
     operations: () => [
       ...successors.flatMap((successor) => successor.operations()),
       ...needingBootstrap.map(({ number }) => putNeedsBootstrapMarker(number)),
-      ...(diverged === undefined ? [] : putDivergedLogOperations(store, diverged)),
+      ...(diverged === undefined ? [] : putLogDivergenceOperations(store, diverged)),
     ],
     installed: () => {
       // A successor may have kept records of its own. Numbers that are in use are not swept.
@@ -162,7 +162,7 @@ async function keepDroppedWithWrites(
 async function keepDatabasesWithLostWrites(
   context: SnapshotInstallPlanContext,
   received: readonly ReceivedSnapshotDatabase[],
-  { databases, through }: DivergedLogRecord,
+  { databases, through }: LogDivergenceRecord,
 ): Promise<ReplacementDatabase[]> {
   const identities = new Set(received.map(({ offered }) => originalDatabaseIdentityOf(offered.identity)));
   const past = received.flatMap(({ offered }) => offered.choice.past ?? []);
@@ -174,7 +174,7 @@ async function keepDatabasesWithLostWrites(
     const isLost = identities.has(originalDatabaseIdentityOf(identity))
       ? isOlderThanLog(context, name, through.index)
       : reference > through.index;
-    if (isLost) nodeLocal.push(await prepareNodeLocalDatabase(context, name));
+    if (isLost) nodeLocal.push(await prepareSetAsideAsNodeLocalDatabase(context, name));
   }
   return nodeLocal;
 }
@@ -182,7 +182,7 @@ async function keepDatabasesWithLostWrites(
 function describeDivergedLog(
   { catalog, databases, group }: SnapshotInstallPlanContext,
   { epochs, index, membership }: RaftSnapshotMetadata,
-): DivergedLogRecord {
+): LogDivergenceRecord {
   return {
     lineage: membership?.lineage ?? 0,
     through: findLastCommonLogPosition(group().status(), { epochs, lastIndex: index }),

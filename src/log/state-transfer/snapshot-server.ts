@@ -28,7 +28,7 @@ import {
   type SnapshotRecord,
   type SnapshotTransferRequest,
   snapshotManifestShape,
-  snapshotRecordBytes,
+  snapshotRecordByteLength,
 } from './snapshot-codec.ts';
 import { SnapshotDeltaCollector, type SnapshotSourceDatabase } from './snapshot-delta.ts';
 
@@ -309,7 +309,7 @@ async function* encodeInPieces(
   for await (const list of lists) {
     for (const record of list) {
       records.push(record);
-      bytes += snapshotRecordBytes(record);
+      bytes += snapshotRecordByteLength(record);
       if (bytes < pieceBytes) continue;
       yield encodeSnapshotPiece({ isLast: false, records });
       records = [];

@@ -10,7 +10,7 @@
  * the next start removes, and chunks, which the next compaction removes.
  */
 
-import { conflictListKeyOf, conflictListMarkerValue } from '../../database/conflicts/conflict-list.ts';
+import { conflictListEntryEmptyValue, conflictListKeyOf } from '../../database/conflicts/conflict-list.ts';
 import type { Databases } from '../../database/databases.ts';
 import { decodeDocumentHead } from '../../database/storage/records.ts';
 import { hashDocumentId } from '../../leaderless/core/merkle-buckets.ts';
@@ -136,7 +136,7 @@ export class StagedSnapshot {
           }
           const conflictListKey = conflictListKeyOf(database.keys, decodeDocumentHead(documentIdOfKey(key), value));
           if (conflictListKey !== undefined)
-            puts.push({ kind: 'put', key: conflictListKey, value: conflictListMarkerValue });
+            puts.push({ kind: 'put', key: conflictListKey, value: conflictListEntryEmptyValue });
         }
         puts.push({ kind: 'put', key, value });
       }

@@ -12,7 +12,7 @@ import type { DatabaseRef, RaftCommand } from '../catalog/raft-commands.ts';
 /** A tagged write cannot have the compact format, so tags repeat only this often, for a replica that was just upgraded. */
 const repeatMs = 1_000;
 
-export interface ChapterTaggedCommands {
+export interface FeedChapterTaggedCommands {
   readonly commands: readonly RaftCommand[];
   /** To be called once the commands are in the log. Until then, other writes of their databases get the name too. */
   readonly logged: () => void;
@@ -31,7 +31,7 @@ export class FeedChapterTagger {
     this.#random = random;
   }
 
-  tag(commands: readonly RaftCommand[], term: number): ChapterTaggedCommands {
+  tag(commands: readonly RaftCommand[], term: number): FeedChapterTaggedCommands {
     const nowMs = this.#clock.monotonic();
     if (this.#chapter?.term !== term || nowMs - this.#announcedSinceMs > repeatMs) {
       this.#announced = new Set();

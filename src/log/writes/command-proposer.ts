@@ -9,7 +9,7 @@ import { failure } from '../../errors/errors.ts';
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
 import { Semaphore } from '../../runtime/semaphore.ts';
 import { encodeRaftCommandYielding, type RaftCommand } from '../catalog/raft-commands.ts';
-import { nodeNameOf } from '../group/node-id.ts';
+import { nodeNameOfNodeId } from '../group/node-id.ts';
 import type { AckPolicy, AckPolicyWithTimeout } from '../group/raft/ack-policy.ts';
 import type { RaftGroup, RaftProposalResult } from '../group/raft-group.ts';
 import { FeedChapterTagger } from './chapter-tagger.ts';
@@ -168,7 +168,7 @@ export class RaftCommandProposer {
       policy: policyText(last.receipt.policy),
       term: last.term,
       index: last.index,
-      durableOn: last.receipt.durableOn.map(({ id }) => nodeNameOf(id)),
+      durableOn: last.receipt.durableOn.map(({ id }) => nodeNameOfNodeId(id)),
       elapsedMs: Math.round(clock.monotonic() - startedAt),
     });
     return { isBegun, applied, failed: undefined };

@@ -17,7 +17,7 @@ import type { DatabaseWriteOptions, WriteAckReceipt } from '../../database/writi
 import type { RevisionPath } from '../../document/document.ts';
 import { Batcher } from '../../runtime/batcher.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { LoggedRevision } from '../catalog/raft-commands.ts';
+import type { RaftLoggedRevision } from '../catalog/raft-commands.ts';
 import type { DocumentIdLocks } from './document-id-locks.ts';
 
 /** A log entry carries at most this many revisions and roughly this many bytes. */
@@ -27,10 +27,10 @@ const entryBytes = 1_000_000;
 const ancestorBytes = 32;
 
 /** One write of a request after its check. */
-export interface CheckedDocumentWrite {
+export interface ValidatedDocumentWrite {
   readonly outcome: EditOutcome;
   /** Empty if the write failed, or was known already. */
-  readonly logged: readonly LoggedRevision[];
+  readonly logged: readonly RaftLoggedRevision[];
 }
 
 /**
@@ -48,7 +48,7 @@ interface PendingEdit {
   readonly reject: (cause: unknown) => void;
 }
 
-interface CheckedEdit extends PendingEdit, CheckedDocumentWrite {}
+interface CheckedEdit extends PendingEdit, ValidatedDocumentWrite {}
 
 export interface LeaderEditBatcherContext {
   readonly locks: DocumentIdLocks;
@@ -57,10 +57,10 @@ export interface LeaderEditBatcherContext {
    * Checks each edit by itself against applied state, as many of the first ones as fit into a write batch. The error of an edit
    * replaces its result. @throws TercetError `not_leader`
    */
-  readonly check: (edits: readonly DocumentEdit[]) => readonly (CheckedDocumentWrite | Error)[];
+  readonly check: (edits: readonly DocumentEdit[]) => readonly (ValidatedDocumentWrite | Error)[];
   /** Logs one entry and waits for its acknowledgement. Calls `unlock` once the entry is applied, or never will be. */
   readonly log: (
-    revisions: readonly LoggedRevision[],
+    revisions: readonly RaftLoggedRevision[],
     options: Pick<DatabaseWriteOptions, 'ack' | 'onReceipt'>,
     unlock: () => void,
   ) => Promise<void>;
@@ -109,7 +109,7 @@ export class LeaderEditBatcher {
   }
 
   #begin(batch: readonly PendingEdit[]): void {
-    let checked: readonly (CheckedDocumentWrite | Error)[];
+    let checked: readonly (ValidatedDocumentWrite | Error)[];
     try {
       checked = this.#context.check(batch.map(({ edit }) => edit));
     } catch (cause) {
@@ -154,7 +154,7 @@ export class LeaderEditBatcher {
     };
     try {
       const unlock = this.#context.locks.hold(entry.map(({ edit }) => edit.id));
-      await this.#context.log(loggedRevisionsOfWrites(entry), { ack, onReceipt }, unlock);
+      await this.#context.log(raftLoggedRevisionsOfWrites(entry), { ack, onReceipt }, unlock);
     } catch (cause) {
       for (const { reject } of entry) reject(cause);
       return;
@@ -165,19 +165,21 @@ export class LeaderEditBatcher {
 
 function checkedEdit(
   { edit, options, reject, resolve }: PendingEdit,
-  { logged, outcome }: CheckedDocumentWrite,
+  { logged, outcome }: ValidatedDocumentWrite,
 ): CheckedEdit {
   return { edit, options, resolve, reject, outcome, logged };
 }
 
-export function loggedRevisionsOfWrites(entry: readonly Pick<CheckedDocumentWrite, 'logged'>[]): LoggedRevision[] {
-  const revisions: LoggedRevision[] = [];
+export function raftLoggedRevisionsOfWrites(
+  entry: readonly Pick<ValidatedDocumentWrite, 'logged'>[],
+): RaftLoggedRevision[] {
+  const revisions: RaftLoggedRevision[] = [];
   for (const { logged } of entry) for (const revision of logged) revisions.push(revision);
   return revisions;
 }
 
 /** Splits writes into entries. All revisions of one write stay in one entry. */
-export function splitWritesIntoLogEntries<Write extends Pick<CheckedDocumentWrite, 'logged'>>(
+export function splitWritesIntoLogEntries<Write extends Pick<ValidatedDocumentWrite, 'logged'>>(
   toLog: readonly Write[],
 ): Write[][] {
   return [...splitByLogEntrySize(toLog, ({ logged }) => logged)];
@@ -188,7 +190,7 @@ export function* splitByLogEntrySize<Item>(
   items: Iterable<Item>,
   revisionsOfItem: (
     item: Item,
-  ) => readonly (Pick<LoggedRevision, 'body' | 'marks'> & { readonly path?: RevisionPath })[],
+  ) => readonly (Pick<RaftLoggedRevision, 'body' | 'marks'> & { readonly path?: RevisionPath })[],
 ): Generator<Item[]> {
   let part: Item[] = [];
   let bytes = 0;

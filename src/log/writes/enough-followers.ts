@@ -9,7 +9,7 @@
  */
 
 import type { AckSettings, ReplicationStrategyChoice } from '../../database/model.ts';
-import type { RequestedAck } from '../../database/writing/write-path.ts';
+import type { RequestedAckSettings } from '../../database/writing/write-path.ts';
 import { failure } from '../../errors/errors.ts';
 import type { RaftMemberStatus } from '../group/raft-group.ts';
 
@@ -18,7 +18,7 @@ type Members = readonly Pick<RaftMemberStatus, 'kind'>[];
 /** Called on the leader, whose membership counts. @throws TercetError `bad_request`, `service_unavailable`: nothing was done */
 export function requireEnoughFollowersForAck(
   settings: AckSettings,
-  ack: RequestedAck | undefined,
+  ack: RequestedAckSettings | undefined,
   members: Members,
 ): void {
   const problem = explainTooFewFollowers(ack?.policy ?? settings.policy, ack?.followers ?? settings.followers, members);

@@ -13,7 +13,7 @@
  */
 
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
-import type { RequestedAck, WriteAckReceipt } from '../../database/writing/write-path.ts';
+import type { RequestedAckSettings, WriteAckReceipt } from '../../database/writing/write-path.ts';
 import { parseRevision, type Revision } from '../../document/graph/revision.ts';
 import { failure, isErrorCode, type TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
@@ -24,7 +24,7 @@ export interface ForwardedEditsRequest {
   readonly reference: DatabaseRef;
   readonly name: string;
   readonly onBehalfOf: string;
-  readonly ack: RequestedAck | undefined;
+  readonly ack: RequestedAckSettings | undefined;
   /** Edits without contents of attachments. */
   readonly edits: readonly DocumentEdit[];
 }
@@ -43,8 +43,8 @@ export type ForwardedEditResponse =
   | { readonly kind: 'refused'; readonly error: TercetError }
   | { readonly kind: 'busy' };
 
-const policies: readonly RequestedAck['policy'][] = [undefined, 'async', 'semi-sync', 'sync'];
-const timeouts: readonly RequestedAck['onTimeout'][] = [undefined, 'block', 'degrade', 'fail'];
+const policies: readonly RequestedAckSettings['policy'][] = [undefined, 'async', 'semi-sync', 'sync'];
+const timeouts: readonly RequestedAckSettings['onTimeout'][] = [undefined, 'block', 'degrade', 'fail'];
 /** Values in the place of a number of followers, which is 1 to 100. */
 const noFollowers = 0;
 const majorityOfFollowers = 255;
@@ -55,7 +55,7 @@ const responseKinds = { failed: 0, written: 1, refused: 2, busy: 3 } as const;
 const noReceipt = 0xffff;
 
 export function encodeForwardedEdits({ reference, name, onBehalfOf, ack, edits }: ForwardedEditsRequest): Uint8Array {
-  const { followers = noFollowers, onTimeout, policy, timeoutMs = -1 }: Partial<RequestedAck> = ack ?? {};
+  const { followers = noFollowers, onTimeout, policy, timeoutMs = -1 }: Partial<RequestedAckSettings> = ack ?? {};
   let bytesMax = fixedBytes + bytesPerUnit * (name.length + onBehalfOf.length);
   for (const { id, body } of edits) bytesMax += fixedBytes + bytesPerUnit * id.length + body.length;
   const writer = new ByteWriter(bytesMax).u48(reference).utf8(name).utf8(onBehalfOf);
@@ -199,7 +199,7 @@ function readError(reader: ByteReader): TercetError {
   return failure(isErrorCode(code) ? code : 'write_outcome_unknown', reason);
 }
 
-function followersIn(byte: number): RequestedAck['followers'] {
+function followersIn(byte: number): RequestedAckSettings['followers'] {
   if (byte === noFollowers) return undefined;
   return byte === majorityOfFollowers ? 'majority' : byte;
 }

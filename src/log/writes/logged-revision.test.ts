@@ -5,7 +5,7 @@ import { type Revision, revisionDigestOf } from '../../document/graph/revision.t
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { toLoggedRevisions } from './logged-revision.ts';
+import { toRaftLoggedRevisions } from './logged-revision.ts';
 
 test('the log of a region has a tombstone that only tells from what a merged branch was made', async () => {
   const databases = await openTestDatabases(createMemoryStore());
@@ -24,7 +24,7 @@ test('the log of a region has a tombstone that only tells from what a merged bra
   const tombstone = replicatedRevision('x', 4, [revisionDigestOf(end), m!, c!, a], {}, true);
   const logged = replica.preview((batch) => {
     applyReplicatedRevision(batch, tombstone, { digest: sha256Digest128, revisionsLimit: 1_000 });
-    return toLoggedRevisions(batch, 'x', end, tombstone.path, true);
+    return toRaftLoggedRevisions(batch, 'x', end, tombstone.path, true);
   });
   expect(leaves()).toContain(`2-${c}`);
   await replica.insert(logged.map((entry) => ({ ...entry, attachments: [] })));

@@ -5,26 +5,26 @@ import { readRevisionBodyInBatch } from '../../database/writing/edited-revision.
 import type { WriteBatch } from '../../database/writing/write-batch.ts';
 import type { RevisionPath } from '../../document/document.ts';
 import { type DigestFunction, generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
-import { findRevisionNode } from '../../document/graph/revision-graph.ts';
+import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { assert } from '../../errors/errors.ts';
-import type { LoggedRevision } from '../catalog/raft-commands.ts';
+import type { RaftLoggedRevision } from '../catalog/raft-commands.ts';
 
 /**
  * A revision that the batch has just made, in the form that the log needs.
  * @param namesParents whether the entry names all parents of a merge, as that of a region always does
  */
-export function toLoggedRevisions(
+export function toRaftLoggedRevisions(
   batch: WriteBatch,
   id: string,
   revision: Revision,
   path: RevisionPath | undefined,
   namesParents: boolean,
-): readonly LoggedRevision[] {
+): readonly RaftLoggedRevision[] {
   const head = batch.head(id);
   assert(head !== undefined, 'a written document has a head');
-  const node = findRevisionNode(head.graph, revision);
+  const node = findRevisionGraphNode(head.graph, revision);
   // A derived tombstone is not stored beside its merge. But it may bring the ancestry of the branch that it ends.
   if (node === undefined && path !== undefined && looksLikeDerivedTombstone(revision))
     return [{ id, revision, path, deleted: true, attachments: [], body: emptyBody }];
@@ -46,14 +46,14 @@ export function toLoggedRevisions(
 }
 
 /** The revisions that some work adds to a document, with all their parents. */
-export function captureRevisionsToLog(batch: WriteBatch, id: string, work: () => void): readonly LoggedRevision[] {
+export function captureRevisionsToLog(batch: WriteBatch, id: string, work: () => void): readonly RaftLoggedRevision[] {
   const graph = batch.head(id)?.graph;
   work();
   if (batch.head(id)?.graph === graph) return [];
   const before = new Set(graph?.nodes.map(({ revision }) => revision));
   const made = batch.head(id)?.graph.nodes.filter(({ revision }) => !before.has(revision)) ?? [];
   // Nodes are in falling order. A parent has to be there before its child.
-  return made.toReversed().flatMap(({ revision }) => toLoggedRevisions(batch, id, revision, undefined, true));
+  return made.toReversed().flatMap(({ revision }) => toRaftLoggedRevisions(batch, id, revision, undefined, true));
 }
 
 /**
@@ -63,7 +63,7 @@ export function captureRevisionsToLog(batch: WriteBatch, id: string, work: () =>
 export function conflictTombstonesToLog(
   { base, id, sides = [] }: DocumentEdit,
   digest: DigestFunction,
-): readonly LoggedRevision[] {
+): readonly RaftLoggedRevision[] {
   const ended = sides.filter((side) => side !== base);
   return ended.map((side) => {
     const revision = derivedTombstoneIdOf(side, digest);

@@ -28,7 +28,7 @@ import type {
 import type { DatabaseSettings } from '../../database/settings.ts';
 import type { BlobContent } from '../../database/storage/blobs.ts';
 import { applyDocumentEdit, applyReplicatedRevision } from '../../database/writing/apply-writes.ts';
-import { applyLateRevision } from '../../database/writing/late-revision.ts';
+import { applyDeposedLeaderRevision } from '../../database/writing/late-revision.ts';
 import { applyPurgeRequest } from '../../database/writing/local-store-write-path.ts';
 import {
   type MultiDocumentTransaction,
@@ -46,7 +46,7 @@ import { keptBranchGenerationsMin } from '../../document/graph/old-branches.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { idsLockedByTransaction } from '../../replication/transaction.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { DatabaseRef, LoggedRevision, RaftCommand } from '../catalog/raft-commands.ts';
+import type { DatabaseRef, RaftCommand, RaftLoggedRevision } from '../catalog/raft-commands.ts';
 import {
   type CommandProposalResult,
   catalogAckSettings,
@@ -57,13 +57,13 @@ import {
 } from './command-proposer.ts';
 import { DocumentIdLocks } from './document-id-locks.ts';
 import {
-  type CheckedDocumentWrite,
   LeaderEditBatcher,
-  loggedRevisionsOfWrites,
+  raftLoggedRevisionsOfWrites,
   splitByLogEntrySize,
   splitWritesIntoLogEntries,
+  type ValidatedDocumentWrite,
 } from './edit-batcher.ts';
-import { captureRevisionsToLog, conflictTombstonesToLog, toLoggedRevisions } from './logged-revision.ts';
+import { captureRevisionsToLog, conflictTombstonesToLog, toRaftLoggedRevisions } from './logged-revision.ts';
 
 /** A larger body gets an entry of its own: other edits in it would wait until the whole body is on the disks. */
 const BATCHED_BODY_BYTES = 65_536;
@@ -141,11 +141,11 @@ export class RaftLogWritePath implements DatabaseWritePath {
     return this.#batcher.edit(edit, options).then((outcome) => [outcome]);
   }
 
-  readonly #checkEdit = (batch: WriteBatch, edit: DocumentEdit): CheckedDocumentWrite => {
+  readonly #checkEdit = (batch: WriteBatch, edit: DocumentEdit): ValidatedDocumentWrite => {
     const outcome = applyDocumentEdit(batch, edit, this.#settings());
     if (outcome.kind === 'failed') return { outcome, logged: [] };
     const ofRegion = this.#context.region !== undefined;
-    const logged = toLoggedRevisions(batch, edit.id, outcome.revision, undefined, ofRegion);
+    const logged = toRaftLoggedRevisions(batch, edit.id, outcome.revision, undefined, ofRegion);
     return {
       outcome,
       logged: ofRegion ? logged : [...logged, ...conflictTombstonesToLog(edit, this.#settings().digest)],
@@ -153,7 +153,7 @@ export class RaftLogWritePath implements DatabaseWritePath {
   };
 
   /** Checks edits in one batch, which is then thrown away. They are of different documents, so they do not affect each other. */
-  #checkEach(edits: readonly DocumentEdit[]): (CheckedDocumentWrite | Error)[] {
+  #checkEach(edits: readonly DocumentEdit[]): (ValidatedDocumentWrite | Error)[] {
     this.#context.log.requireLeading();
     return this.#preview((batch) =>
       Array.from(takeUntilBatchFull(batch, edits), (edit) => {
@@ -174,7 +174,11 @@ export class RaftLogWritePath implements DatabaseWritePath {
     });
   }
 
-  #logEntry(revisions: readonly LoggedRevision[], options: DatabaseWriteOptions, unlock: () => void): Promise<void> {
+  #logEntry(
+    revisions: readonly RaftLoggedRevision[],
+    options: DatabaseWriteOptions,
+    unlock: () => void,
+  ): Promise<void> {
     const logging = async (): Promise<ResultWithProposal<undefined>> => {
       const ack = this.#context.ack();
       const command = this.#writeCommand(revisions, ack, options);
@@ -183,7 +187,11 @@ export class RaftLogWritePath implements DatabaseWritePath {
     return this.#unlockWhenApplied(logging(), unlock, this.#acknowledgedWhen);
   }
 
-  #writeCommand(revisions: readonly LoggedRevision[], ack: AckSettings, options: DatabaseWriteOptions): RaftCommand {
+  #writeCommand(
+    revisions: readonly RaftLoggedRevision[],
+    ack: AckSettings,
+    options: DatabaseWriteOptions,
+  ): RaftCommand {
     const isToldEarly = mayAckBeforeCommit(ack, options) ? ({ isToldEarly: true } as const) : undefined;
     if (isToldEarly !== undefined && this.#context.region !== undefined)
       throw failure(
@@ -197,16 +205,16 @@ export class RaftLogWritePath implements DatabaseWritePath {
     return this.#forgetsBranches(revisions) ? { ...limited, forgetsBranches: true } : limited;
   }
 
-  #forgetsBranches(revisions: readonly LoggedRevision[]): boolean {
+  #forgetsBranches(revisions: readonly RaftLoggedRevision[]): boolean {
     const { database, region } = this.#context;
     if (region === undefined || !database.forgetsMergedBranches) return false;
-    const isLarge = ({ id, path }: LoggedRevision) =>
+    const isLarge = ({ id, path }: RaftLoggedRevision) =>
       path.start > keptBranchGenerationsMin && database.countRevisions(id) > database.revisionsLimit();
     return revisions.some(isLarge) && region.mayForgetBranches();
   }
 
   insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
-    const check = (batch: WriteBatch, incoming: ReplicatedRevision): CheckedDocumentWrite => {
+    const check = (batch: WriteBatch, incoming: ReplicatedRevision): ValidatedDocumentWrite => {
       const { lastSequence } = batch;
       const localFieldVersions = () =>
         incoming.marks === undefined ? undefined : batch.fieldVersionsOf(incoming.id, incoming.revision);
@@ -214,7 +222,7 @@ export class RaftLogWritePath implements DatabaseWritePath {
       const { outcome, keptBy } =
         options.onOvertaken === undefined
           ? { outcome: applyReplicatedRevision(batch, incoming, this.#settings()), keptBy: undefined }
-          : applyLateRevision(batch, incoming, this.#settings());
+          : applyDeposedLeaderRevision(batch, incoming, this.#settings());
       // A revision that is known already need not be logged again, unless it lacked its field versions.
       const mustBeLogged =
         outcome.kind === 'written' &&
@@ -228,19 +236,21 @@ export class RaftLogWritePath implements DatabaseWritePath {
       const namesParents = this.#context.region !== undefined || incoming.from === undefined;
       return {
         outcome,
-        logged: toLog.flatMap(({ id, revision, path }) => toLoggedRevisions(batch, id, revision, path, namesParents)),
+        logged: toLog.flatMap(({ id, revision, path }) =>
+          toRaftLoggedRevisions(batch, id, revision, path, namesParents),
+        ),
       };
     };
     return this.#writeAll(revisions, options, check, (batch, part) => this.#withMerges(batch, part));
   }
 
   /** Puts the merge of each document behind its last arrival, so that one entry has both. */
-  #withMerges(batch: WriteBatch, part: readonly CheckedDocumentWrite[]): readonly CheckedDocumentWrite[] {
+  #withMerges(batch: WriteBatch, part: readonly ValidatedDocumentWrite[]): readonly ValidatedDocumentWrite[] {
     if (this.#context.region === undefined) return part;
     const settings = this.#settings();
     const toLog = part.flatMap(({ logged, outcome }) => (logged.length > 0 ? outcome : []));
     const ids = new Set(idsToMergeAfterReplication(batch, toLog));
-    const withMerge = ({ logged, outcome }: CheckedDocumentWrite) => {
+    const withMerge = ({ logged, outcome }: ValidatedDocumentWrite) => {
       const { id } = outcome;
       const isLast = logged.length > 0 && ids.delete(id);
       const merges = isLast ? captureRevisionsToLog(batch, id, () => mergeReplicatedConflict(batch, id, settings)) : [];
@@ -280,7 +290,7 @@ export class RaftLogWritePath implements DatabaseWritePath {
       const result = tryTransactionInBatch(batch, transaction, this.#settings());
       const made = result.kind === 'written' ? result.revisions : [];
       const revisions = made.flatMap((revision, at) =>
-        toLoggedRevisions(batch, transaction.edits[at]!.id, revision, undefined, false),
+        toRaftLoggedRevisions(batch, transaction.edits[at]!.id, revision, undefined, false),
       );
       return { result, revisions };
     });
@@ -382,8 +392,8 @@ export class RaftLogWritePath implements DatabaseWritePath {
   async #writeAll<Write extends AnyWrite>(
     writes: readonly Write[],
     options: DatabaseWriteOptions,
-    check: (batch: WriteBatch, write: Write) => CheckedDocumentWrite,
-    finish?: (batch: WriteBatch, part: readonly CheckedDocumentWrite[]) => readonly CheckedDocumentWrite[],
+    check: (batch: WriteBatch, write: Write) => ValidatedDocumentWrite,
+    finish?: (batch: WriteBatch, part: readonly ValidatedDocumentWrite[]) => readonly ValidatedDocumentWrite[],
   ): Promise<EditOutcome[]> {
     const outcomes: EditOutcome[] = new Array(writes.length);
     const indexed = writes.map((write, index) => ({ write, index }));
@@ -466,13 +476,13 @@ export class RaftLogWritePath implements DatabaseWritePath {
 
   #logChecked(
     options: DatabaseWriteOptions,
-    check: (batch: WriteBatch) => readonly CheckedDocumentWrite[],
+    check: (batch: WriteBatch) => readonly ValidatedDocumentWrite[],
   ): Promise<CommandProposalResult> {
     const checked = this.#preview(check);
     const toLog = checked.filter(({ logged }) => logged.length > 0);
     const ack = this.#context.ack();
     const commands = splitWritesIntoLogEntries(toLog).map((entry) =>
-      this.#writeCommand(loggedRevisionsOfWrites(entry), ack, options),
+      this.#writeCommand(raftLoggedRevisionsOfWrites(entry), ack, options),
     );
     // The write is known already, so it is not logged again. An empty entry shows who has it: a node that has an entry has all
     // earlier ones.

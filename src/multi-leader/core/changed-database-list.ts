@@ -1,5 +1,5 @@
 /**
- * Lists in memory which multi-leader databases of this node have changed since a position. `LeaderStreamServer` answers
+ * Lists in memory which multi-leader databases of this node have changed since a position. `MultiLeaderStreamServer` answers
  * from it when another leader asks for updates. The list knows nothing of its readers.
  *
  *     number     1   2   3   4   5   6   7

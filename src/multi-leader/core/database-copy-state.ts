@@ -1,6 +1,6 @@
 /**
  * Tracks how far one multi-leader database has been copied from another leader, and what it needs next.
- * `LeaderStreamReader` keeps one for each database of its stream.
+ * `MultiLeaderStreamReader` keeps one for each database of its stream.
  *
  *     the source's feed   ───────┬─────────────┬─────────────┬─────────────┤
  *                              saved       committed      received        end
@@ -14,21 +14,26 @@ import { assert } from '../../errors/errors.ts';
 import type { FeedPosition } from '../../replication/feed-position.ts';
 import type { ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
 import type {
-  ChangeBatchKind,
+  ChangeBatchFetchMode,
   ChangeFeedBatch,
   DatabaseFeedUpdate,
-  LeaderStreamCheckpoint,
+  MultiLeaderStreamCheckpoint,
   SourceFeedCursor,
 } from './stream-model.ts';
 
 export interface BufferedChangeBatch<Rows> {
   readonly batch: ChangeFeedBatch<Rows>;
-  readonly kind: ChangeBatchKind;
+  readonly kind: ChangeBatchFetchMode;
 }
 
-export const zeroRevisionCounts: ReplicatedRevisionCounts = { checked: 0, missing: 0, written: 0, passedOver: 0 };
+export const zeroReplicatedRevisionCounts: ReplicatedRevisionCounts = {
+  checked: 0,
+  missing: 0,
+  written: 0,
+  passedOver: 0,
+};
 
-export class DatabaseCopyState<Rows> {
+export class DatabasePullState<Rows> {
   readonly database: string;
   saved: SourceFeedCursor | undefined;
   committed: SourceFeedCursor | undefined;
@@ -49,11 +54,11 @@ export class DatabaseCopyState<Rows> {
   #end: FeedPosition | undefined;
   #pendingAfterReceived = 0;
 
-  constructor(database: string, { passedOver, reach }: LeaderStreamCheckpoint) {
+  constructor(database: string, { passedOver, reach }: MultiLeaderStreamCheckpoint) {
     this.database = database;
     this.saved = reach;
     this.committed = reach;
-    this.counts = passedOver === 0 ? zeroRevisionCounts : { ...zeroRevisionCounts, passedOver };
+    this.counts = passedOver === 0 ? zeroReplicatedRevisionCounts : { ...zeroReplicatedRevisionCounts, passedOver };
   }
 
   get received(): SourceFeedCursor | undefined {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decideRegionFormation, type RegionStatus, shouldLeaveForBetterGroup } from './region-formation.ts';
+import { decideRegionFormation, type RegionStatus, shouldMoveToBetterRegionGroup } from './region-formation.ts';
 
 const alone = (region: string | undefined): RegionStatus => ({
   region,
@@ -44,27 +44,30 @@ test('of two groups of one region, the smaller one gives way, whoever looks', ()
   const n1 = inGroup('seoul', 'n1#a', 'n1');
   const others = inGroup('seoul', 'n2#b', 'n2', 'n3');
   expect(
-    shouldLeaveForBetterGroup({ region: 'seoul', group: 'n1#a', members: ['n1'] }, new Map([['n2', others]])),
+    shouldMoveToBetterRegionGroup({ region: 'seoul', group: 'n1#a', members: ['n1'] }, new Map([['n2', others]])),
   ).toBe(true);
   expect(
-    shouldLeaveForBetterGroup({ region: 'seoul', group: 'n2#b', members: ['n2', 'n3'] }, new Map([['n1', n1]])),
+    shouldMoveToBetterRegionGroup({ region: 'seoul', group: 'n2#b', members: ['n2', 'n3'] }, new Map([['n1', n1]])),
   ).toBe(false);
   // Two nodes were cut off from two others when they first started.
   const otherPair = inGroup('seoul', 'n3#b', 'n3', 'n4');
   const pair = inGroup('seoul', 'n1#a', 'n1', 'n2');
   expect(
-    shouldLeaveForBetterGroup({ region: 'seoul', group: 'n3#b', members: ['n3', 'n4'] }, new Map([['n1', pair]])),
+    shouldMoveToBetterRegionGroup({ region: 'seoul', group: 'n3#b', members: ['n3', 'n4'] }, new Map([['n1', pair]])),
   ).toBe(true);
   expect(
-    shouldLeaveForBetterGroup({ region: 'seoul', group: 'n1#a', members: ['n1', 'n2'] }, new Map([['n3', otherPair]])),
+    shouldMoveToBetterRegionGroup(
+      { region: 'seoul', group: 'n1#a', members: ['n1', 'n2'] },
+      new Map([['n3', otherPair]]),
+    ),
   ).toBe(false);
   const single = inGroup('seoul', 'n2#b', 'n2');
   expect(
-    shouldLeaveForBetterGroup({ region: 'seoul', group: 'n1#a', members: ['n1'] }, new Map([['n2', single]])),
+    shouldMoveToBetterRegionGroup({ region: 'seoul', group: 'n1#a', members: ['n1'] }, new Map([['n2', single]])),
   ).toBe(false);
-  expect(shouldLeaveForBetterGroup({ region: 'seoul', group: 'n2#b', members: ['n2'] }, new Map([['n1', n1]]))).toBe(
-    true,
-  );
+  expect(
+    shouldMoveToBetterRegionGroup({ region: 'seoul', group: 'n2#b', members: ['n2'] }, new Map([['n1', n1]])),
+  ).toBe(true);
 });
 
 test('a node that is being filled founds a group only if all others are empty, too', () => {

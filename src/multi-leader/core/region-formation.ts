@@ -66,7 +66,7 @@ export function decideRegionFormation({
 }
 
 /** Whether the members of a group should leave it for another group of their region. Each brings its documents along. */
-export function shouldLeaveForBetterGroup(
+export function shouldMoveToBetterRegionGroup(
   own: { readonly region: string; readonly group: string; readonly members: readonly string[] },
   others: RegionFormationInput['others'],
 ): boolean {
@@ -75,14 +75,14 @@ export function shouldLeaveForBetterGroup(
 }
 
 /** Whether one of these nodes has a group for the region. */
-export function regionHasGroup(region: string, others: RegionFormationInput['others']): boolean {
+export function regionHasRaftGroup(region: string, others: RegionFormationInput['others']): boolean {
   return groupsOf(region, others).length > 0;
 }
 
-export type KnownRegionGroup = { readonly group: string; readonly members: readonly string[] };
+export type KnownRegionRaftGroup = { readonly group: string; readonly members: readonly string[] };
 
 /** The groups that nodes of this region name, best first. */
-function groupsOf(region: string, others: RegionFormationInput['others']): readonly KnownRegionGroup[] {
+function groupsOf(region: string, others: RegionFormationInput['others']): readonly KnownRegionRaftGroup[] {
   const known = [...others.values()].flatMap((status) => {
     const { group, members = [] } = status ?? {};
     return group !== undefined && status?.region === region && members.length > 0 ? [{ group, members }] : [];
@@ -91,6 +91,6 @@ function groupsOf(region: string, others: RegionFormationInput['others']): reado
 }
 
 /** Every node has to prefer the same group: the larger one, then the lower id. */
-function compareGroups(a: KnownRegionGroup, b: KnownRegionGroup): number {
+function compareGroups(a: KnownRegionRaftGroup, b: KnownRegionRaftGroup): number {
   return b.members.length - a.members.length || (a.group < b.group ? -1 : a.group > b.group ? 1 : 0);
 }

@@ -28,7 +28,7 @@ export interface SourceFeedCursor {
 }
 
 /** The record in a replica that says how much of a source's replica it has. */
-export interface LeaderStreamCheckpoint {
+export interface MultiLeaderStreamCheckpoint {
   /** Undefined: nothing has been copied. */
   readonly reach: SourceFeedCursor | undefined;
   /** The number of revisions within the reach that could not be copied. */
@@ -80,11 +80,11 @@ export interface ChangeBatchRequest {
   readonly wantsBodies: boolean;
 }
 
-export type LeaderStreamTimer = 'ask' | 'save' | 'retry';
+export type MultiLeaderStreamTimer = 'ask' | 'save' | 'retry';
 
-export type LeaderStreamEvent<Rows> =
+export type MultiLeaderStreamEvent<Rows> =
   | { readonly kind: 'start' }
-  | { readonly kind: 'woken'; readonly timer: LeaderStreamTimer }
+  | { readonly kind: 'woken'; readonly timer: MultiLeaderStreamTimer }
   | { readonly kind: 'news'; readonly news: FeedUpdatesResponse<Rows> }
   | { readonly kind: 'no_news'; readonly reason: string }
   /** The replica here was created, deleted, or replaced by another one. */
@@ -96,9 +96,9 @@ export type LeaderStreamEvent<Rows> =
   | { readonly kind: 'failed'; readonly task: number; readonly reason: string };
 
 /** The driver answers `ask`, `wake` and each task with exactly one event. */
-export type LeaderStreamEffect<Rows> =
+export type MultiLeaderStreamEffect<Rows> =
   | { readonly kind: 'ask'; readonly request: FeedUpdatesRequest }
-  | { readonly kind: 'wake'; readonly timer: LeaderStreamTimer; readonly delayMs: number }
+  | { readonly kind: 'wake'; readonly timer: MultiLeaderStreamTimer; readonly delayMs: number }
   | { readonly kind: 'read'; readonly task: number; readonly request: ChangeBatchRequest }
   /** Compare the rows, fetch revisions that are missing and did not come along, and commit them to the present replica. */
   | { readonly kind: 'write'; readonly task: number; readonly database: string; readonly batch: ChangeFeedBatch<Rows> }
@@ -106,7 +106,7 @@ export type LeaderStreamEffect<Rows> =
       readonly kind: 'save';
       readonly task: number;
       readonly database: string;
-      readonly checkpoint: LeaderStreamCheckpoint;
+      readonly checkpoint: MultiLeaderStreamCheckpoint;
     }
   /** The replica has everything up to this sequence of the source. */
   | {
@@ -117,11 +117,11 @@ export type LeaderStreamEffect<Rows> =
     };
 
 /** A batch came along with updates, or was read in one of two sizes. */
-export type ChangeBatchKind = 'carried' | ChangeBatchRequest['size'];
+export type ChangeBatchFetchMode = 'carried' | ChangeBatchRequest['size'];
 
-export interface LeaderStreamPacing {
+export interface MultiLeaderStreamPacing {
   /** The batches of all databases that may be on their way or in memory. */
-  readonly batchesMax: Readonly<Record<ChangeBatchKind, number>>;
+  readonly batchesMax: Readonly<Record<ChangeBatchFetchMode, number>>;
   readonly batchesOfOneMax: number;
   readonly savesMax: number;
   /** The pause after updates, in which writes collect that then share a message and an fsync. */
@@ -132,7 +132,7 @@ export interface LeaderStreamPacing {
   readonly retryMs: number;
 }
 
-export const defaultLeaderStreamPacing: LeaderStreamPacing = {
+export const defaultMultiLeaderStreamPacing: MultiLeaderStreamPacing = {
   batchesMax: { carried: 256, short: 64, long: 4 },
   batchesOfOneMax: 3,
   savesMax: 64,

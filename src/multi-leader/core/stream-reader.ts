@@ -1,6 +1,6 @@
 /**
  * The pure state machine by which a multi-leader node pulls the changes of all databases from another leader.
- * `LeaderReplicationStream` and the simulator drive it. One request is open at the source, however many databases there are:
+ * `MultiLeaderReplicationStream` and the simulator drive it. One request is open at the source, however many databases there are:
  *
  *     reader                                      source
  *     updates since my position? ───────────────► waits until a database changes
@@ -21,45 +21,45 @@
  */
 
 import { assert } from '../../errors/errors.ts';
-import type { DatabaseCopyProgress, ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
-import { type BufferedChangeBatch, DatabaseCopyState, zeroRevisionCounts } from './database-copy-state.ts';
+import type { MultiLeaderCopyProgress, ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import { type BufferedChangeBatch, DatabasePullState, zeroReplicatedRevisionCounts } from './database-copy-state.ts';
 import type {
-  ChangeBatchKind,
+  ChangeBatchFetchMode,
   ChangedDatabasesCursor,
   ChangeFeedBatch,
   FeedUpdatesResponse,
-  LeaderStreamCheckpoint,
-  LeaderStreamEffect,
-  LeaderStreamEvent,
-  LeaderStreamPacing,
-  LeaderStreamTimer,
+  MultiLeaderStreamCheckpoint,
+  MultiLeaderStreamEffect,
+  MultiLeaderStreamEvent,
+  MultiLeaderStreamPacing,
+  MultiLeaderStreamTimer,
   SourceFeedCursor,
 } from './stream-model.ts';
 
-export interface LeaderStreamReaderOptions {
-  readonly pace: LeaderStreamPacing;
+export interface MultiLeaderStreamReaderOptions {
+  readonly pace: MultiLeaderStreamPacing;
   /** The checkpoint in the replica here; undefined: there is no replica. */
-  readonly checkpointOf: (database: string) => LeaderStreamCheckpoint | undefined;
+  readonly checkpointOf: (database: string) => MultiLeaderStreamCheckpoint | undefined;
 }
 
-type Task<Rows> = { readonly copy: DatabaseCopyState<Rows> } & (
-  | { readonly kind: 'read' | 'write'; readonly holds: ChangeBatchKind }
+type Task<Rows> = { readonly copy: DatabasePullState<Rows> } & (
+  | { readonly kind: 'read' | 'write'; readonly holds: ChangeBatchFetchMode }
   | { readonly kind: 'save'; readonly reach: SourceFeedCursor | undefined }
 );
 
-type TaskResult<Rows> = Extract<LeaderStreamEvent<Rows>, { readonly task: number }>;
+type TaskResult<Rows> = Extract<MultiLeaderStreamEvent<Rows>, { readonly task: number }>;
 
-export class LeaderStreamReader<Rows> {
-  readonly #options: LeaderStreamReaderOptions;
-  readonly #copies = new Map<string, DatabaseCopyState<Rows>>();
+export class MultiLeaderStreamReader<Rows> {
+  readonly #options: MultiLeaderStreamReaderOptions;
+  readonly #copies = new Map<string, DatabasePullState<Rows>>();
   readonly #tasks = new Map<number, Task<Rows>>();
-  readonly #batchSlotsUsed: Record<ChangeBatchKind, number> = { carried: 0, short: 0, long: 0 };
-  readonly #timers = new Set<LeaderStreamTimer>();
+  readonly #batchSlotsUsed: Record<ChangeBatchFetchMode, number> = { carried: 0, short: 0, long: 0 };
+  readonly #timers = new Set<MultiLeaderStreamTimer>();
   /** Queues: a set keeps the order in which its items came. */
-  readonly #toRead = new Set<DatabaseCopyState<Rows>>();
-  readonly #toRetry = new Set<DatabaseCopyState<Rows>>();
-  readonly #toSaveLater = new Set<DatabaseCopyState<Rows>>();
-  readonly #toSave = new Set<DatabaseCopyState<Rows>>();
+  readonly #toRead = new Set<DatabasePullState<Rows>>();
+  readonly #toRetry = new Set<DatabasePullState<Rows>>();
+  readonly #toSaveLater = new Set<DatabasePullState<Rows>>();
+  readonly #toSave = new Set<DatabasePullState<Rows>>();
   #saves = 0;
   #lastTask = 0;
   #position: ChangedDatabasesCursor | undefined;
@@ -68,16 +68,16 @@ export class LeaderStreamReader<Rows> {
   /** Since when the source may have changes of which it has not told. */
   #unsureSince: number | undefined;
   #now: number;
-  #effects: LeaderStreamEffect<Rows>[] = [];
+  #effects: MultiLeaderStreamEffect<Rows>[] = [];
 
   /** @param now milliseconds of a clock that never goes back, as in all methods */
-  constructor(options: LeaderStreamReaderOptions, now: number) {
+  constructor(options: MultiLeaderStreamReaderOptions, now: number) {
     this.#options = options;
     this.#now = now;
     this.#unsureSince = now;
   }
 
-  step(event: LeaderStreamEvent<Rows>, now: number): readonly LeaderStreamEffect<Rows>[] {
+  step(event: MultiLeaderStreamEvent<Rows>, now: number): readonly MultiLeaderStreamEffect<Rows>[] {
     this.#now = now;
     this.#effects = [];
     this.#record(event);
@@ -89,7 +89,7 @@ export class LeaderStreamReader<Rows> {
     return this.#effects;
   }
 
-  progress(database: string, now: number): DatabaseCopyProgress {
+  progress(database: string, now: number): MultiLeaderCopyProgress {
     const copy = this.#copies.get(database);
     const isSure = this.#unsureSince === undefined;
     const confirmed = isSure && copy?.isConfirmed === true ? copy : undefined;
@@ -100,7 +100,7 @@ export class LeaderStreamReader<Rows> {
       pending: isSure ? (copy?.pending ?? 0) : undefined,
       lagMs: now - Math.min(this.#unsureSince ?? now, copy?.behindSince ?? now),
       error: this.#updatesFailure?.reason ?? copy?.error,
-      counts: copy?.counts ?? zeroRevisionCounts,
+      counts: copy?.counts ?? zeroReplicatedRevisionCounts,
     };
   }
 
@@ -110,7 +110,7 @@ export class LeaderStreamReader<Rows> {
     return copy !== undefined && (copy.isBehind || copy.counts.passedOver > 0);
   }
 
-  #record(event: LeaderStreamEvent<Rows>): void {
+  #record(event: MultiLeaderStreamEvent<Rows>): void {
     switch (event.kind) {
       case 'start':
         this.#requestUpdates();
@@ -137,7 +137,7 @@ export class LeaderStreamReader<Rows> {
     this.#effects.push({ kind: 'ask', request });
   }
 
-  #onTimer(timer: LeaderStreamTimer): void {
+  #onTimer(timer: MultiLeaderStreamTimer): void {
     this.#timers.delete(timer);
     if (timer === 'ask') this.#requestUpdates();
     else if (timer === 'retry') this.#retry(this.#options.pace.batchesMax.short);
@@ -174,10 +174,10 @@ export class LeaderStreamReader<Rows> {
     this.#scheduleTimer('ask', Math.min(retryMs, restMs * count * count));
   }
 
-  #open(database: string): DatabaseCopyState<Rows> | undefined {
+  #open(database: string): DatabasePullState<Rows> | undefined {
     const checkpoint = this.#options.checkpointOf(database);
     if (checkpoint === undefined) return undefined;
-    const copy = new DatabaseCopyState<Rows>(database, checkpoint);
+    const copy = new DatabasePullState<Rows>(database, checkpoint);
     this.#copies.set(database, copy);
     return copy;
   }
@@ -215,26 +215,30 @@ export class LeaderStreamReader<Rows> {
     this.#decide(copy);
   }
 
-  #onBatchRead(copy: DatabaseCopyState<Rows>, batch: ChangeFeedBatch<Rows> | undefined, kind: ChangeBatchKind): void {
+  #onBatchRead(
+    copy: DatabasePullState<Rows>,
+    batch: ChangeFeedBatch<Rows> | undefined,
+    kind: ChangeBatchFetchMode,
+  ): void {
     // A source without the database will tell when it gets one.
     if (batch === undefined) copy.error = undefined;
     else this.#receive(copy, { batch, kind });
   }
 
-  #receive(copy: DatabaseCopyState<Rows>, buffered: BufferedChangeBatch<Rows>): void {
+  #receive(copy: DatabasePullState<Rows>, buffered: BufferedChangeBatch<Rows>): void {
     this.#batchSlotsUsed[buffered.kind] += 1;
     copy.receive(buffered);
     if (copy.batches.length === 1) this.#writeNext(copy);
   }
 
-  #writeNext(copy: DatabaseCopyState<Rows>): void {
+  #writeNext(copy: DatabasePullState<Rows>): void {
     const [next] = copy.batches;
     if (next === undefined) return;
     const task = this.#begin({ kind: 'write', copy, holds: next.kind });
     this.#effects.push({ kind: 'write', task, database: copy.database, batch: next.batch });
   }
 
-  #onBatchWritten(copy: DatabaseCopyState<Rows>, counts: ReplicatedRevisionCounts): void {
+  #onBatchWritten(copy: DatabasePullState<Rows>, counts: ReplicatedRevisionCounts): void {
     copy.commit(counts);
     if (copy.error !== undefined && !this.#toRetry.has(copy)) {
       copy.error = undefined;
@@ -246,7 +250,7 @@ export class LeaderStreamReader<Rows> {
     this.#writeNext(copy);
   }
 
-  #notifyReached({ committed, database, counts }: DatabaseCopyState<Rows>): void {
+  #notifyReached({ committed, database, counts }: DatabasePullState<Rows>): void {
     if (committed === undefined || committed.place === 0 || counts.passedOver > 0) return;
     this.#effects.push({ kind: 'reached', database, sequence: committed.sequence, entry: committed.entry });
   }
@@ -258,7 +262,7 @@ export class LeaderStreamReader<Rows> {
   }
 
   /** The task that writes the first batch gives the slot of that one back. */
-  #abandon(copy: DatabaseCopyState<Rows>): void {
+  #abandon(copy: DatabasePullState<Rows>): void {
     for (const { kind } of copy.batches.slice(1)) this.#batchSlotsUsed[kind] -= 1;
     copy.abandon();
   }
@@ -273,7 +277,7 @@ export class LeaderStreamReader<Rows> {
   }
 
   /** Decides what follows for one database (invariant 1). */
-  #decide(copy: DatabaseCopyState<Rows>): void {
+  #decide(copy: DatabasePullState<Rows>): void {
     const { batchesMax, batchesOfOneMax } = this.#options.pace;
     const hasFailed = this.#toRetry.has(copy);
     const mayReceive = () => !hasFailed && copy.reading === undefined && copy.batches.length < batchesOfOneMax;
@@ -326,7 +330,7 @@ export class LeaderStreamReader<Rows> {
     return this.#lastTask;
   }
 
-  #scheduleTimer(timer: LeaderStreamTimer, delayMs: number): void {
+  #scheduleTimer(timer: MultiLeaderStreamTimer, delayMs: number): void {
     if (this.#timers.has(timer)) return;
     this.#timers.add(timer);
     this.#effects.push({ kind: 'wake', timer, delayMs });

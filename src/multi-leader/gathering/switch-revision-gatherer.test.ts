@@ -19,8 +19,8 @@ import {
 import type { Database } from '../../database/database.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { MultiLeaderReplicaRegistry } from '../stream/replica-registry.ts';
-import { LeaderStreamServer } from '../stream/stream-server.ts';
-import { SwitchRevisionGatherer } from './switch-revision-gatherer.ts';
+import { MultiLeaderStreamServer } from '../stream/stream-server.ts';
+import { SwitchBaseReplicaGatherer } from './switch-revision-gatherer.ts';
 
 async function gatheringOf(
   strategy: 'leaderless' | 'multi-leader',
@@ -29,10 +29,16 @@ async function gatheringOf(
   const [base, ...others] = await Promise.all([0, 1, 2].map(() => openReplicaStreamNode(strategy, { pieceBytes: 40 })));
   for (const { databases, inbox } of others) {
     const copied = new MultiLeaderReplicaRegistry(databases);
-    new LeaderStreamServer({ copied, inbox, clock: skipShortDelaysClock, random: systemRandom, isCurrent: () => true });
+    new MultiLeaderStreamServer({
+      copied,
+      inbox,
+      clock: skipShortDelaysClock,
+      random: systemRandom,
+      isCurrent: () => true,
+    });
   }
   const reader = createLossyReaderContext((node) => others[Number(node)]!.inbox, fates);
-  const gathering = new SwitchRevisionGatherer(reader, { replica: base!.database, identity: testDatabaseIdentity });
+  const gathering = new SwitchBaseReplicaGatherer(reader, { replica: base!.database, identity: testDatabaseIdentity });
   const ends = () =>
     others.map(({ database: { incarnation, place } }: ReplicaStreamTestNode, node) => ({
       node: `${node}`,

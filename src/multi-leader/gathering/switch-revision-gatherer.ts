@@ -11,7 +11,11 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { decodeLocalDocument, isNewerLocalDocument, previousLocalRevision } from '../../database/local-documents.ts';
+import {
+  decodeLocalDocument,
+  isNewerLocalDocument,
+  previousLocalDocumentRevision,
+} from '../../database/local-documents.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { failure } from '../../errors/errors.ts';
 import type { ReplicaStreamRecord } from '../../log/state-transfer/replica-stream-codec.ts';
@@ -20,34 +24,34 @@ import {
   type ReplicaStreamReaderContext,
 } from '../../log/state-transfer/replica-stream-reader.ts';
 import type { FeedPosition } from '../../replication/feed-position.ts';
-import type { SkippedRevision } from '../../replicator/replication-endpoint.ts';
+import type { RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
 import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
 import { Poller } from '../../runtime/poller.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import type { ChangesFeedSource, StrategySwitchGatherer } from '../../services/switching.ts';
+import type { ChangesFeedSource, StrategySwitchRevisionGatherer } from '../../services/switching.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { documentIdOfKey } from '../../store/keys.ts';
 import type { SourceFeedCursor } from '../core/stream-model.ts';
-import { LeaderStreamClient } from '../stream/stream-client.ts';
+import { MultiLeaderStreamClient } from '../stream/stream-client.ts';
 import { writeChangeBatch } from '../stream/write-changes.ts';
 
 const responseMsMax = 30_000;
 /** So many local documents share an fsync. */
 const localsAtOnce = 256;
 
-export interface SwitchBaseReplica {
+export interface StrategySwitchBaseReplica {
   readonly replica: Database;
   readonly identity: string;
 }
 
-export class SwitchRevisionGatherer implements StrategySwitchGatherer {
+export class SwitchBaseReplicaGatherer implements StrategySwitchRevisionGatherer {
   readonly #context: ReplicaStreamReaderContext;
-  readonly #base: SwitchBaseReplica;
+  readonly #base: StrategySwitchBaseReplica;
   /** By incarnation. */
   readonly #feeds = new Map<string, GatheredFeed>();
   #latestSources: readonly ChangesFeedSource[] = [];
 
-  constructor(context: ReplicaStreamReaderContext, base: SwitchBaseReplica) {
+  constructor(context: ReplicaStreamReaderContext, base: StrategySwitchBaseReplica) {
     this.#context = context;
     this.#base = base;
   }
@@ -62,7 +66,7 @@ export class SwitchRevisionGatherer implements StrategySwitchGatherer {
     }
   }
 
-  progress(): ReturnType<StrategySwitchGatherer['progress']> {
+  progress(): ReturnType<StrategySwitchRevisionGatherer['progress']> {
     const feeds = this.#latestSources.flatMap(({ incarnation }) => this.#feeds.get(incarnation) ?? []);
     const stuck = feeds.find(({ failure }) => failure !== undefined);
     return {
@@ -96,16 +100,16 @@ class GatheredFeed {
   /** The number of changes behind the reach, as of the last batch. */
   pending = 0;
   readonly #clock: Clock;
-  readonly #base: SwitchBaseReplica;
+  readonly #base: StrategySwitchBaseReplica;
   readonly #stopping = new AbortController();
-  readonly #source: LeaderStreamClient;
+  readonly #source: MultiLeaderStreamClient;
   readonly #revisions: Poller;
   readonly #locals: Poller;
   #hasAllLocals = false;
 
   constructor(
     context: ReplicaStreamReaderContext,
-    base: SwitchBaseReplica,
+    base: StrategySwitchBaseReplica,
     { incarnation, node }: ChangesFeedSource,
     reach: SourceFeedCursor | undefined,
   ) {
@@ -114,7 +118,7 @@ class GatheredFeed {
     this.reach = reach;
     this.#clock = clock;
     this.#base = base;
-    this.#source = new LeaderStreamClient(transport, node, this.#stopping.signal, responseMsMax);
+    this.#source = new MultiLeaderStreamClient(transport, node, this.#stopping.signal, responseMsMax);
     const reader = new ReplicaStreamReader(
       context,
       { from: node, name: base.replica.name, incarnation, only: 'local' },
@@ -159,9 +163,9 @@ class GatheredFeed {
     const wantsBodies = since !== undefined && this.pending === 0;
     const batch = await source.batch({ database, since, size: 'long', wantsBodies });
     if (batch === undefined) throw failure('not_found', 'it does not have the database');
-    const refused: SkippedRevision[] = [];
+    const refused: RevisionSkippedByReplication[] = [];
     const { signal } = this.#stopping;
-    const onRefused = (refusal: SkippedRevision) => refused.push(refusal);
+    const onRefused = (refusal: RevisionSkippedByReplication) => refused.push(refusal);
     await writeChangeBatch({
       source,
       database,
@@ -181,7 +185,7 @@ class GatheredFeed {
 }
 
 /** Such a revision is on the base, where an operator decides on it. */
-function isInQuarantine({ leaderless }: Database, { id, revision }: SkippedRevision): boolean {
+function isInQuarantine({ leaderless }: Database, { id, revision }: RevisionSkippedByReplication): boolean {
   return leaderless?.quarantined({ id, revision: revision as Revision }) !== undefined;
 }
 
@@ -194,5 +198,5 @@ async function takeLocal(replica: Database, { suffix, value }: ReplicaStreamReco
   );
   const here = readUnlessDamaged(() => replica.readLocal(id));
   if (isNewerLocalDocument({ id, revision, body }, here))
-    await replica.replaceLocal({ id, named: previousLocalRevision(revision), body }, { isGathered: true });
+    await replica.replaceLocal({ id, named: previousLocalDocumentRevision(revision), body }, { isGathered: true });
 }

@@ -1,16 +1,16 @@
 /** One multi-leader replication link, as `ReplicationLinks` keeps them: the stream from a peer, and its progress. */
 
 import type { Database } from '../../database/database.ts';
-import { endpointDisplayName, type StreamedDatabaseStatus } from '../../replicator/job-views.ts';
+import { type MultiLeaderStreamJobStatus, replicationEndpointDisplayName } from '../../replicator/job-views.ts';
 import type { NodeReplicatorOptions } from '../../replicator/node-replicator.ts';
-import type { SkippedRevision } from '../../replicator/replication-endpoint.ts';
+import type { RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
 import type { ReplicationRequest } from '../../replicator/replication-request.ts';
 import {
   type RecentSkippedRevisions,
   type ReplicationScheduler,
   recordSkippedRevision,
 } from '../../replicator/scheduler.ts';
-import { LeaderReplicationStream, type LeaderStreamContext } from '../stream/leader-stream.ts';
+import { MultiLeaderReplicationStream, type MultiLeaderStreamContext } from '../stream/leader-stream.ts';
 import {
   buildPullReplicationRequest,
   type DatabasePullProgress,
@@ -23,7 +23,7 @@ import { SkippedDocumentRecheck } from './skipped-document-recheck.ts';
 const listedCompleteMax = 100;
 
 export interface ReplicationLinkContext
-  extends Pick<LeaderStreamContext, 'clock' | 'copied' | 'heardElsewhere' | 'onDefect' | 'transport'>,
+  extends Pick<MultiLeaderStreamContext, 'clock' | 'copied' | 'heardElsewhere' | 'onDefect' | 'transport'>,
     Pick<NodeReplicatorOptions, 'onRefused'> {
   readonly peer: ReplicationPeer;
   /** The region whose leader this node is; undefined: this node copies for itself. */
@@ -36,14 +36,14 @@ export class ReplicationLink {
   readonly recheck: SkippedDocumentRecheck;
   readonly #context: ReplicationLinkContext;
   readonly #startedAt: number;
-  readonly #stream: LeaderReplicationStream;
+  readonly #stream: MultiLeaderReplicationStream;
   readonly #refusals = new WeakMap<Database, RecentSkippedRevisions>();
 
   constructor(context: ReplicationLinkContext) {
     this.name = replicationLinkNameOf(context.peer);
     this.#context = context;
     this.#startedAt = context.clock.now();
-    this.#stream = new LeaderReplicationStream({
+    this.#stream = new MultiLeaderReplicationStream({
       ...context,
       peer: context.peer.name,
       checkpointIdOf: ({ name }) => context.scheduler.replicationIdOf(this.#requestFor(name)),
@@ -62,9 +62,9 @@ export class ReplicationLink {
   }
 
   /** All databases of the stream that lack something, and the first of the others. */
-  streamedDatabases(): readonly StreamedDatabaseStatus[] {
-    const incomplete: StreamedDatabaseStatus[] = [];
-    const complete: StreamedDatabaseStatus[] = [];
+  streamedDatabases(): readonly MultiLeaderStreamJobStatus[] {
+    const incomplete: MultiLeaderStreamJobStatus[] = [];
+    const complete: MultiLeaderStreamJobStatus[] = [];
     for (const [identity, replica] of this.#context.copied.replicas) {
       if (this.#stream.isIncomplete(identity)) incomplete.push(this.#statusOf(identity, replica));
       else if (complete.length < listedCompleteMax) complete.push(this.#statusOf(identity, replica));
@@ -76,7 +76,7 @@ export class ReplicationLink {
     this.#stream.close();
   }
 
-  #statusOf(identity: string, replica: Database): StreamedDatabaseStatus {
+  #statusOf(identity: string, replica: Database): MultiLeaderStreamJobStatus {
     const { clock, scheduler } = this.#context;
     const request = this.#requestFor(replica.name);
     const progress = this.#stream.progress(identity);
@@ -95,10 +95,10 @@ export class ReplicationLink {
     };
   }
 
-  #recordSkipped(replica: Database, refusal: SkippedRevision): void {
+  #recordSkipped(replica: Database, refusal: RevisionSkippedByReplication): void {
     const recent = this.#refusals.get(replica) ?? { refusals: [], refusalCount: 0 };
     this.#refusals.set(replica, recent);
-    const source = endpointDisplayName(this.#requestFor(replica.name).source);
+    const source = replicationEndpointDisplayName(this.#requestFor(replica.name).source);
     if (recordSkippedRevision(recent, refusal)) this.#context.onRefused({ source, target: replica.name, ...refusal });
   }
 }

@@ -6,7 +6,7 @@
  * others copy from one of its nodes.
  */
 
-import type { StreamedDatabaseStatus } from '../../replicator/job-views.ts';
+import type { MultiLeaderStreamJobStatus } from '../../replicator/job-views.ts';
 import { ReplicationLink, type ReplicationLinkContext } from './replication-link.ts';
 import type { DatabasePullProgress, ReplicationPeer } from './replication-peer.ts';
 import type { PeerRemovalBlocker } from './skipped-document-recheck.ts';
@@ -66,7 +66,7 @@ export class ReplicationLinks {
     return results.find((result) => result !== undefined);
   }
 
-  streamedDatabases(): readonly StreamedDatabaseStatus[] {
+  streamedDatabases(): readonly MultiLeaderStreamJobStatus[] {
     return [...this.#links.values()].flatMap((link) => link.streamedDatabases());
   }
 

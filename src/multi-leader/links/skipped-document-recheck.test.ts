@@ -1,8 +1,8 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
-import type { DatabaseCopyProgress } from '../../replication/stream-progress.ts';
-import type { FullComparisonCallbacks } from '../stream/leader-stream.ts';
+import type { MultiLeaderCopyProgress } from '../../replication/stream-progress.ts';
+import type { FullReplicaComparisonCallbacks } from '../stream/leader-stream.ts';
 import { MultiLeaderReplicaRegistry } from '../stream/replica-registry.ts';
 import { SkippedDocumentRecheck } from './skipped-document-recheck.ts';
 
@@ -10,10 +10,10 @@ import { SkippedDocumentRecheck } from './skipped-document-recheck.ts';
 async function streamed() {
   const databases = await openTestDatabases();
   await databases.create('calendar');
-  const begun: (FullComparisonCallbacks & { readonly end: (failure?: string) => Promise<void> })[] = [];
+  const begun: (FullReplicaComparisonCallbacks & { readonly end: (failure?: string) => Promise<void> })[] = [];
   const counts = { passedOver: 0 };
   const stream: ConstructorParameters<typeof SkippedDocumentRecheck>[0] = {
-    progress: () => ({ counts }) as DatabaseCopyProgress,
+    progress: () => ({ counts }) as MultiLeaderCopyProgress,
     compareAgain: (_database, watch) =>
       new Promise((resolve) => begun.push({ ...watch, end: (failure) => nextTick(resolve(failure)) })),
   };

@@ -9,8 +9,8 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { SkippedRevision } from '../../replicator/replication-endpoint.ts';
-import type { LeaderReplicationStream, LeaderStreamContext } from '../stream/leader-stream.ts';
+import type { RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
+import type { MultiLeaderReplicationStream, MultiLeaderStreamContext } from '../stream/leader-stream.ts';
 
 const listedMax = 3;
 
@@ -26,20 +26,20 @@ interface Recheck {
   /** The number of revisions that the stream had skipped when the check began. */
   readonly passedOver: number;
   /** The first revisions that the check has skipped too, and the number of all. */
-  readonly listed: SkippedRevision[];
+  readonly listed: RevisionSkippedByReplication[];
   missing: number;
   pending?: number;
   end?: { readonly failure: string | undefined };
 }
 
 export class SkippedDocumentRecheck {
-  readonly #stream: Pick<LeaderReplicationStream, 'compareAgain' | 'progress'>;
-  readonly #context: Pick<LeaderStreamContext, 'copied' | 'onDefect'>;
+  readonly #stream: Pick<MultiLeaderReplicationStream, 'compareAgain' | 'progress'>;
+  readonly #context: Pick<MultiLeaderStreamContext, 'copied' | 'onDefect'>;
   readonly #rechecks = new WeakMap<Database, Recheck>();
 
   constructor(
-    stream: Pick<LeaderReplicationStream, 'compareAgain' | 'progress'>,
-    context: Pick<LeaderStreamContext, 'copied' | 'onDefect'>,
+    stream: Pick<MultiLeaderReplicationStream, 'compareAgain' | 'progress'>,
+    context: Pick<MultiLeaderStreamContext, 'copied' | 'onDefect'>,
   ) {
     this.#stream = stream;
     this.#context = context;

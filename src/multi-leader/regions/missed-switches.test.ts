@@ -6,7 +6,7 @@ import type { ReplicatedLogContext } from '../../log/replicated-log.ts';
 import { PeerInbox } from '../../peers/inbox.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { initReplicasAfterMissedSwitch, serveMissingReplicaRequests } from './missed-switches.ts';
+import { answerWhichReplicasAreMissing, initReplicasMissedInStrategySwitch } from './missed-switches.ts';
 
 type Replica = 'lacking' | 'whole' | 'outside the region' | 'not yet switched';
 
@@ -26,7 +26,7 @@ async function openMember(replica: Replica) {
     return true;
   });
   const inbox = new PeerInbox('member');
-  serveMissingReplicaRequests({ databases, inbox });
+  answerWhichReplicasAreMissing({ databases, inbox });
   return { databases, inbox, store };
 }
 
@@ -50,7 +50,9 @@ test.each([
     const context = { ...leader, self: 'n1', transport: { request }, log: { info: () => {} } };
     const status = () => ({ term, members: [{ name: 'n1' }, { name: 'n2' }] }) as unknown as RaftNodeStatus;
     expect(
-      await initReplicasAfterMissedSwitch(context as unknown as ReplicatedLogContext, { status }, (work) => work()),
+      await initReplicasMissedInStrategySwitch(context as unknown as ReplicatedLogContext, { status }, (work) =>
+        work(),
+      ),
     ).toBe(begins);
     expect(leader.databases.get('notes').needsBootstrap).toBe(!begins);
     await Promise.all([leader.databases.close(), member.databases.close()]);

@@ -16,20 +16,20 @@ import { deleteNeedsBootstrapMarker } from '../../log/catalog/switch-cutover.ts'
 import type { RaftGroup } from '../../log/group/raft-group.ts';
 import type { ReplicatedLogContext } from '../../log/replicated-log.ts';
 import { json } from '../../peers/json-shapes.ts';
-import { declarePeerRequest, tryRequestPeer } from '../../peers/typed-requests.ts';
+import { declarePeerRequest, trySendPeerRequest } from '../../peers/typed-requests.ts';
 
 const identitiesShape = json.object({ identities: json.strings });
-const regionLacksMessage = declarePeerRequest('regionLacks', {
+const regionLacksPeerRequest = declarePeerRequest('regionLacks', {
   request: identitiesShape,
   response: identitiesShape,
   timeoutMs: 2_000,
 });
 
-export function serveMissingReplicaRequests({
+export function answerWhichReplicasAreMissing({
   databases,
   inbox,
 }: Pick<ReplicatedLogContext, 'databases' | 'inbox'>): void {
-  inbox.handleRequest(regionLacksMessage, (_, { identities }) => ({
+  inbox.handleRequest(regionLacksPeerRequest, (_, { identities }) => ({
     identities: identities.filter((identity) => isReplicaMissing(databases, identity)),
   }));
 }
@@ -45,7 +45,7 @@ function isReplicaMissing(databases: Databases, identity: string): boolean {
  * Runs on the leader of the region. Resolves with whether it has begun any database.
  * @param runExclusive runs work while no log changes the databases of this node
  */
-export async function initReplicasAfterMissedSwitch(
+export async function initReplicasMissedInStrategySwitch(
   { databases, log, self, store, transport }: ReplicatedLogContext,
   group: Pick<RaftGroup, 'status'>,
   runExclusive: AppliedLogIndexTracker['runExclusive'],
@@ -58,7 +58,7 @@ export async function initReplicasAfterMissedSwitch(
   const responses = await Promise.all(
     members
       .filter(({ name }) => name !== self)
-      .map(({ name }) => tryRequestPeer(transport, name, regionLacksMessage, { identities })),
+      .map(({ name }) => trySendPeerRequest(transport, name, regionLacksPeerRequest, { identities })),
   );
   // Invariant 1.
   const missed = identities.filter((each) => responses.every((response) => response?.identities.includes(each)));

@@ -7,13 +7,13 @@ import { regionRaftGroupNumber } from '../../log/group/group-numbers.ts';
 import type { RaftGroup, RaftGroupOptions } from '../../log/group/raft-group.ts';
 import type { ReplicatedLog, ReplicatedLogContext } from '../../log/replicated-log.ts';
 import type { KeyValueStore } from '../../store/store.ts';
-import { initReplicasAfterMissedSwitch } from './missed-switches.ts';
+import { initReplicasMissedInStrategySwitch } from './missed-switches.ts';
 import type { RegionMembershipRecord } from './region-record.ts';
 import { planRegionSnapshotInstall } from './region-replicas.ts';
 import { RegionStateMachine } from './region-state-machine.ts';
 
 /** The parts of the cluster that exist once it is open. */
-export interface ClusterCatalogAndGroup {
+export interface ClusterCatalogAndRaftGroup {
   readonly catalog: CatalogStateMachine;
   readonly group: RaftGroup;
 }
@@ -33,7 +33,7 @@ interface RegionGroupHooks extends Pick<RaftGroupOptions, 'fetchMembership'> {
   readonly onChange: () => void;
 }
 
-export interface OpenedRegionGroup {
+export interface OpenedRegionRaftGroup {
   readonly record: RegionMembershipRecord;
   /** When the node opened the group, by the monotonic clock. */
   readonly since: number;
@@ -44,14 +44,14 @@ export interface OpenedRegionGroup {
   stopListening(): void;
 }
 
-export async function openRegionGroup(
+export async function openRegionRaftGroup(
   context: ReplicatedLogContext,
-  { catalog, group: cluster }: ClusterCatalogAndGroup,
+  { catalog, group: cluster }: ClusterCatalogAndRaftGroup,
   record: RegionMembershipRecord,
   { arriving, fetchMembership, clusterApplied, contacts, isExpected, onChange, replicated }: RegionGroupHooks,
-): Promise<OpenedRegionGroup> {
+): Promise<OpenedRegionRaftGroup> {
   const { clock, databases, self, store } = context;
-  const applied = createRegionAppliedLog(store, () => waitForReplicaRepairToStart(clock));
+  const applied = createRegionAppliedIndexTracker(store, () => waitForReplicaRepairToStart(clock));
   // The cluster's log may create databases at any time, for this region or for this node alone.
   const runExclusive: AppliedLogIndexTracker['runExclusive'] = (work) =>
     applied.runExclusive(() => catalog.log.runExclusive(work));
@@ -69,7 +69,7 @@ export async function openRegionGroup(
     // No write is acknowledged before a majority has it.
     onRecovered: async () => {},
     runExclusive,
-    initMissingReplicas: () => initReplicasAfterMissedSwitch(context, replicated.group, runExclusive),
+    initMissingReplicas: () => initReplicasMissedInStrategySwitch(context, replicated.group, runExclusive),
     planInstall: async (arrival) => {
       const place = { clusterApplied: cluster.status().applied, region: record.group };
       const arranged = await planRegionSnapshotInstall({ store, databases, catalog }, place, arrival);
@@ -90,6 +90,9 @@ export async function openRegionGroup(
   return { record, since: clock.monotonic(), group, memberNames: () => memberNames, stopListening };
 }
 
-export function createRegionAppliedLog(store: KeyValueStore, repair?: () => Promise<void>): AppliedLogIndexTracker {
+export function createRegionAppliedIndexTracker(
+  store: KeyValueStore,
+  repair?: () => Promise<void>,
+): AppliedLogIndexTracker {
   return new AppliedLogIndexTracker({ store, group: regionRaftGroupNumber, repair });
 }

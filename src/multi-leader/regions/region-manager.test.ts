@@ -9,7 +9,7 @@ import {
 } from '../../../test/support/memory-database.ts';
 import { openRegionNode, type RegionTestNode } from '../../../test/support/region-nodes.ts';
 import { HeldTime } from '../../../test/whole-nodes/machines/held-time.ts';
-import { applySettingsChange } from '../../database/writing/local-store-write-path.ts';
+import { applyDatabaseSettingsChange } from '../../database/writing/local-store-write-path.ts';
 import { failure } from '../../errors/errors.ts';
 import { initializeStoredRaftGroup } from '../../log/group/founding.ts';
 import { regionRaftGroupNumber } from '../../log/group/group-numbers.ts';
@@ -18,7 +18,7 @@ import { buildNodeId } from '../../log/group/node-id.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { RegionStatus } from '../core/region-formation.ts';
-import { putRegionRecordOperation } from './region-record.ts';
+import { putRegionMembershipOperation } from './region-record.ts';
 import { applyRegionLogTailToDatabase } from './region-replicas.ts';
 
 const nodes: RegionTestNode[] = [];
@@ -153,7 +153,7 @@ test('the members of a region keep the same field versions, and forget old branc
   const [leader, follower] = [n1.databases.get('notes'), n2.databases.get('notes')];
   for (const database of [leader, follower]) {
     const change = { resolver: 'merge', revisionsLimit: 10 } as const;
-    await database.submit((batch) => applySettingsChange(batch, change, database.batchContext));
+    await database.submit((batch) => applyDatabaseSettingsChange(batch, change, database.batchContext));
   }
   const ended = replicatedRevision('busy', 3, [`${'0'.repeat(16)}end`, 'side', 'root'], {}, true);
   await leader.insert([ended]);
@@ -177,7 +177,7 @@ test('a side that arrives in a region is merged in the same entry, so that no me
   const { n1, n2 } = await openRegion(createStore());
   const [leader, follower] = [n1.databases.get('notes'), n2.databases.get('notes')];
   for (const database of [leader, follower])
-    await database.submit((batch) => applySettingsChange(batch, { resolver: 'merge' }, database.batchContext));
+    await database.submit((batch) => applyDatabaseSettingsChange(batch, { resolver: 'merge' }, database.batchContext));
   await leader.insert([
     replicatedRevision('plan', 1, ['root'], {}),
     replicatedRevision('plan', 2, ['a', 'root'], { a: 1 }),
@@ -236,7 +236,7 @@ async function openWaiting() {
   const store = createStore();
   const group = buildNodeId('n2', 'b'.repeat(32));
   const record = { cluster: 'c'.repeat(32), name: 'seoul', group, member: 'a'.repeat(32), through: ['n2'] };
-  await store.commit([putRegionRecordOperation(record)]);
+  await store.commit([putRegionMembershipOperation(record)]);
   await initializeStoredRaftGroup({ store, group: regionRaftGroupNumber }, { founders: [group], isJoining: true });
   const node = await open(store, 'seoul');
   expect(node.region.regionStatus().group).toBe(group);

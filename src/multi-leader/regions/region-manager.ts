@@ -10,8 +10,8 @@
  */
 
 import type { NodeAddressBook } from '../../cluster/address-book.ts';
-import type { RegionOfNode } from '../../cluster/copy-progress-tracker.ts';
-import { tryAwaitOperation } from '../../cluster/readiness/node-bootstrapper.ts';
+import type { NodeRegionRaftGroupInfo } from '../../cluster/copy-progress-tracker.ts';
+import { didOperationSucceed } from '../../cluster/readiness/node-bootstrapper.ts';
 import type { ReadinessStageTracker } from '../../cluster/readiness/stage-tracker.ts';
 import { limits, type ReplicationTopology } from '../../config/config.ts';
 import type { WritePathFactory } from '../../database/databases.ts';
@@ -24,7 +24,7 @@ import { toPublicClusterStatus } from '../../log/public-status.ts';
 import { ReplicatedLog, type ReplicatedLogContext } from '../../log/replicated-log.ts';
 import { catalogAckSettings, type RaftCommandProposer } from '../../log/writes/command-proposer.ts';
 import { RaftLogWritePath } from '../../log/writes/raft-log-write-path.ts';
-import { isBootstrapStage, mayPullFromLeaders, type RegionJoinState } from '../../replication/readiness.ts';
+import { isBootstrapStage, mayStartMultiLeaderPull, type RegionJoinState } from '../../replication/readiness.ts';
 import type {
   ClusterMember,
   LeadershipServices,
@@ -33,24 +33,28 @@ import type {
 } from '../../services/node-services.ts';
 import {
   decideRegionFormation,
-  type KnownRegionGroup,
+  type KnownRegionRaftGroup,
   type RegionStatus,
-  regionHasGroup,
-  shouldLeaveForBetterGroup,
+  regionHasRaftGroup,
+  shouldMoveToBetterRegionGroup,
 } from '../core/region-formation.ts';
 import type { ReplicationPeer } from '../links/replication-peer.ts';
-import { serveMissingReplicaRequests } from './missed-switches.ts';
+import { answerWhichReplicasAreMissing } from './missed-switches.ts';
 import {
-  type ClusterCatalogAndGroup,
-  createRegionAppliedLog,
-  type OpenedRegionGroup,
-  openRegionGroup,
+  type ClusterCatalogAndRaftGroup,
+  createRegionAppliedIndexTracker,
+  type OpenedRegionRaftGroup,
+  openRegionRaftGroup,
 } from './region-group.ts';
 import { type LocalRegionIdentity, RegionLinkPlanner } from './region-link-planner.ts';
-import { putRegionRecordOperation, type RegionMembershipRecord, readRegionRecord } from './region-record.ts';
 import {
-  foundRegionFromOwnReplicas,
-  leaveRegion,
+  putRegionMembershipOperation,
+  type RegionMembershipRecord,
+  readRegionMembershipRecord,
+} from './region-record.ts';
+import {
+  createRegionFromOwnReplicas,
+  detachReplicasFromRegion,
   type RegionReplicasContext,
   regionLogHasUnknownDatabases,
 } from './region-replicas.ts';
@@ -86,8 +90,8 @@ export class RegionManager implements RegionServices {
   readonly #statusPoller: RegionStatusPoller;
   readonly #listeners = new Set<() => void>();
   readonly #linkPlanner: RegionLinkPlanner;
-  #parts: ClusterCatalogAndGroup | undefined;
-  #opened: OpenedRegionGroup | undefined;
+  #parts: ClusterCatalogAndRaftGroup | undefined;
+  #opened: OpenedRegionRaftGroup | undefined;
   #since = 0;
   #place: RegionJoinState = 'alone';
   /** Since when this node has known of a group of its region that is better than its own. */
@@ -100,7 +104,7 @@ export class RegionManager implements RegionServices {
     this.#context = context;
     const { addresses, clock, inbox, transport } = context;
     this.#replicated = new ReplicatedLog('region', context);
-    serveMissingReplicaRequests(context);
+    answerWhichReplicasAreMissing(context);
     this.leadership = new RaftLeaderTracker({ ...context, group: () => this.#replicated.group });
     this.#linkPlanner = new RegionLinkPlanner({
       self: context.self,
@@ -132,7 +136,7 @@ export class RegionManager implements RegionServices {
   id(): string | undefined {
     const { store } = this.#context;
     // A node that waits for the region's snapshot has its own replicas still.
-    return createRegionAppliedLog(store).index > 0 ? readRegionRecord(store)?.group : undefined;
+    return createRegionAppliedIndexTracker(store).index > 0 ? readRegionMembershipRecord(store)?.group : undefined;
   }
 
   get log(): RaftCommandProposer {
@@ -154,7 +158,7 @@ export class RegionManager implements RegionServices {
     if (this.id() !== undefined) return 'inside';
     if (name === undefined || !this.#isMember(self)) return 'alone';
     const present = [...this.others()].filter(([node]) => this.isPresent(node) && this.#isMember(node));
-    return regionHasGroup(name, new Map(present)) ? 'outside' : 'alone';
+    return regionHasRaftGroup(name, new Map(present)) ? 'outside' : 'alone';
   }
 
   /** Routes the writes of a database whose content the region's log carries; undefined for any other. */
@@ -234,7 +238,7 @@ export class RegionManager implements RegionServices {
   }
 
   get #isPulling(): boolean {
-    if (!mayPullFromLeaders(this.#context.stage.current, this.#place)) return false;
+    if (!mayStartMultiLeaderPull(this.#context.stage.current, this.#place)) return false;
     return this.id() === undefined || this.#opened?.group.statusSummary().leaderReady === true;
   }
 
@@ -301,7 +305,7 @@ export class RegionManager implements RegionServices {
   }
 
   /** The region whose replicas this node has. */
-  ofNode(): RegionOfNode | undefined {
+  ofNode(): NodeRegionRaftGroupInfo | undefined {
     const group = this.id();
     if (group === undefined) return undefined;
     const members = this.#opened?.group.status().members ?? [];
@@ -318,7 +322,7 @@ export class RegionManager implements RegionServices {
     };
   }
 
-  async open(parts: ClusterCatalogAndGroup): Promise<void> {
+  async open(parts: ClusterCatalogAndRaftGroup): Promise<void> {
     this.#parts = parts;
     this.#since = this.#context.clock.monotonic();
     await this.#resumeFromRecord();
@@ -329,7 +333,7 @@ export class RegionManager implements RegionServices {
   /** Goes on where a crash, or a disk that refused a write, ended an earlier step. */
   async #resumeFromRecord(): Promise<void> {
     const { clusterUuid, name, store } = this.#context;
-    const record = readRegionRecord(store);
+    const record = readRegionMembershipRecord(store);
     if (record === undefined) return;
     const isSame = record.name === name && record.cluster === clusterUuid;
     if (isSame && this.#context.transport.takesPeers) await this.#enter(record);
@@ -351,13 +355,13 @@ export class RegionManager implements RegionServices {
     await this.#replicated.close();
   }
 
-  get #clusterParts(): ClusterCatalogAndGroup {
+  get #clusterParts(): ClusterCatalogAndRaftGroup {
     if (this.#parts === undefined) throw failure('service_unavailable', 'The node is starting.');
     return this.#parts;
   }
 
   /** Whether the node waits in vain to be taken into the group: its members left it, or may be gone. */
-  #isStranded({ group, record, since }: OpenedRegionGroup): boolean {
+  #isStranded({ group, record, since }: OpenedRegionRaftGroup): boolean {
     const { awaitsAdmission, founded } = group.status();
     const others = this.others();
     // Two emptied members both name the group while they wait, and neither can take the other one in.
@@ -377,7 +381,7 @@ export class RegionManager implements RegionServices {
     const others = this.others();
     if (this.#opened === undefined && !this.#isClosing) {
       await this.#resumeFromRecord();
-      const isLeaving = this.#opened === undefined && readRegionRecord(store) !== undefined;
+      const isLeaving = this.#opened === undefined && readRegionMembershipRecord(store) !== undefined;
       if (isLeaving) return;
     }
     if (region !== undefined && isMember && !this.#isClosing) {
@@ -411,7 +415,7 @@ export class RegionManager implements RegionServices {
     const { clock } = this.#context;
     const { group, members } = this.regionStatus();
     const present = new Map([...others].filter(([name]) => this.isPresent(name)));
-    const isWorse = group !== undefined && shouldLeaveForBetterGroup({ region, group, members }, present);
+    const isWorse = group !== undefined && shouldMoveToBetterRegionGroup({ region, group, members }, present);
     this.#worseSince = isWorse ? (this.#worseSince ?? clock.monotonic()) : undefined;
     // The members of both groups may have heard of each other at different times.
     const waitMs = members.length > 1 ? groupChangeDelayMs : 0;
@@ -423,15 +427,18 @@ export class RegionManager implements RegionServices {
     const member = random.hex(16);
     const group = buildNodeId(self, member);
     const record: RegionMembershipRecord = { cluster, name: region, group, member, through: [] };
-    await foundRegionFromOwnReplicas(this.#replicasContext, { record, applied: createRegionAppliedLog(store) });
+    await createRegionFromOwnReplicas(this.#replicasContext, {
+      record,
+      applied: createRegionAppliedIndexTracker(store),
+    });
     log.info({ region, group: record.group }, 'founded the group of its region');
     await this.#enter(record);
   }
 
-  async #join(region: string, { group, members: through }: KnownRegionGroup): Promise<void> {
+  async #join(region: string, { group, members: through }: KnownRegionRaftGroup): Promise<void> {
     const { clusterUuid: cluster, log, random, store } = this.#context;
     const record: RegionMembershipRecord = { cluster, name: region, group, member: random.hex(16), through };
-    await store.commit([putRegionRecordOperation(record)]);
+    await store.commit([putRegionMembershipOperation(record)]);
     log.info({ region, group }, 'joins the group of its region');
     await this.#enter(record);
   }
@@ -443,7 +450,7 @@ export class RegionManager implements RegionServices {
     await this.#replicated.leave();
     this.#opened = undefined;
     if (!(await this.#canApplyLogTail())) return;
-    await leaveRegion(this.#replicasContext, random);
+    await detachReplicasFromRegion(this.#replicasContext, random);
     log.info({ region }, 'left the group of a region, with all that it had');
     this.#changed();
   }
@@ -455,13 +462,13 @@ export class RegionManager implements RegionServices {
   async #canApplyLogTail(): Promise<boolean> {
     if (!this.#context.transport.takesPeers || !(await regionLogHasUnknownDatabases(this.#replicasContext)))
       return true;
-    if (await tryAwaitOperation(this.#clusterParts.group.readBarrier())) return true;
+    if (await didOperationSucceed(this.#clusterParts.group.readBarrier())) return true;
     this.#logWaitReason('the node has writes of its former region to databases that the cluster has to name first');
     return false;
   }
 
   /** Members that are in another region now, or not in the cluster any more. */
-  #departedMembers({ group, record }: OpenedRegionGroup): readonly string[] {
+  #departedMembers({ group, record }: OpenedRegionRaftGroup): readonly string[] {
     const others = this.others();
     return group.status().members.flatMap(({ name }) => {
       if (name === this.#context.self) return [];
@@ -477,7 +484,7 @@ export class RegionManager implements RegionServices {
    * Whether so many members have gone elsewhere, or come back with an empty disk, that the others cannot even remove them from the
    * group.
    */
-  #hasLostMajority(opened: OpenedRegionGroup): boolean {
+  #hasLostMajority(opened: OpenedRegionRaftGroup): boolean {
     const { group, record } = opened;
     if (group.statusSummary().leader !== undefined) return false;
     // This node may have been away, and know old members only.
@@ -512,7 +519,7 @@ export class RegionManager implements RegionServices {
 
   async #enter(record: RegionMembershipRecord): Promise<void> {
     const isExpected = (node: string) => this.others().get(node)?.region === record.name;
-    this.#opened = await openRegionGroup(this.#context, this.#clusterParts, record, {
+    this.#opened = await openRegionRaftGroup(this.#context, this.#clusterParts, record, {
       isExpected,
       contacts: () =>
         [...this.others()].flatMap(([node, status]) =>
@@ -531,7 +538,7 @@ export class RegionManager implements RegionServices {
   /** Resolves once the cluster's log is applied here through this index, or the node closes. */
   async #clusterApplied(index: number): Promise<void> {
     while (!this.#isClosing) {
-      if (await tryAwaitOperation(this.#clusterParts.group.appliedThrough(index, clusterAppliedMsMax))) return;
+      if (await didOperationSucceed(this.#clusterParts.group.appliedThrough(index, clusterAppliedMsMax))) return;
       this.#logWaitReason(`waits for the cluster's log, which has a database that the region writes to`);
     }
     throw failure('service_unavailable', 'The node is closing.');

@@ -19,11 +19,11 @@ export interface RegionMembershipRecord {
   readonly through: readonly string[];
 }
 
-export function readRegionRecord(store: Pick<KeyValueStore, 'get'>): RegionMembershipRecord | undefined {
+export function readRegionMembershipRecord(store: Pick<KeyValueStore, 'get'>): RegionMembershipRecord | undefined {
   const bytes = store.get(regionRecordKey);
   return bytes === undefined ? undefined : (JSON.parse(Buffer.from(bytes).toString()) as RegionMembershipRecord);
 }
 
-export function putRegionRecordOperation(record: RegionMembershipRecord): StoreOperation {
+export function putRegionMembershipOperation(record: RegionMembershipRecord): StoreOperation {
   return { kind: 'put', key: regionRecordKey, value: Buffer.from(JSON.stringify(record)) };
 }

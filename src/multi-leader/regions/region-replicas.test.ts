@@ -5,7 +5,7 @@ import {
   openScriptedFollower,
   type ScriptedLogReplica,
 } from '../../../test/support/scripted-log.ts';
-import { applySettingsChange } from '../../database/writing/local-store-write-path.ts';
+import { applyDatabaseSettingsChange } from '../../database/writing/local-store-write-path.ts';
 import { AppliedLogIndexTracker } from '../../log/catalog/applied-index-tracker.ts';
 import { encodeRaftCommand } from '../../log/catalog/raft-commands.ts';
 import type { CommittedLogEntry } from '../../log/group/raft-group.ts';
@@ -87,7 +87,7 @@ test('a setting that one replica hears of earlier does not make it keep other hi
   const { databases, store } = replica;
   await enter(replica);
   await databases.get('notes').submit((batch) => {
-    applySettingsChange(batch, { revisionsLimit: 1 }, databases.get('notes').batchContext);
+    applyDatabaseSettingsChange(batch, { revisionsLimit: 1 }, databases.get('notes').batchContext);
   });
   const log = new AppliedLogIndexTracker({ store, group: 2 });
   const content = new RegionStateMachine({ ...replica, log, clusterApplied: async () => {} });

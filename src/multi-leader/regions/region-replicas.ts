@@ -20,7 +20,7 @@ import { deriveReplicaIncarnation } from '../../log/catalog/incarnation.ts';
 import { nodeLocalDatabaseNameOf } from '../../log/catalog/node-local-databases.ts';
 import { type DatabaseRef, decodeRaftCommand } from '../../log/catalog/raft-commands.ts';
 import { clearLastAppliedEntryOperations } from '../../log/catalog/switch-cutover.ts';
-import { preLogSnapshotIndex } from '../../log/group/founding.ts';
+import { snapshotIndexOfPreRaftData } from '../../log/group/founding.ts';
 import { regionRaftGroupNumber } from '../../log/group/group-numbers.ts';
 import { decodeStoredLogEntry, raftLogKeyRange } from '../../log/group/log-storage.ts';
 import { asRaftTerm, type RaftLogEntry } from '../../log/group/raft/log-entry.ts';
@@ -39,7 +39,7 @@ import {
   regionRecordKey,
 } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
-import { putRegionRecordOperation, type RegionMembershipRecord } from './region-record.ts';
+import { putRegionMembershipOperation, type RegionMembershipRecord } from './region-record.ts';
 import { RegionStateMachine } from './region-state-machine.ts';
 
 export interface RegionReplicasContext {
@@ -63,7 +63,7 @@ function replicasHere({ catalog, databases }: Pick<RegionReplicasContext, 'catal
 }
 
 /** Makes the replicas of this node those of a region that it founds. */
-export function foundRegionFromOwnReplicas(
+export function createRegionFromOwnReplicas(
   context: RegionReplicasContext,
   { applied, record }: { readonly applied: AppliedLogIndexTracker; readonly record: RegionMembershipRecord },
 ): Promise<void> {
@@ -76,17 +76,17 @@ export function foundRegionFromOwnReplicas(
       incarnation: deriveReplicaIncarnation(replication, { identity: replication.identity, diskOrRegion: region }),
       replication: { ...replication, region },
     }));
-    const begin = { index: preLogSnapshotIndex, term: asRaftTerm(0) };
+    const begin = { index: snapshotIndexOfPreRaftData, term: asRaftTerm(0) };
     await databases.exchange({ placed, dropped: [] }, async (operations) => {
       const counted = placed.flatMap(({ number }) => clearLastAppliedEntryOperations(store, number));
-      await store.commit([...operations, ...counted, putRegionRecordOperation(record), applied.operation(begin)]);
+      await store.commit([...operations, ...counted, putRegionMembershipOperation(record), applied.operation(begin)]);
       return true;
     });
   });
 }
 
 /** Lets the replicas go on by themselves. The group must be closed. */
-export async function leaveRegion(context: RegionReplicasContext, random: RandomSource): Promise<void> {
+export async function detachReplicasFromRegion(context: RegionReplicasContext, random: RandomSource): Promise<void> {
   const { catalog, databases, store } = context;
   const group = regionRaftGroupNumber;
   await applyRegionLogTail(context);

@@ -4,7 +4,7 @@ import { type CommittedMembership, committedMembershipShape } from '../../log/gr
 import type { PeerInbox } from '../../peers/inbox.ts';
 import { json } from '../../peers/json-shapes.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { declarePeerRequest, tryRequestPeer } from '../../peers/typed-requests.ts';
+import { declarePeerRequest, trySendPeerRequest } from '../../peers/typed-requests.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { RegionStatus } from '../core/region-formation.ts';
@@ -12,7 +12,7 @@ import type { RegionStatus } from '../core/region-formation.ts';
 const pollMs = 1_000;
 
 const [text, flag] = [json.string.optional(), json.boolean.optional()];
-const regionStatusMessage = declarePeerRequest('regionStatus', {
+const regionStatusPeerRequest = declarePeerRequest('regionStatus', {
   request: json.object({ op: json.oneOf('standing', 'membership') }),
   /** The response to `standing` (a key of the format) is a RegionStatus, and the other one has only `membership`. */
   response: json.object({
@@ -56,7 +56,7 @@ export class RegionStatusPoller extends BackgroundTask {
     this.#context = context;
     // A node of release 0.3.0 uses session positions (`readsMarks`), and `_revs_limit`, only if its whole region says
     // that it reads them.
-    context.inbox.handleRequest(regionStatusMessage, (_, { op }) =>
+    context.inbox.handleRequest(regionStatusPeerRequest, (_, { op }) =>
       op === 'standing'
         ? { ...context.own(), readsMarks: true, readsLimit: true }
         : { membership: context.membership() },
@@ -106,6 +106,6 @@ export class RegionStatusPoller extends BackgroundTask {
 
   /** Undefined: the peer does not answer. */
   #request(peer: string, op: 'standing' | 'membership') {
-    return tryRequestPeer(this.#context.transport, peer, regionStatusMessage, { op });
+    return trySendPeerRequest(this.#context.transport, peer, regionStatusPeerRequest, { op });
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Reads and writes the checkpoint up to which `LeaderReplicationStream` has copied a multi-leader database from a peer.
+ * Reads and writes the checkpoint up to which `MultiLeaderReplicationStream` has copied a multi-leader database from a peer.
  * It is a local document, so the log of a region brings it to the next leader. Data of a release without streams has
  * the checkpoint of a replication over HTTP under the same id, and a stream goes on from that one.
  */
@@ -9,12 +9,12 @@ import { TercetError } from '../../errors/errors.ts';
 import { feedChapterAt } from '../../replication/feed-chapters.ts';
 import { feedPositionsInToken, formatFeedPosition, parseSinceToken } from '../../replication/feed-position.ts';
 import { parseReplicationCheckpoint } from '../../replicator/core/checkpoint.ts';
-import type { LeaderStreamCheckpoint } from '../core/stream-model.ts';
+import type { MultiLeaderStreamCheckpoint } from '../core/stream-model.ts';
 
-const noCheckpoint: LeaderStreamCheckpoint = { reach: undefined, passedOver: 0 };
+const noCheckpoint: MultiLeaderStreamCheckpoint = { reach: undefined, passedOver: 0 };
 
 /** A checkpoint that cannot be read counts as none: all revisions are then compared. */
-export function readLeaderStreamCheckpoint(replica: Database, id: string): LeaderStreamCheckpoint {
+export function readMultiLeaderStreamCheckpoint(replica: Database, id: string): MultiLeaderStreamCheckpoint {
   const stored = readStoredJson(replica, id);
   const httpCheckpoint = parseReplicationCheckpoint(stored);
   if (httpCheckpoint !== undefined) {
@@ -29,17 +29,17 @@ export function readLeaderStreamCheckpoint(replica: Database, id: string): Leade
 }
 
 /** After a switch all replicas begin with the feed of its base, which they need not compare. */
-function checkpointAfterSwitch({ feed: { baseFeed } }: Database): LeaderStreamCheckpoint {
+function checkpointAfterSwitch({ feed: { baseFeed } }: Database): MultiLeaderStreamCheckpoint {
   if (baseFeed?.end === undefined) return noCheckpoint;
   const { chapters, end: place, incarnation } = baseFeed;
   const end = formatFeedPosition({ incarnation, place, chapter: feedChapterAt(chapters, place) });
   return checkpointOf({ sequence: end, end, passedOver: 0 });
 }
 
-export async function writeLeaderStreamCheckpoint(
+export async function writeMultiLeaderStreamCheckpoint(
   replica: Database,
   id: string,
-  { passedOver, reach }: LeaderStreamCheckpoint,
+  { passedOver, reach }: MultiLeaderStreamCheckpoint,
 ): Promise<void> {
   // A backup knows a checkpoint by CouchDB's names for these fields, and leaves it out.
   const stored = {
@@ -70,7 +70,7 @@ function checkpointOf(stored: {
   readonly sequence: string;
   readonly end: string;
   readonly passedOver: number;
-}): LeaderStreamCheckpoint {
+}): MultiLeaderStreamCheckpoint {
   const { passedOver, sequence } = stored;
   const [reached, end] = [sequence, stored.end].map((token) => feedPositionsInToken(parseSinceToken(token))[0]);
   if (reached === undefined || end === undefined || reached.place > end.place) return noCheckpoint;

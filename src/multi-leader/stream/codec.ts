@@ -14,7 +14,7 @@ import {
   prepareRevisionForEncoding,
   type RevisionReadyToEncode,
 } from '../../cluster/revision-codec.ts';
-import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import { type DecodedValueOf, type JsonShape, json, type MessageCodec } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { declarePeerRequest } from '../../peers/typed-requests.ts';
@@ -26,7 +26,7 @@ export type EncodedChangeRows = readonly Uint8Array[];
 export type LeafRevisionRef = readonly [id: string, revision: string];
 
 /** The most bytes of an answer with revisions or with a content, unless one document has more. */
-export const fetchResponseBytesMax = 1_048_576;
+export const revisionFetchResponseBytesMax = 1_048_576;
 
 const [database, end] = [json.string, json.object(feedPositionJsonFields)];
 const namedLeaves = json.array(json.tuple(json.string, json.string));
@@ -47,7 +47,7 @@ const failed = json.object({ id: json.string, revision: json.string, reason: jso
 /** The transport notices a silent peer within seconds. This time only has to let all answers pass a slow line. */
 const timeoutMs = 300_000;
 
-export const leaderStreamMessages = {
+export const multiLeaderStreamPeerRequests = {
   streamUpdates: declarePeerRequest('streamUpdates', {
     /** `heardElsewhere`: nodes whose writes reach the reader on another way, so that their bodies need not come along. */
     request: json.object({
@@ -85,9 +85,11 @@ export const leaderStreamMessages = {
   }),
 };
 
-type Messages = typeof leaderStreamMessages;
-export type LeaderStreamRequests = { readonly [Name in keyof Messages]: DecodedValueOf<Messages[Name]['request']> };
-export type LeaderStreamResponse<Name extends keyof Messages> = DecodedValueOf<Messages[Name]['response']>;
+type Messages = typeof multiLeaderStreamPeerRequests;
+export type MultiLeaderStreamRequests = {
+  readonly [Name in keyof Messages]: DecodedValueOf<Messages[Name]['request']>;
+};
+export type MultiLeaderStreamResponse<Name extends keyof Messages> = DecodedValueOf<Messages[Name]['response']>;
 
 /** The decoded parts are views of the bytes. */
 function withParts<Json>(
@@ -135,7 +137,7 @@ export class ChangeRowsEncoder {
     this.#bytesMaxOfLeaves += 5 + 3 * (leaf[0].length + leaf[1].length);
   }
 
-  addRevision(revision: FullRevision): void {
+  addRevision(revision: RevisionWithHistory): void {
     const prepared = prepareRevisionForEncoding(revision, revision.path.ids, this.#isOldest);
     this.#leaves.push(prepared);
     this.#bytesMaxOfLeaves += 1 + prepared.bytesMax;
@@ -162,14 +164,14 @@ export class ChangeRowsEncoder {
 export interface DecodedLeafRevisions {
   /** The leaves of each document, also the carried ones. */
   readonly all: ReadonlyMap<string, readonly string[]>;
-  readonly carried: readonly FullRevision[];
+  readonly carried: readonly RevisionWithHistory[];
 }
 
 /** @throws MalformedMessageError */
 export function decodeLeafRevisions(part: Uint8Array): DecodedLeafRevisions {
   const reader = new ByteReader(part);
   const all = new Map<string, string[]>();
-  const carried: FullRevision[] = [];
+  const carried: RevisionWithHistory[] = [];
   while (!reader.isAtEnd) {
     const leaf = reader.u8() === revisionTag ? decodeWireRevision(reader).revision : undefined;
     const { id, revision } = leaf ?? { id: reader.utf8(), revision: reader.utf8() };

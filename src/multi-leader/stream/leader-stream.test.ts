@@ -12,7 +12,7 @@ import {
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import { PeerInbox } from '../../peers/inbox.ts';
-import { peerMessages } from '../../peers/messages.ts';
+import { peerMessageRegistry } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { concatMessageBuffers } from '../../peers/peer-frames.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
@@ -21,20 +21,20 @@ import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
-import { LeaderReplicationStream, type LeaderStreamContext } from './leader-stream.ts';
-import { MultiLeaderStrategy } from './multi-leader-strategy.ts';
+import { MultiLeaderStrategy } from '../multi-leader-strategy.ts';
+import { MultiLeaderReplicationStream, type MultiLeaderStreamContext } from './leader-stream.ts';
 import { MultiLeaderReplicaRegistry } from './replica-registry.ts';
-import { LeaderStreamServer } from './stream-server.ts';
+import { MultiLeaderStreamServer } from './stream-server.ts';
 
-const { streamBatch, streamContent, streamUpdates, streamRevisions } = peerMessages;
+const { streamBatch, streamContent, streamUpdates, streamRevisions } = peerMessageRegistry;
 const quickClock: Clock = { ...systemClock, after: (ms, work) => systemClock.after(ms / 100, work) };
 
 let store: MemoryStore;
 let there: Databases;
 let here: Databases;
 let inbox: PeerInbox;
-let source: LeaderStreamServer;
-let stream: LeaderReplicationStream | undefined;
+let source: MultiLeaderStreamServer;
+let stream: MultiLeaderReplicationStream | undefined;
 let asked: number[];
 let refused: string[];
 let defects: unknown[];
@@ -58,7 +58,7 @@ async function startSource(disk: MemoryStore): Promise<void> {
   inbox = new PeerInbox('n1');
   source?.close();
   const copied = new MultiLeaderReplicaRegistry(there);
-  source = new LeaderStreamServer({
+  source = new MultiLeaderStreamServer({
     copied,
     inbox,
     clock: systemClock,
@@ -67,7 +67,7 @@ async function startSource(disk: MemoryStore): Promise<void> {
   });
 }
 
-const transport: LeaderStreamContext['transport'] = {
+const transport: MultiLeaderStreamContext['transport'] = {
   linkState: () => ({ kind: 'up', sinceMs: 0 }),
   reportMalformed: (error) => expect.unreachable(error.message),
   request: async (_peer, kind, bytes) => {
@@ -80,7 +80,7 @@ const transport: LeaderStreamContext['transport'] = {
 };
 
 /** The way to a node of release 0.3.0, which does not know the `ids` of a batch. */
-const withoutIds: LeaderStreamContext['transport'] = {
+const withoutIds: MultiLeaderStreamContext['transport'] = {
   ...transport,
   request: (peer, kind, bytes, options) => {
     const request = { ...JSON.parse(Buffer.from(concatMessageBuffers(bytes)).toString()), ids: undefined };
@@ -90,7 +90,7 @@ const withoutIds: LeaderStreamContext['transport'] = {
 
 function startStream(heardElsewhere = ['n2']): void {
   stream?.close();
-  stream = new LeaderReplicationStream({
+  stream = new MultiLeaderReplicationStream({
     peer: 'n1',
     copied: new MultiLeaderReplicaRegistry(here),
     clock: quickClock,

@@ -5,24 +5,24 @@ import type { Database } from '../../database/database.ts';
 import { assert, TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import type { DatabaseCopyProgress, ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
-import { classifyReplicationError, type SkippedRevision } from '../../replicator/replication-endpoint.ts';
+import type { MultiLeaderCopyProgress, ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import { classifyReplicationError, type RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import {
-  defaultLeaderStreamPacing,
+  defaultMultiLeaderStreamPacing,
   type FeedUpdatesRequest,
-  type LeaderStreamEffect,
-  type LeaderStreamEvent,
-  type LeaderStreamTimer,
+  type MultiLeaderStreamEffect,
+  type MultiLeaderStreamEvent,
+  type MultiLeaderStreamTimer,
 } from '../core/stream-model.ts';
-import { LeaderStreamReader } from '../core/stream-reader.ts';
-import { readLeaderStreamCheckpoint, writeLeaderStreamCheckpoint } from './checkpoints.ts';
+import { MultiLeaderStreamReader } from '../core/stream-reader.ts';
+import { readMultiLeaderStreamCheckpoint, writeMultiLeaderStreamCheckpoint } from './checkpoints.ts';
 import type { EncodedChangeRows } from './codec.ts';
 import type { MultiLeaderReplicaRegistry } from './replica-registry.ts';
-import { LeaderStreamClient } from './stream-client.ts';
+import { MultiLeaderStreamClient } from './stream-client.ts';
 import { type ChangeBatchWriteOptions, writeChangeBatch } from './write-changes.ts';
 
-export interface LeaderStreamContext {
+export interface MultiLeaderStreamContext {
   readonly peer: string;
   readonly copied: MultiLeaderReplicaRegistry;
   readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
@@ -31,44 +31,47 @@ export interface LeaderStreamContext {
   /** The nodes whose writes come here on another path than through this peer. */
   readonly heardElsewhere: () => readonly string[];
   /** Called for every revision that is passed over. */
-  readonly onRefused: (replica: Database, refusal: SkippedRevision) => void;
+  readonly onRefused: (replica: Database, refusal: RevisionSkippedByReplication) => void;
   readonly onDefect: (error: unknown) => void;
 }
 
-export interface FullComparisonCallbacks extends Pick<ChangeBatchWriteOptions, 'onRefused'> {
+export interface FullReplicaComparisonCallbacks extends Pick<ChangeBatchWriteOptions, 'onRefused'> {
   /** Called after each batch with the number of changes that are still to compare. */
   readonly onPending: (changes: number) => void;
 }
 
-type Event = LeaderStreamEvent<EncodedChangeRows>;
-type Task = Extract<LeaderStreamEffect<EncodedChangeRows>, { readonly task: number }>;
+type Event = MultiLeaderStreamEvent<EncodedChangeRows>;
+type Task = Extract<MultiLeaderStreamEffect<EncodedChangeRows>, { readonly task: number }>;
 
-export class LeaderReplicationStream {
-  readonly #context: LeaderStreamContext;
-  readonly #reader: LeaderStreamReader<EncodedChangeRows>;
-  readonly #source: LeaderStreamClient;
+export class MultiLeaderReplicationStream {
+  readonly #context: MultiLeaderStreamContext;
+  readonly #reader: MultiLeaderStreamReader<EncodedChangeRows>;
+  readonly #source: MultiLeaderStreamClient;
   readonly #closing = new AbortController();
-  readonly #timers = new Map<LeaderStreamTimer, () => void>();
+  readonly #timers = new Map<MultiLeaderStreamTimer, () => void>();
   readonly #stopListening: () => void;
 
-  constructor(context: LeaderStreamContext) {
+  constructor(context: MultiLeaderStreamContext) {
     this.#context = context;
     const { checkpointIdOf, clock, copied, peer, transport } = context;
     const checkpointOf = (identity: string) => {
       const replica = copied.replicas.get(identity);
-      return replica && readLeaderStreamCheckpoint(replica, checkpointIdOf(replica));
+      return replica && readMultiLeaderStreamCheckpoint(replica, checkpointIdOf(replica));
     };
     // Each batch that pauses between two tries listens.
     setMaxListeners(0, this.#closing.signal);
-    this.#reader = new LeaderStreamReader({ pace: defaultLeaderStreamPacing, checkpointOf }, clock.monotonic());
-    this.#source = new LeaderStreamClient(transport, peer, this.#closing.signal);
+    this.#reader = new MultiLeaderStreamReader(
+      { pace: defaultMultiLeaderStreamPacing, checkpointOf },
+      clock.monotonic(),
+    );
+    this.#source = new MultiLeaderStreamClient(transport, peer, this.#closing.signal);
     this.#stopListening = copied.onChange((database, change) => {
       if (change === 'replaced') this.#dispatch({ kind: 'replaced', database });
     });
     this.#dispatch({ kind: 'start' });
   }
 
-  progress(identity: string): DatabaseCopyProgress {
+  progress(identity: string): MultiLeaderCopyProgress {
     return this.#reader.progress(identity, this.#context.clock.monotonic());
   }
 
@@ -80,7 +83,7 @@ export class LeaderReplicationStream {
    * Compares a database once more from the start of the peer's feed, and copies missing revisions. The stream goes on beside that,
    * and keeps its checkpoint. Resolves with the reason if the comparison does not reach the end of the feed.
    */
-  async compareAgain(database: string, callbacks: FullComparisonCallbacks): Promise<string | undefined> {
+  async compareAgain(database: string, callbacks: FullReplicaComparisonCallbacks): Promise<string | undefined> {
     const replica = this.#replica(database);
     try {
       for await (const batch of this.#source.feed(database)) {
@@ -106,7 +109,7 @@ export class LeaderReplicationStream {
     for (const effect of this.#reader.step(event, this.#context.clock.monotonic())) this.#perform(effect);
   }
 
-  #perform(effect: LeaderStreamEffect<EncodedChangeRows>): void {
+  #perform(effect: MultiLeaderStreamEffect<EncodedChangeRows>): void {
     const { clock, onDefect } = this.#context;
     switch (effect.kind) {
       case 'wake': {
@@ -152,7 +155,7 @@ export class LeaderReplicationStream {
     if (effect.kind === 'read') return { kind: 'read', task, batch: await this.#source.batch(effect.request) };
     const replica = this.#replica(effect.database);
     if (effect.kind === 'save') {
-      await writeLeaderStreamCheckpoint(replica, checkpointIdOf(replica), effect.checkpoint);
+      await writeMultiLeaderStreamCheckpoint(replica, checkpointIdOf(replica), effect.checkpoint);
       return { kind: 'saved', task };
     }
     const { batch, database } = effect;

@@ -1,23 +1,23 @@
 /** Reads changes, revisions and attachments from a replica, for the server of the multi-leader replication stream. */
 
 import type { Database } from '../../database/database.ts';
-import type { ChangeRow, OpenRevisionOutcome } from '../../database/model.ts';
-import { type FullRevision, toFullRevision } from '../../database/reading/full-revisions.ts';
+import type { ChangeRow, OpenRevsReadOutcome } from '../../database/model.ts';
+import { type RevisionWithHistory, toRevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import type { OpenRevisionsOptions } from '../../database/reading/reads.ts';
 import { generationOf } from '../../document/graph/revision.ts';
-import { parseStampAuthor } from '../../document/hlc-stamp.ts';
+import { parseHlcStampAuthor } from '../../document/hlc-stamp.ts';
 import { assert, TercetError } from '../../errors/errors.ts';
 import { type FeedPosition, formatFeedPosition, parseSinceToken } from '../../replication/feed-position.ts';
-import type { SkippedRevision } from '../../replicator/replication-endpoint.ts';
+import type { RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { isDamagedDataError, readUnlessDamaged } from '../../store/damaged-values.ts';
 import type { ChangeFeedBatch } from '../core/stream-model.ts';
 import {
   ChangeRowsEncoder,
   type EncodedChangeRows,
-  fetchResponseBytesMax,
-  type LeaderStreamResponse,
   type LeafRevisionRef,
+  type MultiLeaderStreamResponse,
+  revisionFetchResponseBytesMax,
 } from './codec.ts';
 
 /** The reader decodes so many rows in one step. */
@@ -113,23 +113,23 @@ function inlineRevisionsOf(
   database: Database,
   row: ChangeRow,
   { bodiesExceptOf, bytesMax }: ChangeBatchReadOptions,
-): readonly FullRevision[] | undefined {
+): readonly RevisionWithHistory[] | undefined {
   if (bodiesExceptOf === undefined || row.revisions.length > carriedLeavesMax) return undefined;
-  const carried: FullRevision[] = [];
+  const carried: RevisionWithHistory[] = [];
   let bytes = 0;
   for (const leaf of leavesOf(database, row)) {
     if (leaf.kind === 'missing') continue;
-    const revision = toFullRevision(leaf.document, database.fieldVersionsOf(leaf.document));
+    const revision = toRevisionWithHistory(leaf.document, database.fieldVersionsOf(leaf.document));
     bytes += revision.body.length + (revision.marks?.length ?? 0) + revision.path.ids.length;
     if (bytes > bytesMax * carriedShareMax) return undefined;
     carried.push(revision);
   }
-  const isNew = ({ stamp }: FullRevision) =>
-    stamp !== undefined && !bodiesExceptOf.includes(parseStampAuthor(stamp).node);
+  const isNew = ({ stamp }: RevisionWithHistory) =>
+    stamp !== undefined && !bodiesExceptOf.includes(parseHlcStampAuthor(stamp).node);
   return bodiesExceptOf.length === 0 || carried.some(isNew) ? carried : undefined;
 }
 
-function leavesOf(database: Database, { id, revisions }: ChangeRow): Iterable<OpenRevisionOutcome> {
+function leavesOf(database: Database, { id, revisions }: ChangeRow): Iterable<OpenRevsReadOutcome> {
   // Most documents of an import have a single revision, whose path is known without the revision graph.
   const first = revisions.length === 1 && generationOf(revisions[0]!) === 1 ? database.read(id) : undefined;
   if (first?.kind === 'found' && first.document.revision === revisions[0]) return [first];
@@ -141,17 +141,17 @@ export async function readRequestedRevisions(
   database: Database,
   leaves: readonly LeafRevisionRef[],
   isOldest: boolean,
-): Promise<LeaderStreamResponse<'streamRevisions'>> {
+): Promise<MultiLeaderStreamResponse<'streamRevisions'>> {
   const last: OpenRevisionsOptions['last'] = {};
   const writer = new ChangeRowsEncoder(isOldest);
-  const failed: SkippedRevision[] = [];
+  const failed: RevisionSkippedByReplication[] = [];
   let answered = 0;
-  for (; answered < leaves.length && writer.bytes < fetchResponseBytesMax; answered += 1) {
+  for (; answered < leaves.length && writer.bytes < revisionFetchResponseBytesMax; answered += 1) {
     const [id, revision] = leaves[answered]!;
     try {
       for (const leaf of database.openRevisions(id, [revision], { latest: true, path: true, last }))
         if (leaf.kind === 'found')
-          writer.addRevision(toFullRevision(leaf.document, database.fieldVersionsOf(leaf.document)));
+          writer.addRevision(toRevisionWithHistory(leaf.document, database.fieldVersionsOf(leaf.document)));
     } catch (error) {
       if (!(error instanceof TercetError && isDamagedDataError(error))) throw error;
       failed.push({ id, revision, reason: error.reason });
@@ -168,8 +168,8 @@ export async function readAttachmentChunk(
   database: Database,
   blob: string,
   start: number,
-): Promise<LeaderStreamResponse<'streamContent'>> {
-  const chunks = database.readBlob(blob, { start, end: start + fetchResponseBytesMax });
+): Promise<MultiLeaderStreamResponse<'streamContent'>> {
+  const chunks = database.readBlob(blob, { start, end: start + revisionFetchResponseBytesMax });
   const parts: Uint8Array[] = [];
   try {
     for await (const chunk of chunks) parts.push(chunk);

@@ -1,18 +1,18 @@
 /** Requests changes, revisions and attachments from a peer, for multi-leader replication, repairs and switches. */
 
 import type { BlobReference } from '../../database/model.ts';
-import type { FullRevision } from '../../database/reading/full-revisions.ts';
-import { type PeerRequester, requestPeer, type TypedPeerRequest } from '../../peers/typed-requests.ts';
-import { AttachmentReadError, type SkippedRevision } from '../../replicator/replication-endpoint.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
+import { type PeerRequestDeclaration, type PeerRequester, sendPeerRequest } from '../../peers/typed-requests.ts';
+import { AttachmentReadError, type RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
 import { Semaphore } from '../../runtime/semaphore.ts';
 import type { ChangeFeedBatch, FeedUpdatesResponse, SourceFeedCursor } from '../core/stream-model.ts';
 import {
   decodeLeafRevisions,
   type EncodedChangeRows,
-  fetchResponseBytesMax,
-  type LeaderStreamRequests,
-  type LeaderStreamResponse,
-  leaderStreamMessages,
+  type MultiLeaderStreamRequests,
+  type MultiLeaderStreamResponse,
+  multiLeaderStreamPeerRequests,
+  revisionFetchResponseBytesMax,
 } from './codec.ts';
 
 /** The answers with revisions, and those with contents, that may be on their way for all databases together. */
@@ -20,13 +20,13 @@ const fetchedAtOnce = 8;
 const leavesPerRequestMax = 1_000;
 
 /** Every method rejects with PeerRequestError when the peer does not answer or refuses. */
-export class LeaderStreamClient {
+export class MultiLeaderStreamClient {
   readonly #transport: PeerRequester;
   readonly #peer: string;
   readonly #signal: AbortSignal;
   readonly #timeoutMs: number | undefined;
-  readonly #revisionsSemaphore = new Semaphore(fetchedAtOnce * fetchResponseBytesMax);
-  readonly #contentsSemaphore = new Semaphore(fetchedAtOnce * fetchResponseBytesMax);
+  readonly #revisionsSemaphore = new Semaphore(fetchedAtOnce * revisionFetchResponseBytesMax);
+  readonly #contentsSemaphore = new Semaphore(fetchedAtOnce * revisionFetchResponseBytesMax);
 
   constructor(transport: PeerRequester, peer: string, signal: AbortSignal, timeoutMs?: number) {
     this.#transport = transport;
@@ -35,8 +35,8 @@ export class LeaderStreamClient {
     this.#timeoutMs = timeoutMs;
   }
 
-  async updates(request: LeaderStreamRequests['streamUpdates']): Promise<FeedUpdatesResponse<EncodedChangeRows>> {
-    const { json, parts } = await this.#request(leaderStreamMessages.streamUpdates, request);
+  async updates(request: MultiLeaderStreamRequests['streamUpdates']): Promise<FeedUpdatesResponse<EncodedChangeRows>> {
+    const { json, parts } = await this.#request(multiLeaderStreamPeerRequests.streamUpdates, request);
     const left = [...parts];
     const databases = json.databases.map(({ batch, database, end }) => ({
       database,
@@ -46,8 +46,10 @@ export class LeaderStreamClient {
     return { ...json, databases };
   }
 
-  async batch(request: LeaderStreamRequests['streamBatch']): Promise<ChangeFeedBatch<EncodedChangeRows> | undefined> {
-    const { json, parts } = await this.#request(leaderStreamMessages.streamBatch, request);
+  async batch(
+    request: MultiLeaderStreamRequests['streamBatch'],
+  ): Promise<ChangeFeedBatch<EncodedChangeRows> | undefined> {
+    const { json, parts } = await this.#request(multiLeaderStreamPeerRequests.streamBatch, request);
     return json.batch && { ...json.batch, rows: parts };
   }
 
@@ -65,13 +67,14 @@ export class LeaderStreamClient {
     }
   }
 
-  async *revisions(
-    request: LeaderStreamRequests['streamRevisions'],
-  ): AsyncIterable<{ readonly revisions: readonly FullRevision[]; readonly failed: readonly SkippedRevision[] }> {
+  async *revisions(request: MultiLeaderStreamRequests['streamRevisions']): AsyncIterable<{
+    readonly revisions: readonly RevisionWithHistory[];
+    readonly failed: readonly RevisionSkippedByReplication[];
+  }> {
     for (let at = 0; at < request.leaves.length; ) {
       const leaves = request.leaves.slice(at, at + leavesPerRequestMax);
-      const { json, parts } = await fetchWithPermit(this.#revisionsSemaphore, fetchResponseBytesMax, () =>
-        this.#request(leaderStreamMessages.streamRevisions, { ...request, leaves }),
+      const { json, parts } = await fetchWithPermit(this.#revisionsSemaphore, revisionFetchResponseBytesMax, () =>
+        this.#request(multiLeaderStreamPeerRequests.streamRevisions, { ...request, leaves }),
       );
       at += json.answered;
       yield { revisions: parts.flatMap((part) => decodeLeafRevisions(part).carried), failed: json.failed };
@@ -80,13 +83,13 @@ export class LeaderStreamClient {
 
   /** Asks for several pieces at once, because each costs a round trip. @throws AttachmentReadError */
   async *content(database: string, { blob, length }: BlobReference): AsyncIterable<Uint8Array> {
-    const inFlight: Promise<LeaderStreamResponse<'streamContent'>>[] = [];
+    const inFlight: Promise<MultiLeaderStreamResponse<'streamContent'>>[] = [];
     for (let start = 0; start < length || inFlight.length > 0; ) {
-      for (; start < length && inFlight.length < fetchedAtOnce / 2; start += fetchResponseBytesMax) {
-        const bytes = Math.min(fetchResponseBytesMax, length - start);
+      for (; start < length && inFlight.length < fetchedAtOnce / 2; start += revisionFetchResponseBytesMax) {
+        const bytes = Math.min(revisionFetchResponseBytesMax, length - start);
         const request = { database, blob, start };
         const chunk = fetchWithPermit(this.#contentsSemaphore, bytes, () =>
-          this.#request(leaderStreamMessages.streamContent, request),
+          this.#request(multiLeaderStreamPeerRequests.streamContent, request),
         );
         // The first piece that fails ends the content with its error. Later ones are then never awaited.
         chunk.catch(() => undefined);
@@ -98,9 +101,9 @@ export class LeaderStreamClient {
     }
   }
 
-  async #request<Request, Response>(message: TypedPeerRequest<Request, Response>, request: NoInfer<Request>) {
+  async #request<Request, Response>(message: PeerRequestDeclaration<Request, Response>, request: NoInfer<Request>) {
     this.#signal.throwIfAborted();
-    const response = await requestPeer(this.#transport, this.#peer, message, request, this.#timeoutMs);
+    const response = await sendPeerRequest(this.#transport, this.#peer, message, request, this.#timeoutMs);
     this.#signal.throwIfAborted();
     return response;
   }
@@ -112,6 +115,6 @@ async function fetchWithPermit<Fetched>(
   fetch: () => Promise<Fetched>,
 ): Promise<Fetched> {
   // Tiny contents count as larger ones, because the transport limits the number of open requests.
-  const release = await semaphore.acquire(Math.max(bytes, fetchResponseBytesMax / 16));
+  const release = await semaphore.acquire(Math.max(bytes, revisionFetchResponseBytesMax / 16));
   return fetch().finally(release);
 }

@@ -4,13 +4,17 @@ import { setImmediate as nextTick } from 'node:timers/promises';
 import type { Database } from '../../database/database.ts';
 import type { PeerInbox } from '../../peers/inbox.ts';
 import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
-import type { TypedPeerRequest } from '../../peers/typed-requests.ts';
+import type { PeerRequestDeclaration } from '../../peers/typed-requests.ts';
 import type { LifecycleComponent } from '../../runtime/lifecycle.ts';
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
 import { TimerGroup } from '../../runtime/timer-group.ts';
 import { ChangedDatabaseList } from '../core/changed-database-list.ts';
 import type { DatabaseFeedUpdate } from '../core/stream-model.ts';
-import { type LeaderStreamRequests, type LeaderStreamResponse, leaderStreamMessages } from './codec.ts';
+import {
+  type MultiLeaderStreamRequests,
+  type MultiLeaderStreamResponse,
+  multiLeaderStreamPeerRequests,
+} from './codec.ts';
 import {
   type ChangeBatchReadOptions,
   type EncodedChangeBatch,
@@ -29,7 +33,7 @@ const carriedRowsMax = 256;
 /** Updates and short batches are small enough to overtake long frames; see peers/peer-frames.ts. */
 const bytesMax = { carried: 64_000, short: 100_000, long: 4_000_000 } as const;
 
-export interface LeaderStreamServerContext {
+export interface MultiLeaderStreamServerContext {
   readonly copied: MultiLeaderReplicaRegistry;
   readonly inbox: Pick<PeerInbox, 'handleRequest'>;
   readonly clock: Clock;
@@ -38,13 +42,13 @@ export interface LeaderStreamServerContext {
   readonly isCurrent: () => boolean;
 }
 
-export class LeaderStreamServer implements LifecycleComponent {
-  readonly #context: LeaderStreamServerContext;
+export class MultiLeaderStreamServer implements LifecycleComponent {
+  readonly #context: MultiLeaderStreamServerContext;
   readonly #changed: ChangedDatabaseList;
   readonly #waiting = new TimerGroup();
   #isClosed = false;
 
-  constructor(context: LeaderStreamServerContext) {
+  constructor(context: MultiLeaderStreamServerContext) {
     this.#context = context;
     const { copied, random } = context;
     this.#changed = new ChangedDatabaseList(random.hex(8));
@@ -53,10 +57,12 @@ export class LeaderStreamServer implements LifecycleComponent {
       if (change === 'replaced') this.#changed.forget(identity);
       this.#recordChange(identity);
     });
-    this.#handle(leaderStreamMessages.streamUpdates, (request, isOldest) => this.#updates(request, isOldest));
-    this.#handle(leaderStreamMessages.streamBatch, (request, isOldest) => this.#batch(request, isOldest));
-    this.#handle(leaderStreamMessages.streamRevisions, (request, isOldest) => this.#revisions(request, isOldest));
-    this.#handle(leaderStreamMessages.streamContent, ({ blob, database, start }) =>
+    this.#handle(multiLeaderStreamPeerRequests.streamUpdates, (request, isOldest) => this.#updates(request, isOldest));
+    this.#handle(multiLeaderStreamPeerRequests.streamBatch, (request, isOldest) => this.#batch(request, isOldest));
+    this.#handle(multiLeaderStreamPeerRequests.streamRevisions, (request, isOldest) =>
+      this.#revisions(request, isOldest),
+    );
+    this.#handle(multiLeaderStreamPeerRequests.streamContent, ({ blob, database, start }) =>
       readAttachmentChunk(this.#replica(database), blob, start),
     );
   }
@@ -74,7 +80,7 @@ export class LeaderStreamServer implements LifecycleComponent {
   }
 
   #handle<Request, Response>(
-    message: TypedPeerRequest<Request, Response>,
+    message: PeerRequestDeclaration<Request, Response>,
     work: (request: Request, isOldest: boolean) => Promise<NoInfer<Response>>,
   ): void {
     this.#context.inbox.handleRequest(message, async (_from, request, isOldest) => {
@@ -90,9 +96,9 @@ export class LeaderStreamServer implements LifecycleComponent {
   }
 
   async #updates(
-    { heardElsewhere, mayWait, position: known }: LeaderStreamRequests['streamUpdates'],
+    { heardElsewhere, mayWait, position: known }: MultiLeaderStreamRequests['streamUpdates'],
     isOldest: boolean,
-  ): Promise<LeaderStreamResponse<'streamUpdates'>> {
+  ): Promise<MultiLeaderStreamResponse<'streamUpdates'>> {
     if (mayWait && !this.#changed.hasChangesSince(known)) await this.#nextChange();
     if (!this.#context.isCurrent()) throw new PeerRefusal('its region has no leader');
     const { databases: changed, hasMore, position } = this.#changed.since(known, databasesPerUpdateMax);
@@ -128,9 +134,9 @@ export class LeaderStreamServer implements LifecycleComponent {
   }
 
   async #batch(
-    { database, ids, since, size, wantsBodies }: LeaderStreamRequests['streamBatch'],
+    { database, ids, since, size, wantsBodies }: MultiLeaderStreamRequests['streamBatch'],
     isOldest: boolean,
-  ): Promise<LeaderStreamResponse<'streamBatch'>> {
+  ): Promise<MultiLeaderStreamResponse<'streamBatch'>> {
     const replica = this.#context.copied.readable(database);
     if (replica === undefined) return { json: { batch: undefined }, parts: [] };
     const known = since !== undefined && (await feedContainsPosition(replica, since.end)) ? since.place : 0;
@@ -148,9 +154,9 @@ export class LeaderStreamServer implements LifecycleComponent {
   }
 
   async #revisions(
-    { database, end, leaves }: LeaderStreamRequests['streamRevisions'],
+    { database, end, leaves }: MultiLeaderStreamRequests['streamRevisions'],
     isOldest: boolean,
-  ): Promise<LeaderStreamResponse<'streamRevisions'>> {
+  ): Promise<MultiLeaderStreamResponse<'streamRevisions'>> {
     const replica = this.#replica(database);
     // The reader would take revisions that an emptied node lacks for purged ones, although the node's region has them.
     if (!(await feedContainsPosition(replica, end)))

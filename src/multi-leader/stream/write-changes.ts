@@ -5,41 +5,41 @@
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
-import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import { exceedsJsonDepth } from '../../document/json/nesting.ts';
 import type { FeedPosition } from '../../replication/feed-position.ts';
 import type { ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
 import {
-  type DocumentRetryContext,
   fetchDocumentsWithRetries,
+  type ReplicationDocumentRetryContext,
   writeDocumentsWithRetries,
 } from '../../replicator/document-retries.ts';
 import { writeRevisionsToReplica } from '../../replicator/local-endpoint.ts';
 import type {
   FetchedRevisionsChunk,
   RevisionInTransit,
+  RevisionSkippedByReplication,
   RevisionsByDocumentId,
-  SkippedRevision,
 } from '../../replicator/replication-endpoint.ts';
 import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
 import { runInTimeSlices } from '../../runtime/time-slices.ts';
 import type { ChangeFeedBatch } from '../core/stream-model.ts';
 import { decodeLeafRevisions, type EncodedChangeRows } from './codec.ts';
-import type { LeaderStreamClient } from './stream-client.ts';
+import type { MultiLeaderStreamClient } from './stream-client.ts';
 
 /** One part is compared while others wait for the disk or the network. */
 const partsAtOnce = 3;
 const pauses = { firstMs: 500, maxMs: 5_000 } as const;
 
 export interface PeerDatabaseHandle {
-  readonly source: LeaderStreamClient;
+  readonly source: MultiLeaderStreamClient;
   /** The identity of the database. */
   readonly database: string;
 }
 
 export interface ChangeBatchWriteOptions
   extends PeerDatabaseHandle,
-    Pick<DocumentRetryContext, 'clock' | 'onRefused' | 'signal'> {
+    Pick<ReplicationDocumentRetryContext, 'clock' | 'onRefused' | 'signal'> {
   readonly replica: Database;
   readonly batch: ChangeFeedBatch<EncodedChangeRows>;
   /** See DatabaseWriteOptions. */
@@ -50,7 +50,7 @@ export interface ChangeBatchWriteOptions
 export async function writeChangeBatch(options: ChangeBatchWriteOptions): Promise<ReplicatedRevisionCounts> {
   const { batch, clock, isGathered, replica, signal } = options;
   const counts = { checked: 0, missing: 0, written: 0, passedOver: 0 };
-  const retryContext: DocumentRetryContext = {
+  const retryContext: ReplicationDocumentRetryContext = {
     clock,
     signal,
     pauses,
@@ -121,12 +121,12 @@ export async function* fetchRevisionsFromPeer(
 }
 
 function toFetchedChunk(
-  revisions: readonly FullRevision[],
-  failed: readonly SkippedRevision[],
+  revisions: readonly RevisionWithHistory[],
+  failed: readonly RevisionSkippedByReplication[],
   { database, source }: PeerDatabaseHandle,
 ): FetchedRevisionsChunk {
   const documents: RevisionInTransit[] = [];
-  const refused: SkippedRevision[] = [];
+  const refused: RevisionSkippedByReplication[] = [];
   for (const full of revisions) {
     const { body, deleted, id, parents, path, revision, stamp } = full;
     // An operator may have raised this limit on the other node. Every replication keeps the default.

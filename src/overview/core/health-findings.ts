@@ -7,9 +7,9 @@
 import { diskErrorCodeFromMessage } from '../../errors/error-messages.ts';
 import type { DiskErrorCode } from '../../errors/errors.ts';
 import {
+  type NodeWithStatusReport,
   nodeNamesOf,
   type ObservedClusterState,
-  type RespondingNode,
   unmetAckRequirements,
   writableNodesIn,
 } from './observed-cluster-state.ts';
@@ -28,7 +28,7 @@ export interface HealthFindingDetails {
 type Rule = (state: ObservedClusterState, shortfalls: ReplicaShortfalls) => HealthFindingDetails | undefined | false;
 
 /** A follower under load is always a moment behind. */
-export const healthyLagMsMax = 5_000;
+export const healthyReplicationLagMsMax = 5_000;
 /** All links to a frozen node break within this time. Until then it cannot be told from one behind a broken link. */
 const partitionMsMin = 5_000;
 const freeShareMin = 0.1;
@@ -109,14 +109,14 @@ const rules = {
   diskLow: nodesWhere(({ health }) => health?.room && isDiskSpaceLow(health.room)),
   lagging: ({ answering, view }) => {
     const members = [...view.nodes, ...answering.flatMap(({ cluster }) => cluster.region?.nodes ?? [])];
-    return detailsOfNodes(members.filter(({ lag_ms: lagMs }) => (lagMs ?? 0) > healthyLagMsMax));
+    return detailsOfNodes(members.filter(({ lag_ms: lagMs }) => (lagMs ?? 0) > healthyReplicationLagMsMax));
   },
   leftBehind: ({ view: { left_behind: nodes } }) => nodes.length > 0 && { nodes },
   copying: ({ answering, silent, view }) => {
     const away = [...silent.flatMap(({ name, region }) => [name, region]), ...view.left_behind];
     const behind = answering.flatMap(({ cluster: { links }, name }) =>
       links
-        .filter(({ from, lag_ms: lagMs }) => lagMs > healthyLagMsMax && !away.includes(from))
+        .filter(({ from, lag_ms: lagMs }) => lagMs > healthyReplicationLagMsMax && !away.includes(from))
         .map(({ error, from }) => ({ nodes: [name], other: error ? `${from} (${error})` : from })),
     );
     return behind[0];
@@ -193,7 +193,7 @@ function detailsOfSilence(nodes: readonly ClusterOverviewNode[], other?: string)
 }
 
 /** A link between two other nodes. Both ends are named, so its consequences for either end are left out. */
-function refusalAmong(answering: readonly RespondingNode[]): HealthFindingDetails | undefined {
+function refusalAmong(answering: readonly NodeWithStatusReport[]): HealthFindingDetails | undefined {
   const refusals = answering.flatMap(({ health, name }) =>
     (health?.refusals ?? [])
       .filter(({ peer }) => nodeNamesOf(answering).includes(peer))
@@ -202,7 +202,7 @@ function refusalAmong(answering: readonly RespondingNode[]): HealthFindingDetail
   return refusals[0];
 }
 
-function nodesWhere(predicate: (node: RespondingNode) => unknown): Rule {
+function nodesWhere(predicate: (node: NodeWithStatusReport) => unknown): Rule {
   return ({ answering }) => detailsOfNodes(answering.filter(predicate));
 }
 
@@ -219,7 +219,7 @@ function diskRule(code: DiskErrorCode): Rule {
   return nodesWhere(({ cluster }) => (cluster.disk_code ?? diskErrorCodeFromMessage(cluster.disk ?? '')) === code);
 }
 
-function mismatchRule(of: (node: RespondingNode) => string): Rule {
+function mismatchRule(of: (node: NodeWithStatusReport) => string): Rule {
   return ({ answering }) =>
     new Set(answering.map(of)).size > 1 && {
       nodes: [],
@@ -234,7 +234,7 @@ function lacksLeader({ group, view }: ObservedClusterState): boolean {
 
 /** The node to promote. The dry run names one that knows still more. */
 function promotionCandidate(state: ObservedClusterState): string {
-  const rank = ({ cluster }: RespondingNode) => Number(cluster.kind === 'voter');
+  const rank = ({ cluster }: NodeWithStatusReport) => Number(cluster.kind === 'voter');
   const [best] = writableNodesIn(state).toSorted(
     (left, right) => rank(right) - rank(left) || right.cluster.commit - left.cluster.commit,
   );

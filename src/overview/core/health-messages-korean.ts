@@ -1,6 +1,6 @@
 /** The console's cluster health summary in Korean. A noun follows each name, whose sound would decide the particle. */
 
-import type { HealthMessages } from './health-messages.ts';
+import type { ClusterHealthTexts } from './health-messages.ts';
 
 const replacing = (only: string | undefined) =>
   `${only === undefined ? '데이터베이스마다 ' : ''}\`tercet restore FILE --database ${only ?? 'NAME'} --replace\` 명령을 실행하세요.`;
@@ -9,7 +9,7 @@ const force = (node: string) =>
 const election = '선출은 몇 초면 끝납니다. 오래 걸리면 부하와 네트워크를 확인하세요.';
 const renew = '새 인증서로 바꾸세요. 다시 시작할 필요는 없습니다.';
 
-export const koreanHealthMessages: HealthMessages = {
+export const koreanClusterHealthTexts: ClusterHealthTexts = {
   causes: {
     removed: ({ nodes }) => [
       `${nodes} 노드는 클러스터에서 제거되었습니다.`,

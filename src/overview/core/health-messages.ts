@@ -12,7 +12,7 @@ interface MessageValues {
   readonly only: string | undefined;
 }
 
-export type HealthMessages = typeof englishHealthMessages;
+export type ClusterHealthTexts = typeof englishClusterHealthTexts;
 
 const has = ({ isOne, nodes }: MessageValues) => `${nodes} ${isOne ? 'has' : 'have'}`;
 const is = ({ isOne, nodes }: MessageValues) => `${nodes} ${isOne ? 'is' : 'are'}`;
@@ -162,7 +162,7 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
     ],
   };
 
-export const englishHealthMessages = {
+export const englishClusterHealthTexts = {
   causes,
   unreached: {
     what: 'This page reaches no node.',

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { englishHealthMessages } from './health-messages.ts';
-import { koreanHealthMessages } from './health-messages-korean.ts';
-import { type HealthSummary, summarizeClusterHealth } from './health-summary.ts';
+import { englishClusterHealthTexts } from './health-messages.ts';
+import { koreanClusterHealthTexts } from './health-messages-korean.ts';
+import { type ClusterHealthSummary, summarizeClusterHealth } from './health-summary.ts';
 import type { ClusterOverviewNode, NodeHealth } from './overview.ts';
 import type { ClusterStatusResponse } from './status-responses.ts';
 
@@ -34,7 +34,7 @@ function nodeOf(name: string, { health, silent, ...change }: Change): ClusterOve
   return { ...known, answers: true, cluster, health: { ...healthy, ...health } };
 }
 
-function askN2(changes: Changes, words = englishHealthMessages): HealthSummary {
+function askN2(changes: Changes, words = englishClusterHealthTexts): ClusterHealthSummary {
   const nodes = names.map((name) => nodeOf(name, { ...changes.all, ...changes[name] }));
   return summarizeClusterHealth({ node: 'n2', at: '', nodes }, words, (milliseconds) => `T-${milliseconds}`);
 }
@@ -58,7 +58,12 @@ const writes = 'All databases take writes.';
 const notHere = 'Single-leader databases take no writes or linearizable reads through n2.';
 const unconfirmed = 'Too few nodes are in reach to confirm writes to ledger and 2 more.';
 
-const table: readonly (readonly [HealthSummary['cause'], HealthSummary['tone'], Changes, says: string])[] = [
+const table: readonly (readonly [
+  ClusterHealthSummary['cause'],
+  ClusterHealthSummary['tone'],
+  Changes,
+  says: string,
+])[] = [
   ['well', 'good', {}, `3 nodes answer, and n1 leads. ${writes}`],
   ['unreached', 'bad', { all: dead }, 'unknown'],
   ['silent', 'warn', { n3: dead }, `n3 has not answered since T-9000. ${writes} No further voter`],
@@ -158,19 +163,19 @@ const table: readonly (readonly [HealthSummary['cause'], HealthSummary['tone'], 
   ['versionsDiffer', 'warn', { n3: { version: '2' } }, 'n2 1, n3 2'],
 ];
 
-const textOf = ({ action, effect, what }: HealthSummary) => `${what} ${effect} ${action}`;
+const textOf = ({ action, effect, what }: ClusterHealthSummary) => `${what} ${effect} ${action}`;
 
 test.each(table)('says %s in the tone %s (row %#)', (cause, tone, changes, says) => {
-  const [inEnglish, inKorean] = [askN2(changes), askN2(changes, koreanHealthMessages)];
+  const [inEnglish, inKorean] = [askN2(changes), askN2(changes, koreanClusterHealthTexts)];
   expect(inEnglish).toMatchObject({ cause, tone });
   expect(textOf(inEnglish)).toContain(says);
   for (const part of [inKorean.what, inKorean.effect]) expect(part).toMatch(/니다/);
-  const named = (summary: HealthSummary) => new Set(textOf(summary).match(/`.*?`|\bn\d\b|T-\d+/g));
+  const named = (summary: ClusterHealthSummary) => new Set(textOf(summary).match(/`.*?`|\bn\d\b|T-\d+/g));
   expect(named(inKorean)).toEqual(named(inEnglish));
 });
 
 test('the table has every cause', () => {
-  expect(table.map(([cause]) => cause)).toEqual(expect.arrayContaining(Object.keys(englishHealthMessages.causes)));
+  expect(table.map(([cause]) => cause)).toEqual(expect.arrayContaining(Object.keys(englishClusterHealthTexts.causes)));
 });
 
 test('a second fault is named too, and the consequences of the first are not', () => {

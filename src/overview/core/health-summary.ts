@@ -9,7 +9,7 @@
  */
 
 import { diagnoseCluster, type HealthFinding, type HealthProblemCause } from './health-findings.ts';
-import type { HealthMessages } from './health-messages.ts';
+import type { ClusterHealthTexts } from './health-messages.ts';
 import {
   nodeNamesOf,
   type ObservedClusterState,
@@ -27,7 +27,7 @@ export interface HealthAdvice {
   readonly action: string;
 }
 
-export interface HealthSummary extends HealthAdvice {
+export interface ClusterHealthSummary extends HealthAdvice {
   /** `bad`: some reads or writes fail, or nobody can tell. */
   readonly tone: 'good' | 'warn' | 'bad';
   readonly effect: string;
@@ -44,9 +44,9 @@ const outside: readonly HealthAdvice['cause'][] = ['removed', 'notAdded', 'found
 /** @param overview undefined when no node answers */
 export function summarizeClusterHealth(
   overview: ClusterOverview | undefined,
-  messages: HealthMessages,
+  messages: ClusterHealthTexts,
   timeBefore: TimeBefore,
-): HealthSummary {
+): ClusterHealthSummary {
   const state = overview && observedClusterStateOf(overview);
   if (state === undefined) return { cause: 'unreached', tone: 'bad', ...messages.unreached, others: [] };
   const shortfalls = findReplicaShortfalls(state);
@@ -72,7 +72,7 @@ export function summarizeClusterHealth(
   return { ...advice, tone: 'bad', effect: [...failures, ...remainingWritesOf(state, messages)].join(' '), others };
 }
 
-function adviceOf(finding: HealthFinding, messages: HealthMessages, timeBefore: TimeBefore): HealthAdvice {
+function adviceOf(finding: HealthFinding, messages: ClusterHealthTexts, timeBefore: TimeBefore): HealthAdvice {
   const { cause, databases, nodes, other = '', silentMs = 0 } = finding;
   const named = { nodes: nodes.join(', '), isOne: nodes.length === 1, other, since: timeBefore(silentMs) };
   const [what, action] = messages.causes[cause]({
@@ -89,7 +89,7 @@ function onlyNameOf({ databases, names: [name = ''] }: DatabaseCountAndNames): s
 }
 
 /** One sentence for each kind of write that fails. */
-function failingWritesOf(state: ObservedClusterState, messages: HealthMessages): readonly string[] {
+function failingWritesOf(state: ObservedClusterState, messages: ClusterHealthTexts): readonly string[] {
   const { answering, group, regions, silent } = state;
   const here = nodeNamesOf(answering).join(', ');
   if (answering.every(({ cluster }) => cluster.disk)) return [messages.noWrites(here)];
@@ -105,20 +105,23 @@ function failingWritesOf(state: ObservedClusterState, messages: HealthMessages):
   ];
 }
 
-function failingReadsOf({ unreachable, unreadable }: ReplicaShortfalls, messages: HealthMessages): readonly string[] {
+function failingReadsOf(
+  { unreachable, unreadable }: ReplicaShortfalls,
+  messages: ClusterHealthTexts,
+): readonly string[] {
   const names = [...unreachable.names, ...unreadable.names];
   const databases = unreachable.databases + unreadable.databases;
   return databases === 0 ? [] : [messages.noReads(formatDatabaseNames({ databases, names }, messages.more))];
 }
 
-function incompleteOf(shortfalls: ReplicaShortfalls, messages: HealthMessages): readonly string[] {
+function incompleteOf(shortfalls: ReplicaShortfalls, messages: ClusterHealthTexts): readonly string[] {
   return (['lost', 'restoring'] as const)
     .filter((kind) => shortfalls[kind].databases > 0)
     .map((kind) => messages.incomplete[kind](formatDatabaseNames(shortfalls[kind], messages.more)));
 }
 
 /** A single copy that somebody has asked for is no fault, but the operator should know of it. */
-function singleCopiesOf(shortfalls: ReplicaShortfalls, messages: HealthMessages): readonly string[] {
+function singleCopiesOf(shortfalls: ReplicaShortfalls, messages: ClusterHealthTexts): readonly string[] {
   return (['one_copy', 'local'] as const)
     .filter((kind) => shortfalls[kind].databases > 0)
     .map((kind) =>
@@ -127,14 +130,14 @@ function singleCopiesOf(shortfalls: ReplicaShortfalls, messages: HealthMessages)
 }
 
 /** The writes that go on without a leader of the cluster. */
-function remainingWritesOf(state: ObservedClusterState, messages: HealthMessages): readonly string[] {
+function remainingWritesOf(state: ObservedClusterState, messages: ClusterHealthTexts): readonly string[] {
   const { asked, catalog, group, regions } = state;
   const isWriter = writableNodesIn(state).includes(asked) && !asked.cluster.filling;
   const goOn = isWriter && catalog?.databases['multi-leader'] && regions.every(({ leader }) => leader);
   return group.leader === undefined && goOn ? [messages.multiLeaderWrites(asked.name)] : [];
 }
 
-function writeAvailabilityOf(state: ObservedClusterState, messages: HealthMessages): string {
+function writeAvailabilityOf(state: ObservedClusterState, messages: ClusterHealthTexts): string {
   const { answering, catalog, group } = state;
   if (catalog === undefined) return messages.hasLeader;
   const keepers = answering.filter(({ cluster }) => cluster.kind !== 'witness');

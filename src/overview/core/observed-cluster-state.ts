@@ -8,17 +8,17 @@
 
 import { majoritySizeOf } from '../../replication/quorum.ts';
 import type {
+  AckRequirementWithDatabaseCount,
   ClusterOverview,
   ClusterOverviewNode,
-  CountedAckRequirement,
   NodeHealth,
   NodeStatusReport,
 } from './overview.ts';
 import { type ClusterStatusResponse, findLeaderStatus, latestRegionStatuses } from './status-responses.ts';
 
-export type RespondingNode = ClusterOverviewNode & NodeStatusReport;
+export type NodeWithStatusReport = ClusterOverviewNode & NodeStatusReport;
 
-export interface GroupQuorumState {
+export interface RaftGroupQuorumState {
   readonly leader: string | undefined;
   /** Voters and witnesses. */
   readonly electors: readonly string[];
@@ -29,17 +29,17 @@ export interface GroupQuorumState {
 }
 
 export interface ObservedClusterState {
-  readonly asked: RespondingNode;
+  readonly asked: NodeWithStatusReport;
   /** Without nodes of another cluster. */
-  readonly answering: readonly RespondingNode[];
+  readonly answering: readonly NodeWithStatusReport[];
   readonly silent: readonly ClusterOverviewNode[];
   /** The status of the leader, or else of the node that knows most. */
   readonly view: ClusterStatusResponse;
   /** The health of the node that knows most databases. */
   readonly catalog: NodeHealth | undefined;
-  readonly group: GroupQuorumState;
+  readonly group: RaftGroupQuorumState;
   /** The regions with several nodes of which one answers. */
-  readonly regions: readonly (GroupQuorumState & { readonly name: string; readonly term: number })[];
+  readonly regions: readonly (RaftGroupQuorumState & { readonly name: string; readonly term: number })[];
 }
 
 /** Undefined: the asked node does not answer. */
@@ -76,7 +76,7 @@ function groupOf(
   members: readonly { readonly name: string; readonly kind?: string }[],
   leader: string | null,
   voting: readonly ClusterOverviewNode[],
-): GroupQuorumState {
+): RaftGroupQuorumState {
   const electors = nodeNamesOf(members.filter(({ kind }) => kind !== 'learner'));
   const missing = electors.filter((name) => !nodeNamesOf(voting).includes(name));
   const spare = electors.length - missing.length - majoritySizeOf(Math.max(1, electors.length));
@@ -85,12 +85,12 @@ function groupOf(
 }
 
 /** The nodes that can store a document now. */
-export function writableNodesIn({ answering }: ObservedClusterState): readonly RespondingNode[] {
+export function writableNodesIn({ answering }: ObservedClusterState): readonly NodeWithStatusReport[] {
   return answering.filter(({ cluster: { disk, kind } }) => !disk && (kind === 'voter' || kind === 'learner'));
 }
 
 /** The databases whose writes wait for more nodes than can confirm them. */
-export function unmetAckRequirements(state: ObservedClusterState): readonly CountedAckRequirement[] {
+export function unmetAckRequirements(state: ObservedClusterState): readonly AckRequirementWithDatabaseCount[] {
   const { catalog, group, view } = state;
   const writers = nodeNamesOf(writableNodesIn(state));
   const present = (names: readonly string[]) => names.filter((name) => writers.includes(name)).length;
@@ -114,6 +114,6 @@ export function totalDatabaseCount({ databases }: NodeHealth): number {
   return Object.values(databases).reduce((sum, count) => sum + count, 0);
 }
 
-function isAnswering(node: ClusterOverviewNode): node is RespondingNode {
+function isAnswering(node: ClusterOverviewNode): node is NodeWithStatusReport {
   return node.cluster !== undefined;
 }

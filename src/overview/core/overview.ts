@@ -60,7 +60,7 @@ export interface NodeHealth {
   readonly changes: number;
   /** The number of databases, without those of the system. */
   readonly databases: Readonly<Partial<Record<ReplicationStrategyName, number>>>;
-  readonly needs: readonly CountedAckRequirement[];
+  readonly needs: readonly AckRequirementWithDatabaseCount[];
   /** Where the leaderless databases are. Nodes before 0.5.0 send neither this nor the fields below. */
   readonly placements?: readonly DatabasesWithSameOwners[];
   /** The databases that this node has outside of the cluster's catalog. */
@@ -97,4 +97,7 @@ export type WriteAckRequirement =
     };
 
 /** Databases with equal needs are counted together, so the answer does not grow with their number. */
-export type CountedAckRequirement = WriteAckRequirement & { readonly databases: number; readonly example: string };
+export type AckRequirementWithDatabaseCount = WriteAckRequirement & {
+  readonly databases: number;
+  readonly example: string;
+};

@@ -7,10 +7,10 @@
  */
 
 import {
+  type NodeWithStatusReport,
   nodeNamesOf,
   type ObservedClusterState,
   observedClusterStateOf,
-  type RespondingNode,
 } from './observed-cluster-state.ts';
 import type { ClusterOverview, DatabaseCountAndNames, DatabasesWithSameOwners, NodeHealth } from './overview.ts';
 
@@ -90,7 +90,7 @@ export function formatDatabaseNames(
 }
 
 /** From the node that has applied most of the log, because a node that catches up passes through outdated states. */
-function latestOf<Key extends keyof NodeHealth>(answering: readonly RespondingNode[], key: Key) {
+function latestOf<Key extends keyof NodeHealth>(answering: readonly NodeWithStatusReport[], key: Key) {
   const [best] = answering
     .filter(({ cluster, health }) => health?.[key] && cluster.kind !== 'witness')
     .toSorted((left, right) => right.cluster.applied - left.cluster.applied);
@@ -98,7 +98,7 @@ function latestOf<Key extends keyof NodeHealth>(answering: readonly RespondingNo
 }
 
 function bootstrappingOn(
-  answering: readonly RespondingNode[],
+  answering: readonly NodeWithStatusReport[],
   node: string,
   { owners, r, wanted }: DatabasesWithSameOwners,
 ) {
@@ -126,7 +126,7 @@ function withTooFewCopies(
 }
 
 /** Nodes that have local databases of the same name copy them from each other. */
-function onOneNode(answering: readonly RespondingNode[]): Shortfall {
+function onOneNode(answering: readonly NodeWithStatusReport[]): Shortfall {
   const locals = answering.flatMap(({ health }) => health?.local ?? []);
   const reported = locals.flatMap(({ names }) => names);
   return locals
@@ -138,7 +138,7 @@ function onOneNode(answering: readonly RespondingNode[]): Shortfall {
 }
 
 /** Several nodes may report one database, and each names only the first few. So a large number is a lower bound. */
-function lostOnAnyNode(answering: readonly RespondingNode[]): Shortfall {
+function lostOnAnyNode(answering: readonly NodeWithStatusReport[]): Shortfall {
   const reported = answering.flatMap(({ health }) => health?.lost ?? []);
   const names = [...new Set(reported.flatMap((each) => each.names))].sort();
   const databases = Math.max(names.length, ...reported.map((each) => each.databases));

@@ -4,7 +4,7 @@
  *     selector {"kind":"novel","year":{"$gt":1800}}      index of kind and year      key ["novel",1851]      matches
  */
 
-import { buildDocumentFromPaths, parseFieldPath } from '../../document/json/field-paths.ts';
+import { buildDocumentFromFieldPaths, parseFieldPath } from '../../document/json/field-paths.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { fieldsReadBySelector } from './normal-selector.ts';
 
@@ -31,5 +31,8 @@ export function findCoveringIndexFields(
 
 /** A document that the selector treats like the one that has this key. */
 export function documentFromIndexKey(covering: CoveringIndexFields, id: string, key: readonly unknown[]): JsonObject {
-  return buildDocumentFromPaths([[['_id'], id], ...covering.map(({ path, place }) => [path, key[place]] as const)]);
+  return buildDocumentFromFieldPaths([
+    [['_id'], id],
+    ...covering.map(({ path, place }) => [path, key[place]] as const),
+  ]);
 }

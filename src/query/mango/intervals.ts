@@ -13,7 +13,7 @@
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { isJsonObject, isJsonPrimitive, type JsonObject } from '../../document/json/json-values.ts';
 import { compareCodeUnits } from '../code-units.ts';
-import { type CollationMode, compareCollated, compareCollatedStrictly } from '../collation.ts';
+import { type CollationMode, compareCollated, compareCollatedWithTieBreak } from '../collation.ts';
 import { type SelectorCondition, selectorConditionOf } from './normal-selector.ts';
 
 /** Both ends are JSON values. Without `high` the interval has no upper end. */
@@ -149,7 +149,7 @@ function asStored(value: unknown): unknown {
 function comparatorFor(order: CollationMode): (a: unknown, b: unknown) => number {
   if (order === 'collated') return compareCollated;
   return (a, b) =>
-    typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareCollatedStrictly(a, b);
+    typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareCollatedWithTieBreak(a, b);
 }
 
 function intersectIntervals(

@@ -6,7 +6,7 @@ import { parseFieldPath, valueAtFieldPath } from '../../document/json/field-path
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { loadCollationTable } from '../../indexes/thread/collation.ts';
 import { compareCodeUnits } from '../code-units.ts';
-import { compareCollatedStrictly } from '../collation.ts';
+import { compareCollatedWithTieBreak } from '../collation.ts';
 import { compileSelector } from '../selector.ts';
 import { SortKeyEncoder } from '../sort-key.ts';
 import { TextCollationEncoder } from '../text-collation.ts';
@@ -14,11 +14,11 @@ import type { FieldValueIntervals } from './intervals.ts';
 import type { IndexKeyRange } from './key-ranges.ts';
 import { normalizeSelector } from './normal-selector.ts';
 import {
-  findMissingIndexFields,
   type IndexScan,
   type MangoIndex,
   planQuery,
   type QueryPlannerInput,
+  suggestIndexFieldsForQuery,
 } from './planner.ts';
 
 const sortKeys = new SortKeyEncoder(new TextCollationEncoder(loadCollationTable()));
@@ -58,7 +58,7 @@ function idsOfScan({ index: { fields }, ranges }: IndexScan, documents: readonly
 
 function isAmong(id: string, intervals: FieldValueIntervals): boolean {
   const compare = (a: unknown, b: unknown) =>
-    typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareCollatedStrictly(a, b);
+    typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareCollatedWithTieBreak(a, b);
   return intervals.some(({ high, low }) => compare(id, low) >= 0 && (high === undefined || compare(id, high) <= 0));
 }
 
@@ -246,6 +246,6 @@ describe('a plan', () => {
     [{ $or: [{ a: 1 }, { b: 2 }] }, [], [['a'], ['b']]],
     [{ a: { $ne: 1 } }, [], []],
   ])('names for %j, sorted by %j, the missing indexes %j', (selector, sort, fields) => {
-    expect(findMissingIndexFields({ selector: normalizeSelector(selector), sort })).toEqual(fields);
+    expect(suggestIndexFieldsForQuery({ selector: normalizeSelector(selector), sort })).toEqual(fields);
   });
 });

@@ -129,7 +129,7 @@ function asksForNothing(selector: JsonObject): boolean {
 }
 
 /** The fields that CouchDB considers when it chooses an index. */
-export function indexableFields(selector: JsonObject): readonly string[] {
+export function indexableSelectorFields(selector: JsonObject): readonly string[] {
   return [...new Set(fieldsWithOperator(selector, ['$lt', '$lte', '$eq', '$gt', '$gte', '$beginsWith', '$exists']))];
 }
 
@@ -145,7 +145,7 @@ interface Candidate extends IndexScan {
 
 /** The best index comes first. */
 export function rankCandidateIndexes(selector: JsonObject, indexes: readonly MangoIndex[]): readonly Candidate[] {
-  const indexable = indexableFields(selector);
+  const indexable = indexableSelectorFields(selector);
   const candidates = indexes.map((index) => {
     const intervals = index.fields.map((field) => selectorIntervalsForField(selector, field, 'collated'));
     const used = lengthWhile(index.fields, (field) => indexable.includes(field));
@@ -199,7 +199,7 @@ function boundedScan(selector: JsonObject, indexes: readonly MangoIndex[]): Inde
 }
 
 /** The fields of each index that would help: several if each alternative needs its own, none if no index helps. */
-export function findMissingIndexFields({
+export function suggestIndexFieldsForQuery({
   selector,
   sort,
 }: Pick<QueryPlannerInput, 'selector' | 'sort'>): readonly (readonly string[])[] {
@@ -216,7 +216,7 @@ export function findMissingIndexFields({
     .map(selectorConditionOf)
     .find(({ kind }) => kind === 'any');
   if (alternatives?.kind !== 'any') return [];
-  const each = alternatives.of.map((side) => findMissingIndexFields({ selector: side, sort }));
+  const each = alternatives.of.map((side) => suggestIndexFieldsForQuery({ selector: side, sort }));
   return each.some((found) => found.length === 0) ? [] : each.flat();
 }
 

@@ -4,12 +4,12 @@ import {
   buildReplicationCheckpoint,
   type CheckpointHistoryEntry,
   checkpointHistoryEntriesMax,
+  commonCheckpointHistory,
   compareCheckpoints,
   computeReplicationId,
   parseReplicationCheckpoint,
   type ReplicationCheckpoint,
   type ReplicationIdentity,
-  sharedCheckpointHistory,
 } from './checkpoint.ts';
 
 function entry(session: string, recorded: string, ordinal = 1): CheckpointHistoryEntry {
@@ -70,7 +70,7 @@ describe('comparing checkpoints', () => {
   test('only the shared part of the history is carried on', () => {
     const source = checkpoint(entry('s3', '90', 9), entry('s2', '60', 6), entry('s1', '20'));
     const target = checkpoint(entry('s2', '50', 5), entry('s1', '20'));
-    const history = sharedCheckpointHistory(source, compareCheckpoints(source, target));
+    const history = commonCheckpointHistory(source, compareCheckpoints(source, target));
     expect(history.map((one) => [one.session_id, one.recorded_seq])).toEqual([
       ['s2', '50'],
       ['s1', '20'],

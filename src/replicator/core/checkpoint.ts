@@ -115,7 +115,7 @@ export function compareCheckpoints(
 }
 
 /** The history from the shared session on, which is true of both sides; empty without a shared session. */
-export function sharedCheckpointHistory(
+export function commonCheckpointHistory(
   source: ReplicationCheckpoint | undefined,
   comparison: CheckpointComparison,
 ): readonly CheckpointHistoryEntry[] {

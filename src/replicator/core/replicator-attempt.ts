@@ -1,7 +1,7 @@
 /** The steps of the replicator's state machine that begin an attempt, resume from checkpoints, and back off. */
 
 import { assert } from '../../errors/errors.ts';
-import { compareCheckpoints, sharedCheckpointHistory } from './checkpoint.ts';
+import { commonCheckpointHistory, compareCheckpoints } from './checkpoint.ts';
 import type { ReplicationRun, ReplicatorEffect, ReplicatorEvent, ReplicatorState } from './replicator-model.ts';
 
 /** Every attempt begins by reading both checkpoints. */
@@ -44,7 +44,7 @@ export function resumeFromCheckpoints(
     saving: { kind: 'none' },
     feed: 'behind',
     pending: undefined,
-    olderHistory: sharedCheckpointHistory(event.source, comparison),
+    olderHistory: commonCheckpointHistory(event.source, comparison),
   };
   const ordinal = ownSession ? Math.max(state.ordinal, comparison.ordinal) : state.ordinal;
   return { ...state, ordinal, phase: { kind: 'running', run } };

@@ -14,7 +14,7 @@ interface LoggedAttachments {
   readonly blobs: Map<string, Extract<AttachmentLogCommand, { kind: 'blob' }>>;
 }
 
-export class RecoveryAttachmentFinder {
+export class RecoveredWriteAttachmentFinder {
   readonly #entries: readonly CommittedLogEntry[];
   #logged: LoggedAttachments | undefined;
 

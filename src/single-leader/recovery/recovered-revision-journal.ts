@@ -12,8 +12,8 @@
 import type { Database } from '../../database/database.ts';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { TercetError } from '../../errors/errors.ts';
-import type { LoggedRevision } from '../../log/catalog/raft-commands.ts';
-import { revisionKeyOf } from './recovery.ts';
+import type { RaftLoggedRevision } from '../../log/catalog/raft-commands.ts';
+import { mapKeyOfDocumentRevision } from './recovery.ts';
 
 export interface RecoveredRevisionRecord {
   readonly id: string;
@@ -41,13 +41,13 @@ export class RecoveredRevisionJournal {
   async add(
     database: Database,
     epoch: number,
-    arrived: readonly LoggedRevision[],
-    recordOf: (revision: LoggedRevision) => RecoveredRevisionRecord,
+    arrived: readonly RaftLoggedRevision[],
+    recordOf: (revision: RaftLoggedRevision) => RecoveredRevisionRecord,
   ): Promise<void> {
     for (;;) {
       const known = this.#load(database, epoch);
       const newRecords = arrived
-        .filter(({ id, revision }) => !known.recorded.has(revisionKeyOf(id, revision)))
+        .filter(({ id, revision }) => !known.recorded.has(mapKeyOfDocumentRevision(id, revision)))
         .map(recordOf);
       if (newRecords.length === 0) return;
       try {
@@ -70,7 +70,7 @@ export class RecoveredRevisionJournal {
       if (present === undefined) break;
       const { revisions = [] } = JSON.parse(Buffer.from(present.body).toString()) as Partial<CachedJournal>;
       Object.assign(read, { part, revision: present.revision, revisions });
-      for (const { id, rev } of revisions) read.recorded.add(revisionKeyOf(id, rev));
+      for (const { id, rev } of revisions) read.recorded.add(mapKeyOfDocumentRevision(id, rev));
     }
     this.#cached = read;
     return read;
@@ -86,7 +86,7 @@ async function write(known: CachedJournal, newRecords: readonly RecoveredRevisio
   const base = isFull ? undefined : known.revision;
   const { revision } = await database.writeLocal(nameOfPart(epoch, part), base, body);
   Object.assign(known, { part, revision, revisions });
-  for (const { id, rev } of newRecords) known.recorded.add(revisionKeyOf(id, rev));
+  for (const { id, rev } of newRecords) known.recorded.add(mapKeyOfDocumentRevision(id, rev));
 }
 
 function nameOfPart(epoch: number, part: number): string {

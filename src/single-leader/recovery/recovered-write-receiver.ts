@@ -6,12 +6,12 @@
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { DocumentRevision } from '../../database/model.ts';
-import { databaseSwitchedError } from '../../database/write-gate.ts';
+import { strategySwitchedError } from '../../database/write-gate.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import type { CatalogStateMachine } from '../../log/catalog/catalog-state-machine.ts';
-import { loggedStubToAttachmentEdit } from '../../log/catalog/committed-write-applier.ts';
+import { loggedAttachmentStubToEdit } from '../../log/catalog/committed-write-applier.ts';
 import { findDatabaseRefByIdentity } from '../../log/catalog/feed-lineage.ts';
-import type { LoggedRevision } from '../../log/catalog/raft-commands.ts';
+import type { RaftLoggedRevision } from '../../log/catalog/raft-commands.ts';
 import { catalogAckSettings, type RaftCommandProposer } from '../../log/writes/command-proposer.ts';
 import { RecoveredRevisionJournal, type RecoveredRevisionRecord } from './recovered-revision-journal.ts';
 import type { DeposedLeaderWrite, DeposedLeaderWriteResponse, RecoveredRevisionRejection } from './recovery-codec.ts';
@@ -38,7 +38,7 @@ export class RecoveredWriteReceiver {
     const database = reference === undefined ? undefined : catalog.database(reference);
     if (reference === undefined || database === undefined) return { kind: 'unknown_database' };
     // This node may not write such a database. The deposed leader takes another way once it has heard of the switch.
-    if (!catalog.logsContentOf(database.name)) throw databaseSwitchedError();
+    if (!catalog.logsContentOf(database.name)) throw strategySwitchedError();
     const done = log.expedite();
     try {
       if (command.kind === 'write')
@@ -56,12 +56,12 @@ export class RecoveredWriteReceiver {
   async #join(
     database: Database,
     epoch: number,
-    revisions: readonly LoggedRevision[],
+    revisions: readonly RaftLoggedRevision[],
   ): Promise<readonly RecoveredRevisionRejection[]> {
     const keptBy = new Map<string, Revision>();
     const arrivals = revisions.map((revision) => ({
       ...revision,
-      attachments: revision.attachments.map(loggedStubToAttachmentEdit),
+      attachments: revision.attachments.map(loggedAttachmentStubToEdit),
     }));
     const failures = await database.insert(arrivals, {
       onOvertaken: (overtaken) => keptBy.set(overtaken.id, overtaken.keptBy),

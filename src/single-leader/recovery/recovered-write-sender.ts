@@ -14,20 +14,20 @@
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { CatalogStateMachine } from '../../log/catalog/catalog-state-machine.ts';
-import { loggedStubToAttachmentEdit } from '../../log/catalog/committed-write-applier.ts';
-import { type DatabaseNameAndIdentity, findDivergedLogRecord } from '../../log/catalog/diverged-log.ts';
+import { loggedAttachmentStubToEdit } from '../../log/catalog/committed-write-applier.ts';
+import { type DatabaseNameAndIdentity, findLogDivergenceRecord } from '../../log/catalog/diverged-log.ts';
 import { findDatabaseRefByIdentity } from '../../log/catalog/feed-lineage.ts';
 import { nodeLocalDatabaseNameOf } from '../../log/catalog/node-local-databases.ts';
-import type { LoggedRevision } from '../../log/catalog/raft-commands.ts';
+import type { RaftLoggedRevision } from '../../log/catalog/raft-commands.ts';
 import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-choice.ts';
 import type { CommittedLogEntry } from '../../log/group/raft-group.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { KeyValueStore } from '../../store/store.ts';
-import { type AttachmentLogCommand, RecoveryAttachmentFinder } from './attachment-finder.ts';
+import { type AttachmentLogCommand, RecoveredWriteAttachmentFinder } from './attachment-finder.ts';
 import { selectRevisionsToRecover } from './recovery.ts';
 import type { DeposedLeaderWrite, DeposedLeaderWriteResponse, RecoveredRevisionRejection } from './recovery-codec.ts';
 
-export interface WriteRecoveryContext {
+export interface DeposedLeaderWriteRecoveryContext {
   readonly catalog: CatalogStateMachine;
   readonly databases: Databases;
   readonly store: KeyValueStore;
@@ -41,14 +41,14 @@ const chunksAtOnce = 8;
 
 /** @param lineage see {@link selectRevisionsToRecover} */
 export async function recoverDeposedLeaderWrites(
-  context: WriteRecoveryContext,
+  context: DeposedLeaderWriteRecoveryContext,
   entries: readonly CommittedLogEntry[],
   { epoch, lineage }: { readonly epoch: number; readonly lineage: number | undefined },
 ): Promise<void> {
   const { catalog, databases, log, store } = context;
   // The snapshot with which the entries left the log may still be replacing the data here. This waits until that is done.
   await catalog.log.runExclusive(async () => undefined);
-  const diverged = findDivergedLogRecord(store, epoch);
+  const diverged = findLogDivergenceRecord(store, epoch);
   const common = diverged?.through.term === epoch ? diverged.through.index : 0;
   const own = entries.filter(({ index }) => index > common);
   const present = () =>
@@ -60,7 +60,7 @@ export async function recoverDeposedLeaderWrites(
       return all.map((each) => [each.reference, { name, identity: each.identity }] as const);
     });
   const known = new Map<number, DatabaseNameAndIdentity>(diverged?.databases ?? present());
-  const contents = new RecoveryAttachmentFinder(entries);
+  const contents = new RecoveredWriteAttachmentFinder(entries);
   const sum = { brought: 0, keptHere: 0 };
   for (const { database, revisions, staysHere } of selectRevisionsToRecover(own, epoch, lineage)) {
     const target = known.get(database);
@@ -77,7 +77,7 @@ export async function recoverDeposedLeaderWrites(
 interface BatchOptions {
   readonly epoch: number;
   readonly target: DatabaseNameAndIdentity;
-  readonly contents: RecoveryAttachmentFinder;
+  readonly contents: RecoveredWriteAttachmentFinder;
 }
 
 interface Counts {
@@ -86,15 +86,15 @@ interface Counts {
 }
 
 class RecoveryBatch {
-  readonly #context: WriteRecoveryContext;
+  readonly #context: DeposedLeaderWriteRecoveryContext;
   readonly #options: BatchOptions;
 
-  constructor(context: WriteRecoveryContext, options: BatchOptions) {
+  constructor(context: DeposedLeaderWriteRecoveryContext, options: BatchOptions) {
     this.#context = context;
     this.#options = options;
   }
 
-  async recover(revisions: readonly LoggedRevision[]): Promise<Counts> {
+  async recover(revisions: readonly RaftLoggedRevision[]): Promise<Counts> {
     const replica = this.#replica();
     const isSwitched = replica !== undefined && !this.#context.catalog.logsContentOf(replica.name);
     const except = await (isSwitched ? this.#moveIn(replica.name, revisions) : this.#offer(revisions));
@@ -115,7 +115,7 @@ class RecoveryBatch {
     return { brought: revisions.length - except.length, keptHere: except.length };
   }
 
-  async keepHere(revisions: readonly LoggedRevision[]): Promise<Counts> {
+  async keepHere(revisions: readonly RaftLoggedRevision[]): Promise<Counts> {
     const nodeLocal = this.#nodeLocal() ?? (await this.#context.databases.create(this.#nodeLocalName));
     await this.#keep(nodeLocal, revisions);
     this.#context.log.error(
@@ -127,9 +127,9 @@ class RecoveryBatch {
 
   /** Offers revisions to the leader. Returns those that it cannot take, even with all contents that are here. */
   async #offer(
-    revisions: readonly LoggedRevision[],
+    revisions: readonly RaftLoggedRevision[],
   ): Promise<readonly RecoveredRevisionRejection[] | 'unknown_database'> {
-    const write = (some: readonly LoggedRevision[]) => this.#send({ kind: 'write', database: 0, revisions: some });
+    const write = (some: readonly RaftLoggedRevision[]) => this.#send({ kind: 'write', database: 0, revisions: some });
     const response = await write(revisions);
     if (response.kind === 'unknown_database') return response.kind;
     const incomplete = new Set(response.except.flatMap(({ id, missing }) => (missing.length > 0 ? [id] : [])));
@@ -141,7 +141,10 @@ class RecoveryBatch {
   }
 
   /** Lets revisions move into a database that has no single leader any more. Returns those whose attachments are not here. */
-  async #moveIn(into: string, revisions: readonly LoggedRevision[]): Promise<readonly RecoveredRevisionRejection[]> {
+  async #moveIn(
+    into: string,
+    revisions: readonly RaftLoggedRevision[],
+  ): Promise<readonly RecoveredRevisionRejection[]> {
     const { databases } = this.#context;
     const isHere = ({ blob }: { readonly blob: string }) => {
       const [part] = this.#contentOf(blob);
@@ -198,7 +201,7 @@ class RecoveryBatch {
   }
 
   /** Keeps revisions on this node, without attachments whose content is not here. */
-  async #keep(nodeLocal: Database, revisions: readonly LoggedRevision[]): Promise<void> {
+  async #keep(nodeLocal: Database, revisions: readonly RaftLoggedRevision[]): Promise<void> {
     const { blobs } = nodeLocal;
     for (const blob of new Set(revisions.flatMap(({ attachments }) => attachments.map((stub) => stub.blob)))) {
       if (blobs.willBeNamed(blob)) continue;
@@ -209,7 +212,7 @@ class RecoveryBatch {
     }
     const arrivals = revisions.map((revision) => {
       const attachments = revision.attachments.filter(({ blob }) => blobs.willBeNamed(blob));
-      return { ...revision, attachments: attachments.map(loggedStubToAttachmentEdit) };
+      return { ...revision, attachments: attachments.map(loggedAttachmentStubToEdit) };
     });
     for (const failed of await nodeLocal.insert(arrivals)) {
       // Another try would not help, and would hold up the other writes.

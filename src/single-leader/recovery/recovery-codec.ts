@@ -21,12 +21,12 @@ export interface DeposedLeaderWrite {
 }
 
 export type RecoveredRevisionRejection = DecodedValueOf<typeof rejection>;
-export type DeposedLeaderWriteResponse = DecodedValueOf<typeof deposedLeaderWritesMessage.response>;
+export type DeposedLeaderWriteResponse = DecodedValueOf<typeof deposedLeaderWritesPeerRequest.response>;
 
 /** A revision that the leader cannot take. With the contents of the attachments in `missing` the leader could take it. */
 const rejection = json.object({ id: json.string, reason: json.string, missing: json.strings });
 
-export const deposedLeaderWritesMessage = declarePeerRequest('deposedLeaderWrites', {
+export const deposedLeaderWritesPeerRequest = declarePeerRequest('deposedLeaderWrites', {
   // The bytes are a view of a larger buffer. The copy can be kept until it is logged.
   request: { encode: encodeDeposedLeaderWrite, decode: (bytes) => decodeDeposedLeaderWrite(bytes.slice()) },
   /** `unknown_database`: the group has no such database. */

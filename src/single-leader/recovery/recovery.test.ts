@@ -12,12 +12,12 @@ import { applyEntriesInBatches, openScriptedFollower, ScriptedRaftLog } from '..
 import { closeClusterNodes, startClusterNode, waitForLeaderAmong } from '../../../test/support/single-leader-nodes.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { putDivergedLogOperations } from '../../log/catalog/diverged-log.ts';
+import { putLogDivergenceOperations } from '../../log/catalog/diverged-log.ts';
 import {
   decodeRaftCommand,
   encodeRaftCommand,
-  type LoggedRevision,
   type RaftCommand,
+  type RaftLoggedRevision,
 } from '../../log/catalog/raft-commands.ts';
 import { asLogIndex, asRaftTerm } from '../../log/group/raft/log-entry.ts';
 import type { CommittedLogEntry } from '../../log/group/raft-group.ts';
@@ -27,7 +27,7 @@ import { selectRevisionsToRecover } from './recovery.ts';
 import {
   type DeposedLeaderWrite,
   decodeDeposedLeaderWrite,
-  deposedLeaderWritesMessage,
+  deposedLeaderWritesPeerRequest,
   encodeDeposedLeaderWrite,
 } from './recovery-codec.ts';
 
@@ -84,7 +84,7 @@ async function bringBack(
         ...late,
         identity: late.identity === old?.ledger.incarnation ? ledger.incarnation : late.identity,
       };
-      const { decode, encode } = deposedLeaderWritesMessage.response;
+      const { decode, encode } = deposedLeaderWritesPeerRequest.response;
       return decode(encode(await arrivals.take(decodeDeposedLeaderWrite(encodeDeposedLeaderWrite(told)))));
     },
   };
@@ -279,7 +279,7 @@ describe('Late writes on their way', () => {
       return { kind: 'write', database: 1, revisions: [plainRevision(id)], isToldEarly: true };
     });
     const note = (lineage: number, term: number) =>
-      store.commit(putDivergedLogOperations(store, { lineage, through: { term, index: 1 }, databases }));
+      store.commit(putLogDivergenceOperations(store, { lineage, through: { term, index: 1 }, databases }));
     await note(epoch + 2, epoch);
     await bringBack(now, entriesOf(commands));
     expect([winnerOf(now.ledger, 'x'), winnerOf(now.ledger, 'y')]).toMatchObject(['missing', { id: 'y' }]);
@@ -317,7 +317,7 @@ describe('A node that is brought what it cannot take now', () => {
     const follower = nodes.find((node) => node !== leader)!;
     const command = { kind: 'write', database: 1, revisions: [] } as const;
     const late = encodeDeposedLeaderWrite({ epoch, identity: 'aa', command });
-    const asked = leader.ask(follower.name, deposedLeaderWritesMessage.kind, late);
+    const asked = leader.ask(follower.name, deposedLeaderWritesPeerRequest.kind, late);
     await expect(asked).rejects.toMatchObject({ kind: 'refused', delivery: 'not_delivered' });
     expect(follower.defects).toEqual([]);
   });
@@ -384,11 +384,11 @@ describe('What is worth bringing back', () => {
   });
 });
 
-function revisionNaming(blob: string): LoggedRevision {
+function revisionNaming(blob: string): RaftLoggedRevision {
   const attachments = [{ name: 'a', contentType: 'text/plain', revpos: 1, digest: 'md5-', length: 1, blob }];
   return {
     id: blob,
-    revision: `1-${blob}` as LoggedRevision['revision'],
+    revision: `1-${blob}` as RaftLoggedRevision['revision'],
     deleted: false,
     attachments,
     path: { start: 1, ids: [blob] },
@@ -396,11 +396,11 @@ function revisionNaming(blob: string): LoggedRevision {
   };
 }
 
-function plainRevision(id: string): LoggedRevision {
+function plainRevision(id: string): RaftLoggedRevision {
   const digest = 'c'.repeat(32);
   return {
     id,
-    revision: `1-${digest}` as LoggedRevision['revision'],
+    revision: `1-${digest}` as RaftLoggedRevision['revision'],
     deleted: false,
     attachments: [],
     path: { start: 1, ids: [digest] },

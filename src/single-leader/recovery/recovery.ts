@@ -20,15 +20,15 @@ import { failure } from '../../errors/errors.ts';
 import {
   type DatabaseRef,
   decodeRaftCommand,
-  type LoggedRevision,
   type RaftCommand,
+  type RaftLoggedRevision,
 } from '../../log/catalog/raft-commands.ts';
 import type { CommittedLogEntry } from '../../log/group/raft-group.ts';
 
 /** Revisions of one database, each of another document. */
 export interface RecoverableRevisionBatch {
   readonly database: DatabaseRef;
-  readonly revisions: readonly LoggedRevision[];
+  readonly revisions: readonly RaftLoggedRevision[];
   /** The revisions are those of transactions, or were made from such. */
   readonly staysHere?: true;
 }
@@ -74,10 +74,10 @@ function batchesOf(databases: ReadonlyMap<DatabaseRef, LastRevisions>): readonly
   );
 }
 
-type LastRevisions = Map<string, LoggedRevision>;
+type LastRevisions = Map<string, RaftLoggedRevision>;
 
 /** Replaces the parent by the revision. As in any replication, the parent comes along as an id on the path. */
-function add(last: LastRevisions, revision: LoggedRevision): void {
+function add(last: LastRevisions, revision: RaftLoggedRevision): void {
   const { id, path } = revision;
   const parent = parentKeyOf(revision);
   const replaced = last.get(parent);
@@ -85,25 +85,26 @@ function add(last: LastRevisions, revision: LoggedRevision): void {
   const reachesFurther = ids.length > path.ids.length;
   last.delete(parent);
   last.set(
-    revisionKeyOf(id, revision.revision),
+    mapKeyOfDocumentRevision(id, revision.revision),
     reachesFurther ? { ...revision, path: { start: path.start, ids } } : revision,
   );
 }
 
-function parentKeyOf({ id, path }: LoggedRevision): string {
-  return path.ids[1] === undefined ? '' : revisionKeyOf(id, `${path.start - 1}-${path.ids[1]}`);
+function parentKeyOf({ id, path }: RaftLoggedRevision): string {
+  return path.ids[1] === undefined ? '' : mapKeyOfDocumentRevision(id, `${path.start - 1}-${path.ids[1]}`);
 }
 
 function forget(last: LastRevisions, request: Extract<RaftCommand, { kind: 'purge' }>['request']): void {
-  for (const [id, revisions] of request) for (const revision of revisions) last.delete(revisionKeyOf(id, revision));
+  for (const [id, revisions] of request)
+    for (const revision of revisions) last.delete(mapKeyOfDocumentRevision(id, revision));
 }
 
-export function revisionKeyOf(id: string, revision: string): string {
+export function mapKeyOfDocumentRevision(id: string, revision: string): string {
   return `${revision} ${id}`;
 }
 
-function inBatches(revisions: readonly LoggedRevision[]): LoggedRevision[][] {
-  const batches: LoggedRevision[][] = [];
+function inBatches(revisions: readonly RaftLoggedRevision[]): RaftLoggedRevision[][] {
+  const batches: RaftLoggedRevision[][] = [];
   let ids = new Set<string>();
   let bytes = 0;
   for (const revision of revisions) {

@@ -1,7 +1,7 @@
 /** A group with the production Raft core and driver. As in production, a node forwards writes, and waits a while for a leader. */
 
 import type { JoiningNodesView } from '../../../../src/log/group/joining.ts';
-import { nodeNameOf } from '../../../../src/log/group/node-id.ts';
+import { nodeNameOfNodeId } from '../../../../src/log/group/node-id.ts';
 import type { AckPolicy } from '../../../../src/log/group/raft/ack-policy.ts';
 import type { NodeId } from '../../../../src/replication/replication-core.ts';
 import type { SimulatedCluster } from '../../../cluster.ts';
@@ -115,7 +115,7 @@ export class SingleLeaderStage implements StrategyStage {
     // The machine of a dead leader refuses the connection, so the write has certainly not happened.
     if (leader === undefined || this.machine(leader).process() === undefined) return reply({ outcome: 'refused' });
     if (leader === node.id) return this.#write(request, reply);
-    const forwarded = { ...request, node: nodeNameOf(leader) };
+    const forwarded = { ...request, node: nodeNameOfNodeId(leader) };
     this.#surroundings.lines.ask(
       node.name,
       forwarded,
@@ -138,7 +138,7 @@ export class SingleLeaderStage implements StrategyStage {
       reply({
         outcome: 'ok',
         position: told.index,
-        copies: told.durableOn.map((id) => nodeNameOf(id as NodeId)),
+        copies: told.durableOn.map((id) => nodeNameOfNodeId(id as NodeId)),
       });
     });
   }

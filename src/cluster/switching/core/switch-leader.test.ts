@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { applySwitchCommand, type StrategySwitchState } from '../../../replication/switch-state.ts';
+import { applyStrategySwitchCommand, type StrategySwitchState } from '../../../replication/switch-state.ts';
 import { leadStrategySwitch } from './switch-leader.ts';
 import type { StrategySwitchNodeStatus, StrategySwitchStepRequest } from './switch-status.ts';
 
@@ -31,7 +31,7 @@ function lead(differenceOf: (node: string, now: number) => Partial<StrategySwitc
       requests.push(effect.request);
       step = steps.next(new Map(effect.nodes.flatMap(responseOf)));
     } else {
-      const applied = applySwitchCommand(state, effect.command, now);
+      const applied = applyStrategySwitchCommand(state, effect.command, now);
       if (applied.kind !== 'changed') return { last: effect.command, minutes: Math.round(now / minuteMs), requests };
       state = applied.state;
       step = steps.next(undefined);

@@ -23,26 +23,26 @@
 import type { FeedPosition } from '../../../replication/feed-position.ts';
 import {
   isReplicaHolder,
-  type StrategyPlacement,
+  type ReplicationStrategyAndOwners,
   type StrategySwitchCommand,
   type StrategySwitchState,
   type SwitchCutoverCommand,
 } from '../../../replication/switch-state.ts';
 import {
-  chooseSwitchBaseReplica,
+  chooseStrategySwitchBaseReplica,
   type FeedEndPosition,
+  findStrategySwitchBaseNode,
   findStrategySwitchBlockers,
-  findSwitchBaseNode,
-  nodesRequiredForSwitch,
-  positionInBaseFeed,
+  nodesRequiredForStrategySwitch,
+  positionInStrategySwitchBaseFeed,
   type StrategySwitchStatusByNode,
   type StrategySwitchStepRequest,
   type StrategySwitchTopology,
-  switchBacklogByNode,
+  strategySwitchBacklogByNode,
 } from './switch-status.ts';
 
 /** Between near nodes, writes wait no longer than this, as long as the leader lives and has its majority. */
-export const switchWritePauseMsMax = 1_000;
+export const strategySwitchWritePauseMsMax = 1_000;
 /** The rest of the pause is for committing the outcome. */
 const tryShare = 0.8;
 /** From `close` to its outcome the leader needs up to ten round trips to the farthest node. The others are a margin. */
@@ -50,7 +50,7 @@ const roundTripsMax = 15;
 const farPauseMsMax = 4_000;
 /** With more changes to go at any node, a try would not end in time. */
 const changesToGoMax = 500;
-export const switchStatusTimeoutMs = 2_000;
+export const strategySwitchStatusTimeoutMs = 2_000;
 const pollMs = 200;
 /** The rest after a failed try doubles, so that a switch that cannot succeed costs clients little. */
 const backoffMsMin = 500;
@@ -58,18 +58,19 @@ const triesMax = 10;
 /** The switch is rolled back when, for so long, some node has been silent or has failed to get data from another one. */
 const stuckMsMax = 300_000;
 
-/** The longest pause of writes. Over long lines no try could end within {@link switchWritePauseMsMax}. */
-export function writePauseMsForRoundTrip(roundTripMs: number): number {
-  return Math.min(farPauseMsMax, Math.max(switchWritePauseMsMax, roundTripsMax * roundTripMs));
+/** The longest pause of writes. Over long lines no try could end within {@link strategySwitchWritePauseMsMax}. */
+export function cutoverWritePauseMsForRoundTrip(roundTripMs: number): number {
+  return Math.min(farPauseMsMax, Math.max(strategySwitchWritePauseMsMax, roundTripsMax * roundTripMs));
 }
 
-export interface StrategySwitchLeaderView<To extends StrategyPlacement> extends Omit<StrategySwitchTopology, 'to'> {
+export interface StrategySwitchLeaderView<To extends ReplicationStrategyAndOwners>
+  extends Omit<StrategySwitchTopology, 'to'> {
   /** Milliseconds of a clock that never goes back. */
   readonly now: number;
   readonly state: StrategySwitchState<To>;
 }
 
-export type StrategySwitchEffect<To extends StrategyPlacement> =
+export type StrategySwitchEffect<To extends ReplicationStrategyAndOwners> =
   | { readonly kind: 'look'; readonly afterMs: number }
   | {
       readonly kind: 'ask';
@@ -80,21 +81,21 @@ export type StrategySwitchEffect<To extends StrategyPlacement> =
   /** Resume when the entry is applied here, or when it has failed. The next `look` shows what came of it. */
   | { readonly kind: 'log'; readonly command: StrategySwitchCommand<To> };
 
-export interface StrategySwitchEffectResults<To extends StrategyPlacement> {
+export interface StrategySwitchEffectResults<To extends ReplicationStrategyAndOwners> {
   /** Undefined: the switch is over, or this node does not lead any more. */
   readonly look: StrategySwitchLeaderView<To> | undefined;
   readonly ask: StrategySwitchStatusByNode;
   readonly log: undefined;
 }
 
-export type StrategySwitchSteps<To extends StrategyPlacement, Result = void> = Generator<
+export type StrategySwitchEffectGenerator<To extends ReplicationStrategyAndOwners, Result = void> = Generator<
   StrategySwitchEffect<To>,
   Result,
   StrategySwitchEffectResults<To>[keyof StrategySwitchEffectResults<To>]
 >;
 
 /** Runs until the switch is over, or this node does not lead any more. */
-export function* leadStrategySwitch<To extends StrategyPlacement>(): StrategySwitchSteps<To> {
+export function* leadStrategySwitch<To extends ReplicationStrategyAndOwners>(): StrategySwitchEffectGenerator<To> {
   let backoffUntil = 0;
   let stuckSince: number | undefined;
   let roundTripMs = Number.POSITIVE_INFINITY;
@@ -111,8 +112,8 @@ export function* leadStrategySwitch<To extends StrategyPlacement>(): StrategySwi
       continue;
     }
     if (now < backoffUntil) continue;
-    const nodes = nodesRequiredForSwitch(view);
-    const statuses = yield* requestStatuses<To>(nodes, { op: 'standing' }, switchStatusTimeoutMs);
+    const nodes = nodesRequiredForStrategySwitch(view);
+    const statuses = yield* requestStatuses<To>(nodes, { op: 'standing' }, strategySwitchStatusTimeoutMs);
     const respondedAt = (yield* observe<To>(0))?.now;
     if (respondedAt === undefined) return;
     // A silent node comes first, because it makes other nodes fail.
@@ -123,7 +124,7 @@ export function* leadStrategySwitch<To extends StrategyPlacement>(): StrategySwi
     roundTripMs = Math.min(roundTripMs, respondedAt - now);
     const command = nextStep({ ...view, to: state.to }, state, statuses, overdue);
     if (command?.kind === 'close') {
-      const pauseMs = writePauseMsForRoundTrip(roundTripMs);
+      const pauseMs = cutoverWritePauseMsForRoundTrip(roundTripMs);
       yield* tryCutover<To>(state.prepared, respondedAt + tryShare * pauseMs);
       backoffUntil = respondedAt + pauseMs + backoffMsMin * 2 ** state.tries;
     } else if (command !== undefined) yield* log(command);
@@ -134,7 +135,7 @@ export function* leadStrategySwitch<To extends StrategyPlacement>(): StrategySwi
  * The command for a switch that is copying. Undefined: the switch has to wait.
  * @param overdue a node that has held the switch up for too long
  */
-function nextStep<To extends StrategyPlacement>(
+function nextStep<To extends ReplicationStrategyAndOwners>(
   topology: StrategySwitchTopology,
   { base, prepared, to }: StrategySwitchState<To>,
   statuses: StrategySwitchStatusByNode,
@@ -147,11 +148,11 @@ function nextStep<To extends StrategyPlacement>(
   if (blockers.some(({ kind }) => kind !== 'busy')) return undefined;
   // A node that copies a lost base stays busy until it gets another one.
   if (![...statuses.values()].some(({ own }) => own.incarnation === base)) {
-    const other = chooseSwitchBaseReplica(topology, statuses);
+    const other = chooseStrategySwitchBaseReplica(topology, statuses);
     return other === undefined ? undefined : { kind: 'prepare', to, base: other, replaces: prepared };
   }
   if (blockers.length > 0) return undefined;
-  const toGo = [...switchBacklogByNode(topology, statuses, base).values()];
+  const toGo = [...strategySwitchBacklogByNode(topology, statuses, base).values()];
   return toGo.length > 0 && Math.max(...toGo) <= changesToGoMax ? { kind: 'close', prepared } : undefined;
 }
 
@@ -162,7 +163,10 @@ interface Setback {
   readonly isCopyWrong?: true;
 }
 
-function* tryCutover<To extends StrategyPlacement>(prepared: number, deadline: number): StrategySwitchSteps<To> {
+function* tryCutover<To extends ReplicationStrategyAndOwners>(
+  prepared: number,
+  deadline: number,
+): StrategySwitchEffectGenerator<To> {
   yield* log<To>({ kind: 'close', prepared });
   const view = yield* observe<To>(0);
   const closed = view?.state.closed;
@@ -175,13 +179,13 @@ function* tryCutover<To extends StrategyPlacement>(prepared: number, deadline: n
 }
 
 /** Makes the replicas and copies of a closed database equal. */
-function* equalize<To extends StrategyPlacement>(
+function* equalize<To extends ReplicationStrategyAndOwners>(
   view: StrategySwitchLeaderView<To>,
   closed: number,
   deadline: number,
-): StrategySwitchSteps<To, SwitchCutoverCommand | Setback> {
+): StrategySwitchEffectGenerator<To, SwitchCutoverCommand | Setback> {
   const { base, to } = view.state;
-  const everyone = nodesRequiredForSwitch(view);
+  const everyone = nodesRequiredForStrategySwitch(view);
   const round = (nodes: readonly string[], request: StrategySwitchStepRequest) =>
     requestBeforeDeadline<To>(nodes, request, deadline);
 
@@ -189,7 +193,7 @@ function* equalize<To extends StrategyPlacement>(
   if ('kind' in shut) return shut;
   const ended = yield* round(everyone, { op: 'end', closed });
   if ('kind' in ended) return ended;
-  const baseNode = findSwitchBaseNode(ended, base);
+  const baseNode = findStrategySwitchBaseNode(ended, base);
   if (baseNode === undefined) return setback('No node answers for the replica that the others copy.');
 
   const ends = endsOf(ended).filter(({ incarnation }) => incarnation !== base);
@@ -201,23 +205,23 @@ function* equalize<To extends StrategyPlacement>(
   const reached = yield* round(holders, { op: 'reach', closed, at });
   if ('kind' in reached) return reached;
   for (const [node, status] of reached) {
-    const position = positionInBaseFeed(status, base);
+    const position = positionInStrategySwitchBaseFeed(status, base);
     if (position === undefined || position.place < at.place) return setback(`${node} lacks the last changes.`);
     if (position.place > at.place || position.counters !== counters)
       return { ...setback(`The copy of ${node} differs from that of ${baseNode}.`), isCopyWrong: true };
   }
 
   const last = yield* observe<To>(0);
-  if (last === undefined || !haveSameNodes(everyone, nodesRequiredForSwitch(last)))
+  if (last === undefined || !haveSameNodes(everyone, nodesRequiredForStrategySwitch(last)))
     return setback('The members of the cluster changed.');
   return { kind: 'succeed', closed, at, gathered: ends.map(({ node: _, ...end }): FeedPosition => end) };
 }
 
-function* requestBeforeDeadline<To extends StrategyPlacement>(
+function* requestBeforeDeadline<To extends ReplicationStrategyAndOwners>(
   nodes: readonly string[],
   request: StrategySwitchStepRequest,
   deadline: number,
-): StrategySwitchSteps<To, StrategySwitchStatusByNode | Setback> {
+): StrategySwitchEffectGenerator<To, StrategySwitchStatusByNode | Setback> {
   if (nodes.length === 0) return new Map();
   const timeoutMs = deadline - ((yield* observe<To>(0))?.now ?? deadline);
   if (timeoutMs <= 0) return setback('The pause of writes would have been too long.');
@@ -253,20 +257,22 @@ function setback(reason: string): Setback {
   return { kind: 'setback', reason };
 }
 
-function* observe<To extends StrategyPlacement>(
+function* observe<To extends ReplicationStrategyAndOwners>(
   afterMs: number,
-): StrategySwitchSteps<To, StrategySwitchLeaderView<To> | undefined> {
+): StrategySwitchEffectGenerator<To, StrategySwitchLeaderView<To> | undefined> {
   return (yield { kind: 'look', afterMs }) as StrategySwitchLeaderView<To> | undefined;
 }
 
-function* requestStatuses<To extends StrategyPlacement>(
+function* requestStatuses<To extends ReplicationStrategyAndOwners>(
   nodes: readonly string[],
   request: StrategySwitchStepRequest,
   timeoutMs: number,
-): StrategySwitchSteps<To, StrategySwitchStatusByNode> {
+): StrategySwitchEffectGenerator<To, StrategySwitchStatusByNode> {
   return (yield { kind: 'ask', nodes, request, timeoutMs }) as StrategySwitchStatusByNode;
 }
 
-function* log<To extends StrategyPlacement>(command: StrategySwitchCommand<To>): StrategySwitchSteps<To> {
+function* log<To extends ReplicationStrategyAndOwners>(
+  command: StrategySwitchCommand<To>,
+): StrategySwitchEffectGenerator<To> {
   yield { kind: 'log', command };
 }

@@ -5,7 +5,7 @@
 
 import { formatDiskSize } from '../../../errors/format-size.ts';
 import type { FeedPosition } from '../../../replication/feed-position.ts';
-import { isReplicaHolder, type StrategyPlacement } from '../../../replication/switch-state.ts';
+import { isReplicaHolder, type ReplicationStrategyAndOwners } from '../../../replication/switch-state.ts';
 
 /**
  * A node answers each request with its status, once it has done what the request says. It refuses a request whose
@@ -72,8 +72,8 @@ export interface StrategySwitchMember {
 }
 
 export interface StrategySwitchTopology {
-  readonly from: StrategyPlacement;
-  readonly to: StrategyPlacement;
+  readonly from: ReplicationStrategyAndOwners;
+  readonly to: ReplicationStrategyAndOwners;
   readonly leader: string;
   readonly members: readonly StrategySwitchMember[];
 }
@@ -89,12 +89,14 @@ export interface StrategySwitchBlocker {
 const reserveShare = 0.1;
 
 /** The nodes that must confirm a `close`. Any node with documents may acknowledge a write, or answer from its old replica. */
-export function nodesRequiredForSwitch({ members }: Pick<StrategySwitchTopology, 'members'>): readonly string[] {
+export function nodesRequiredForStrategySwitch({
+  members,
+}: Pick<StrategySwitchTopology, 'members'>): readonly string[] {
   return members.filter((each) => each.hasDocuments).map(({ name }) => name);
 }
 
 /** The node that answers for the base. Of the replicas of a single-leader database it is the most advanced one. */
-export function findSwitchBaseNode(statuses: StrategySwitchStatusByNode, base: string): string | undefined {
+export function findStrategySwitchBaseNode(statuses: StrategySwitchStatusByNode, base: string): string | undefined {
   const candidates = [...statuses].filter(([, { isFollower, own }]) => own.incarnation === base && !isFollower);
   return candidates.sort(([, left], [, right]) => right.own.place - left.own.place)[0]?.[0];
 }
@@ -103,32 +105,32 @@ export function findSwitchBaseNode(statuses: StrategySwitchStatusByNode, base: s
  * The incarnation of the best base. An old owner has little to gather, a new one saves a copy, and the leader saves round
  * trips. Undefined: no node that could gather has answered.
  */
-export function chooseSwitchBaseReplica(
+export function chooseStrategySwitchBaseReplica(
   topology: StrategySwitchTopology,
   statuses: StrategySwitchStatusByNode,
 ): string | undefined {
   const { from, leader, to } = topology;
   const score = (node: string) =>
     4 * Number(isReplicaHolder(from, node)) + 2 * Number(isReplicaHolder(to, node)) + Number(node === leader);
-  const [best] = nodesRequiredForSwitch(topology)
+  const [best] = nodesRequiredForStrategySwitch(topology)
     .filter((node) => statuses.has(node) && !statuses.get(node)!.isFollower)
     .sort((left, right) => score(right) - score(left));
   return best === undefined ? undefined : statuses.get(best)!.own.incarnation;
 }
 
 /** The nodes that have answered and need a copy of the base beside their replica. */
-export function nodesNeedingSwitchCopy(
+export function nodesNeedingStrategySwitchCopy(
   topology: StrategySwitchTopology,
   statuses: StrategySwitchStatusByNode,
   base: string,
 ): readonly string[] {
-  return nodesRequiredForSwitch(topology).filter(
+  return nodesRequiredForStrategySwitch(topology).filter(
     (node) => isReplicaHolder(topology.to, node) && (statuses.get(node)?.own.incarnation ?? base) !== base,
   );
 }
 
 /** The position of the node's replica or of its copy, whichever has the base's feed. Undefined: neither has. */
-export function positionInBaseFeed(
+export function positionInStrategySwitchBaseFeed(
   { copy, own }: Pick<StrategySwitchNodeStatus, 'own' | 'copy'>,
   base: string,
 ): ReplicaPositionAndCounts | undefined {
@@ -136,18 +138,19 @@ export function positionInBaseFeed(
 }
 
 /** For each node that has answered and will hold the database, the changes that it has yet to gather or to copy. */
-export function switchBacklogByNode(
+export function strategySwitchBacklogByNode(
   topology: StrategySwitchTopology,
   statuses: StrategySwitchStatusByNode,
   base: string,
 ): ReadonlyMap<string, number> {
-  const baseNode = findSwitchBaseNode(statuses, base);
+  const baseNode = findStrategySwitchBaseNode(statuses, base);
   if (baseNode === undefined) return new Map();
   const { changesToGather = 0, own } = statuses.get(baseNode)!;
-  const holders = nodesRequiredForSwitch(topology).filter(
+  const holders = nodesRequiredForStrategySwitch(topology).filter(
     (node) => statuses.has(node) && isReplicaHolder(topology.to, node),
   );
-  const toCopy = (node: string) => Math.max(0, own.place - (positionInBaseFeed(statuses.get(node)!, base)?.place ?? 0));
+  const toCopy = (node: string) =>
+    Math.max(0, own.place - (positionInStrategySwitchBaseFeed(statuses.get(node)!, base)?.place ?? 0));
   return new Map([...holders.map((node) => [node, toCopy(node)] as const), [baseNode, changesToGather]]);
 }
 
@@ -166,7 +169,7 @@ export function findStrategySwitchBlockers(
   for (const { node } of to.owners ?? [])
     if (!members.some(({ name }) => name === node))
       add('owner_gone', node, 'was to be an owner, and has left the cluster');
-  for (const node of nodesRequiredForSwitch(topology)) {
+  for (const node of nodesRequiredForStrategySwitch(topology)) {
     if (found.some((known) => known.node === node)) continue;
     const status = statuses.get(node);
     const remedy = `start it, or remove it with "tercet node remove ${node}"`;
@@ -174,10 +177,10 @@ export function findStrategySwitchBlockers(
     else if (status.isFull) add('no_room', node, 'has a full disk');
     else if (status.hindrance !== undefined) add('busy', node, status.hindrance);
   }
-  const baseNode = base === undefined ? undefined : findSwitchBaseNode(statuses, base);
+  const baseNode = base === undefined ? undefined : findStrategySwitchBaseNode(statuses, base);
   if (base === undefined || baseNode === undefined) return found;
   const { bytes } = statuses.get(baseNode)!;
-  for (const node of nodesNeedingSwitchCopy(topology, statuses, base)) {
+  for (const node of nodesNeedingStrategySwitchCopy(topology, statuses, base)) {
     const { bytesCopied = 0, freeBytes = Number.POSITIVE_INFINITY } = statuses.get(node)!;
     const needed = Math.max(0, bytes - bytesCopied) + reserveShare * bytes;
     if (freeBytes < needed)

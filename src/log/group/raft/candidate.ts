@@ -22,7 +22,7 @@ import { appendEntryInCurrentTerm, currentMembershipOf } from './log-changes.ts'
 import { asRaftTerm } from './log-entry.ts';
 import { buildForcedMembership, votingMembersOf } from './membership.ts';
 import type { CandidacyReason, PreVoteRequest, PreVoteResponse, VoteRequest, VoteResponse } from './messages.ts';
-import { emitRaftNotice, sendRaftMessage, sendTermProbe, sendWhenDurable } from './outbox.ts';
+import { emitRaftNotice, sendRaftMessage, sendRaftMessageWhenDurable, sendTermProbe } from './outbox.ts';
 import {
   becomeFollower,
   changeRaftRole,
@@ -98,7 +98,8 @@ function startElection(raft: RaftState, reason: CandidacyReason, promotion: numb
   enterNewTerm(raft, asRaftTerm(raft.term + 1), raft.self);
   becomeCandidate(raft, reason, promotion);
   const last = lastLogPosition(raft.log);
-  for (const id of otherVotingMembers(raft)) sendWhenDurable(raft, id, { kind: 'vote_request', last, reason });
+  for (const id of otherVotingMembers(raft))
+    sendRaftMessageWhenDurable(raft, id, { kind: 'vote_request', last, reason });
 }
 
 function becomeCandidate(raft: RaftState, reason: CandidateRole['reason'], promotion: number | undefined): void {
@@ -195,7 +196,7 @@ export function receiveVoteRequest(raft: RaftState, from: NodeId, { last }: Vote
     raft.outbox.unsaved.hardState = true;
   }
   resetElectionTimer(raft);
-  sendWhenDurable(raft, from, { kind: 'vote_response', granted: true });
+  sendRaftMessageWhenDurable(raft, from, { kind: 'vote_response', granted: true });
 }
 
 export function receivePreVoteResponse(raft: RaftState, from: NodeId, response: PreVoteResponse): void {

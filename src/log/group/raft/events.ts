@@ -1,6 +1,10 @@
 /** The input and output types of the Raft core: the requests that its driver sends, and the writes and notices it gets. */
 
-import type { NodeId, ReplicationCoreEffect, ReplicationCoreEvent } from '../../../replication/replication-core.ts';
+import type {
+  NodeId,
+  ReplicationStateMachineEffect,
+  ReplicationStateMachineEvent,
+} from '../../../replication/replication-core.ts';
 import type { AckPolicyWithTimeout, ProposalAckOutcome, ProposalAckReceipt } from './ack-policy.ts';
 import type {
   LeaderEpoch,
@@ -51,7 +55,7 @@ export type RaftRequest =
    */
   | { readonly kind: 'state_installed'; readonly point: RaftSnapshotMetadata };
 
-export type RaftEvent = ReplicationCoreEvent<RaftMessage, RaftRequest>;
+export type RaftEvent = ReplicationStateMachineEvent<RaftMessage, RaftRequest>;
 
 export interface RaftHardState {
   readonly term: RaftTerm;
@@ -171,4 +175,4 @@ export type RaftNotice =
       readonly scope: SnapshotScope;
     };
 
-export type RaftEffect = ReplicationCoreEffect<RaftMessage, RaftLogWrite, RaftLogEntry, RaftNotice>;
+export type RaftEffect = ReplicationStateMachineEffect<RaftMessage, RaftLogWrite, RaftLogEntry, RaftNotice>;

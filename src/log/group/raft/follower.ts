@@ -17,7 +17,7 @@
 import { assert } from '../../../errors/errors.ts';
 import type { NodeId } from '../../../replication/replication-core.ts';
 import type { SnapshotScope } from './events.ts';
-import { lastLogIndex, lastPossibleLogMatch, logContainsPosition } from './in-memory-log.ts';
+import { lastLogIndex, lastPossiblyMatchingLogPosition, logContainsPosition } from './in-memory-log.ts';
 import { lastCommonLeaderEpoch } from './leader-epochs.ts';
 import {
   appendToRaftLog,
@@ -28,9 +28,9 @@ import {
 } from './log-changes.ts';
 import type { LogIndex, LogPosition, RaftLogEntry, RaftMembership, RaftSnapshotMetadata } from './log-entry.ts';
 import { asLogIndex, minLogIndex, offsetLogIndex } from './log-entry.ts';
-import { findRaftMember, isMembershipUnfenced } from './membership.ts';
+import { findRaftMember, isMembershipOfCurrentLineage } from './membership.ts';
 import type { AppendEntriesRequest, RaftHeartbeatRequest, SnapshotOfferMessage } from './messages.ts';
-import { emitRaftNotice, sendRaftMessage, sendWhenDurable } from './outbox.ts';
+import { emitRaftNotice, sendRaftMessage, sendRaftMessageWhenDurable } from './outbox.ts';
 import { advanceCommitIndex, becomeFollower, resetElectionTimer } from './roles.ts';
 import type { RaftState } from './state.ts';
 
@@ -81,7 +81,7 @@ export function receiveAppendEntries(raft: RaftState, from: NodeId, request: App
       }
       if (check.entries.length > 0) acceptEntries(raft, check.entries);
       advanceCommitIndex(raft, minLogIndex(request.commit, check.through));
-      sendWhenDurable(raft, from, { kind: 'append_accepted', match: check.through });
+      sendRaftMessageWhenDurable(raft, from, { kind: 'append_accepted', match: check.through });
       return;
     }
   }
@@ -119,7 +119,7 @@ function checkBeforeLogStart(
 ): ConsistencyCheck {
   // These entries were committed in the leader's own lineage, so the leader has them, too (§5.4). This is an old append that came
   // late.
-  if (isMembershipUnfenced(currentMembershipOf(raft), raft.lineage))
+  if (isMembershipOfCurrentLineage(currentMembershipOf(raft), raft.lineage))
     return { kind: 'fits', entries: [], through: raft.commit };
   const start = entries.find((entry) => entry.index === raft.log.start.index);
   if (start === undefined || start.term !== raft.log.start.term)
@@ -128,7 +128,7 @@ function checkBeforeLogStart(
 }
 
 function divergedAt(raft: RaftState, at: LogIndex): ConsistencyCheck {
-  const isForced = !isMembershipUnfenced(currentMembershipOf(raft), raft.lineage);
+  const isForced = !isMembershipOfCurrentLineage(currentMembershipOf(raft), raft.lineage);
   assert(isForced, 'raft invariant 1: within a lineage nobody contradicts what is committed (§5.4)');
   return { kind: 'diverged', at };
 }
@@ -140,15 +140,15 @@ function acceptEntries(raft: RaftState, entries: readonly RaftLogEntry[]): void 
 }
 
 function rejectAppend(raft: RaftState, leader: NodeId, { index, term }: LogPosition): void {
-  const hint = lastPossibleLogMatch(raft.log, index, term);
+  const hint = lastPossiblyMatchingLogPosition(raft.log, index, term);
   sendRaftMessage(raft, leader, { kind: 'append_rejected', previousIndex: index, hint });
 }
 
 /** The leader's log does not reach back to this replica. A witness has no documents, so it needs only the position. */
 export function receiveSnapshotOffer(raft: RaftState, from: NodeId, { point }: SnapshotOfferMessage): void {
   followLeader(raft, from);
-  if (point.index <= raft.commit && isMembershipUnfenced(currentMembershipOf(raft), raft.lineage)) {
-    sendWhenDurable(raft, from, { kind: 'append_accepted', match: raft.commit });
+  if (point.index <= raft.commit && isMembershipOfCurrentLineage(currentMembershipOf(raft), raft.lineage)) {
+    sendRaftMessageWhenDurable(raft, from, { kind: 'append_accepted', match: raft.commit });
     return;
   }
   if (isWitness(point.membership, raft.self)) restoreRaftFromSnapshot(raft, point);
@@ -224,7 +224,7 @@ export function restoreRaftFromSnapshot(raft: RaftState, point: RaftSnapshotMeta
     resetLogToSnapshot(raft, point, offsetLogIndex(raft.commit, 1));
   }
   if (raft.role.kind === 'follower' && raft.role.leader !== undefined)
-    sendWhenDurable(raft, raft.role.leader, { kind: 'append_accepted', match: point.index });
+    sendRaftMessageWhenDurable(raft, raft.role.leader, { kind: 'append_accepted', match: point.index });
 }
 
 /**
@@ -239,5 +239,5 @@ function lastSharedIndex({ epochs, log }: RaftState, point: RaftSnapshotMetadata
   if (common === undefined) return asLogIndex(0);
   const next = point.epochs.find(({ term }) => term > common.term)?.firstIndex ?? offsetLogIndex(point.index, 1);
   // The entry before the next epoch may be the one that forced a membership; there is never more than one.
-  return lastPossibleLogMatch(log, offsetLogIndex(next, -2), common.term).index;
+  return lastPossiblyMatchingLogPosition(log, offsetLogIndex(next, -2), common.term).index;
 }

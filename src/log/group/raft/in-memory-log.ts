@@ -95,7 +95,7 @@ export function resetInMemoryLog(log: InMemoryRaftLog, start: LogPosition): void
  * The last position at or before `index` whose term is at most `term`: nothing after it can agree with a log that has
  * `term` at `index`, because terms never fall (§5.3, the last paragraphs).
  */
-export function lastPossibleLogMatch(log: InMemoryRaftLog, index: LogIndex, term: RaftTerm): LogPosition {
+export function lastPossiblyMatchingLogPosition(log: InMemoryRaftLog, index: LogIndex, term: RaftTerm): LogPosition {
   let at = minLogIndex(index, lastLogIndex(log));
   while (at > log.start.index && (termAtLogIndex(log, at) as RaftTerm) > term) at = offsetLogIndex(at, -1);
   return { index: at, term: termAtLogIndex(log, at) ?? log.start.term };

@@ -10,7 +10,7 @@
 import { assert } from '../../../errors/errors.ts';
 import type { LeaderEpoch, LogIndex, RaftLogEntry } from './log-entry.ts';
 
-export function leaderEpochsInEntries(entries: readonly RaftLogEntry[]): LeaderEpoch[] {
+export function leaderEpochsInLogEntries(entries: readonly RaftLogEntry[]): LeaderEpoch[] {
   const epochs: LeaderEpoch[] = [];
   for (const { index, term, body } of entries) {
     if (body.kind === 'epoch') epochs.push({ term, leader: body.leader, firstIndex: index });
@@ -38,7 +38,7 @@ export function lastCommonLeaderEpoch(
   );
 }
 
-export function checkEpochInvariants(epochs: readonly LeaderEpoch[]): void {
+export function checkLeaderEpochInvariants(epochs: readonly LeaderEpoch[]): void {
   epochs.forEach((epoch, at) => {
     const before = epochs[at - 1];
     const follows = before === undefined || (before.term < epoch.term && before.firstIndex < epoch.firstIndex);

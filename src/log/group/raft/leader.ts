@@ -2,7 +2,7 @@
  * The leader role of the Raft core: it appends proposals in one order, and commits them once a majority has them. raft.ts calls
  * it on proposals and ticks, and after every event.
  *
- * Events only record facts (an entry appended, a position accepted, a round answered). advanceRaftLeader alone acts on these facts,
+ * Events only record facts (an entry appended, a position accepted, a round answered). runRaftLeaderDuties alone acts on these facts,
  * always in the same order: commit, acknowledge, read, hand over, send.
  *
  * Only entries of the leader's own term commit by counting. Entries of earlier terms that a majority has may still be
@@ -23,13 +23,13 @@ import { findRaftMember, votingMembersOf } from './membership.ts';
 import { emitRaftNotice } from './outbox.ts';
 import { acknowledgeProposals } from './pending-acks.ts';
 import type { FollowerProgress } from './progress.ts';
-import { createLeaderReadIndexState, readsNeedHeartbeatRound, releaseConfirmedReads } from './read-index.ts';
+import { createLeaderReadIndexState, readIndexNeedsHeartbeatRound, releaseConfirmedReads } from './read-index.ts';
 import { completeMembershipChange, isMembershipAwaitingFsync } from './reconfigure.ts';
 import {
   sendAppendEntriesToFollowers,
   sendRaftHeartbeats,
   sendTermProbesToFormerMembers,
-  syncProgressWithMembership,
+  syncFollowerProgressWithMembers,
 } from './replicate.ts';
 import { advanceCommitIndex, becomeFollower, changeRaftRole, isDiskUnresponsive } from './roles.ts';
 import type { LeaderRole, RaftState } from './state.ts';
@@ -48,7 +48,7 @@ export function becomeLeader(raft: RaftState): void {
     change: undefined,
   };
   changeRaftRole(raft, role);
-  syncProgressWithMembership(raft, role);
+  syncFollowerProgressWithMembers(raft, role);
   appendEntryInCurrentTerm(raft, { kind: 'epoch', leader: raft.self });
 }
 
@@ -110,7 +110,7 @@ function votingMemberValues(
 }
 
 /** Does everything that follows from the recorded facts. */
-export function advanceRaftLeader(raft: RaftState, role: LeaderRole): void {
+export function runRaftLeaderDuties(raft: RaftState, role: LeaderRole): void {
   const isHeld = isMembershipAwaitingFsync(raft, role);
   if (!isHeld) advanceCommit(raft, role);
   acknowledgeProposals(raft, role);
@@ -120,7 +120,7 @@ export function advanceRaftLeader(raft: RaftState, role: LeaderRole): void {
     releaseConfirmedReads(raft, role, rounds, majoritySizeOf(rounds.length));
   };
   releaseReads();
-  if (readsNeedHeartbeatRound(role)) {
+  if (readIndexNeedsHeartbeatRound(role)) {
     sendRaftHeartbeats(raft, role);
     // A leader alone has its majority at once.
     releaseReads();

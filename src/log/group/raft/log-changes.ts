@@ -13,7 +13,7 @@ import {
   truncateLogPrefix,
   truncateLogSuffix,
 } from './in-memory-log.ts';
-import { leaderEpochsInEntries, leaderEpochsThroughIndex } from './leader-epochs.ts';
+import { leaderEpochsInLogEntries, leaderEpochsThroughIndex } from './leader-epochs.ts';
 import type {
   LogIndex,
   LogPosition,
@@ -23,12 +23,12 @@ import type {
   RaftSnapshotMetadata,
 } from './log-entry.ts';
 import { offsetLogIndex } from './log-entry.ts';
-import { isMembershipUnfenced, type LoggedMembership } from './membership.ts';
+import { isMembershipOfCurrentLineage, type LoggedMembership } from './membership.ts';
 import { truncateInflightLogWrites } from './outbox.ts';
 import { noticesForTruncatedEntries } from './recovered-writes.ts';
 import type { RaftState } from './state.ts';
 
-export function membershipsInEntries(entries: readonly RaftLogEntry[]): LoggedMembership[] {
+export function membershipsInLogEntries(entries: readonly RaftLogEntry[]): LoggedMembership[] {
   const memberships: LoggedMembership[] = [];
   for (const { index, body } of entries) {
     if (body.kind === 'membership') memberships.push({ index, membership: body.membership });
@@ -68,13 +68,13 @@ export function forcedMembershipPosition(raft: RaftState): LogPosition | undefin
  */
 export function isReplicaFencedOut(raft: RaftState): boolean {
   const membership = currentMembershipOf(raft);
-  return membership !== undefined && !isMembershipUnfenced(membership, raft.lineage);
+  return membership !== undefined && !isMembershipOfCurrentLineage(membership, raft.lineage);
 }
 
 export function appendToRaftLog(raft: RaftState, entries: readonly RaftLogEntry[]): void {
   appendToInMemoryLog(raft.log, entries);
-  raft.epochs.push(...leaderEpochsInEntries(entries));
-  raft.memberships.push(...membershipsInEntries(entries));
+  raft.epochs.push(...leaderEpochsInLogEntries(entries));
+  raft.memberships.push(...membershipsInLogEntries(entries));
   raft.outbox.unsaved.entries.push(...entries);
 }
 

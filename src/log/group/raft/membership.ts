@@ -53,12 +53,12 @@ export type MembershipAfterChange =
 
 export function applyMembershipChange(membership: RaftMembership, change: MembershipChange): MembershipAfterChange {
   const result = applySingleChange(membership, change);
-  const partner = coPromotedLearnerOf(change);
+  const partner = learnerPromotedWithChange(change);
   if (partner === undefined || result.kind !== 'changed') return result;
   return votingMembersOf(membership).length === 1 ? promoteLearner(result.membership, partner) : { kind: 'not_alone' };
 }
 
-export function coPromotedLearnerOf(change: MembershipChange): NodeId | undefined {
+export function learnerPromotedWithChange(change: MembershipChange): NodeId | undefined {
   return 'partner' in change ? change.partner : undefined;
 }
 
@@ -176,7 +176,7 @@ export function votingMembersOf(membership: RaftMembership): readonly RaftMember
  * Whether the members have a say. They have none if this replica has heard of a later lineage: others went on without this
  * membership, so it elects no leader any more.
  */
-export function isMembershipUnfenced(
+export function isMembershipOfCurrentLineage(
   membership: RaftMembership | undefined,
   lineage: RaftTerm,
 ): membership is RaftMembership {

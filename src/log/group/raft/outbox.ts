@@ -89,7 +89,7 @@ export function sendTermProbe(raft: RaftState, to: NodeId): void {
 }
 
 /** Sends once everything that was changed through the end of this step is durable. */
-export function sendWhenDurable(raft: RaftState, to: NodeId, message: WithoutHeader<RaftMessage>): void {
+export function sendRaftMessageWhenDurable(raft: RaftState, to: NodeId, message: WithoutHeader<RaftMessage>): void {
   raft.outbox.held.push({ to, message: addHeader(raft, message), ticket: undefined });
 }
 
@@ -168,7 +168,7 @@ function dropSupersededAccepts(ready: readonly HeldMessage[]): readonly HeldMess
   });
 }
 
-export function checkOutboxInvariants({ outbox }: RaftState): void {
+export function checkRaftOutboxInvariants({ outbox }: RaftState): void {
   const { unsaved, issued, persisted, held } = outbox;
   const isSaved = !unsaved.hardState && !unsaved.reset && unsaved.entries.length === 0;
   assert(isSaved && unsaved.truncateFrom === undefined, 'outbox invariant 1: nothing is unsaved between steps');

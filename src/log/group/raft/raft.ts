@@ -30,7 +30,7 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import type { ClockTickEvent, NodeId, ReplicationCore } from '../../../replication/replication-core.ts';
+import type { ClockTickEvent, NodeId, ReplicationStateMachine } from '../../../replication/replication-core.ts';
 import { announceRaftStateChanges, initialAnnouncedRaftState } from './announcements.ts';
 import {
   evaluateElectionVotes,
@@ -43,12 +43,12 @@ import {
 import type { RaftDurableState, RaftEffect, RaftEvent } from './events.ts';
 import { restoreRaftFromSnapshot } from './follower.ts';
 import { checkRaftLogInvariants, createInMemoryRaftLog, lastLogIndex, logEntryAtIndex } from './in-memory-log.ts';
-import { advanceRaftLeader, appendProposals, rejectProposal, tickLeader } from './leader.ts';
-import { checkEpochInvariants, leaderEpochsInEntries } from './leader-epochs.ts';
+import { appendProposals, rejectProposal, runRaftLeaderDuties, tickLeader } from './leader.ts';
+import { checkLeaderEpochInvariants, leaderEpochsInLogEntries } from './leader-epochs.ts';
 import { requestLeadershipTransfer } from './leadership-transfer.ts';
-import { membershipsInEntries, membershipsOfSnapshot, truncateAppliedLogPrefix } from './log-changes.ts';
+import { membershipsInLogEntries, membershipsOfSnapshot, truncateAppliedLogPrefix } from './log-changes.ts';
 import { asLogIndex, asRaftTerm, maxLogIndex, minLogIndex, type RaftMembership } from './log-entry.ts';
-import { checkOutboxInvariants, createRaftOutbox, recordLogWritePersisted, takeRaftStepEffects } from './outbox.ts';
+import { checkRaftOutboxInvariants, createRaftOutbox, recordLogWritePersisted, takeRaftStepEffects } from './outbox.ts';
 import { completeFormerLeaderAcks } from './pending-acks.ts';
 import { checkFollowerProgressInvariants } from './progress.ts';
 import { startReadIndexOnFollower, startReadIndexOnLeader, tickFollowerReads } from './read-index.ts';
@@ -57,7 +57,7 @@ import { proposeMembershipChange } from './reconfigure.ts';
 import {
   becomeFollower,
   createFollowerRole,
-  extendTimeoutsAfterPause,
+  extendRaftTimeoutsAfterProcessPause,
   isEligibleToLead,
   resetElectionTimer,
 } from './roles.ts';
@@ -95,8 +95,8 @@ export function createRaftState({ self, options, durable, now, random }: CreateR
     log: createInMemoryRaftLog(start, entries),
     isTailUncutSinceStart: true,
     soleVoterTerm: undefined,
-    epochs: [...start.epochs, ...leaderEpochsInEntries(entries)],
-    memberships: [...membershipsOfSnapshot(start), ...membershipsInEntries(entries)],
+    epochs: [...start.epochs, ...leaderEpochsInLogEntries(entries)],
+    memberships: [...membershipsOfSnapshot(start), ...membershipsInLogEntries(entries)],
     commit: maxLogIndex(start.index, applied),
     role: createFollowerRole(undefined),
     formerLeaderAcks: [],
@@ -186,7 +186,7 @@ function tick(raft: RaftState, { diskSilence = 0, missed = 0, now, random }: Clo
   raft.now = now;
   raft.random = random;
   raft.diskSilence = diskSilence;
-  if (missed > 0) extendTimeoutsAfterPause(raft, missed);
+  if (missed > 0) extendRaftTimeoutsAfterProcessPause(raft, missed);
   if (raft.role.kind === 'leader') {
     tickLeader(raft, raft.role);
     return;
@@ -216,7 +216,7 @@ function evaluate(raft: RaftState): void {
   if ('answers' in raft.role && !isEligibleToLead(raft)) becomeFollower(raft, raft.term, undefined);
   if (raft.role.kind === 'pre_candidate') evaluatePreVotes(raft, raft.role);
   if (raft.role.kind === 'candidate') evaluateElectionVotes(raft, raft.role);
-  if (raft.role.kind === 'leader') advanceRaftLeader(raft, raft.role);
+  if (raft.role.kind === 'leader') runRaftLeaderDuties(raft, raft.role);
   if (raft.formerLeaderAcks.length > 0) completeFormerLeaderAcks(raft);
 }
 
@@ -224,7 +224,7 @@ function evaluate(raft: RaftState): void {
 export function checkRaftInvariants(raft: RaftState): void {
   const { log, commit, role } = raft;
   checkRaftLogInvariants(log);
-  checkOutboxInvariants(raft);
+  checkRaftOutboxInvariants(raft);
   assert(log.start.index <= commit && commit <= lastLogIndex(log), 'raft invariant 1: commit lies within the log');
   const lastTerm = log.entries.at(-1)?.term ?? log.start.term;
   assert(lastTerm <= raft.term, 'raft invariant 2: the log holds no later term than the current one');
@@ -237,7 +237,7 @@ export function checkRaftInvariants(raft: RaftState): void {
 }
 
 function checkDerived({ epochs, memberships, log }: RaftState): void {
-  checkEpochInvariants(epochs);
+  checkLeaderEpochInvariants(epochs);
   for (const epoch of epochs) {
     const body = logEntryAtIndex(log, epoch.firstIndex)?.body;
     const isInLog = body?.kind === 'epoch' && body.leader === epoch.leader;
@@ -270,6 +270,6 @@ function checkLeader(raft: RaftState, role: LeaderRole): void {
 }
 
 /** The replica as a driver holds it. */
-export function wrapRaftForDriver(raft: RaftState): ReplicationCore<RaftEvent, RaftEffect> {
+export function wrapRaftForDriver(raft: RaftState): ReplicationStateMachine<RaftEvent, RaftEffect> {
   return { step: (event) => stepRaft(raft, event), checkInvariants: () => checkRaftInvariants(raft) };
 }

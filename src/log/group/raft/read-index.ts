@@ -140,7 +140,7 @@ function extendLease(raft: RaftState, reads: LeaderReadIndexState, confirmed: nu
 }
 
 /** Whether reads wait for a round that has not begun, and no earlier round is still on its way. */
-export function readsNeedHeartbeatRound({ reads }: LeaderRole): boolean {
+export function readIndexNeedsHeartbeatRound({ reads }: LeaderRole): boolean {
   const next = reads.waiting.at(-1)?.round;
   return next !== undefined && next > reads.round && reads.confirmedRound === reads.round;
 }

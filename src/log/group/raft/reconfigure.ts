@@ -10,9 +10,14 @@ import { lastLogIndex } from './in-memory-log.ts';
 import { appendEntryInCurrentTerm, currentMembershipOf, isMembershipCommitted } from './log-changes.ts';
 import type { RaftMembership } from './log-entry.ts';
 import type { MembershipChange } from './membership.ts';
-import { applyMembershipChange, coPromotedLearnerOf, isMembershipUnfenced, votingMembersOf } from './membership.ts';
+import {
+  applyMembershipChange,
+  isMembershipOfCurrentLineage,
+  learnerPromotedWithChange,
+  votingMembersOf,
+} from './membership.ts';
 import { emitRaftNotice } from './outbox.ts';
-import { syncProgressWithMembership } from './replicate.ts';
+import { syncFollowerProgressWithMembers } from './replicate.ts';
 import type { LeaderRole, RaftState } from './state.ts';
 
 export function proposeMembershipChange(raft: RaftState, id: number, change: MembershipChange): void {
@@ -41,8 +46,8 @@ export function proposeMembershipChange(raft: RaftState, id: number, change: Mem
   if (votingMembersOf(membership).length === 1) raft.soleVoterTerm = raft.term;
   if (!isNeededIn(result.membership, raft.self)) raft.soleVoterTerm = undefined;
   const index = appendEntryInCurrentTerm(raft, { kind: 'membership', membership: result.membership });
-  role.change = { id, index, isPaired: coPromotedLearnerOf(change) !== undefined };
-  syncProgressWithMembership(raft, role);
+  role.change = { id, index, isPaired: learnerPromotedWithChange(change) !== undefined };
+  syncFollowerProgressWithMembers(raft, role);
 }
 
 /**
@@ -70,7 +75,7 @@ export function mayRevokeSecondVoter(raft: RaftState, from: NodeId): boolean {
   return (
     raft.soleVoterTerm === raft.term &&
     from !== raft.self &&
-    isMembershipUnfenced(currentMembershipOf(raft), raft.lineage)
+    isMembershipOfCurrentLineage(currentMembershipOf(raft), raft.lineage)
   );
 }
 
@@ -94,7 +99,7 @@ function changeBlockerOf(
   if (raft.commit < role.epochIndex) return 'not_ready';
   if (role.transfer !== undefined) return 'transferring';
   if (!isMembershipCommitted(raft)) return 'change_in_progress';
-  const partner = coPromotedLearnerOf(change);
+  const partner = learnerPromotedWithChange(change);
   if (partner !== undefined && !isLearnerCaughtUp(raft, role, partner)) return 'lagging';
   if (change.kind !== 'promote_learner' && change.kind !== 'demote') return undefined;
   return isLearnerCaughtUp(raft, role, change.kind === 'demote' ? change.successor : change.node)
@@ -110,7 +115,7 @@ export function isLearnerCaughtUp(raft: RaftState, role: LeaderRole, id: NodeId)
 }
 
 /** Whether a member takes part. A member that stopped a moment ago still seems to be in touch, but confirms no change. */
-export function isActiveFollower(raft: RaftState, role: LeaderRole, id: NodeId): boolean {
+export function isFollowerActiveAndJoined(raft: RaftState, role: LeaderRole, id: NodeId): boolean {
   return isMemberRecentlyActive(raft, role, id) && hasMembership(raft, role, id);
 }
 

@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from '../../../replication/replication-core.ts';
-import { lastLogIndex, lastPossibleLogMatch, logEntryAtIndex, termAtLogIndex } from './in-memory-log.ts';
+import { lastLogIndex, lastPossiblyMatchingLogPosition, logEntryAtIndex, termAtLogIndex } from './in-memory-log.ts';
 import { currentMembershipOf, snapshotMetadataAtIndex } from './log-changes.ts';
 import { type LogIndex, minLogIndex, offsetLogIndex, type RaftLogEntry, type RaftMemberKind } from './log-entry.ts';
 import { findRaftMember } from './membership.ts';
@@ -31,7 +31,7 @@ function bytesOf({ body }: RaftLogEntry): number {
 }
 
 /** Keeps one progress for every other member. New members begin with a probe at the end of the log. */
-export function syncProgressWithMembership(raft: RaftState, role: LeaderRole): void {
+export function syncFollowerProgressWithMembers(raft: RaftState, role: LeaderRole): void {
   const members = currentMembershipOf(raft)?.members ?? [];
   for (const id of [...role.progress.keys()]) {
     if (!members.some((member) => member.id === id)) role.progress.delete(id);
@@ -169,7 +169,7 @@ export function receiveAppendEntriesRejected(
   }
   if (isStale) return;
   progress.stalls = 0;
-  const agreement = lastPossibleLogMatch(raft.log, hint.index, hint.term);
+  const agreement = lastPossiblyMatchingLogPosition(raft.log, hint.index, hint.term);
   // The logs do not even agree at the start of this one. The entries before it are gone, so the member will be offered a
   // snapshot.
   const isBeforeStart = agreement.term > hint.term;

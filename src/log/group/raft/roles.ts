@@ -5,7 +5,7 @@ import type { NodeId } from '../../../replication/replication-core.ts';
 import { lastLogIndex, logEntriesBetween } from './in-memory-log.ts';
 import { currentMembershipOf, membershipAtIndex } from './log-changes.ts';
 import { type LogIndex, maxLogIndex, minLogIndex, offsetLogIndex, type RaftTerm } from './log-entry.ts';
-import { findRaftMember, isMembershipUnfenced } from './membership.ts';
+import { findRaftMember, isMembershipOfCurrentLineage } from './membership.ts';
 import { dropHeldRaftMessages, emitRaftNotice } from './outbox.ts';
 import { keepPendingAcksOnStepDown } from './pending-acks.ts';
 import { createFollowerReadIndexState, refusePendingFollowerReads, refusePendingLeaderReads } from './read-index.ts';
@@ -93,7 +93,7 @@ function electionRankOf({ goneLeader, memberships, self }: RaftState): number {
  * After the time of an election, others have certainly gone on without a leader that was stopped, so it steps down at once. A
  * follower gets the time of two heartbeats to read its leader's messages.
  */
-export function extendTimeoutsAfterPause(raft: RaftState, missed: number): void {
+export function extendRaftTimeoutsAfterProcessPause(raft: RaftState, missed: number): void {
   if (missed >= raft.options.electionTicksMax) {
     if (raft.role.kind === 'follower' && raft.role.leader !== undefined) extendTimeoutsAfterLongPause(raft);
     return;
@@ -134,7 +134,7 @@ export function isDiskUnresponsive({ diskSilence, options }: RaftState): boolean
  */
 export function isEligibleToLead(raft: RaftState): boolean {
   const membership = currentMembershipOf(raft);
-  if (!isMembershipUnfenced(membership, raft.lineage)) return false;
+  if (!isMembershipOfCurrentLineage(membership, raft.lineage)) return false;
   const own = findRaftMember(membership, raft.self);
   return own === undefined ? isLeaving(raft) : own.kind === 'voter';
 }
@@ -152,7 +152,8 @@ function isLeaving({ commit, epochs, lineage, memberships, self }: RaftState): b
   const [before, latest] = memberships.slice(-2);
   if (before === undefined || latest === undefined || latest.index <= commit) return false;
   const wasVoter =
-    isMembershipUnfenced(before.membership, lineage) && findRaftMember(before.membership, self)?.kind === 'voter';
+    isMembershipOfCurrentLineage(before.membership, lineage) &&
+    findRaftMember(before.membership, self)?.kind === 'voter';
   return wasVoter && epochs.at(-1)?.leader === self;
 }
 

@@ -3,7 +3,7 @@ import { TestClock } from '../../test/support/test-clock.ts';
 import type { DocumentRevision } from '../database/model.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import type { Principal, RequestCredentials } from '../services/node-services.ts';
-import { createAccessControl } from './access-control.ts';
+import { createAccessControl } from './authentication.ts';
 import { hashPassword, passwordHashToFields } from './password.ts';
 import { signPeerRequest } from './peer-proof.ts';
 

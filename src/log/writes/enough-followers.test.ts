@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { documentEdit } from '../../test/support/memory-database.ts';
-import { ScriptedRaftLog } from '../../test/support/scripted-log.ts';
-import type { AckSettings } from '../database/model.ts';
-import type { RequestedAck } from '../database/writing/write-path.ts';
+import { documentEdit } from '../../../test/support/memory-database.ts';
+import { ScriptedRaftLog } from '../../../test/support/scripted-log.ts';
+import type { AckSettings } from '../../database/model.ts';
+import type { RequestedAckSettings } from '../../database/writing/write-path.ts';
 
 const byTwo: AckSettings = { policy: 'semi-sync', followers: 2, onTimeout: 'fail', timeoutMs: 1_000 };
 const choice = (ack: AckSettings) => ({ strategy: 'single-leader', ack }) as const;
@@ -16,7 +16,7 @@ async function opened(ack: AckSettings) {
   };
   const change = (changed: Partial<AckSettings>) =>
     leader.cluster.setReplication('ledger', choice({ ...ack, ...changed }));
-  const writeBy = (requestedAck?: Partial<RequestedAck>) => {
+  const writeBy = (requestedAck?: Partial<RequestedAckSettings>) => {
     const defaults = { policy: undefined, followers: undefined, onTimeout: undefined, timeoutMs: undefined };
     return leader.databases
       .get('ledger')

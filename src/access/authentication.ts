@@ -14,7 +14,7 @@ import type { Clock } from '../runtime/ports.ts';
 import type { AccessControl, Principal, RequestCredentials } from '../services/node-services.ts';
 import { type AccountLookupContext, createAccountLookup } from './account-lookup.ts';
 import { createAuthWorkQueue } from './auth-work-queue.ts';
-import { createEditorTokens } from './editor-tokens.ts';
+import { createLiveEditingTokenSigner } from './editor-tokens.ts';
 import { invalidTokenError } from './jwt-claims.ts';
 import type { JwtVerifier } from './jwt-verifier.ts';
 import { type LoginAccount, principalOfAccount, refreshPrincipal } from './login-account.ts';
@@ -27,7 +27,7 @@ import {
   verifyPassword,
 } from './password.ts';
 import { createPasswordAuthenticator, type PasswordCredentials } from './password-authenticator.ts';
-import { createPeerProofVerifier, type PeerProofVerifier } from './peer-proof.ts';
+import { createPeerAuthProofVerifier, type PeerAuthProofVerifier } from './peer-proof.ts';
 import { openServerAdmins, type ServerAdminsContext } from './server-admins.ts';
 import { createSessionCookieSigner, type SessionCookieSigner } from './session-cookie.ts';
 import { createUserDocumentHooks, type UserDocumentHooksContext, userDocumentIdPrefix } from './user-documents.ts';
@@ -97,7 +97,8 @@ export async function createAccessControl(context: AccessControlContext): Promis
       }),
   });
   const cookies = createSessionCookieSigner(context.cookieSecret, context.sessionMs);
-  const peerProofVerifier = context.secret === undefined ? undefined : createPeerProofVerifier(context.secret, clock);
+  const peerProofVerifier =
+    context.secret === undefined ? undefined : createPeerAuthProofVerifier(context.secret, clock);
   const withoutCredentials = admins.areNamed ? anonymous : adminParty;
   const hooks = createUserDocumentHooks({
     ...context,
@@ -168,7 +169,7 @@ export async function createAccessControl(context: AccessControlContext): Promis
       if (cookieLogin === undefined || !cookies.needsRenewal(cookieLogin, clock.now())) return undefined;
       return cookies.issue(cookieLogin.account.name, cookieLogin.account.sessionTag, clock.now());
     },
-    editorTokens: createEditorTokens(context.cookieSecret, accounts.find, clock),
+    editorTokens: createLiveEditingTokenSigner(context.cookieSecret, accounts.find, clock),
     admins,
     documentHooks: (databaseName) => (databaseName === '_users' ? hooks : undefined),
   };
@@ -180,7 +181,7 @@ export async function createAccessControl(context: AccessControlContext): Promis
  */
 function authenticatePeer(
   credentials: RequestCredentials,
-  peerProofVerifier: PeerProofVerifier,
+  peerProofVerifier: PeerAuthProofVerifier,
   { tooOldPeers }: AccessControlContext,
 ): Principal {
   const { peerProof = '', method, target, onBehalfOf } = credentials;

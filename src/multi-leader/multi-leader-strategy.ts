@@ -3,25 +3,25 @@
  * for the repair task, revisions that a roaming client asks for, and all changes for a caller that must catch up.
  */
 
-import type { Database } from '../../database/database.ts';
-import type { ReplicatedRevision } from '../../database/model.ts';
-import type { RepairCopyFetcher } from '../../database/repair/replica-repairer.ts';
-import { PeerRequestError } from '../../peers/peer-link.ts';
-import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { revisionsMissingInReplica, writeRevisionsToReplica } from '../../replicator/local-endpoint.ts';
+import type { Database } from '../database/database.ts';
+import type { ReplicatedRevision } from '../database/model.ts';
+import type { RepairCopyFetcher } from '../database/repair/replica-repairer.ts';
+import { PeerRequestError } from '../peers/peer-link.ts';
+import type { PeerTransport } from '../peers/peer-transport.ts';
+import { revisionsMissingInReplica, writeRevisionsToReplica } from '../replicator/local-endpoint.ts';
 import {
   AttachmentReadError,
   classifyReplicationError,
   type RevisionsByDocumentId,
-} from '../../replicator/replication-endpoint.ts';
-import type { Clock } from '../../runtime/ports.ts';
-import { Semaphore } from '../../runtime/semaphore.ts';
-import { withTimeoutSignal } from '../../runtime/timeouts.ts';
-import type { ReplicationStrategy } from '../../services/strategy.ts';
-import { fetchRepairCopiesFromPeer } from './repair-copies.ts';
-import type { MultiLeaderReplicaRegistry } from './replica-registry.ts';
-import { LeaderStreamClient } from './stream-client.ts';
-import { fetchRevisionsFromPeer, type PeerDatabaseHandle } from './write-changes.ts';
+} from '../replicator/replication-endpoint.ts';
+import type { Clock } from '../runtime/ports.ts';
+import { Semaphore } from '../runtime/semaphore.ts';
+import { withTimeoutSignal } from '../runtime/timeouts.ts';
+import type { ReplicationStrategy } from '../services/strategy.ts';
+import { fetchRepairCopiesFromPeer } from './stream/repair-copies.ts';
+import type { MultiLeaderReplicaRegistry } from './stream/replica-registry.ts';
+import { MultiLeaderStreamClient } from './stream/stream-client.ts';
+import { fetchRevisionsFromPeer, type PeerDatabaseHandle } from './stream/write-changes.ts';
 
 /** The longest time for fetching the revisions of one request. */
 const fetchMsMax = 10_000;
@@ -58,7 +58,7 @@ export class MultiLeaderStrategy implements ReplicationStrategy {
     for (const peer of peers()) {
       await withTimeoutSignal(clock, copiesMsMax, async (overdue) => {
         const signal = AbortSignal.any([stopped, overdue]);
-        const source = new LeaderStreamClient(transport, peer, signal, copiesMsMax);
+        const source = new MultiLeaderStreamClient(transport, peer, signal, copiesMsMax);
         try {
           for await (const copy of fetchRepairCopiesFromPeer({ source, database }, { replica, ids, signal })) {
             const others = revisions.get(copy.id) ?? [];
@@ -84,7 +84,7 @@ export class MultiLeaderStrategy implements ReplicationStrategy {
         for (const peer of peers().filter((name) => transport.linkState(name).kind === 'up')) {
           const missing = revisionsMissingInReplica(replica, wanted);
           if (missing.size === 0) return;
-          const source = new LeaderStreamClient(transport, peer, signal, fetchMsMax);
+          const source = new MultiLeaderStreamClient(transport, peer, signal, fetchMsMax);
           // The next peer may have revisions that this one cannot give. Revisions that no peer gives are reported as missing.
           await fetchMissingFrom({ source, database }, replica, missing, signal).catch((error: unknown) => {
             if (isDefect(error, signal)) throw error;
