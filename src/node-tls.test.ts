@@ -44,9 +44,7 @@ const signIn = (by: typeof fetch, url: string) =>
 
 test('tells the end of its certificate in the metrics', async () => {
   const node = await open('watched');
-  const answer = await ask(`${node.url}/metrics`, {
-    headers: { authorization: `Basic ${btoa('anna:secret')}` },
-  });
+  const answer = await ask(`${node.url}/metrics`, { headers: { authorization: `Basic ${btoa('anna:secret')}` } });
   const seconds = Date.parse(new X509Certificate(readFileSync(issued.cert)).validTo) / 1_000;
   expect(await answer.text()).toContain(`\ntercet_certificate_expiry_timestamp_seconds ${seconds}\n`);
   await node.close();

@@ -66,11 +66,7 @@ describe('a node without admins', () => {
     const { login, setUser } = await openAccess({});
     await setUser('anna', 'right');
     await expect(login(basic('anna', 'wrong'))).rejects.toMatchObject({ status: 401 });
-    expect(shortly(await login(basic('anna', 'right')))).toEqual({
-      name: 'anna',
-      isAdmin: false,
-      by: 'basic',
-    });
+    expect(shortly(await login(basic('anna', 'right')))).toEqual({ name: 'anna', isAdmin: false, by: 'basic' });
   });
 });
 
@@ -78,16 +74,8 @@ describe('Basic auth', () => {
   test('knows admins and users by their password', async () => {
     const { login, setUser } = await openAccess();
     await setUser('anna', 'pass:word ü', ['staff']);
-    expect(await login(basic('root', 'toor'))).toMatchObject({
-      name: 'root',
-      isAdmin: true,
-      roles: ['_admin'],
-    });
-    expect(await login(basic('anna', 'pass:word ü'))).toMatchObject({
-      name: 'anna',
-      isAdmin: false,
-      roles: ['staff'],
-    });
+    expect(await login(basic('root', 'toor'))).toMatchObject({ name: 'root', isAdmin: true, roles: ['_admin'] });
+    expect(await login(basic('anna', 'pass:word ü'))).toMatchObject({ name: 'anna', isAdmin: false, roles: ['staff'] });
   });
 
   test.each([
@@ -254,11 +242,7 @@ describe('sessions', () => {
     await setUser('anna', 'x', ['staff']);
     const { principal, setCookie } = await access.openSession('anna', 'x', 'a');
     expect(shortly(principal)).toEqual({ name: 'anna', isAdmin: false, by: 'cookie' });
-    expect(access.authenticate(cookieOf(setCookie))).toMatchObject({
-      name: 'anna',
-      roles: ['staff'],
-      by: 'cookie',
-    });
+    expect(access.authenticate(cookieOf(setCookie))).toMatchObject({ name: 'anna', roles: ['staff'], by: 'cookie' });
     const { setCookie: ofAdmin } = await access.openSession('root', 'toor', 'a');
     const { access: elsewhere } = await openAccess();
     expect(elsewhere.authenticate(cookieOf(ofAdmin))).toMatchObject({ name: 'root', isAdmin: true });
@@ -320,21 +304,13 @@ describe('peers', () => {
     const { access, clock } = await openAccess();
     const request = { method: 'GET', target: '/_users/_changes' };
     const credentials = { ...nothing, ...request, peerProof: signPeerRequest(secret, 'n2', request, clock.now()) };
-    expect(access.authenticate(credentials)).toMatchObject({
-      name: 'n2',
-      isAdmin: true,
-      isPeer: true,
-      by: 'peer',
-    });
+    expect(access.authenticate(credentials)).toMatchObject({ name: 'n2', isAdmin: true, isPeer: true, by: 'peer' });
   });
 
   test('others are refused with what to correct', async () => {
     const { access, login, clock } = await openAccess();
     const other = { ...nothing, peerProof: signPeerRequest('another secret', 'n2', nothing, clock.now()) };
-    await expect(login(other)).rejects.toMatchObject({
-      status: 401,
-      reason: expect.stringContaining('same secret'),
-    });
+    await expect(login(other)).rejects.toMatchObject({ status: 401, reason: expect.stringContaining('same secret') });
     const behind = { ...nothing, peerProof: signPeerRequest(secret, 'n2', nothing, clock.now() - 20_000) };
     await expect(login(behind)).rejects.toMatchObject({ status: 503, retryAfterSeconds: 20 });
     const late = { ...nothing, peerProof: signPeerRequest(secret, 'n2', nothing, clock.now() - 120_000) };

@@ -7,13 +7,7 @@ import { signPeerRequest } from './peer-proof.ts';
 
 const secret = 'the secret of the cluster';
 const request = { method: 'PUT', target: '/ledger/entry' };
-const anna: Principal = {
-  name: 'anna',
-  roles: ['editors', 'größe'],
-  isAdmin: false,
-  isPeer: false,
-  by: 'basic',
-};
+const anna: Principal = { name: 'anna', roles: ['editors', 'größe'], isAdmin: false, isPeer: false, by: 'basic' };
 const clock = new TestClock(1_800_000_000_000);
 
 function openAccess(withSecret: string | undefined): Promise<AccessControl> {

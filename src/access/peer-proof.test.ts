@@ -9,10 +9,7 @@ test('a node that has the secret is known by its name', () => {
   const clock = new TestClock(1_800_000_000_000);
   expect(
     createPeerAuthProofVerifier(secret, clock).check(signPeerRequest(secret, 'n2', request, clock.now()), request),
-  ).toEqual({
-    kind: 'proven',
-    node: 'n2',
-  });
+  ).toEqual({ kind: 'proven', node: 'n2' });
 });
 
 test('a proof is good once', () => {

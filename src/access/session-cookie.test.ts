@@ -9,11 +9,7 @@ const header = (setCookie: string) => setCookie.split(';')[0]!;
 test('a cookie tells every node with the secret who it was issued to', () => {
   const cookie = header(cookies.issue('änna: b;c', 'tag', now));
   const elsewhere = createSessionCookieSigner(Buffer.from('a secret of the cluster'), 5 * minutes);
-  expect(elsewhere.read(`other=1; ${cookie}; more=2`, now)).toEqual({
-    name: 'änna: b;c',
-    issuedAt: now,
-    tag: 'tag',
-  });
+  expect(elsewhere.read(`other=1; ${cookie}; more=2`, now)).toEqual({ name: 'änna: b;c', issuedAt: now, tag: 'tag' });
 });
 
 test('a cookie has what browsers and nano need', () => {

@@ -18,13 +18,7 @@ const anonymous = as(undefined, { by: 'anonymous' });
 const party = as(undefined, { isAdmin: true, by: 'admin-party' });
 
 const anna = { _id: 'org.couchdb.user:anna', name: 'anna', type: 'user', roles: ['staff'] };
-const stored = {
-  ...anna,
-  password_scheme: 'pbkdf2',
-  derived_key: 'ab'.repeat(20),
-  salt: 'salt',
-  iterations: 10,
-};
+const stored = { ...anna, password_scheme: 'pbkdf2', derived_key: 'ab'.repeat(20), salt: 'salt', iterations: 10 };
 
 function hooks(...documents: ClientJsonDocument[]) {
   const current = (id: string) => documents.find((document) => document._id === id);
@@ -60,9 +54,7 @@ describe('writing', () => {
   });
 
   test('anonymous requests are refused unless there is no admin at all', async () => {
-    await expect(hooks().beforeEdit({ ...anna, password: 'x' }, anonymous)).rejects.toMatchObject({
-      status: 401,
-    });
+    await expect(hooks().beforeEdit({ ...anna, password: 'x' }, anonymous)).rejects.toMatchObject({ status: 401 });
     expect(await hooks().beforeEdit({ ...anna, password: 'x' }, party)).toHaveProperty('derived_key');
   });
 
@@ -75,9 +67,7 @@ describe('writing', () => {
     });
     await expect(own.beforeEdit({ ...anna, roles: [] }, as('anna'))).rejects.toMatchObject({ status: 403 });
     await expect(own.beforeEdit(anna, as('bela'))).rejects.toMatchObject({ status: 404 });
-    await expect(own.beforeEdit({ _id: anna._id, _deleted: true }, as('bela'))).rejects.toMatchObject({
-      status: 404,
-    });
+    await expect(own.beforeEdit({ _id: anna._id, _deleted: true }, as('bela'))).rejects.toMatchObject({ status: 404 });
     expect(await own.beforeEdit({ _id: anna._id, _deleted: true }, as('anna'))).toEqual({
       _id: anna._id,
       _deleted: true,

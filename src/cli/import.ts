@@ -32,11 +32,7 @@ const importFlags = {
   decimal: { value: 'MARK', help: 'CSV: point or comma.' },
   header: { value: 'LINE', help: 'CSV: the line that names the columns.' },
   columns: { value: 'A,B', help: 'CSV: the names of the columns. Without --header, the file has none.' },
-  text: {
-    value: 'A,B',
-    repeatable: true,
-    help: 'CSV: columns that stay text, although they look like numbers.',
-  },
+  text: { value: 'A,B', repeatable: true, help: 'CSV: columns that stay text, although they look like numbers.' },
   'short-rows': { help: 'CSV: a row may end before the last column.' },
   ...nodeConnectionFlags,
 } as const satisfies CliFlagTable;

@@ -54,9 +54,7 @@ const listFlags = {
   json: { help: 'With list: print the answer as JSON, for programs.' },
 } as const satisfies CliFlagTable;
 const removeFlags = {
-  'no-wait': {
-    help: 'With remove: fail instead of waiting until other nodes have all data of this one.',
-  },
+  'no-wait': { help: 'With remove: fail instead of waiting until other nodes have all data of this one.' },
   'dry-run': { help: 'With remove: only say what would happen.' },
   force: { help: 'With remove: do not check that. Data that only this node has is lost.' },
   ...nodeConnectionFlags,

@@ -15,9 +15,7 @@ const beginFlags = {
     help: 'A setting of the new strategy, such as ack=sync, resolver=merge or n=5. May be repeated.',
     repeatable: true,
   },
-  'dry-run': {
-    help: 'Change nothing: say what is copied, what changes for clients, and what is in the way.',
-  },
+  'dry-run': { help: 'Change nothing: say what is copied, what changes for clients, and what is in the way.' },
   'no-wait': { help: 'Begin the switch, and do not wait for its end.' },
   ...nodeConnectionFlags,
 } as const satisfies CliFlagTable;

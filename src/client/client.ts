@@ -119,11 +119,9 @@ export class TercetClient {
    * The answer of `GET /`: version, vendor, the cluster's uuid.
    * @example const { uuid } = await tercet.info();
    */
-  async info(options: Call = {}): Promise<{
-    readonly uuid: string;
-    readonly version: string;
-    readonly vendor: { readonly name: string };
-  }> {
+  async info(
+    options: Call = {},
+  ): Promise<{ readonly uuid: string; readonly version: string; readonly vendor: { readonly name: string } }> {
     checkCallOptions(options);
     return this.#calls.json({ ...options, path: '/' });
   }

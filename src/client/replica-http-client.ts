@@ -67,12 +67,7 @@ interface FailedRow {
  * - `unknown`: the edit may have happened there.
  */
 export type ReplicaEditResponse =
-  | {
-      readonly kind: 'made';
-      readonly by: string;
-      readonly revision: Revision;
-      readonly stamp: object | undefined;
-    }
+  | { readonly kind: 'made'; readonly by: string; readonly revision: Revision; readonly stamp: object | undefined }
   | {
       readonly kind: 'superseded' | 'lacks_base' | 'refused' | 'unknown';
       readonly by: string;

@@ -92,9 +92,7 @@ export type Selector<Body> = ([Body] extends [never] ? object : Clause<Body> | O
 type Clause<Body> = Fields<Body & { _id: string }> & (string extends Names<Body> ? unknown : Clauses<Body>);
 type Clauses<Body> = {
   readonly [Name in '$and' | '$or' | '$nor']?: readonly Selector<Body>[] | undefined;
-} & {
-  readonly $not?: Selector<Body> | undefined;
-};
+} & { readonly $not?: Selector<Body> | undefined };
 
 type Key<Body> = Names<Body> | `${Names<Body>}.${string}` | `_${string}` | `$${string}`;
 

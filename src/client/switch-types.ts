@@ -22,11 +22,7 @@ export interface SwitchPlan {
   readonly documents: number;
   readonly open_conflicts: number;
   readonly pause_ms_max: number;
-  readonly copies: readonly {
-    readonly node: string;
-    readonly bytes: number;
-    readonly free_bytes: number | null;
-  }[];
+  readonly copies: readonly { readonly node: string; readonly bytes: number; readonly free_bytes: number | null }[];
   /** The nodes that give their replicas up. */
   readonly drops: readonly string[];
   /** What changes for the database's clients. */

@@ -21,12 +21,7 @@ afterEach(async () => {
   await Promise.all(directories.splice(0).map((directory) => rm(directory, { recursive: true })));
 });
 
-const urls = {
-  n1: 'http://127.0.0.1:1',
-  n2: 'http://127.0.0.1:2',
-  n3: 'http://127.0.0.1:3',
-  n4: 'http://127.0.0.1:4',
-};
+const urls = { n1: 'http://127.0.0.1:1', n2: 'http://127.0.0.1:2', n3: 'http://127.0.0.1:3', n4: 'http://127.0.0.1:4' };
 
 interface Options {
   readonly nodes?: readonly (keyof typeof urls)[];

@@ -75,10 +75,7 @@ describe('A database that is not single-leader', () => {
     await leader.cluster.setReplication('cart', { strategy: 'leaderless', settings: changed });
     await leader.cluster.deleteDatabase('notes');
     await followerOf(log, follower);
-    expect(follower.databases.replication('cart')).toMatchObject({
-      strategy: 'leaderless',
-      settings: changed,
-    });
+    expect(follower.databases.replication('cart')).toMatchObject({ strategy: 'leaderless', settings: changed });
     expect(follower.databases.replication('cart')).toEqual(leader.databases.replication('cart'));
     expect(follower.databases.names()).toEqual(['cart']);
     await expect(leader.cluster.createDatabase('cart', leaderless)).rejects.toMatchObject({ status: 412 });

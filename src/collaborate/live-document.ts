@@ -433,10 +433,7 @@ export class LiveDocument {
   /** The live document may still lack something afterwards, because the stored document can change meanwhile. */
   #loadStored(): Promise<void> {
     this.#loadingStored ??= this.#stored
-      .load({
-        checkCapacity: () => this.#checkCapacity(),
-        onLoaded: (isSame) => this.#onStoredLoaded(isSame),
-      })
+      .load({ checkCapacity: () => this.#checkCapacity(), onLoaded: (isSame) => this.#onStoredLoaded(isSame) })
       .finally(() => {
         this.#loadingStored = undefined;
       });

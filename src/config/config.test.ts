@@ -16,13 +16,7 @@ describe('defaults', () => {
   test('a data directory alone makes a single node on loopback', () => {
     const settings = resolveNodeOptions(minimal);
     expect(settings.listen).toEqual({ host: '127.0.0.1', port: 5984 });
-    expect(settings).toMatchObject({
-      name: 'n1',
-      peers: [],
-      logLevel: 'warn',
-      corsOrigins: [],
-      secret: undefined,
-    });
+    expect(settings).toMatchObject({ name: 'n1', peers: [], logLevel: 'warn', corsOrigins: [], secret: undefined });
     expect(settings.limits.connectionsMax).toBe(limits.connectionsMax);
   });
 

@@ -272,11 +272,7 @@ export class Database {
   /** Rows in the order of the ids; undefined for a document that never existed. */
   allDocumentsByIds(
     ids: readonly string[],
-    options: {
-      readonly includeDocuments?: boolean;
-      readonly conflicts?: boolean;
-      readonly showsLost?: boolean;
-    } = {},
+    options: { readonly includeDocuments?: boolean; readonly conflicts?: boolean; readonly showsLost?: boolean } = {},
   ): (AllDocumentsRow | undefined)[] {
     return readAllDocsRowsByIds(this.#records, ids, options);
   }

@@ -15,8 +15,5 @@ it('restrict a database to the members that an earlier release stored as readers
 
 it('leave out readers beside members that are named', () => {
   const members = { names: [], roles: ['staff'] };
-  expect(stored({ admins: nobody, members, readers: { names: ['anna'] } })).toEqual({
-    admins: nobody,
-    members,
-  });
+  expect(stored({ admins: nobody, members, readers: { names: ['anna'] } })).toEqual({ admins: nobody, members });
 });

@@ -36,13 +36,7 @@ function refusal(action: () => unknown): string {
 describe('a document from a client', () => {
   it('is taken apart into underscore fields and a canonical body', () => {
     const parsed = parse('{"b":1,"_id":"x","_rev":"2-b","_deleted":true,"a":{"d":1,"c":"é"}}');
-    expect(parsed).toMatchObject({
-      id: 'x',
-      revision: '2-b',
-      deleted: true,
-      path: undefined,
-      attachments: [],
-    });
+    expect(parsed).toMatchObject({ id: 'x', revision: '2-b', deleted: true, path: undefined, attachments: [] });
     expect(bodyOf('{"b":1,"_id":"x","a":{"d":1,"c":"é"}}')).toBe('{"a":{"c":"é","d":1},"b":1}');
     expect(bodyOf('{"b":1,"a":2}')).toBe('{"a":2,"b":1}');
     expect(bodyOf('{}')).toBe('{}');
@@ -123,14 +117,7 @@ describe('attachments from a client', () => {
     expect(attachmentsOf({ content_type: 'x/y', data: 'YQ==' })).toEqual([
       { kind: 'inline', name: 'n', contentType: 'x/y', data: 'YQ==' },
     ]);
-    const following = {
-      follows: true,
-      length: 3,
-      encoded_length: 2,
-      encoding: 'gzip',
-      digest: 'md5-1',
-      revpos: 1,
-    };
+    const following = { follows: true, length: 3, encoded_length: 2, encoding: 'gzip', digest: 'md5-1', revpos: 1 };
     expect(attachmentsOf(following)).toEqual([
       {
         kind: 'follows',
@@ -227,11 +214,7 @@ describe('a document to a client', () => {
 
   it('may have any id and any body', () => {
     for (const id of ['é', '"\\', 'a\nb', '\u{1f600}'.repeat(50)]) {
-      expect(JSON.parse(render({ id }, '{"é":"\u{1f600}"}'))).toEqual({
-        _id: id,
-        _rev: '2-b',
-        é: '\u{1f600}',
-      });
+      expect(JSON.parse(render({ id }, '{"é":"\u{1f600}"}'))).toEqual({ _id: id, _rev: '2-b', é: '\u{1f600}' });
     }
   });
 

@@ -68,11 +68,7 @@ describe('stamps', () => {
         expect(compareHlcStamps(mergeHlcStamps(a, b)!, a)).toBeLessThanOrEqual(0);
       }),
     );
-    expect(mergeHlcStamps(undefined, { ms: 1, counter: 0, node: 'n' })).toEqual({
-      ms: 1,
-      counter: 0,
-      node: 'n',
-    });
+    expect(mergeHlcStamps(undefined, { ms: 1, counter: 0, node: 'n' })).toEqual({ ms: 1, counter: 0, node: 'n' });
   });
 
   it('are refused when they could not be kept', () => {

@@ -7,10 +7,7 @@ function told(body: object): string {
 }
 
 function view(...fields: string[]): object {
-  return {
-    map: { fields: Object.fromEntries(fields.map((field) => [field, 'asc'])) },
-    options: { def: { fields } },
-  };
+  return { map: { fields: Object.fromEntries(fields.map((field) => [field, 'asc'])) }, options: { def: { fields } } };
 }
 
 test('the fields of an index are told in the order in which it sorts', () => {

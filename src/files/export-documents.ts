@@ -87,11 +87,7 @@ function jsonWriter({ fields, format }: ExportOptions): ExportWriter {
   const json = (document: JsonObject) =>
     stringifyLosslessJson(paths ? projectDocumentFields(document, paths) : document);
   if (format === 'json-lines') return { start: '', row: (document) => `${json(document)}\n`, end: '' };
-  return {
-    start: '[',
-    row: (document, index) => `${index === 0 ? '' : ','}\n${json(document)}`,
-    end: '\n]\n',
-  };
+  return { start: '[', row: (document, index) => `${index === 0 ? '' : ','}\n${json(document)}`, end: '\n]\n' };
 }
 
 /** The header comes first, so without `fields` the documents are read twice. */

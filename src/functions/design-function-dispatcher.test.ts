@@ -181,11 +181,7 @@ describe('A design document', () => {
   it('is taken when all of its functions compile', async () => {
     await functions.mustCompile(
       {
-        views: {
-          lib: { a: 'not ( compiled' },
-          v: { map: fine, reduce: '_sum' },
-          w: { map: fine, reduce: fine },
-        },
+        views: { lib: { a: 'not ( compiled' }, v: { map: fine, reduce: '_sum' }, w: { map: fine, reduce: fine } },
         filters: { f: 'function f(doc, req) { return true; };', m: { map: fine } },
         validate_doc_update: '(doc) => {}',
       },

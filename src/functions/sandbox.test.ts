@@ -67,9 +67,7 @@ describe('A map function', () => {
   });
 
   it('finds modules of its design document', () => {
-    const library = {
-      views: { lib: { tax: 'exports.of = require("./rate").rate * 2;', rate: 'exports.rate = 4' } },
-    };
+    const library = { views: { lib: { tax: 'exports.of = require("./rate").rate * 2;', rate: 'exports.rate = 4' } } };
     const source = 'function (doc) { emit(require("views/lib/tax").of, toJSON([1])); }';
     expect(mapped(source, [{}], library)).toEqual([[[8, '[1]']]]);
     expect(mapped('function (doc) { require("views/lib/none"); }', [{}], library)).toEqual([

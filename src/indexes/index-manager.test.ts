@@ -32,11 +32,7 @@ afterEach(async () => {
 async function begin(
   options: Partial<IndexManagerOptions> = {},
   store = createMemoryStore(),
-): Promise<{
-  readonly databases: Databases;
-  readonly database: Database;
-  readonly indexes: IndexManager;
-}> {
+): Promise<{ readonly databases: Databases; readonly database: Database; readonly indexes: IndexManager }> {
   const databases = await openTestDatabases(store, systemClock);
   const directory = mkdtempSync(join(tmpdir(), 'tercet-indexes-'));
   const indexes = new IndexManager({ directory, databases, clock: systemClock, limits, ...options });
@@ -238,9 +234,7 @@ describe('A function that does not compile', () => {
   it('is told to whoever asks', async () => {
     const { database, indexes } = await begin();
     const definition: IndexDefinition = { kind: 'map', source: 'function (doc) { emit(; }', library: {} };
-    await expect(indexes.open(database, definition, 'true')).rejects.toMatchObject({
-      code: 'compilation_error',
-    });
+    await expect(indexes.open(database, definition, 'true')).rejects.toMatchObject({ code: 'compilation_error' });
   }, 60_000);
 });
 

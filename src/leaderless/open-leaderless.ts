@@ -51,21 +51,10 @@ export interface LeaderlessNodeSettings {
 }
 
 const defaultNodeSettings: LeaderlessNodeSettings = {
-  detector: {
-    heartbeatMs: 500,
-    intervalMsMax: 2_500,
-    phiMax: 8,
-    samplesMax: 100,
-    slowFactor: 4,
-    slowMsMin: 20,
-  },
+  detector: { heartbeatMs: 500, intervalMsMax: 2_500, phiMax: 8, samplesMax: 100, slowFactor: 4, slowMsMin: 20 },
   hints: defaultHintedHandoffLimits,
   bootstrapRetryMs: 1_000,
-  antiEntropy: {
-    intervalMs: 60_000,
-    peerReturnDelayMs: 2_000,
-    pace: { tokensPerSecond: 8_000_000, burst: 8_000_000 },
-  },
+  antiEntropy: { intervalMs: 60_000, peerReturnDelayMs: 2_000, pace: { tokensPerSecond: 8_000_000, burst: 8_000_000 } },
 };
 
 export interface OpenLeaderlessOptions {

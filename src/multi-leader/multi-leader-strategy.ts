@@ -110,13 +110,7 @@ async function fetchMissingFrom(
 ): Promise<void> {
   const { database, source } = remote;
   // A request for revisions has to name the end of the peer's feed, which any batch tells.
-  const batch = await source.batch({
-    database,
-    ids: [],
-    since: undefined,
-    size: 'short',
-    wantsBodies: false,
-  });
+  const batch = await source.batch({ database, ids: [], since: undefined, size: 'short', wantsBodies: false });
   if (batch === undefined) return;
   for await (const { documents } of fetchRevisionsFromPeer(remote, batch.reach.end, missing))
     await writeRevisionsToReplica(replica, documents, { author: undefined, signal });

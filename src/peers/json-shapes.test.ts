@@ -32,16 +32,10 @@ const nestings: readonly ((inner: Sample) => Sample)[] = [
   (inner) => around(json.tuple(json.string, inner.shape), inner, '[1]', (item) => ['a', item, 'later']),
   (inner) => around(json.record(inner.shape), inner, '.n2', (n2) => ({ n1: inner.value, n2 })),
   (inner) =>
-    around(json.object({ absent: json.number.optional(), a: inner.shape }), inner, '.a', (a) => ({
-      a,
-      later: 1,
-    })),
+    around(json.object({ absent: json.number.optional(), a: inner.shape }), inner, '.a', (a) => ({ a, later: 1 })),
   (inner) => around(json.object({ a: inner.shape.optional() }), inner, '.a', (a) => ({ a })),
   (inner) =>
-    around(json.union('op', { x: { b: json.string }, y: { b: inner.shape } }), inner, '.b', (b) => ({
-      op: 'y',
-      b,
-    })),
+    around(json.union('op', { x: { b: json.string }, y: { b: inner.shape } }), inner, '.b', (b) => ({ op: 'y', b })),
 ];
 
 const anyLeaf = fc.oneof(

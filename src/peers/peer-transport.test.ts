@@ -179,11 +179,7 @@ test('what a handler refuses certainly did not happen, what breaks in it may hav
   };
   const { n1, n2 } = await startLinkedPair({ n2: { onRequest } });
   const refused = await failureOf(n1.transport.request('n2', 1, textToBuffer(''), soon));
-  expect(refused).toMatchObject({
-    kind: 'refused',
-    delivery: 'not_delivered',
-    message: 'n2: not the leader',
-  });
+  expect(refused).toMatchObject({ kind: 'refused', delivery: 'not_delivered', message: 'n2: not the leader' });
   const failed = await failureOf(n1.transport.request('n2', 2, textToBuffer(''), soon));
   expect(failed).toMatchObject({ kind: 'failed_there', delivery: 'unknown' });
   expect(n2.defects).toEqual([new Error('a bug')]);

@@ -30,10 +30,7 @@ test('a malformed request reaches no handler, and its receiver logs it', async (
   const reason = 'n1 sent a malformed request regionLacks: body.ids[1] is not a string';
   await expect(
     n1.transport.request('n2', message.kind, textToBuffer('{"ids":["a",null]}'), { timeoutMs }),
-  ).rejects.toMatchObject({
-    delivery: 'not_delivered',
-    message: `n2: ${reason}`,
-  });
+  ).rejects.toMatchObject({ delivery: 'not_delivered', message: `n2: ${reason}` });
   expect(n2.defects).toMatchObject([{ message: reason }]);
 });
 

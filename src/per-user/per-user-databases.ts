@@ -153,9 +153,7 @@ export class PerUserDatabases implements PerUserDatabaseServices {
     if (leader.kind !== 'there')
       return person ? this.provisioner.provisionTokenUser(user) : this.provisioner.provision(user);
     const { kind } = person ? peerMessageRegistry.personDatabase : peerMessageRegistry.userDatabase;
-    await transport.request(leader.name, kind, Buffer.from(user), {
-      timeoutMs: leaderWaitTimeoutMs,
-    });
+    await transport.request(leader.name, kind, Buffer.from(user), { timeoutMs: leaderWaitTimeoutMs });
     await cluster.readBarrier();
   }
 

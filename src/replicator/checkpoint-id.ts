@@ -36,11 +36,7 @@ export async function computeReplicationCheckpointIds(
     return digest(Buffer.from(JSON.stringify([id, ...conditions])));
   };
   const id = idOf(request, localIdentity);
-  const nodeRequest = {
-    ...request,
-    source: withoutIdentity(request.source),
-    target: withoutIdentity(request.target),
-  };
+  const nodeRequest = { ...request, source: withoutIdentity(request.source), target: withoutIdentity(request.target) };
   const former = request.ofCluster?.nodeIdentities.map((identity) => idOf(nodeRequest, identity)) ?? [];
   return { id, former: former.filter((each) => each !== id) };
 }

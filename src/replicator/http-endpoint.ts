@@ -120,11 +120,7 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
   }
 
   async readDesign(name: string, signal: AbortSignal): Promise<unknown> {
-    const response = await this.#client.json({
-      method: 'GET',
-      path: `/_design/${encodeURIComponent(name)}`,
-      signal,
-    });
+    const response = await this.#client.json({ method: 'GET', path: `/_design/${encodeURIComponent(name)}`, signal });
     // A gateway may offer a filter and hide its code. Reading the changes shows whether the filter exists.
     if ([401, 403, 404].includes(response.status)) return undefined;
     this.#client.requireSuccess(response, 'reading the filter');
@@ -265,11 +261,7 @@ function readRow(row: unknown, refused: RevisionSkippedByReplication[]): SourceC
       throw malformedResponseError('a row names a malformed revision');
     if (parseRevision(text) !== undefined) revisions.push(text);
     else
-      refused.push({
-        id: row.id,
-        revision: text.slice(0, 200),
-        reason: 'no node accepts a revision with this name',
-      });
+      refused.push({ id: row.id, revision: text.slice(0, 200), reason: 'no node accepts a revision with this name' });
   }
   return { id: row.id, revisions };
 }

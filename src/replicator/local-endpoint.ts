@@ -247,10 +247,7 @@ async function localFilter(
 /** A selector may use underscore fields too, so it gets the document as clients see it. */
 async function selectorFilter({ name }: Database, selector: object): Promise<ChangesFilter> {
   const shared = await TimeLimitedSelector.compile(`database:${name}`, selector);
-  return {
-    kind: 'matcher',
-    matches: (document) => shared.matches(renderDocument(document)),
-  };
+  return { kind: 'matcher', matches: (document) => shared.matches(renderDocument(document)) };
 }
 
 function toRevisionInTransit(source: Database, document: DocumentRevision): RevisionInTransit {

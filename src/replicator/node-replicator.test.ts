@@ -20,10 +20,7 @@ beforeEach(async () => {
   defects.length = 0;
   databases = await openTestDatabases();
   await writeDocument(await databases.create('a'), 'one', {});
-  replications = openTestReplications(databases, {
-    clock: systemClock,
-    onDefect: (error) => defects.push(error),
-  });
+  replications = openTestReplications(databases, { clock: systemClock, onDefect: (error) => defects.push(error) });
 });
 
 afterEach(async () => {

@@ -219,10 +219,7 @@ function oneShotResponse(
     const isQuiet = entry !== undefined && entry.start_last_seq === entry.end_last_seq;
     // For named documents, CouchDB's clients look for the counts at the top.
     const counts = selection.documentIds && entry;
-    return {
-      status: 200,
-      body: { ok: true, ...(isQuiet ? { no_changes: true } : {}), ...counts, ...report },
-    };
+    return { status: 200, body: { ok: true, ...(isQuiet ? { no_changes: true } : {}), ...counts, ...report } };
   }
   if (outcome.kind === 'stopped') throw failure('service_unavailable', 'The replication was cancelled.');
   switch (error) {

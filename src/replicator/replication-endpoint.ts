@@ -247,17 +247,7 @@ export function classifyReplicationError(error: unknown): ClassifiedReplicationE
   }
   if (error instanceof TercetError) {
     const isFatal = error.status < 500 && error.status !== 409 && error.status !== 429;
-    return {
-      fault: isFatal ? 'fatal' : 'transient',
-      error: error.error,
-      reason: error.reason,
-      isDefect: false,
-    };
+    return { fault: isFatal ? 'fatal' : 'transient', error: error.error, reason: error.reason, isDefect: false };
   }
-  return {
-    fault: 'fatal',
-    error: 'internal_server_error',
-    reason: 'An internal error occurred.',
-    isDefect: true,
-  };
+  return { fault: 'fatal', error: 'internal_server_error', reason: 'An internal error occurred.', isDefect: true };
 }

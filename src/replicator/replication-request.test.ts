@@ -21,9 +21,7 @@ describe('an end', () => {
   });
 
   test('may be an object with headers or credentials, which win over those of its URL', () => {
-    expect(remote({ url: 'https://x/db', headers: { 'X-Mine': 'é' } })).toMatchObject({
-      headers: { 'x-mine': 'é' },
-    });
+    expect(remote({ url: 'https://x/db', headers: { 'X-Mine': 'é' } })).toMatchObject({ headers: { 'x-mine': 'é' } });
     const auth = { basic: { username: 'u', password: 'p' } };
     const given = `Basic ${Buffer.from('u:p').toString('base64')}`;
     expect(remote({ url: 'https://v:q@x/db', auth })).toMatchObject({ headers: { authorization: given } });

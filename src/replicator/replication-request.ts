@@ -113,12 +113,7 @@ export function toClusterReplicationRequest(
       ? { ...endpoint, identity: replicationEndpointIdentityOf(endpoint, globalNodeIdentity(clusterUuid, '')) }
       : endpoint;
   const nodeIdentities = nodes.map((node) => globalNodeIdentity(clusterUuid, node));
-  return {
-    ...request,
-    source: named(request.source),
-    target: named(request.target),
-    ofCluster: { nodeIdentities },
-  };
+  return { ...request, source: named(request.source), target: named(request.target), ofCluster: { nodeIdentities } };
 }
 
 /** The name of a node among all clusters. */

@@ -62,9 +62,7 @@ const untilMoved = (databases: Databases) =>
 
 test('each stored replication arrives once and a deleted one stays away, wherever moves break off', async () => {
   const ofNode = fc.dictionary(fc.constantFrom('a', 'b', 'c'), fc.constantFrom('x', 'y', 'z'));
-  const fates = fc.array(fc.constantFrom('written', 'lost', 'unanswered', 'deleted by a user'), {
-    maxLength: 12,
-  });
+  const fates = fc.array(fc.constantFrom('written', 'lost', 'unanswered', 'deleted by a user'), { maxLength: 12 });
   const law = fc.asyncProperty(fc.array(ofNode, { minLength: 1, maxLength: 3 }), fates, async (stored, drawn) => {
     const databases = await openShared();
     const shared = databases.get('_replicator');

@@ -190,13 +190,7 @@ export class ReplicatorDatabaseWatcher {
   }
 
   async #read(database: Database, signal: AbortSignal): Promise<void> {
-    const feed = database.changes({
-      since: '0',
-      style: 'main_only',
-      includeDocuments: true,
-      live: true,
-      signal,
-    });
+    const feed = database.changes({ since: '0', style: 'main_only', includeDocuments: true, live: true, signal });
     for await (const { rows } of feed) {
       for (const row of rows) await this.#step(async () => (signal.aborted ? undefined : this.#applyChange(row)));
     }

@@ -26,12 +26,7 @@ const quotedCharactersMax = 200;
 
 /** Opens the content of one attachment of a revision at the source, or the compressed bytes that the source stores. */
 export type SourceAttachmentStreamOpener = (
-  of: {
-    readonly id: string;
-    readonly revision: string;
-    readonly name: string;
-    readonly form: 'content' | 'gzip';
-  },
+  of: { readonly id: string; readonly revision: string; readonly name: string; readonly form: 'content' | 'gzip' },
   signal: AbortSignal,
 ) => AsyncIterable<Uint8Array>;
 
@@ -140,8 +135,5 @@ export function parseFetchedRevisions(
 /** The id and revision that an invalid document claims to have. */
 function namesIn(value: unknown): { readonly id: string; readonly revision: string } {
   const { _id, _rev } = isJsonObject(value) ? value : {};
-  return {
-    id: String(_id).slice(0, quotedCharactersMax),
-    revision: String(_rev).slice(0, quotedCharactersMax),
-  };
+  return { id: String(_id).slice(0, quotedCharactersMax), revision: String(_rev).slice(0, quotedCharactersMax) };
 }

@@ -130,10 +130,7 @@ describe('a job that ends', () => {
   test('is started again later when it was continuous and its database was not there', async () => {
     const id = add('missing', 'b');
     await until(() => stateOf(id) === 'crashing');
-    expect(scheduler.find(id)).toMatchObject({
-      errorCount: 1,
-      lastFault: { error: 'db_not_found', fault: 'fatal' },
-    });
+    expect(scheduler.find(id)).toMatchObject({ errorCount: 1, lastFault: { error: 'db_not_found', fault: 'fatal' } });
     const missing = await databases.create('missing');
     await writeDocument(missing, 'one', {});
     await until(() => databases.get('b').documentCount() === 1);

@@ -68,10 +68,7 @@ const loggedRefusalsMax = 100;
 /** The number of jobs that stop for waiting ones in one time slice. */
 const preemptedJobsMax = 20;
 
-const backOffOf = {
-  document: { firstMs: 1_000, maxMs: 300_000 },
-  request: { firstMs: 250, maxMs: 300_000 },
-} as const;
+const backOffOf = { document: { firstMs: 1_000, maxMs: 300_000 }, request: { firstMs: 250, maxMs: 300_000 } } as const;
 /** A client waits for the end of a one-shot request, so such a job does not wait through long pauses. */
 const requestFailuresMax = 4;
 

@@ -137,12 +137,7 @@ function driven({ backoff, pace }: Settings) {
     counts.waiting += 1;
     void task[step.kind]().then(() => counts.waiting--);
   };
-  const seen = () => ({
-    ...counts,
-    running: running.length,
-    timers: timers.size,
-    isTold: task.signal.aborted,
-  });
+  const seen = () => ({ ...counts, running: running.length, timers: timers.size, isTold: task.signal.aborted });
   return { seen, take };
 }
 

@@ -30,9 +30,7 @@ const pauseMsMax = 200;
 const idsPerRequestMax = 500;
 
 type SessionsContext = SessionPeerRequestsContext &
-  SessionAntiEntropyContext & {
-    readonly peers: () => readonly string[];
-  };
+  SessionAntiEntropyContext & { readonly peers: () => readonly string[] };
 
 /** The peers that were asked about one position. A peer has at most one open request, and a silent one delays no other. */
 interface Inquiry {

@@ -38,9 +38,7 @@ import {
 export type DatabaseSharingContext = Omit<
   LeaderSharingCommandsContext & DeletedAccountCleanupContext,
   'changes' | 'index' | 'isDeleted' | 'templates'
-> & {
-  readonly isOfUser: (database: string) => boolean;
-};
+> & { readonly isOfUser: (database: string) => boolean };
 
 export class DatabaseSharing implements DatabaseSharingServices {
   readonly changes: LeaderSharingCommands;

@@ -261,10 +261,7 @@ export class LeaderSharingCommands implements DatabaseSharingCommands {
     changes.set(name, count);
     if (count <= limits[limit]) return;
     const reason = `A person changes shared databases at most ${limits[limit]} times a minute (${limit}).`;
-    throw failure('too_many_requests', reason, {
-      limit,
-      retryAfterSeconds: Math.ceil((endMs - nowMs) / 1_000),
-    });
+    throw failure('too_many_requests', reason, { limit, retryAfterSeconds: Math.ceil((endMs - nowMs) / 1_000) });
   }
 
   async #withPersonLock<Result>(person: string | undefined, work: () => Promise<Result>): Promise<Result> {

@@ -47,12 +47,7 @@ const anyStep = fc.oneof(
   { weight: 5, arbitrary: fc.record({ kind: kind('join'), by: name, id }) },
   {
     weight: 5,
-    arbitrary: fc.record({
-      kind: kind('set'),
-      by,
-      name,
-      right: fc.constantFrom(...grantableRights, 'none' as const),
-    }),
+    arbitrary: fc.record({ kind: kind('set'), by, name, right: fc.constantFrom(...grantableRights, 'none' as const) }),
   },
   { weight: 1, arbitrary: fc.record({ kind: kind('withdraw'), by, id }) },
   { weight: 1, arbitrary: fc.record({ kind: kind('depart'), name }) },

@@ -207,7 +207,5 @@ function requireValidName(name: string): void {
 }
 
 function limitError(limit: keyof typeof limits, what: string): TercetError {
-  return failure('forbidden', `A shared database has at most ${limits[limit]} ${what} (${limit}).`, {
-    limit,
-  });
+  return failure('forbidden', `A shared database has at most ${limits[limit]} ${what} (${limit}).`, { limit });
 }

@@ -25,10 +25,7 @@ afterEach(async () => {
 const keyOf = (number: number) => Buffer.from(`key ${String(number).padStart(6, '0')}`);
 
 function stored(count: number): StoreEntry[] {
-  return Array.from({ length: count }, (_, number) => ({
-    key: keyOf(number),
-    value: Buffer.from(`old ${number}`),
-  }));
+  return Array.from({ length: count }, (_, number) => ({ key: keyOf(number), value: Buffer.from(`old ${number}`) }));
 }
 
 async function contents(store: KeyValueStore): Promise<Map<string, string>> {

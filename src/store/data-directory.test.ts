@@ -73,9 +73,7 @@ async function openingElsewhere(): Promise<string> {
 test('a file in the place of the directory is said to be none', async () => {
   await writeFile(join(parent, 'deep'), '');
   await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({ kind: 'not_a_directory' });
-  await expect(openLevelDbStore(join(parent, 'deep'), options)).rejects.toMatchObject({
-    kind: 'not_a_directory',
-  });
+  await expect(openLevelDbStore(join(parent, 'deep'), options)).rejects.toMatchObject({ kind: 'not_a_directory' });
 });
 
 test('a directory that may not be read is said to be so', async (context) => {

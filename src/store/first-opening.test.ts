@@ -27,11 +27,7 @@ const leftovers: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'no file': {},
   'CURRENT alone': { CURRENT: 'MANIFEST-000001\n' },
   'an empty MANIFEST': { CURRENT: 'MANIFEST-000001\n', 'MANIFEST-000001': '', '000003.log': '' },
-  'half a MANIFEST': {
-    CURRENT: 'MANIFEST-000001\n',
-    'MANIFEST-000001': '\u0000\u0012\u0034',
-    '000003.log': '',
-  },
+  'half a MANIFEST': { CURRENT: 'MANIFEST-000001\n', 'MANIFEST-000001': '\u0000\u0012\u0034', '000003.log': '' },
   'the second MANIFEST too': { CURRENT: 'MANIFEST-000001\n', 'MANIFEST-000002': '', '000003.log': '' },
 };
 

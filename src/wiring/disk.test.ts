@@ -29,8 +29,5 @@ test('a client reads no path of the server when the files of indexes cannot be r
   const database = await node.databases.create('notes');
   await database.edit([documentEdit('_design/app', { views: { all: { map: 'function () {}' } } })]);
   const answer = await fetch(`${node.url}/notes/_design/app/_view/all`);
-  expect(await answer.json()).toEqual({
-    error: 'internal_server_error',
-    reason: 'An internal error occurred.',
-  });
+  expect(await answer.json()).toEqual({ error: 'internal_server_error', reason: 'An internal error occurred.' });
 });

@@ -28,11 +28,7 @@ test('the replica of a region answers only when the documents of the own one wer
   const embedded = createEmbeddedDatabasesApi(databases, readiness, (error) => expect.unreachable(String(error)));
   const strategy = 'multi-leader';
   await writeDocument(await embedded.create('notes'), 'own', {});
-  await databases.setAside('notes', 'notes-local-1', {
-    strategy,
-    movesInto: 'notes',
-    movesIntoIdentity: 'aa',
-  });
+  await databases.setAside('notes', 'notes-local-1', { strategy, movesInto: 'notes', movesIntoIdentity: 'aa' });
   const replication = { strategy, reference: 1, identity: 'aa', region: 'n1#a' } as const;
   await databases.create('notes', { incarnation: 'a'.repeat(16), replication });
 

@@ -45,10 +45,7 @@ test.each([
   ['carriage returns alone', whole.replaceAll('\n', '\r'), 'CR alone'],
   ['a ZIP archive', 'PK\x03\x04', 'unpack it'],
 ])('a file with %s is refused with the cause', async (_what, saved, cause) => {
-  await expect(read(saved)).rejects.toMatchObject({
-    name: 'OptionsError',
-    message: expect.stringContaining(cause),
-  });
+  await expect(read(saved)).rejects.toMatchObject({ name: 'OptionsError', message: expect.stringContaining(cause) });
 });
 
 test('a directory is refused', async () => {

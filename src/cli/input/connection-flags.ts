@@ -11,10 +11,7 @@ import type { CliFlagTable, CliFlagValues } from './flags.ts';
 
 export const nodeConnectionFlags = {
   url: { value: 'URL', help: 'A node of the cluster (default http://127.0.0.1:5984, or TERCET_URL).' },
-  'tls-ca': {
-    value: 'FILE',
-    help: "Certificates of authorities to trust beside the system's (or TERCET_TLS_CA).",
-  },
+  'tls-ca': { value: 'FILE', help: "Certificates of authorities to trust beside the system's (or TERCET_TLS_CA)." },
   user: {
     value: 'NAME:PASSWORD',
     help: 'A server admin, if the node has any. Better as TERCET_ADMIN: others may see command lines.',

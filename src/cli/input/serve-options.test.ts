@@ -69,11 +69,7 @@ test('every flag has its environment variable and its key in the config file, an
 
 test('a flag beats the environment, the environment beats the config file, and that beats the default', () => {
   const { files } = json({ node: 'file', region: 'file', cluster: 'file' });
-  const environment = {
-    TERCET_CONFIG: 'node.json',
-    TERCET_NODE: 'environment',
-    TERCET_REGION: 'environment',
-  };
+  const environment = { TERCET_CONFIG: 'node.json', TERCET_NODE: 'environment', TERCET_REGION: 'environment' };
   expect(options(['--node', 'flag'], { environment, files })).toMatchObject({
     name: 'flag',
     region: 'environment',

@@ -24,10 +24,7 @@ export const serveSettingFlags = {
   node: { value: 'NAME', help: 'Name of this node, unique in its cluster (default n1).' },
   listen: { value: 'HOST:PORT', help: 'Where to listen (default 127.0.0.1:5984); port 0 takes a free one.' },
   data: { value: 'DIR', help: 'Directory for the data, made when absent (default ./data).' },
-  peers: {
-    value: 'N1=URL,N2=URL',
-    help: 'Every node of the cluster, this one too: the same list on all of them.',
-  },
+  peers: { value: 'N1=URL,N2=URL', help: 'Every node of the cluster, this one too: the same list on all of them.' },
   join: {
     value: 'URL',
     help: 'In place of --peers: a node of a running cluster. This one becomes a member once\n"tercet node add" says so there.',
@@ -74,10 +71,7 @@ export const serveSettingFlags = {
     help: "The node's certificate (PEM), with those of the authorities between: the node\nspeaks HTTPS.",
   },
   'tls-key': { value: 'FILE', help: 'The private key of the certificate (PEM).' },
-  'tls-ca': {
-    value: 'FILE',
-    help: "Certificates of authorities that this node trusts beside the system's (PEM).",
-  },
+  'tls-ca': { value: 'FILE', help: "Certificates of authorities that this node trusts beside the system's (PEM)." },
   'tls-optional': {
     value: 'on/off',
     help: 'on: the port takes plain HTTP too, while a cluster changes to TLS (see docs/operating/security.md).',
@@ -107,10 +101,7 @@ export const serveSettingFlags = {
     value: 'on/off',
     help: 'on: each user gets a private database (see docs/apps/per-user.md). This flag and the\nother --per-user flags are the same on all nodes.',
   },
-  'per-user-strategy': {
-    value: 'NAME',
-    help: 'Their strategy: single-leader (default), multi-leader or leaderless.',
-  },
+  'per-user-strategy': { value: 'NAME', help: 'Their strategy: single-leader (default), multi-leader or leaderless.' },
   'per-user-prefix': { value: 'TEXT', help: 'The start of their names (default userdb-).' },
   'per-user-delete': { value: 'on/off', help: "on: deleting a user deletes the user's database." },
   'per-user-member-only': {

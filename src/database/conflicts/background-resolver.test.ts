@@ -25,10 +25,7 @@ async function openNode(name: string, resolver: ConflictResolverSetting): Promis
 const origin = { start: 1, ids: ['00'.repeat(16)] };
 const root = replicatedRevision('plan', 1, origin.ids, { a: 0, b: 0, c: 0 });
 
-const stamped = (revision: ReplicatedRevision, ms: number) => ({
-  ...revision,
-  stamp: { ms, counter: 0, node: 'n9' },
-});
+const stamped = (revision: ReplicatedRevision, ms: number) => ({ ...revision, stamp: { ms, counter: 0, node: 'n9' } });
 
 /** All leaves of the document, as nodes copy them. With `isTree`, as a client brings them that knows only trees. */
 function leavesOf(database: Database, isTree = false): ReplicatedRevision[] {

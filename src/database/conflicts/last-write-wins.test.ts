@@ -107,10 +107,7 @@ class Replicas {
   /** All leaves are read before any is written, so merges cross. */
   async copy(links: readonly (readonly [from: number, to: number])[], hasStamps = true): Promise<void> {
     const told = links.map(([from, to]) => ({ leaves: leavesOf(this.node(from)), to: this.node(to) }));
-    const bare = ({ parents, stamp, ...rest }: ReplicatedRevision) => ({
-      ...rest,
-      from: { user: undefined },
-    });
+    const bare = ({ parents, stamp, ...rest }: ReplicatedRevision) => ({ ...rest, from: { user: undefined } });
     for (const { leaves, to } of told) {
       const named = new Map([['plan', leaves.map(({ revision }) => revision)]]);
       const missing = to.revisionsDifference(named).get('plan')?.missing ?? [];

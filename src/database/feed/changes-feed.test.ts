@@ -182,10 +182,7 @@ describe('The changes feed', () => {
     const database = await filled(50);
     const ids = new Set(['doc-00007', 'doc-00030']);
     expect((await read(database, { filter: { kind: 'ids', ids } })).rows.map((row) => row.id)).toEqual([...ids]);
-    const odd = {
-      kind: 'matcher',
-      matches: (document: { id: string }) => /[13579]$/.test(document.id),
-    } as const;
+    const odd = { kind: 'matcher', matches: (document: { id: string }) => /[13579]$/.test(document.id) } as const;
     const { rows } = await read(database, { filter: odd, limit: 3 });
     expect(rows.map((row) => row.id)).toEqual(['doc-00001', 'doc-00003', 'doc-00005']);
   });
@@ -201,12 +198,7 @@ describe('The changes feed', () => {
     const database = await filled(1);
     const stop = new AbortController();
     const seen: string[] = [];
-    for await (const batch of database.changes({
-      since: '0',
-      style: 'main_only',
-      live: true,
-      signal: stop.signal,
-    })) {
+    for await (const batch of database.changes({ since: '0', style: 'main_only', live: true, signal: stop.signal })) {
       seen.push(...batch.rows.map((row) => row.id));
       if (batch.rows.length === 0 && seen.length === 1) void writeDocument(database, 'later', {});
       if (seen.includes('later')) stop.abort();

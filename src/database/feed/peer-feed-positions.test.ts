@@ -48,10 +48,7 @@ test('ten thousand mappings take little memory, and claim no more than was recor
 test('of two places of one reader the further one counts, and a token names a bounded number of feeds', () => {
   const known = [{ incarnation: n2, place: 8 }];
   expect(mergeFeedPositions(known, [{ incarnation: n2, place: 11 }])).toEqual([{ incarnation: n2, place: 11 }]);
-  const many = Array.from({ length: 20 }, (_, at) => ({
-    incarnation: at.toString(16).padStart(16, '0'),
-    place: 1,
-  }));
+  const many = Array.from({ length: 20 }, (_, at) => ({ incarnation: at.toString(16).padStart(16, '0'), place: 1 }));
   expect(mergeFeedPositions(known, many)).toHaveLength(8);
   expect(mergeFeedPositions(known, many)).toContainEqual(known[0]);
 });

@@ -122,10 +122,7 @@ describe('a client that was away while a document died', () => {
     const other = replicatedRevision('x', 2, [a, digests[1]!], { phone: false });
     const edited = replicatedRevision('x', 2, [b, digests[1]!], { phone: true });
     const asked = new Map([['x', [live, edited.revision]]]);
-    expect(database.revisionsDifference(asked).get('x')).toEqual({
-      missing: [edited.revision],
-      possibleAncestors: [],
-    });
+    expect(database.revisionsDifference(asked).get('x')).toEqual({ missing: [edited.revision], possibleAncestors: [] });
     for (const revision of [other, edited, edited]) {
       expect(await database.insert([revision])).toMatchObject([{ id: 'x', error: { status: 403 } }]);
     }

@@ -65,10 +65,7 @@ type Step =
 
 const id = fc.constantFrom(...ids);
 const step: fc.Arbitrary<Step> = fc.oneof(
-  {
-    weight: 4,
-    arbitrary: fc.record({ kind: fc.constant('edit' as const), id, n: fc.nat(3), deleted: fc.boolean() }),
-  },
+  { weight: 4, arbitrary: fc.record({ kind: fc.constant('edit' as const), id, n: fc.nat(3), deleted: fc.boolean() }) },
   {
     weight: 4,
     arbitrary: fc.record({

@@ -143,12 +143,7 @@ describe('The attachments of a document', () => {
       })(),
       1,
     );
-    const stored = (at: number): AttachmentEdit => ({
-      kind: 'stored',
-      name: `a${at}`,
-      contentType: 'a/b',
-      blob,
-    });
+    const stored = (at: number): AttachmentEdit => ({ kind: 'stored', name: `a${at}`, contentType: 'a/b', blob });
     const attachments = times(limits.documentAttachmentsMax + 1, stored);
     const outcomes = await database.edit(
       [user, admin].map((author) => ({ ...documentEdit('x', {}), attachments, author })),

@@ -79,10 +79,7 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
       listening?.stop();
       listening = schedule.pull.failure
         ? undefined
-        : {
-            url: nodes.url,
-            stop: nodes.listen(database, signal, requestPull, () => replica.pages.facts.position),
-          };
+        : { url: nodes.url, stop: nodes.listen(database, signal, requestPull, () => replica.pages.facts.position) };
     }
     reportStatus();
   }

@@ -16,12 +16,7 @@ import type { SyncLoopStatus } from './sync-loop.ts';
 type Message =
   | { readonly kind: 'session'; readonly user: string | undefined; readonly space?: undefined }
   | { readonly kind: 'written' | 'question' | 'farewell'; readonly space: string }
-  | {
-      readonly kind: 'standing';
-      readonly space: string;
-      readonly standing: SyncLoopStatus;
-      readonly sinceMs: number;
-    };
+  | { readonly kind: 'standing'; readonly space: string; readonly standing: SyncLoopStatus; readonly sinceMs: number };
 
 interface SingleTabTask {
   readonly space: string;

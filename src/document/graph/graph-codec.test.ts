@@ -43,12 +43,7 @@ describe('a graph as bytes', () => {
 
   it('comes back with the highest generation and with no node at all', () => {
     const highest = graphOfAll([
-      {
-        revision: '9007199254740991-a' as Revision,
-        parents: ['5-b' as Revision],
-        deleted: true,
-        stored: false,
-      },
+      { revision: '9007199254740991-a' as Revision, parents: ['5-b' as Revision], deleted: true, stored: false },
       { revision: '3-c' as Revision, parents: [], deleted: false, stored: true },
     ]);
     expect(decodeRevisionGraph(encodeRevisionGraph(highest))).toEqual(highest);

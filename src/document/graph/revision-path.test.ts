@@ -155,12 +155,7 @@ describe('joining a path', () => {
     const cases = fc.tuple(graphs, histories({ revisionsMax: 14, parentsMax: 1 })).chain(([graph, history]) => {
       const digests = [...graph.nodes, ...history].map((each) => revisionDigestOf(each.revision));
       const ids = fc.array(fc.constantFrom(...digests), { minLength: 1, maxLength: 6 });
-      return fc.record({
-        graph: fc.constant(graph),
-        ids,
-        root: fc.integer({ min: 1, max: 4 }),
-        deleted: fc.boolean(),
-      });
+      return fc.record({ graph: fc.constant(graph), ids, root: fc.integer({ min: 1, max: 4 }), deleted: fc.boolean() });
     });
     fc.assert(
       fc.property(cases, ({ graph, ids, root, deleted }) => {

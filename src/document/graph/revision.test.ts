@@ -115,10 +115,7 @@ describe('deriving a revision', () => {
   });
 
   it('never writes two contents as the same bytes', () => {
-    const text = fc.string({
-      unit: fc.constantFrom('\n', '"', ',', '[', ']', 'a', 'd', 'l', '1', '-'),
-      maxLength: 4,
-    });
+    const text = fc.string({ unit: fc.constantFrom('\n', '"', ',', '[', ']', 'a', 'd', 'l', '1', '-'), maxLength: 4 });
     const contents = fc.record({
       parents: fc.subarray(revisions('1-a', '1-b', '2-a')),
       deleted: fc.boolean(),

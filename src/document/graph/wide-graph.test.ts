@@ -65,10 +65,7 @@ describe('a document with 10,000 branches', () => {
     2,
   );
   const all = tips.map((tip) => tip.revision);
-  const path = {
-    start: 3,
-    ids: [next.revision, tips[5_000]!.revision, root.revision].map((id) => id.slice(2)),
-  };
+  const path = { start: 3, ids: [next.revision, tips[5_000]!.revision, root.revision].map((id) => id.slice(2)) };
 
   it.each<[string, (graph: RevisionGraph) => unknown]>([
     ['an edit of one branch', (graph) => addRevision(graph, next)],

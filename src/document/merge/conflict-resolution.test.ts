@@ -18,14 +18,7 @@ const at = (ms: number): HlcStamp => ({ ms, counter: 0, node: 'n1' });
 
 function leaf(revision: string, value: unknown, changes: Partial<ResolvableLeaf> = {}): ResolvableLeaf {
   const body = bytes(value);
-  return {
-    revision: revision as Revision,
-    deleted: false,
-    body,
-    attachments: [],
-    stamp: undefined,
-    ...changes,
-  };
+  return { revision: revision as Revision, deleted: false, body, attachments: [], stamp: undefined, ...changes };
 }
 
 function attachment(name: string, blob: string) {
@@ -57,10 +50,7 @@ function resolve(rule: ConflictResolverName, leaves: readonly ResolvableLeaf[], 
 const known = (
   value: unknown,
   attachments: readonly ReturnType<typeof attachment>[] = [],
-): RevisionBodyAndAttachments => ({
-  body: bytes(value),
-  attachments,
-});
+): RevisionBodyAndAttachments => ({ body: bytes(value), attachments });
 
 describe('last write wins', () => {
   it('takes the body with the latest stamp, and has all live leaves as parents', () => {
@@ -78,9 +68,7 @@ describe('last write wins', () => {
     ];
     const resolution = resolve('last-write-wins', leaves);
     expect(resolution).toMatchObject({ revision: { parents: ['4-a', '4-b', '2-a'], deleted: true } });
-    expect(resolve('last-write-wins', leaves.slice(0, 2))).toMatchObject({
-      revision: { parents: ['4-b', '2-a'] },
-    });
+    expect(resolve('last-write-wins', leaves.slice(0, 2))).toMatchObject({ revision: { parents: ['4-b', '2-a'] } });
   });
 
   it('orders equal stamps by content, and keeps a side without a stamp', () => {
@@ -111,9 +99,7 @@ describe('merge', () => {
   });
 
   it('keeps the conflict where both changed one value', () => {
-    expect(resolve('merge', [leaf('2-a', { n: 2 }), leaf('2-b', { n: 1 })], known({ n: 0 }))).toEqual({
-      kind: 'kept',
-    });
+    expect(resolve('merge', [leaf('2-a', { n: 2 }), leaf('2-b', { n: 1 })], known({ n: 0 }))).toEqual({ kind: 'kept' });
     expect(resolve('merge', [leaf('2-a', { l: [1] }), leaf('2-b', { l: [2] })], known({ l: [] })).kind).toBe('kept');
     expect(resolve('merge', [leaf('2-a', { l: {} }), leaf('2-b', { l: 2 })], known({ l: 1 })).kind).toBe('kept');
   });
@@ -205,12 +191,7 @@ class Replica {
   add(revision: ResolvableLeaf, parents: readonly Revision[]): void {
     this.revisions.set(revision.revision, revision);
     const { deleted } = revision;
-    this.graph = addRevision(this.graph, {
-      revision: revision.revision,
-      parents,
-      deleted,
-      stored: true,
-    }).graph;
+    this.graph = addRevision(this.graph, { revision: revision.revision, parents, deleted, stored: true }).graph;
   }
 
   resolve(): void {
@@ -233,17 +214,8 @@ class Replica {
 }
 
 const edits = fc.uniqueArray(
-  fc.record({
-    field: fc.constantFrom('a', 'b', 'c', 'd'),
-    value: fc.nat(3),
-    ms: fc.nat(4),
-    deleted: fc.nat(5),
-  }),
-  {
-    minLength: 1,
-    maxLength: 5,
-    selector: ({ field, value, deleted }) => `${field} ${value} ${deleted === 0}`,
-  },
+  fc.record({ field: fc.constantFrom('a', 'b', 'c', 'd'), value: fc.nat(3), ms: fc.nat(4), deleted: fc.nat(5) }),
+  { minLength: 1, maxLength: 5, selector: ({ field, value, deleted }) => `${field} ${value} ${deleted === 0}` },
 );
 const happenings = fc.array(
   fc.oneof(

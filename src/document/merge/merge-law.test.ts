@@ -50,11 +50,7 @@ function writesOf(known: Writes, before: JsonObject, after: JsonObject, resolves
       const shown = nameOf(valueAt(before, path));
       const hidden = resolves ? [] : liveWrites(known, path).filter(({ value }) => value !== shown);
       const seen = [...known].filter((write) => write.path === path && !hidden.includes(write));
-      return {
-        path,
-        value: nameOf(valueAt(after, path)),
-        seen: new Set(seen.map(({ revision }) => revision)),
-      };
+      return { path, value: nameOf(valueAt(after, path)), seen: new Set(seen.map(({ revision }) => revision)) };
     });
 }
 

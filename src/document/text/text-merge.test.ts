@@ -53,10 +53,7 @@ it('a line stays although a line of the other side begins with its words', () =>
 });
 
 it('merges of different revisions of a device come to its last text', () => {
-  const change = fc.record({
-    at: fc.integer({ min: 1, max: 4 }),
-    kind: fc.constantFrom('line', 'word', 'delete'),
-  });
+  const change = fc.record({ at: fc.integer({ min: 1, max: 4 }), kind: fc.constantFrom('line', 'word', 'delete') });
   const story = fc.property(fc.tuple(change, change), fc.boolean(), (changes, hasState) => {
     let graph = emptyRevisionGraph;
     const bodies = new Map<Revision, JsonObject>();
@@ -250,11 +247,7 @@ it('gets no word back that an editor has brought to both sides, and that a clien
   recordTextAuthorship(doc, { by: 'Ann', timeMs: 1, deleted: [] });
   const typed = yjsDocToBodyFields(doc);
   const merge = (text: string) =>
-    mergeAt(['1-a', '2-a 1-a', '2-b 1-a', '3-b 2-b'], {
-      '1-a': base,
-      '2-a': typed,
-      '3-b': { ...typed, text },
-    });
+    mergeAt(['1-a', '2-a 1-a', '2-b 1-a', '3-b 2-b'], { '1-a': base, '2-a': typed, '3-b': { ...typed, text } });
   expect([merge('hot tea'), merge('hot tea\nham')]).toEqual(['conflict', 'hot tea\nham']);
 });
 
@@ -290,9 +283,7 @@ describe('states that name no inferred edits, as before release 0.3.0', () => {
 
   it('are joined if they have no change in common, or if this release has made the changes', () => {
     const joined = (...sides: JsonObject[]) => mergeTextFields(sides, gone, sha256Digest128);
-    expect(joined(inferred([0, 0, 'hot ']), inferred([9, 0, ' ham']))).toMatchObject({
-      text: 'hot tea\ntoast ham',
-    });
+    expect(joined(inferred([0, 0, 'hot ']), inferred([9, 0, ' ham']))).toMatchObject({ text: 'hot tea\ntoast ham' });
     expect(joined(put(base, 'hot tea\ntoast', 'a'), inferred([4, 0, 'hot ']))).toMatchObject({
       text: 'hot tea\nhot toast',
     });

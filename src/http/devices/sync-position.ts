@@ -121,12 +121,7 @@ function parseSyncPosition(text: unknown): DeviceSyncPosition {
     throw failure('bad_request', '`position` must be one that `_sync` has given.');
   const visits = [...since.matchAll(visitPattern)]
     .slice(0, deviceReplicaVisitsMax)
-    .map(([, feed = '', place, ms, chapter]) => ({
-      feed,
-      place: Number(place),
-      chapter,
-      ms: Number(ms),
-    }));
+    .map(([, feed = '', place, ms, chapter]) => ({ feed, place: Number(place), chapter, ms: Number(ms) }));
   const stranded = strandedPattern.exec(since)?.[1];
   return {
     basis,

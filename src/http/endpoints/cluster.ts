@@ -85,11 +85,7 @@ export function clusterStatusToJson(
     read_lease: cluster.readLease,
     acknowledgement: Object.fromEntries(policies.slice(0, limit).map(([name, ack]) => [name, ackSettingsToJson(ack)])),
     acknowledgement_total: policies.length,
-    epochs: epochs.map((epoch) => ({
-      term: epoch.term,
-      leader: epoch.leader,
-      first_index: epoch.firstIndex,
-    })),
+    epochs: epochs.map((epoch) => ({ term: epoch.term, leader: epoch.leader, first_index: epoch.firstIndex })),
     nodes: members.map((each) => clusterMemberToJson(services, each, leader)),
     left_behind: status.leftBehind ?? [],
     silent_nodes: unreachablePeersOrRegionsToJson(peerUnreachableDurations(services)),

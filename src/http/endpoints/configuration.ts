@@ -114,10 +114,7 @@ export function buildCouchConfigSections(exchange: HttpExchange): Sections {
   const { credentials, headers, maxAgeSeconds, methods, origins } = cors ?? defaultCorsSettings;
   return {
     admins: Object.fromEntries(access.admins?.hashes() ?? []),
-    chttpd: {
-      enable_cors: String(cors !== undefined),
-      max_http_request_size: String(limits.requestBodyBytesMax),
-    },
+    chttpd: { enable_cors: String(cors !== undefined), max_http_request_size: String(limits.requestBodyBytesMax) },
     ...(userDatabases && { couch_peruser: userDatabases.section() }),
     couchdb: {
       max_attachment_size: String(limits.attachmentBytesMax),

@@ -95,13 +95,7 @@ export function revisionOriginToJson({ services }: HttpExchange, stamp: HlcStamp
   const { isArrivalTime, node, user } = parseHlcStampAuthor(stamp);
   const region = services.region?.regionOf(node);
   const time = new Date(stamp.ms).toISOString();
-  return {
-    node,
-    ...(region !== undefined && { region }),
-    user,
-    time,
-    ...(isArrivalTime && { replicated: true }),
-  };
+  return { node, ...(region !== undefined && { region }), user, time, ...(isArrivalTime && { replicated: true }) };
 }
 
 /** Names the rule of document/graph/winner.ts that chose the winner. */

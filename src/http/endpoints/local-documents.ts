@@ -116,9 +116,7 @@ export async function authorizeAndWriteLocalDocument(
   const limit = 'readerLocalBytesMax';
   const isOfReader = isReadOnlyUser(exchange, database);
   if (write.body.length > limits[limit] && isOfReader)
-    throw failure('too_large', `A reader's local document has at most ${limits[limit]} bytes (${limit}).`, {
-      limit,
-    });
+    throw failure('too_large', `A reader's local document has at most ${limits[limit]} bytes (${limit}).`, { limit });
   const checkpoints = roamingClients(exchange);
   if (deleted && database.readLocal(id) === undefined) await checkpoints?.catchUp(database, id);
   const replaced = database.readLocal(id)?.revision;

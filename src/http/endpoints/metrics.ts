@@ -266,14 +266,8 @@ function regionMetrics({ node, region }: NodeServices): MetricFamily[] {
       labels,
       ...booleanSample(leader !== undefined),
     }),
-    gauge('region_voters', 'Members of the region that count for a majority.', {
-      labels,
-      value: quorum?.voters ?? 0,
-    }),
-    gauge('region_learners', 'Members of the region without a vote.', {
-      labels,
-      value: learnerCount(members),
-    }),
+    gauge('region_voters', 'Members of the region that count for a majority.', { labels, value: quorum?.voters ?? 0 }),
+    gauge('region_learners', 'Members of the region without a vote.', { labels, value: learnerCount(members) }),
   ];
 }
 

@@ -79,11 +79,9 @@ function certificateOf({ services: { clock, tls } }: HttpExchange): object {
 function bootstrapProgressOf({ services: { copyProgress } }: HttpExchange): object {
   const bootstrapping = copyProgress?.laggingDatabases() ?? [];
   if (bootstrapping.length === 0) return {};
-  const rows = bootstrapping.slice(0, bootstrapRowsMax).map(({ changesPending, database, from }) => ({
-    database,
-    from,
-    changes_pending: changesPending,
-  }));
+  const rows = bootstrapping
+    .slice(0, bootstrapRowsMax)
+    .map(({ changesPending, database, from }) => ({ database, from, changes_pending: changesPending }));
   return { filling: rows };
 }
 

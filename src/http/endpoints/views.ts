@@ -130,11 +130,7 @@ async function prepare(
   const isRaw = definition.kind === 'map' && definition.collation === 'raw';
   const wanted = parseViewQuery(query, { hasReduce: reduce !== undefined, isRaw });
   const requester = exchange.principal.isAdmin ? undefined : exchange.tenant;
-  const index = await indexesOf(exchange).open(database, definition, wanted.update, {
-    requester,
-    design,
-    reduce,
-  });
+  const index = await indexesOf(exchange).open(database, definition, wanted.update, { requester, design, reduce });
   const sequence = wanted.showsSequence ? `,"update_seq":"${index.sequence}"` : '';
   if (reduce !== undefined && wanted.groupLevel !== undefined) {
     const groups = groupsOf(index, wanted, reduce);
@@ -238,10 +234,7 @@ async function writeWithDocument(
   const row = lines.slice(end + 1);
   const { id, rev } = JSON.parse(lines.slice(0, end)) as { readonly id: string; readonly rev?: string };
   const revision = rev === undefined ? undefined : parseRevision(rev);
-  const outcome = database.read(id, {
-    conflicts,
-    ...(revision && { revision }),
-  });
+  const outcome = database.read(id, { conflicts, ...(revision && { revision }) });
   stream.text(`${row.slice(0, -1)},"doc":`);
   if (outcome.kind === 'found') {
     await streamDocumentToResponse(

@@ -17,10 +17,7 @@ async function read(text: string | Buffer, size = 7, boundary = 'b'): Promise<Re
   for await (const part of readMultipart(inChunks(text, size), boundary)) {
     const chunks: Uint8Array[] = [];
     for await (const chunk of part.content) chunks.push(chunk);
-    parts.push({
-      headers: Object.fromEntries(part.headers),
-      content: Buffer.concat(chunks).toString('latin1'),
-    });
+    parts.push({ headers: Object.fromEntries(part.headers), content: Buffer.concat(chunks).toString('latin1') });
   }
   return parts;
 }

@@ -52,13 +52,7 @@ export async function handleMangoExplain(exchange: HttpExchange, database: Datab
     skip: request.skip,
     fields,
     index_candidates: candidates(request, plan, { analysis, indexes }),
-    selector_hints: [
-      {
-        type: 'json',
-        indexable_fields: analysis.indexable,
-        unindexable_fields: analysis.unindexable,
-      },
-    ],
+    selector_hints: [{ type: 'json', indexable_fields: analysis.indexable, unindexable_fields: analysis.unindexable }],
     ...(plan && { ranges: rangesToJson(plan), mrargs: viewArguments(request, plan), covering: false }),
     ...(missing.length > 0 && {
       missing_indexes: missing.map((each) => formatCreateMangoIndexRequest(database.name, each)),
@@ -96,11 +90,7 @@ function rangesToJson(plan: QueryPlan): readonly object[] {
       return plan.ids.map(({ high = null, low }) => ({ index: '_all_docs', start_key: low, end_key: high }));
     default:
       return (plan.kind === 'union' ? plan.scans : [plan]).flatMap(({ index, ranges }) =>
-        ranges.map(({ high, low }) => ({
-          index: `${index.design}/${index.name}`,
-          start_key: low,
-          end_key: high,
-        })),
+        ranges.map(({ high, low }) => ({ index: `${index.design}/${index.name}`, start_key: low, end_key: high })),
       );
   }
 }

@@ -168,9 +168,4 @@ export function mangoIndexToJson({ descending, design, fields, filter, name }: S
 }
 
 /** All documents by id: the index that every database has. */
-export const allDocsIndexJson = {
-  ddoc: null,
-  name: '_all_docs',
-  type: 'special',
-  def: { fields: [{ _id: 'asc' }] },
-};
+export const allDocsIndexJson = { ddoc: null, name: '_all_docs', type: 'special', def: { fields: [{ _id: 'asc' }] } };

@@ -110,10 +110,7 @@ async function* scanById(execution: MangoQueryExecution, ids: FieldValueInterval
 function idRange({ high, low }: FieldValueInterval): { readonly low?: string; readonly high?: string } | undefined {
   const isNone = (low !== null && typeof low === 'object') || (high !== undefined && isBelowTexts(high));
   if (isNone) return undefined;
-  return {
-    ...(typeof low === 'string' && { low: low.toWellFormed() }),
-    ...(typeof high === 'string' && { high }),
-  };
+  return { ...(typeof low === 'string' && { low: low.toWellFormed() }), ...(typeof high === 'string' && { high }) };
 }
 
 function isBelowTexts(value: unknown): boolean {

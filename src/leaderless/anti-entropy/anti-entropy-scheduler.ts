@@ -74,9 +74,7 @@ export class AntiEntropyScheduler extends BackgroundTask {
       clock,
       run: () => this.#compareWithNextPeer(),
       onFailure: (error) => this.#report(error),
-      pace: () => ({
-        afterMs: (intervalMs / Math.max(2, this.#reachablePeers().length)) * (0.75 + random.next() / 2),
-      }),
+      pace: () => ({ afterMs: (intervalMs / Math.max(2, this.#reachablePeers().length)) * (0.75 + random.next() / 2) }),
     });
     this.#options = options;
     this.#due = new DueAntiEntropyRounds(options.sets);
@@ -178,13 +176,7 @@ export class AntiEntropyScheduler extends BackgroundTask {
     const roots = await this.#options.roots.compare(set, peer);
     switch (roots.kind) {
       case 'equal':
-        return {
-          outcome: 'equal',
-          comparedBytes: roots.comparedBytes,
-          isRejected: false,
-          ...noCounts,
-          questions: 1,
-        };
+        return { outcome: 'equal', comparedBytes: roots.comparedBytes, isRejected: false, ...noCounts, questions: 1 };
       case 'unanswered':
         return failedRound(roots.reason);
       case 'may_differ':

@@ -132,10 +132,7 @@ describe('a round of anti-entropy', () => {
       for (const replica of [stale, fresh]) replica.write('a', '6-v', '5-u');
       fresh.write('a', '7-w', '6-v', '5-u');
       const [ours, theirs] = asks === 'stale' ? [stale, fresh] : [fresh, stale];
-      expect(round(ours, theirs)).toMatchObject({
-        outcome: 'repaired',
-        counts: { questions: 5, buckets: 1 },
-      });
+      expect(round(ours, theirs)).toMatchObject({ outcome: 'repaired', counts: { questions: 5, buckets: 1 } });
       expect(stale.graphs).toEqual(fresh.graphs);
     }
   });

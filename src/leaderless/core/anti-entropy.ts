@@ -49,11 +49,7 @@ export type MerkleTreeResponse =
   | { readonly kind: 'equal' }
   /** The sums of the request's {@link requestedMerkleNodes}, 16 hex digits each. */
   | { readonly kind: 'sums'; readonly sums: readonly string[] }
-  | {
-      readonly kind: 'buckets';
-      readonly entries: readonly MerkleBucketEntry[];
-      readonly missing: readonly string[];
-    };
+  | { readonly kind: 'buckets'; readonly entries: readonly MerkleBucketEntry[]; readonly missing: readonly string[] };
 
 export interface AntiEntropyRequestLimits {
   readonly nodesPerRequestMax: number;

@@ -16,12 +16,7 @@ function document(id: string, ...leaves: readonly string[]): MerkleBucketEntry {
 }
 
 function grave(id: string, ...leaves: readonly string[]): MerkleBucketEntry & { readonly kind: 'grave' } {
-  const nodes = leaves.map((leaf) => ({
-    revision: leaf as Revision,
-    parents: [],
-    deleted: true,
-    stored: false,
-  }));
+  const nodes = leaves.map((leaf) => ({ revision: leaf as Revision, parents: [], deleted: true, stored: false }));
   return { kind: 'grave', ...createDocumentGrave(hashDocumentId(id, sha256Digest128), buildRevisionGraph(nodes)) };
 }
 

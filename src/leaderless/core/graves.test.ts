@@ -14,11 +14,7 @@ import {
 const tombstones = ['4-d', '2-x'] as Revision[];
 
 function revision(start: number, ids: string, deleted = false, parents?: readonly string[]) {
-  return {
-    path: { start, ids: ids.split(' ') },
-    deleted,
-    parents: parents as readonly Revision[] | undefined,
-  };
+  return { path: { start, ids: ids.split(' ') }, deleted, parents: parents as readonly Revision[] | undefined };
 }
 
 /** A graph from paths: `4 d c b` is 4-d, made from 3-c, made from 2-b. A cross in front marks a tombstone. */

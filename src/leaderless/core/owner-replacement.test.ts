@@ -29,9 +29,6 @@ it('waits for an owner that has not heard of the removal, or of anything', () =>
 });
 
 it('waits for the new one to hear that it is no owner any more', () => {
-  expect(blockerOf({ ...all, n4: { ...informed, isOwner: true } })).toEqual({
-    kind: 'uninformed',
-    node: 'n4',
-  });
+  expect(blockerOf({ ...all, n4: { ...informed, isOwner: true } })).toEqual({ kind: 'uninformed', node: 'n4' });
   expect(blockerOf({ ...all, n1: { ...informed, isOwner: true } })).toBeUndefined();
 });

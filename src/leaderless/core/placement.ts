@@ -36,10 +36,7 @@ export function computeReplicaPlacement(
   { database, nodes, n }: ReplicaPlacementInput,
   digest: DigestFunction,
 ): ReplicaPlacement {
-  const scored = nodes.map((node) => ({
-    node,
-    score: digest(encoder.encode(JSON.stringify([database, node]))),
-  }));
+  const scored = nodes.map((node) => ({ node, score: digest(encoder.encode(JSON.stringify([database, node]))) }));
   scored.sort((a, b) => compareTexts(a.score, b.score) || compareTexts(a.node, b.node));
   const ordered = scored.map(({ node }) => node);
   return { owners: ordered.slice(0, n), fallbackNodes: ordered.slice(n) };

@@ -20,13 +20,7 @@ type PresetSettings = Pick<LeaderlessSettings, 'quorum' | 'resolver' | 'hints' |
 export const leaderlessPresets: Readonly<Record<LeaderlessPreset, PresetSettings>> = {
   dynamo: { quorum: 'sloppy', resolver: 'siblings', hints: true, readRepair: 'async', antiEntropy: true },
   riak: { quorum: 'sloppy', resolver: 'siblings', hints: true, readRepair: 'async', antiEntropy: true },
-  cassandra: {
-    quorum: 'strict',
-    resolver: 'last-write-wins',
-    hints: true,
-    readRepair: 'blocking',
-    antiEntropy: true,
-  },
+  cassandra: { quorum: 'strict', resolver: 'last-write-wins', hints: true, readRepair: 'blocking', antiEntropy: true },
   voldemort: { quorum: 'strict', resolver: 'siblings', hints: true, readRepair: 'async', antiEntropy: false },
 };
 

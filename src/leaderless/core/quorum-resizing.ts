@@ -32,14 +32,7 @@ export function quorumsAfterRemovingOwner<Settings extends QuorumSizes>(settings
   const n = settings.n - 1;
   const atMost = (count: number) => Math.min(n, count);
   const r = doQuorumsOverlap(settings) ? Math.max(settings.r, settings.n - settings.w + 1) : settings.r;
-  return {
-    ...settings,
-    n,
-    r: atMost(r),
-    w: atMost(settings.w),
-    pr: atMost(settings.pr),
-    pw: atMost(settings.pw),
-  };
+  return { ...settings, n, r: atMost(r), w: atMost(settings.w), pr: atMost(settings.pr), pw: atMost(settings.pw) };
 }
 
 function doQuorumsOverlap({ n, r, w }: QuorumSizes): boolean {

@@ -41,10 +41,7 @@ describe('a write with a strict quorum', () => {
   it('is met when W owners have it durable, and says who', () => {
     expect(decideQuorumWrite(toldOf({}, ['n1', 'durable']))).toEqual({ kind: 'open' });
     const outcome = decideQuorumWrite(toldOf({}, ['n3', 'durable'], ['n1', 'durable']));
-    expect(outcome).toEqual({
-      kind: 'met',
-      receipt: { owners: ['n1', 'n3'], fallbackNodes: [], reached: 2 },
-    });
+    expect(outcome).toEqual({ kind: 'met', receipt: { owners: ['n1', 'n3'], fallbackNodes: [], reached: 2 } });
   });
 
   it('counts an owner once, however often it answers', () => {

@@ -100,9 +100,7 @@ it("one that has not heard that its place is another's gets no answer that count
   await replace([n1, n3, n4], 'T1');
   expect(n2.replicas.placementOf('carts')!.owners).toEqual(['n1', 'n2', 'n3']);
   expect(await receiptOf(n2, 'c2')).toMatchObject({ met: false, owners: ['n2'] });
-  await expect(n2.replicas.read('carts', 'c1', { r: 2 })).rejects.toMatchObject({
-    code: 'consistency_unavailable',
-  });
+  await expect(n2.replicas.read('carts', 'c1', { r: 2 })).rejects.toMatchObject({ code: 'consistency_unavailable' });
   expect(await receiptOf(n1, 'c3')).toMatchObject({ met: true });
 });
 

@@ -47,9 +47,7 @@ describe('writes and reads of a leaderless database', () => {
     const { from, reader } = await back.replicas.read('carts', 'c1', { r: 3 });
     expect(from).toHaveLength(3);
     const read = reader?.read('c1');
-    expect(read?.kind === 'found' && JSON.parse(Buffer.from(read.document.body).toString())).toEqual({
-      version: 7,
-    });
+    expect(read?.kind === 'found' && JSON.parse(Buffer.from(read.document.body).toString())).toEqual({ version: 7 });
     await retryUntilPassing(() => expect(readBodyValue(back.database, 'c1')).toEqual({ version: 7 }));
     expect(readBodyValue(n2!.database, 'c1')).toEqual({ version: 7 });
   });

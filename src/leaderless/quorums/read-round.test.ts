@@ -41,11 +41,7 @@ function begun(isMember: (node: string) => boolean) {
       yield;
       return { revisions: [], grave: [] };
     },
-    caller: {
-      digest: (to, _, done) => void asked.set(to, done),
-      read: unasked,
-      documents: unasked,
-    },
+    caller: { digest: (to, _, done) => void asked.set(to, done), read: unasked, documents: unasked },
     send: unasked,
     applyLocally: unasked,
     fetchAttachments: unasked,

@@ -5,14 +5,7 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { decodeCompactWriteCommand, encodeCompactWriteCommand } from './compact-write-codec.ts';
 import { decodeRaftCommand, encodeRaftCommand, type RaftCommand, type RaftLoggedRevision } from './raft-commands.ts';
 
-const stub: AttachmentStub = {
-  name: 'a',
-  contentType: 'text/plain',
-  revpos: 1,
-  length: 1,
-  blob: 'b',
-  digest: 'md5-x',
-};
+const stub: AttachmentStub = { name: 'a', contentType: 'text/plain', revpos: 1, length: 1, blob: 'b', digest: 'md5-x' };
 const digest = fc.oneof(
   { weight: 4, arbitrary: fc.stringMatching(/^[0-9a-f]{32}$/) },
   { weight: 1, arbitrary: fc.constant('other') },
@@ -27,11 +20,7 @@ const revision: fc.Arbitrary<RaftLoggedRevision> = fc
     attachments: fc.constantFrom([], [], [stub]),
     body: fc.uint8Array().map((bytes) => Uint8Array.from(bytes)),
   })
-  .map(({ start, ids, ...rest }) => ({
-    ...rest,
-    path: { start, ids },
-    revision: `${start}-${ids[0]}` as Revision,
-  }));
+  .map(({ start, ids, ...rest }) => ({ ...rest, path: { start, ids }, revision: `${start}-${ids[0]}` as Revision }));
 
 const write = fc
   .record({

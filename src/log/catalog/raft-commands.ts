@@ -90,11 +90,7 @@ export type RaftCommand =
     }
   | { readonly kind: 'drop'; readonly database: DatabaseRef }
   /** Changes the settings of the replication. The strategy stays. */
-  | {
-      readonly kind: 'configure';
-      readonly database: DatabaseRef;
-      readonly replication: ReplicationStrategyChoice;
-    }
+  | { readonly kind: 'configure'; readonly database: DatabaseRef; readonly replication: ReplicationStrategyChoice }
   /** An owner of a leaderless database that is gone for good is replaced by another node; see applyReplicaOwnerReplacement. */
   | {
       readonly kind: 'replace_owner';
@@ -102,11 +98,7 @@ export type RaftCommand =
       readonly node: string;
       readonly by: LeaderlessReplicaOwner;
     }
-  | {
-      readonly kind: 'settings';
-      readonly database: DatabaseRef;
-      readonly change: Partial<DatabaseSettings>;
-    }
+  | { readonly kind: 'settings'; readonly database: DatabaseRef; readonly change: Partial<DatabaseSettings> }
   | (WithChapter & {
       readonly kind: 'write';
       readonly database: DatabaseRef;

@@ -134,11 +134,7 @@ describe('promises of a group', () => {
     const warn = () => {
       throw new Error('no space left');
     };
-    const alone = await startRaftMember({
-      name: 'n1',
-      peers: [],
-      log: { info: () => {}, warn, error: () => {} },
-    });
+    const alone = await startRaftMember({ name: 'n1', peers: [], log: { info: () => {}, warn, error: () => {} } });
     await waitForRaftLeader([alone]);
     await proposeOnMember(alone, 'a');
     await untilTextsApplied([alone], ['a']);

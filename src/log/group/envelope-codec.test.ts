@@ -66,11 +66,7 @@ function appends(): fc.Arbitrary<unknown> {
     term: 9,
     lineage: drawn.lineage,
     previous: { index: drawn.start, term: 3 },
-    entries: drawn.bodies.map((each, at) => ({
-      index: drawn.start + 1 + at,
-      term: at === 0 ? 3 : 9,
-      body: each,
-    })),
+    entries: drawn.bodies.map((each, at) => ({ index: drawn.start + 1 + at, term: at === 0 ? 3 : 9, body: each })),
     commit: drawn.commit,
   }));
 }
@@ -92,13 +88,7 @@ describe('the messages of a group', () => {
     const entry = { index: asLogIndex(1), term: asRaftTerm(1), body: { kind: 'data', data } } as const;
     const previous = { index: asLogIndex(0), term: asRaftTerm(0) };
     const stamp = { term: asRaftTerm(1), lineage: asRaftTerm(0) };
-    const message = {
-      kind: 'append_request',
-      ...stamp,
-      previous,
-      entries: [entry],
-      commit: asLogIndex(0),
-    } as const;
+    const message = { kind: 'append_request', ...stamp, previous, entries: [entry], commit: asLogIndex(0) } as const;
     const pieces = encodeRaftEnvelope({ from, to, message });
     expect(pieces.some((piece) => piece === data)).toBe(true);
     const { message: read } = decodeRaftEnvelope(concatMessageBuffers(pieces), names);

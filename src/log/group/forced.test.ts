@@ -93,11 +93,7 @@ it('whom a forced leader went on without is forced in turn, where that one is go
   const names = ['n1', 'n2', 'n3'];
   const members = await Promise.all(
     names.map((name) =>
-      startRaftMember({
-        name,
-        peers: names.filter((other) => other !== name),
-        settings: { absentThirdMsMax: 50 },
-      }),
+      startRaftMember({ name, peers: names.filter((other) => other !== name), settings: { absentThirdMsMax: 50 } }),
     ),
   );
   await proposeOnMember(await waitForRaftLeader(members), 'a');

@@ -13,11 +13,7 @@ export const peerUrlShape = json.satisfying(isPeerUrl, 'the address of a node');
 export const raftMemberKindShape = json.oneOf('voter', 'witness', 'learner');
 export const logPositionShape = json.object({ index, term });
 
-const member = json.objectOf<RaftMember>({
-  id: nodeIdShape,
-  kind: raftMemberKindShape,
-  url: peerUrlShape.optional(),
-});
+const member = json.objectOf<RaftMember>({ id: nodeIdShape, kind: raftMemberKindShape, url: peerUrlShape.optional() });
 export const raftMembershipShape = json.objectOf<RaftMembership>({
   members: json.array(member),
   lineage: term,

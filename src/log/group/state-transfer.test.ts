@@ -13,12 +13,7 @@ import {
 import { dumpDatabaseRecords } from '../../../test/support/state-transfer.ts';
 import type { AckSettings } from '../../database/model.ts';
 
-const ack: AckSettings = {
-  policy: 'semi-sync',
-  followers: 'majority',
-  onTimeout: 'block',
-  timeoutMs: 10_000,
-};
+const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 10_000 };
 const names = ['n1', 'n2', 'n3'];
 
 afterEach(closeClusterNodes);
@@ -131,10 +126,7 @@ describe('a witness that is to be a learner, with the data directory that it has
   it('fetches every document, though its log goes on where it was', async () => {
     const { nodes, leader } = await started({ isAdvertised: true });
     const { nodes: membership } = leader.cluster;
-    const witness = await startClusterNode('w', names, undefined, {
-      isAdvertised: true,
-      mayFound: false,
-    });
+    const witness = await startClusterNode('w', names, undefined, { isAdvertised: true, mayFound: false });
     await membership.add({ name: 'w', url: witness.url, kind: 'witness' });
     await writeMany(leader, 'meanwhile', 20);
     await retryUntilPassing(() => expect(witness.cluster.status().commit).toBe(leader.cluster.status().commit));

@@ -107,10 +107,7 @@ describe('A replica that the log no longer reaches', () => {
     await fill(ledger, 'a');
     await fill(leader.databases.get('orders'), 'b');
     await purge(ledger, 'a-3');
-    await leader.cluster.setReplication('orders', {
-      strategy: 'single-leader',
-      ack: { ...ack, policy: 'async' },
-    });
+    await leader.cluster.setReplication('orders', { strategy: 'single-leader', ack: { ...ack, policy: 'async' } });
     await ledger.setRevisionsLimit(9);
     await log.whenApplied();
     const follower = await openScriptedFollower();
@@ -152,10 +149,7 @@ describe('A replica that the log no longer reaches', () => {
     const { log, leader, ledger } = await opened('ledger');
     await fill(ledger, 'a');
     const follower = await followerOf(log);
-    await leader.cluster.setReplication('ledger', {
-      strategy: 'single-leader',
-      ack: { ...ack, policy: 'sync' },
-    });
+    await leader.cluster.setReplication('ledger', { strategy: 'single-leader', ack: { ...ack, policy: 'sync' } });
     await log.whenApplied();
     const { answerBytes } = await transferSnapshot({ from: leader, to: follower });
     expect(answerBytes.reduce((sum, bytes) => sum + bytes, 0)).toBeLessThan(3_000);

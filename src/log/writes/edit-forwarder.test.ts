@@ -47,9 +47,7 @@ describe('Edits that a follower forwards', () => {
     expect(readBodyValue(ledger, 'é/1')).toEqual({ n: 'é' });
     const [again] = await ledger.edit([first], options);
     expect(again).toMatchObject({ kind: 'failed', error: { code: 'conflict' } });
-    await expect(ledger.edit([first], { ...options, onBehalfOf: 'lee' })).rejects.toMatchObject({
-      code: 'forbidden',
-    });
+    await expect(ledger.edit([first], { ...options, onBehalfOf: 'lee' })).rejects.toMatchObject({ code: 'forbidden' });
     const design = documentEdit('_design/x', {});
     const notThere = { code: 'not_leader', writeOutcome: 'did_not_happen' };
     await Promise.all([
@@ -218,14 +216,7 @@ describe('The bytes of forwarded edits', () => {
     const decoded = decodeForwardedEdits(encodeForwardedEdits(request));
     const plain = (each: DocumentEdit) => ({ ...each, body: Buffer.from(each.body).toString() });
     expect({ ...decoded, edits: decoded.edits.map(plain) }).toEqual({ ...request, edits: edits.map(plain) });
-    const receipt = {
-      met: false,
-      policy: 'sync',
-      term: 9,
-      index: 8,
-      elapsedMs: 1.5,
-      durableOn: ['n1', 'n2'],
-    };
+    const receipt = { met: false, policy: 'sync', term: 9, index: 8, elapsedMs: 1.5, durableOn: ['n1', 'n2'] };
     const error = failure('conflict');
     const answers = [
       { kind: 'done', outcome: { kind: 'written', id: 'é/1', revision }, receipt },

@@ -315,10 +315,7 @@ describe('Databases of a group', () => {
     await expect(leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack })).rejects.toMatchObject({
       status: 412,
     });
-    await leader.cluster.setReplication('ledger', {
-      strategy: 'single-leader',
-      ack: { ...ack, policy: 'async' },
-    });
+    await leader.cluster.setReplication('ledger', { strategy: 'single-leader', ack: { ...ack, policy: 'async' } });
     await leader.databases.get('ledger').setRevisionsLimit(7);
     const follower = await openScriptedFollower();
     await applyEntriesInBatches(follower, log.entries, [1]);

@@ -315,12 +315,7 @@ export class MultiLeaderStreamReader<Rows> {
       this.#saves += 1;
       const { committed: reach, database, counts } = copy;
       const task = this.#begin({ kind: 'save', copy, reach });
-      this.#effects.push({
-        kind: 'save',
-        task,
-        database,
-        checkpoint: { reach, passedOver: counts.passedOver },
-      });
+      this.#effects.push({ kind: 'save', task, database, checkpoint: { reach, passedOver: counts.passedOver } });
     }
   }
 

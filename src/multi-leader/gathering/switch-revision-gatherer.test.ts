@@ -49,14 +49,7 @@ async function gatheringOf(
     gathering.stop();
     for (const { source } of others) source.close();
   };
-  return {
-    base: base!.database,
-    others: others.map(({ database }) => database),
-    gathering,
-    ends,
-    reader,
-    close,
-  };
+  return { base: base!.database, others: others.map(({ database }) => database), gathering, ends, reader, close };
 }
 
 /** The revisions, contents and local documents of a replica that the base lacks. */
@@ -92,11 +85,7 @@ describe('the base of a switch', () => {
             }
             while (!(await gathering.through(ends()))) expect(reader.defects).toEqual([]);
             for (const other of others) expect(await lackedBy(base, other)).toEqual([]);
-            expect(gathering.progress()).toEqual({
-              changesToGather: 0,
-              hindrance: undefined,
-              isStuck: false,
-            });
+            expect(gathering.progress()).toEqual({ changesToGather: 0, hindrance: undefined, isStuck: false });
             // Nothing is left that could change the base after it has told its place.
             const { place } = base;
             while (!(await gathering.through(ends())));

@@ -32,11 +32,7 @@ export function buildPullReplicationRequest(
       // The identity has the peer's name, so that the replication resumes when the peer returns on another port.
       identity: `${peer.region === undefined ? `peer:${peer.name}` : `region:${peer.region.group}`}/${database}`,
     },
-    target: {
-      kind: 'local',
-      name: database,
-      ...(into !== undefined && { identity: `region:${into}/${database}` }),
-    },
+    target: { kind: 'local', name: database, ...(into !== undefined && { identity: `region:${into}/${database}` }) },
     // V8 is slow to add fields to a literal that begins with a spread, and a stream calls this for each checkpoint.
     ...replicationDefaults,
     continuous: true,

@@ -248,10 +248,7 @@ export class RegionManager implements RegionServices {
   }
 
   topology(): ReturnType<RegionServices['topology']> {
-    return {
-      name: this.#context.topology ?? 'all',
-      detour: this.#isPulling ? this.#linkPlanner.detour : undefined,
-    };
+    return { name: this.#context.topology ?? 'all', detour: this.#isPulling ? this.#linkPlanner.detour : undefined };
   }
 
   get #own(): LocalRegionIdentity {

@@ -40,10 +40,7 @@ test('many replicas move a few at a time, until all are gone', async () => {
   const [strategy, incarnation] = ['multi-leader', 'a'.repeat(16)] as const;
   for (let reference = 1; reference <= 100; reference += 1) {
     const name = `person-${reference}`;
-    await databases.create(name, {
-      incarnation,
-      replication: { strategy, reference, identity: name, region: 'n1#a' },
-    });
+    await databases.create(name, { incarnation, replication: { strategy, reference, identity: name, region: 'n1#a' } });
     const replication = { strategy, movesInto: name, movesIntoIdentity: name };
     await writeDocument(await databases.create(`${name}-local-1`, { incarnation, replication }), 'own', {});
   }

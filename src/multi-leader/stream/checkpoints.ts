@@ -48,11 +48,7 @@ export async function writeMultiLeaderStreamCheckpoint(
     source_end_seq: reach && formatFeedPosition(reach.end),
     source_last_seq: reach?.sequence,
   };
-  await replica.replaceLocal({
-    id: `_local/${id}`,
-    named: undefined,
-    body: Buffer.from(JSON.stringify(stored)),
-  });
+  await replica.replaceLocal({ id: `_local/${id}`, named: undefined, body: Buffer.from(JSON.stringify(stored)) });
 }
 
 function readStoredJson(replica: Database, id: string): Readonly<Record<string, unknown>> | undefined {

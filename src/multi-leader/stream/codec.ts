@@ -50,11 +50,7 @@ const timeoutMs = 300_000;
 export const multiLeaderStreamPeerRequests = {
   streamUpdates: declarePeerRequest('streamUpdates', {
     /** `heardElsewhere`: nodes whose writes reach the reader on another way, so that their bodies need not come along. */
-    request: json.object({
-      position: position.optional(),
-      mayWait: json.boolean,
-      heardElsewhere: json.strings,
-    }),
+    request: json.object({ position: position.optional(), mayWait: json.boolean, heardElsewhere: json.strings }),
     response: withParts(json.object({ position, databases, hasMore: json.boolean, hasBodies: json.boolean })),
     timeoutMs,
   }),

@@ -306,13 +306,7 @@ test.each([
   const [from, to] = await createBoth('notes');
   await writeDocument(from, 'before', {});
   const at = from.currentSequence();
-  const stored = {
-    session_id: 'other',
-    source_last_seq: at,
-    source_end_seq: at,
-    doc_write_failures: 0,
-    ...more,
-  };
+  const stored = { session_id: 'other', source_last_seq: at, source_end_seq: at, doc_write_failures: 0, ...more };
   await to.writeLocal('_local/link', undefined, Buffer.from(JSON.stringify(stored)));
   await writeDocument(from, 'after', {});
   startStream();
@@ -332,10 +326,7 @@ test('a second comparison copies what the stream passed over, and names what is 
   expect(refused.toSorted()).toEqual(['damaged', 'photo']);
   unreadable.mockRestore();
   const missing: string[] = [];
-  const watch = {
-    onPending: () => undefined,
-    onRefused: ({ id }: { readonly id: string }) => missing.push(id),
-  };
+  const watch = { onPending: () => undefined, onRefused: ({ id }: { readonly id: string }) => missing.push(id) };
   expect(await stream?.compareAgain('notes', watch)).toBeUndefined();
   expect(missing).toEqual(['damaged']);
   expect(publicStateOf(to, 'photo')).toEqual(publicStateOf(from, 'photo'));

@@ -159,12 +159,7 @@ export class MultiLeaderReplicationStream {
       return { kind: 'saved', task };
     }
     const { batch, database } = effect;
-    const counts = await this.#write({
-      batch,
-      database,
-      replica,
-      onRefused: (refusal) => onRefused(replica, refusal),
-    });
+    const counts = await this.#write({ batch, database, replica, onRefused: (refusal) => onRefused(replica, refusal) });
     return { kind: 'written', task, counts };
   }
 

@@ -93,12 +93,7 @@ export async function readChangeBatch(
   const reach = { place: reached.place, sequence, entry, end: reached.place > end.place ? reached : end };
   const { bytes, hasBodies } = writer;
   const functions = rowCount > 0 && database.hasValidation && { functions: validationDesignsOf(database) };
-  return {
-    batch: { after, reach, rows: parts.length, rowCount, pending, ...functions },
-    parts,
-    bytes,
-    hasBodies,
-  };
+  return { batch: { after, reach, rows: parts.length, rowCount, pending, ...functions }, parts, bytes, hasBodies };
 }
 
 function validationDesignsOf(database: Database): LeafRevisionRef[] {

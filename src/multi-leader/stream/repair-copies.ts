@@ -44,13 +44,7 @@ async function storeAttachments(
     const blob =
       known ?? (await database.blobs.store(readAttachmentCheckingLength(one, signal), limits.attachmentBytesMax));
     const { digest, length } = blob;
-    attachments.push({
-      kind: 'stored',
-      name,
-      contentType,
-      revpos,
-      blob: { blob: blob.blob, digest, length },
-    });
+    attachments.push({ kind: 'stored', name, contentType, revpos, blob: { blob: blob.blob, digest, length } });
   }
   return { ...document, attachments };
 }

@@ -112,12 +112,7 @@ export class MultiLeaderStreamServer implements LifecycleComponent {
       const read =
         after === undefined
           ? undefined
-          : await lastChanges(replica, {
-              after,
-              bytesMax: bytesLeft,
-              bodiesExceptOf: heardElsewhere,
-              isOldest,
-            });
+          : await lastChanges(replica, { after, bytesMax: bytesLeft, bodiesExceptOf: heardElsewhere, isOldest });
       databases.push({ database, end: read?.batch.reach.end ?? feedEndPositionOf(replica), batch: read?.batch });
       if (read === undefined) continue;
       parts.push(...read.parts);

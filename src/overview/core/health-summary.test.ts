@@ -132,10 +132,7 @@ const table: readonly (readonly [
   [
     'well',
     'good',
-    {
-      all: { health: { restoring: { databases: 0, names: [] } } },
-      n3: { applied: 0, health: { restoring: carts } },
-    },
+    { all: { health: { restoring: { databases: 0, names: [] } } }, n3: { applied: 0, health: { restoring: carts } } },
     writes,
   ],
   ['well', 'good', { n1: { nodes: members.with(2, { ...members[2]!, kind: 'learner' }) } }, 'both of its voters'],

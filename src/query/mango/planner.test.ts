@@ -30,13 +30,7 @@ function index(...fields: string[]): MangoIndex {
 }
 
 function wanted(selector: JsonObject, more: Partial<QueryPlannerInput> = {}): QueryPlannerInput {
-  return {
-    selector: normalizeSelector(selector),
-    sort: [],
-    descending: false,
-    useIndex: undefined,
-    ...more,
-  };
+  return { selector: normalizeSelector(selector), sort: [], descending: false, useIndex: undefined, ...more };
 }
 
 /** Whether a key is in a range. A key that begins with an end of the range belongs to it. */

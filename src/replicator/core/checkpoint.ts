@@ -86,12 +86,7 @@ export function computeReplicationId(identity: ReplicationIdentity, digest: Dige
 
 /** Where to resume. `shared` names the latest session that both sides have recorded. */
 export type CheckpointComparison =
-  | {
-      readonly kind: 'shared';
-      readonly sessionId: string;
-      readonly sequence: string;
-      readonly ordinal: number;
-    }
+  | { readonly kind: 'shared'; readonly sessionId: string; readonly sequence: string; readonly ordinal: number }
   | { readonly kind: 'nothing_shared' };
 
 export function compareCheckpoints(

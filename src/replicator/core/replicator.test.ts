@@ -58,13 +58,7 @@ class Harness {
   }
 
   fetch(batch: number): readonly ReplicatorEffect[] {
-    return this.reply({
-      kind: 'fetched',
-      batch,
-      documentsRead: 10,
-      documentsWritten: 0,
-      documentWriteFailures: 0,
-    });
+    return this.reply({ kind: 'fetched', batch, documentsRead: 10, documentsWritten: 0, documentWriteFailures: 0 });
   }
 
   write(batch: number): readonly ReplicatorEffect[] {
@@ -89,9 +83,7 @@ describe('the way of a batch', () => {
     expect(kinds(harness.fetch(1))).toEqual(['write 1']);
     expect(kinds(harness.write(1))).toEqual(['commit']);
     expect(kinds(harness.reply({ kind: 'committed' }))).toEqual(['write_checkpoint']);
-    expect(harness.effects[0]).toMatchObject({
-      checkpoint: { source_last_seq: '10', session_id: 'session' },
-    });
+    expect(harness.effects[0]).toMatchObject({ checkpoint: { source_last_seq: '10', session_id: 'session' } });
     expect(harness.reply({ kind: 'checkpoint_written' })).toEqual([{ kind: 'end', outcome: { kind: 'completed' } }]);
     expect(buildReplicationReport(harness.state, 5)?.history[0]).toMatchObject({
       missing_checked: 10,
@@ -247,9 +239,7 @@ describe('invariants', () => {
     ['a feed that was read further than its batches', { readThrough: '30' }, 'next read begins'],
     [
       'a finished batch that is kept',
-      {
-        batches: [{ number: 1, since: '0', through: '20', rows: 1, stage: 'finished' as const }],
-      },
+      { batches: [{ number: 1, since: '0', through: '20', rows: 1, stage: 'finished' as const }] },
       'dropped at once',
     ],
   ])('%s is noticed', (_name, broken, message) => {

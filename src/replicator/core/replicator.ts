@@ -134,10 +134,7 @@ function recordProgress(state: ReplicatorState, run: ReplicationRun, event: Prog
       return addStatistics(withRun(state, recordChanges(state.options, run, event)), event);
     case 'compared': {
       const stage = event.revisionsMissing === 0 ? 'finished' : 'compared';
-      const counts = {
-        revisionsChecked: event.revisionsChecked,
-        missingRevisionsFound: event.revisionsMissing,
-      };
+      const counts = { revisionsChecked: event.revisionsChecked, missingRevisionsFound: event.revisionsMissing };
       return addStatistics(withRun(state, moveBatch(run, event.batch, 'comparing', stage)), counts);
     }
     case 'fetched':
@@ -153,12 +150,7 @@ function recordProgress(state: ReplicatorState, run: ReplicationRun, event: Prog
     case 'checkpoint_written':
       assert(run.saving.kind === 'writing', 'only a checkpoint under way can end');
       return {
-        ...withRun(state, {
-          ...run,
-          saving: { kind: 'none' },
-          saved: run.saving.sequence,
-          savedAt: event.now,
-        }),
+        ...withRun(state, { ...run, saving: { kind: 'none' }, saved: run.saving.sequence, savedAt: event.now }),
         failures: 0,
       };
   }

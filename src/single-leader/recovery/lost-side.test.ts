@@ -20,12 +20,7 @@ import type { AckSettings } from '../../database/model.ts';
 import { asLogIndex, asRaftTerm, type LeaderEpoch } from '../../log/group/raft/log-entry.ts';
 import type { NodeId } from '../../replication/replication-core.ts';
 
-const ack: AckSettings = {
-  policy: 'semi-sync',
-  followers: 'majority',
-  onTimeout: 'block',
-  timeoutMs: 10_000,
-};
+const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 10_000 };
 
 const names = ['n1', 'n2', 'n3'];
 const advertised = { isAdvertised: true };

@@ -130,12 +130,7 @@ export type RaftNotice =
       readonly receipt: ProposalAckReceipt;
     }
   /** A read that sees everything applied through `index` is linearizable, as long as the lineage is the same. */
-  | {
-      readonly kind: 'read_ready';
-      readonly id: number;
-      readonly index: LogIndex;
-      readonly by: 'quorum' | 'lease';
-    }
+  | { readonly kind: 'read_ready'; readonly id: number; readonly index: LogIndex; readonly by: 'quorum' | 'lease' }
   | { readonly kind: 'read_refused'; readonly id: number; readonly reason: ReadIndexRefusalReason }
   | { readonly kind: 'transfer_ended'; readonly id: number; readonly outcome: LeadershipTransferOutcome }
   | { readonly kind: 'promotion_ended'; readonly id: number; readonly outcome: LeaderPromotionOutcome }
@@ -168,11 +163,6 @@ export type RaftNotice =
    * `atLeast`, and then to answer with `state_installed`. `changes`: the changes since the applied index are enough. `whole`: the
    * state that is applied here is not a beginning of the group's, and has to be dropped.
    */
-  | {
-      readonly kind: 'state_needed';
-      readonly from: NodeId;
-      readonly atLeast: LogIndex;
-      readonly scope: SnapshotScope;
-    };
+  | { readonly kind: 'state_needed'; readonly from: NodeId; readonly atLeast: LogIndex; readonly scope: SnapshotScope };
 
 export type RaftEffect = ReplicationStateMachineEffect<RaftMessage, RaftLogWrite, RaftLogEntry, RaftNotice>;

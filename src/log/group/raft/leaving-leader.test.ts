@@ -195,10 +195,7 @@ describe('whoever finds in its log that it is no member', () => {
       start: { index: asLogIndex(0), term: asRaftTerm(0), membership: old, epochs: [] },
       entries: [
         entry(1, { kind: 'epoch', leader: nodeId(leader) }),
-        entry(2, {
-          kind: 'membership',
-          membership: { members: parseRaftMembers('n2', 'n3'), lineage: asRaftTerm(5) },
-        }),
+        entry(2, { kind: 'membership', membership: { members: parseRaftMembers('n2', 'n3'), lineage: asRaftTerm(5) } }),
       ],
       applied: asLogIndex(applied),
     });

@@ -62,10 +62,7 @@ describe('changes of a membership', () => {
     [change('remove', 'w1'), ['n1', 'l1:learner']],
   ])('%o', (wanted, expected) => {
     const result = applyMembershipChange(membership, wanted);
-    expect(result).toEqual({
-      kind: 'changed',
-      membership: { members: parseRaftMembers(...expected), lineage: 0 },
-    });
+    expect(result).toEqual({ kind: 'changed', membership: { members: parseRaftMembers(...expected), lineage: 0 } });
   });
 
   it.each([
@@ -342,10 +339,7 @@ describe('a forced membership', () => {
     deliverFromPeer(group, 'n2', 'n1', { kind: 'fenced', ...late });
     deliverFromPeer(group, 'n2', 'n1', { kind: 'vote_request', ...late, last, reason: 'transfer' });
     expect(leadingRaftCoreOf(group)?.id).toBe('n1');
-    expect(group.network.at(-1)).toMatchObject({
-      to: 'n2',
-      message: { kind: 'fenced', lineage: forcedTerm },
-    });
+    expect(group.network.at(-1)).toMatchObject({ to: 'n2', message: { kind: 'fenced', lineage: forcedTerm } });
   });
 
   it('what only the other side holds is handed over when it takes the snapshot of the forced one', () => {

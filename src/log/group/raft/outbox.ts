@@ -57,14 +57,7 @@ export function createRaftOutbox(): RaftOutbox {
 }
 
 function nothingUnsaved(): UnsavedChanges {
-  return {
-    hardState: false,
-    reset: false,
-    truncateFrom: undefined,
-    entries: [],
-    start: undefined,
-    recovered: [],
-  };
+  return { hardState: false, reset: false, truncateFrom: undefined, entries: [], start: undefined, recovered: [] };
 }
 
 type WithoutHeader<Message> = Message extends RaftMessage ? Omit<Message, 'term' | 'lineage'> : never;

@@ -180,10 +180,7 @@ describe('log replication (§5.3)', () => {
   it('a follower rejects an entry that its log does not reach', () => {
     const group = groupWithLogs({ n1: [1], n2: [], n3: [] });
     deliverFromPeer(group, 'n2', 'n1', appendRequest(4, [3, 1], [4]));
-    expect(group.network[0]?.message).toMatchObject({
-      kind: 'append_rejected',
-      hint: { index: 1, term: 1 },
-    });
+    expect(group.network[0]?.message).toMatchObject({ kind: 'append_rejected', hint: { index: 1, term: 1 } });
   });
 
   it('a follower truncates only from the first entry that contradicts', () => {

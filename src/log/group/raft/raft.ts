@@ -76,12 +76,7 @@ export interface CreateRaftStateOptions {
 export function initialRaftDurableState(membership: RaftMembership | undefined): RaftDurableState {
   const start = { index: asLogIndex(0), term: asRaftTerm(0), membership, epochs: [] };
   const lineage = membership?.lineage ?? asRaftTerm(0);
-  return {
-    hardState: { term: asRaftTerm(0), vote: undefined, lineage },
-    start,
-    entries: [],
-    applied: asLogIndex(0),
-  };
+  return { hardState: { term: asRaftTerm(0), vote: undefined, lineage }, start, entries: [], applied: asLogIndex(0) };
 }
 
 /** A replica as its disk left it: a follower that knows no leader. */
