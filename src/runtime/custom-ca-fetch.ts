@@ -6,7 +6,7 @@
 import { Agent, request as httpsRequest } from 'node:https';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import type { ReadableStream } from 'node:stream/web';
+import { ReadableStream } from 'node:stream/web';
 import type { TlsConnectOptionsSource } from './tls-certificates.ts';
 
 /** `Response` throws when it gets a body with one of these status codes. */
@@ -40,8 +40,9 @@ function send(url: URL, { body, headers, method = 'GET', signal }: RequestInit, 
       if (content === null) response.resume();
       resolve(new Response(content as ConstructorParameters<typeof Response>[0], { status, headers: names }));
     });
-    if (body instanceof globalThis.ReadableStream) {
-      pipeline(Readable.fromWeb(body as ReadableStream), request).catch(fail);
-    } else request.end(body ?? undefined);
+    if (body instanceof Blob) request.setHeader('content-length', body.size);
+    const stream = body instanceof Blob ? body.stream() : body;
+    if (stream instanceof ReadableStream) pipeline(Readable.fromWeb(stream), request).catch(fail);
+    else request.end(stream ?? undefined);
   });
 }

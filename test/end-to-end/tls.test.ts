@@ -150,6 +150,19 @@ test('a node that does not trust the authority of its peers says so', async () =
   expect(status.output()).toMatch(/^tercet: No TLS with .*: name the authority with --tls-ca FILE/);
 }, 60_000);
 
+test('a backup is made and restored with --tls-ca', async () => {
+  const node = await harness.startNode({ name: 'n1', ca: authority.ca, flags: tlsFlags('n1') });
+  const ask = fetchTrusting(authority.ca);
+  await waitUntil('the database exists', async () => (await answerOf(ask, 'PUT', `${node.url}/notes`)).status === 201);
+  await answerOf(ask, 'PUT', `${node.url}/notes/tea`, { cups: 2 });
+  const file = join(directory, 'notes.backup');
+  for (const words of [['backup'], ['restore', '--database', 'notes', '--as', 'copy']]) {
+    const command = harness.run([...words, file, '--url', node.url, '--tls-ca', authority.ca]);
+    expect(await command.exited, command.output()).toBe(0);
+  }
+  expect((await answerOf(ask, 'GET', `${node.url}/copy/tea`)).json).toMatchObject({ cups: 2 });
+});
+
 test('nodes change from HTTP to HTTPS one after the other, and no request fails', async (context) => {
   skipUnlessLong(context);
   const at = await places();
