@@ -99,7 +99,8 @@ test('the log warns of a _security that has unknown fields and no members', asyn
   const app = await startTestApp();
   onTestFinished(() => app.close());
   await app.request('PUT', '/diary');
-  for (const security of [{}, { members: { names: ['anna'], users: [] } }, { members: { users: ['anna'] } }])
+  const harmless = [{}, { tercet_restoring: true }, { members: { names: ['anna'], users: [] } }];
+  for (const security of [...harmless, { members: { users: ['anna'] } }])
     await app.request('PUT', '/diary/_security', security);
   expect(app.warnings).toEqual([
     { fields: { database: 'diary' }, message: expect.stringContaining('open to everybody') },

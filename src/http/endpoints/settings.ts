@@ -63,7 +63,8 @@ export async function handleSetSecurity(exchange: HttpExchange, database: Databa
   };
   await (exchange.services.sharing?.changes.changeSecurity(database, next) ?? database.setSecurity(security));
   // No list of misspellings is complete, and an app may keep fields of its own here.
-  if (isPublicDatabase(security) && Object.keys(security).length + Object.keys(security.members).length > 4)
+  const fields = Object.keys(security).filter((name) => name !== 'tercet_restoring');
+  if (isPublicDatabase(security) && fields.length + Object.keys(security.members).length > 4)
     exchange.services.warn?.(
       { database: database.name },
       'a _security has unknown fields and no members, so the database is open to everybody',
