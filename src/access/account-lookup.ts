@@ -1,8 +1,8 @@
 /** Finds the account of a login name among server admins and in `_users`, for authentication (authentication.ts). */
 
 import type { DocumentRevision } from '../database/model.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
 import { BoundedMap } from '../runtime/bounded-map.ts';
-import type { ClientJsonDocument } from '../services/node-services.ts';
 import { type LoginAccount, sessionCookieTagOfHash } from './login-account.ts';
 import { passwordHashFromFields } from './password.ts';
 import type { ServerAdmins } from './server-admins.ts';
@@ -37,7 +37,7 @@ export function createAccountLookup({ admins, cookieSecret, readUser }: AccountL
 }
 
 function userAccount(name: string, stored: DocumentRevision, cookieSecret: Uint8Array): LoginAccount | undefined {
-  const document = JSON.parse(Buffer.from(stored.body).toString()) as ClientJsonDocument;
+  const document = JSON.parse(Buffer.from(stored.body).toString()) as JsonObject;
   const hash = passwordHashFromFields(document);
   if (hash === undefined || document.name !== name) return undefined;
   const roles = Array.isArray(document.roles) ? document.roles : [];

@@ -7,8 +7,9 @@ import type { JWSHeaderParameters } from 'jose';
 import { decodeProtectedHeader } from 'jose/decode/protected_header';
 import { decodeJwt } from 'jose/jwt/decode';
 import { limits } from '../config/config.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
 import { failure, type TercetError } from '../errors/errors.ts';
-import type { ClientJsonDocument, Principal } from '../services/node-services.ts';
+import type { Principal } from '../services/node-services.ts';
 import type { IdentityProvider, JwtClaimPointer } from './identity-providers.ts';
 import { isGrantableRole } from './user-documents.ts';
 
@@ -39,7 +40,7 @@ export function formatJwtClaim(value: unknown): string {
 }
 
 /** @throws TercetError `unauthorized` */
-export function decodeUnverifiedJwt(token: string): { header: JWSHeaderParameters; claims: ClientJsonDocument } {
+export function decodeUnverifiedJwt(token: string): { header: JWSHeaderParameters; claims: JsonObject } {
   if (token.length > limits.tokenBytesMax)
     throw invalidTokenError(`it has more than ${limits.tokenBytesMax} bytes (tokenBytesMax)`);
   const parts = partsOf(token);
@@ -58,7 +59,7 @@ function partsOf(token: string) {
 }
 
 /** @throws TercetError `unauthorized` */
-export function identityFromJwtClaims(claims: ClientJsonDocument, provider: IdentityProvider): JwtIdentity {
+export function identityFromJwtClaims(claims: JsonObject, provider: IdentityProvider): JwtIdentity {
   const party = ['aud', 'azp', 'client_id'].find((name) => claims[name] !== undefined) ?? 'aud';
   if (![claims[party]].flat().some((each) => provider.audience.includes(each as string)))
     throw invalidTokenError(
@@ -109,7 +110,7 @@ export function checkJwtLifetime(
   );
 }
 
-function nameOf(claims: ClientJsonDocument, { hasPlainNames, label, name: claim }: IdentityProvider): string {
+function nameOf(claims: JsonObject, { hasPlainNames, label, name: claim }: IdentityProvider): string {
   const subject = valueAt(claims, claim);
   // Two names with different halves of characters would have the same bytes, and so the same private database.
   if (typeof subject !== 'string' || !/^[^\p{Cc}\p{Cs}]+$/u.test(subject))
@@ -123,7 +124,7 @@ function nameOf(claims: ClientJsonDocument, { hasPlainNames, label, name: claim 
   return name;
 }
 
-function rolesOf(claims: ClientJsonDocument, { roles: claim }: IdentityProvider): readonly string[] {
+function rolesOf(claims: JsonObject, { roles: claim }: IdentityProvider): readonly string[] {
   if (claim === undefined) return [];
   const given = [valueAt(claims, claim) ?? []].flat();
   if (!given.every((role) => typeof role === 'string'))
@@ -136,11 +137,11 @@ function rolesOf(claims: ClientJsonDocument, { roles: claim }: IdentityProvider)
   return roles;
 }
 
-function valueAt(claims: ClientJsonDocument, { steps }: JwtClaimPointer): unknown {
+function valueAt(claims: JsonObject, { steps }: JwtClaimPointer): unknown {
   return steps.reduce<unknown>(
     (value, step) =>
       typeof value === 'object' && value !== null && Object.hasOwn(value, step)
-        ? (value as ClientJsonDocument)[step]
+        ? (value as JsonObject)[step]
         : undefined,
     claims,
   );

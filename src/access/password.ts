@@ -12,8 +12,8 @@
 import { createHash, pbkdf2, type pbkdf2Sync, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import { pbkdf2IterationsMax } from '../config/config.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
 import { assert } from '../errors/errors.ts';
-import type { ClientJsonDocument } from '../services/node-services.ts';
 
 interface Derived {
   readonly salt: string;
@@ -105,7 +105,7 @@ export const passwordHashFields: readonly string[] = [
 ];
 
 /** The fields of a new hash, as CouchDB writes them. */
-export function passwordHashToFields({ salt, derivedKey, ...hash }: PasswordHash): ClientJsonDocument {
+export function passwordHashToFields({ salt, derivedKey, ...hash }: PasswordHash): JsonObject {
   assert(hash.kind === 'pbkdf2', 'new hashes are made by PBKDF2');
   const prf = Object.entries(digestOfPrf).find(([, digest]) => digest === hash.digest)?.[0];
   return {
@@ -134,7 +134,7 @@ export function passwordHashFromText(text: string): PasswordHash | undefined {
 }
 
 /** The hash of a user document; undefined when it has none, or one that is too costly or malformed. */
-export function passwordHashFromFields(document: ClientJsonDocument): PasswordHash | undefined {
+export function passwordHashFromFields(document: JsonObject): PasswordHash | undefined {
   const { salt } = document;
   // CouchDB treats a document that names no scheme as one with the oldest scheme.
   const scheme = String(document.password_scheme ?? 'simple');

@@ -17,19 +17,14 @@
 
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Clock } from '../runtime/ports.ts';
+import type { RequestCredentials } from '../services/node-services.ts';
 
 export const peerAuthProofHeader = 'tercet-peer';
 
 const windowMs = 60_000;
 const noncesMaxDefault = 100_000;
 
-export interface SignedPeerRequest {
-  readonly method: string;
-  /** Path and query, as on the request line. */
-  readonly target: string;
-  /** The header of on-behalf-of.ts, when the request has one. */
-  readonly onBehalfOf?: string | undefined;
-}
+export type SignedPeerRequest = Pick<RequestCredentials, 'method' | 'target' | 'onBehalfOf'>;
 
 export type PeerAuthOutcome =
   | { readonly kind: 'proven'; readonly node: string }

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { ClientJsonDocument, Principal } from '../services/node-services.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
+import type { Principal } from '../services/node-services.ts';
 import { hashPassword, passwordHashFields, passwordHashToFields } from './password.ts';
 import { createUserDocumentHooks } from './user-documents.ts';
 
@@ -20,7 +21,7 @@ const party = as(undefined, { isAdmin: true, by: 'admin-party' });
 const anna = { _id: 'org.couchdb.user:anna', name: 'anna', type: 'user', roles: ['staff'] };
 const stored = { ...anna, password_scheme: 'pbkdf2', derived_key: 'ab'.repeat(20), salt: 'salt', iterations: 10 };
 
-function hooks(...documents: ClientJsonDocument[]) {
+function hooks(...documents: JsonObject[]) {
   const current = (id: string) => documents.find((document) => document._id === id);
   return createUserDocumentHooks({ current, hash: (password) => hashPassword(password, cheap) });
 }

@@ -13,8 +13,9 @@
  */
 
 import type { SecurityObject } from '../database/model.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
 import { failure, TercetError } from '../errors/errors.ts';
-import type { ClientJsonDocument, ConfigSections, DocumentAccessHooks, Principal } from '../services/node-services.ts';
+import type { ConfigSections, DocumentAccessHooks, Principal } from '../services/node-services.ts';
 import { isPublicDatabase } from './database-security.ts';
 import {
   type PasswordHash,
@@ -33,7 +34,7 @@ export function settingsAllowSignUp(sections: ConfigSections | undefined, securi
 
 export interface UserDocumentHooksContext {
   /** The stored document with this id, hashes included; undefined when there is none. */
-  readonly current: (id: string) => ClientJsonDocument | undefined;
+  readonly current: (id: string) => JsonObject | undefined;
   readonly hash: (password: string, by: Principal) => Promise<PasswordHash>;
   /** Present where users must give their old password to set a new one, or to delete their account. @throws TercetError `unauthorized` */
   readonly checkOldPassword?: ((name: string, password: string) => unknown) | undefined;
@@ -86,11 +87,7 @@ export function createUserDocumentHooks(context: UserDocumentHooksContext): Docu
 }
 
 /** @throws TercetError `forbidden` with CouchDB's reasons */
-function checkUserDocument(
-  edit: ClientJsonDocument,
-  principal: Principal,
-  current: ClientJsonDocument | undefined,
-): void {
+function checkUserDocument(edit: JsonObject, principal: Principal, current: JsonObject | undefined): void {
   const { name, roles } = edit;
   const refuse = (reason: string) => failure('forbidden', reason);
   if (edit.type !== 'user') throw refuse('doc.type must be user');
@@ -104,7 +101,7 @@ function checkUserDocument(
 }
 
 async function requireOldPassword(
-  edit: ClientJsonDocument,
+  edit: JsonObject,
   { name = '' }: Principal,
   { checkOldPassword }: UserDocumentHooksContext,
 ): Promise<void> {
@@ -135,11 +132,11 @@ function sameRoles(roles: readonly string[], current: unknown): boolean {
 }
 
 async function withHash(
-  edit: ClientJsonDocument,
+  edit: JsonObject,
   principal: Principal,
-  current: ClientJsonDocument | undefined,
+  current: JsonObject | undefined,
   { hash }: UserDocumentHooksContext,
-): Promise<ClientJsonDocument> {
+): Promise<JsonObject> {
   const { password } = edit;
   const bare = omitFields(edit, ['password', 'old_password', ...passwordHashFields]);
   if (password !== undefined && password !== null) {
@@ -162,10 +159,10 @@ async function withHash(
   return { ...bare, ...pickFields(current ?? {}, passwordHashFields) };
 }
 
-function omitFields(document: ClientJsonDocument, fields: readonly string[]): ClientJsonDocument {
+function omitFields(document: JsonObject, fields: readonly string[]): JsonObject {
   return Object.fromEntries(Object.entries(document).filter(([field]) => !fields.includes(field)));
 }
 
-function pickFields(document: ClientJsonDocument, fields: readonly string[]): ClientJsonDocument {
+function pickFields(document: JsonObject, fields: readonly string[]): JsonObject {
   return Object.fromEntries(Object.entries(document).filter(([field]) => fields.includes(field)));
 }

@@ -12,6 +12,7 @@
  *             not_delivered                unknown
  */
 
+import type { PeerNode } from '../config/config.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
@@ -78,12 +79,6 @@ export class PeerRequestError extends Error {
   }
 }
 
-export interface PeerAddress {
-  readonly name: string;
-  /** `http://HOST:PORT`, without a slash at the end. */
-  readonly url: string;
-}
-
 /** The options that the dialling end and the accepting end have in common. */
 export interface PeerEndpointOptions {
   readonly self: string;
@@ -97,12 +92,12 @@ export interface PeerEndpointOptions {
 }
 
 export interface PeerLinkOptions extends PeerEndpointOptions {
-  readonly peer: PeerAddress;
+  readonly peer: PeerNode;
   readonly process: string;
   readonly random: Pick<RandomSource, 'next'>;
   readonly ownUrl?: (() => string | undefined) | undefined;
   readonly tlsOptions?: TlsConnectOptionsSource | undefined;
-  readonly onMoved?: ((peer: PeerAddress) => void) | undefined;
+  readonly onMoved?: ((peer: PeerNode) => void) | undefined;
   readonly onState: (state: PeerLinkState) => void;
 }
 

@@ -23,6 +23,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import type { PeerNode } from '../config/config.ts';
 import type { RandomSource } from '../runtime/ports.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import { HeartbeatSender, type HeartbeatTarget } from './heartbeat/heartbeat-sender.ts';
@@ -31,7 +32,6 @@ import type { PeerMessageBytes } from './peer-frames.ts';
 import { peerAuthHeaderName, peerHandshakeRequestUrlPath } from './peer-handshake.ts';
 import { defaultPeerTransportLimits, type PeerTransportLimits } from './peer-limits.ts';
 import {
-  type PeerAddress,
   type PeerEndpointOptions,
   PeerLink,
   type PeerLinkState,
@@ -43,7 +43,7 @@ import { heartbeatOnlyPeerProtocol } from './peer-versions.ts';
 
 export interface PeerTransportOptions extends Omit<PeerEndpointOptions, 'limits'> {
   /** All nodes but this one. */
-  readonly peers: readonly PeerAddress[];
+  readonly peers: readonly PeerNode[];
   readonly random: Pick<RandomSource, 'next' | 'hex'>;
   /** May throw MalformedMessageError, which closes the stream. The bytes are a view of what arrived. */
   readonly onMessage: PeerMessageHandler;
@@ -54,9 +54,9 @@ export interface PeerTransportOptions extends Omit<PeerEndpointOptions, 'limits'
   /** The authorities whose certificates peers may have. Default: those of the system. */
   readonly tlsOptions?: TlsConnectOptionsSource;
   /** Called when a peer answers at another address than the known one. */
-  readonly onMoved?: (peer: PeerAddress) => void;
+  readonly onMoved?: (peer: PeerNode) => void;
   /** Called when a node that is no peer has proved the secret. Its stream is accepted if the callback adds it as a peer. */
-  readonly onUnknownPeer?: (peer: PeerAddress) => void;
+  readonly onUnknownPeer?: (peer: PeerNode) => void;
   readonly onState?: (peer: string, state: PeerLinkState) => void;
   readonly onHeartbeatStopped?: (peer: string) => void;
   readonly limits?: Partial<PeerTransportLimits>;
@@ -70,7 +70,7 @@ export interface PeerTransport {
   /** For the HTTP server: takes over a connection that asks for a stream between nodes. */
   readonly accept: (request: IncomingMessage, socket: Duplex, head: Uint8Array) => void;
   /** Adds a peer, or changes the address of a known one. */
-  addPeer(peer: PeerAddress): void;
+  addPeer(peer: PeerNode): void;
   removePeer(name: string): Promise<void>;
   /** Returns at once. The bytes must not change afterwards. By default the order of messages is kept. */
   send(peer: string, kind: number, bytes: PeerMessageBytes, order?: PeerFrameDeliveryOrder): PeerSendOutcome;
@@ -141,7 +141,7 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
     await left;
     leaving.delete(left);
   }
-  function addPeer(peer: PeerAddress): void {
+  function addPeer(peer: PeerNode): void {
     const present = links.get(peer.name);
     if (isClosed || present?.url === peer.url) return;
     if (present !== undefined) void leave(present);

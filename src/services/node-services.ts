@@ -9,6 +9,7 @@ import type { AdjustableLimits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { AckSettings, ReplicationStrategyChoice } from '../database/model.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
 import type { TercetError } from '../errors/errors.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { StoreHealth } from '../store/store.ts';
@@ -87,7 +88,7 @@ export interface AccessControl {
    * Checks the document of a person who signs up, and returns the document to store.
    * @throws TercetError `forbidden`, `bad_request`, `conflict`, `too_many_requests`
    */
-  signUp(document: ClientJsonDocument, remoteAddress: string): Promise<ClientJsonDocument>;
+  signUp(document: JsonObject, remoteAddress: string): Promise<JsonObject>;
   /** Whether the node's options open or close the sign-up. Undefined: the settings decide. */
   readonly signUpByOption?: boolean | undefined;
   /** The Set-Cookie value that ends a session. */
@@ -119,9 +120,6 @@ export interface ClusterConfigService {
 /** Takes over a connection on which a peer opens a stream between nodes. */
 export type PeerConnectionHandler = (request: IncomingMessage, socket: Duplex, head: Buffer) => void;
 
-/** A document in the form that clients write and read, with its underscore fields. */
-export type ClientJsonDocument = { readonly [field: string]: unknown };
-
 /**
  * Functions that see every document of a database when it is written or read. In a database with hooks, they decide who
  * may use a single document, in place of the check of members. Its lists (`_all_docs`, `_changes`, `_local_docs`,
@@ -134,9 +132,9 @@ export interface DocumentAccessHooks {
    * @returns the document to store instead, with the same `_id`, `_rev` and `_deleted`
    * @throws TercetError `forbidden`, `unauthorized`, ...: nothing is written; in `_bulk_docs` an error of that row
    */
-  beforeEdit(edit: ClientJsonDocument, principal: Principal): Promise<ClientJsonDocument>;
+  beforeEdit(edit: JsonObject, principal: Principal): Promise<JsonObject>;
   /** Takes the place of `beforeEdit` for a document of a backup. @throws TercetError */
-  beforeRestore?(document: ClientJsonDocument): void;
+  beforeRestore?(document: JsonObject): void;
   /**
    * Called before the document of a request is looked up, so that a refusal does not show whether the document exists.
    * @throws TercetError when this user may not know about the document
@@ -147,7 +145,7 @@ export interface DocumentAccessHooks {
    * @returns the document to show instead, for example without password hashes
    * @throws TercetError when this user may not see the document
    */
-  afterRead(document: ClientJsonDocument, principal: Principal): ClientJsonDocument;
+  afterRead(document: JsonObject, principal: Principal): JsonObject;
 }
 
 export interface ActiveTask {
@@ -165,7 +163,7 @@ export interface ReplicatorService {
    */
   replicate(request: unknown, principal: Principal): Promise<{ readonly status: 200 | 202; readonly body: object }>;
   /** Opens both endpoints at the node that would run this `_replicator` document. @throws TercetError `bad_request`, `service_unavailable` */
-  probeEndpoints?(document: ClientJsonDocument): Promise<object>;
+  probeEndpoints?(document: JsonObject): Promise<object>;
   jobs(): Listed<object>;
   documents(): Listed<object>;
   activeTasks(): Listed<ActiveTask>;

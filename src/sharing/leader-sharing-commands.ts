@@ -20,10 +20,10 @@ import type { Databases } from '../database/databases.ts';
 import type { ReplicationStrategyChoice, SecurityObject } from '../database/model.ts';
 import { adminsOnlySecurity, type ConflictResolverSetting, settingsForConflictResolver } from '../database/settings.ts';
 import { isLockedByRestore } from '../database/unfinished-restores.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import { DocumentIdLocks } from '../log/writes/document-id-locks.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { ClientJsonDocument } from '../services/node-services.ts';
 import type {
   DatabaseRight,
   DatabaseSharingCommands,
@@ -63,7 +63,7 @@ export interface LeaderSharingCommandsContext {
   /** Whether the person's account is deleted. */
   readonly isDeleted: (person: string) => boolean;
   /** The settings that a template's `replication` gives with the present members. @throws TercetError `bad_request` */
-  readonly replicationOf: (replication: ClientJsonDocument) => {
+  readonly replicationOf: (replication: JsonObject) => {
     readonly choice: ReplicationStrategyChoice;
     readonly resolver: ConflictResolverSetting | undefined;
   };

@@ -8,11 +8,11 @@ import type { Database } from '../database/database.ts';
 import { type Databases, templatesDatabaseName } from '../database/databases.ts';
 import type { DesignDocumentText } from '../database/model.ts';
 import { renderDocument } from '../document/document.ts';
-import { isJsonObject } from '../document/json/json-values.ts';
+import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { failure } from '../errors/errors.ts';
 import { formatUnknownNameMessage } from '../errors/nearest-name.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
-import type { ClientJsonDocument, DocumentAccessHooks } from '../services/node-services.ts';
+import type { DocumentAccessHooks } from '../services/node-services.ts';
 import { isDatabaseTemplateName, perUserDatabaseTemplateName } from './shared-database-names.ts';
 
 export const databaseTemplateDefaults = { bytesMax: 50_000_000, databasesMax: 20 };
@@ -22,7 +22,7 @@ const commonFields = ['bytes_max', 'validate_doc_update', 'language', 'lib'];
 const creationFields = ['replication', 'databases_max', 'creators'];
 
 export interface DatabaseTemplate {
-  readonly replication: ClientJsonDocument;
+  readonly replication: JsonObject;
   /** 0: any size. Undefined: the template does not say. */
   readonly bytesMax: number | undefined;
   readonly databasesMax: number;
@@ -34,7 +34,7 @@ export interface DatabaseTemplate {
 
 /** @param checkReplication throws for settings with which no database can be created */
 export function createSharingTemplateDocumentHooks(
-  checkReplication: (replication: ClientJsonDocument) => unknown,
+  checkReplication: (replication: JsonObject) => unknown,
 ): DocumentAccessHooks {
   return {
     async beforeEdit(edit, principal) {
@@ -55,7 +55,7 @@ export function createSharingTemplateDocumentHooks(
 }
 
 /** @throws TercetError `bad_request` */
-function parseTemplate(document: ClientJsonDocument): Omit<DatabaseTemplate, 'design'> {
+function parseTemplate(document: JsonObject): Omit<DatabaseTemplate, 'design'> {
   const id = String(document._id);
   const name = id.slice(prefix.length);
   if (!id.startsWith(prefix) || !isDatabaseTemplateName(name))
@@ -75,7 +75,7 @@ function parseTemplate(document: ClientJsonDocument): Omit<DatabaseTemplate, 'de
   return { replication, bytesMax: countIn(document, 'bytes_max'), databasesMax, creators };
 }
 
-function countIn(document: ClientJsonDocument, name: string): number | undefined {
+function countIn(document: JsonObject, name: string): number | undefined {
   const value = document[name];
   if (value === undefined || (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0)) return value;
   throw failure('bad_request', `\`${name}\` must be a whole number, 0 or more.`);
@@ -124,7 +124,7 @@ function readTemplate(database: Database, name: string): DatabaseTemplate | unde
   if (outcome.kind !== 'found') return undefined;
   const bytes = renderDocument(outcome.document);
   const text = Buffer.from(bytes).toString();
-  const document: ClientJsonDocument = JSON.parse(text);
+  const document: JsonObject = JSON.parse(text);
   const design = document.validate_doc_update === undefined ? undefined : { id, digest: sha256Digest128(bytes), text };
   return { ...parseTemplate(document), design };
 }

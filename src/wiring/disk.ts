@@ -15,19 +15,15 @@ import { Databases } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { DesignFunctionDispatcher } from '../functions/design-function-dispatcher.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
-import type { Logger } from '../runtime/logger.ts';
-import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import type { WriteRoutesByStrategy } from '../services/strategy.ts';
 import { forceNewCluster } from './force-new-cluster.ts';
 import type { NodeKeyValueStore } from './host-machine.ts';
+import type { Ports } from './peer-network.ts';
 
-interface DiskContext {
+interface DiskContext extends Ports {
   readonly self: string;
   readonly store: NodeKeyValueStore;
-  readonly log: Logger;
-  readonly clock: Clock;
-  readonly random: RandomSource;
 }
 
 /** Finds out to which cluster the directory belongs. A copy becomes a cluster of its own here, if the options ask for that. */

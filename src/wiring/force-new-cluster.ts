@@ -11,21 +11,17 @@ import { clusterRaftGroupNumber } from '../log/group/group-numbers.ts';
 import { buildNodeId } from '../log/group/node-id.ts';
 import { PeerInbox } from '../peers/inbox.ts';
 import { noopPeerTransport } from '../peers/peer-transport.ts';
-import type { Logger } from '../runtime/logger.ts';
-import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { KeyValueStore } from '../store/store.ts';
 import { authorizeForwardedWrite } from './access.ts';
 import { openMinimalCluster } from './minimal-cluster.ts';
+import type { Ports } from './peer-network.ts';
 
 const leaderTimeoutMs = 10_000;
 
-export interface ForceNewClusterContext {
-  readonly clock: Clock;
-  readonly random: RandomSource;
+export interface ForceNewClusterContext extends Ports {
   readonly store: KeyValueStore;
   readonly diskUuid: string;
   readonly self: string;
-  readonly log: Logger;
   /** They are not open yet, and are closed afterwards. */
   readonly databases: Databases;
 }

@@ -6,23 +6,18 @@ import type { NodeSettings } from '../config/config.ts';
 import { createHttpApp, type HttpApp } from '../http/app.ts';
 import { corsSettingsForOrigins } from '../http/exchange/cors.ts';
 import { readStoredCorsSettings } from '../http/exchange/stored-cors-settings.ts';
-import type { Logger } from '../runtime/logger.ts';
-import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { TlsCertificates } from '../runtime/tls-certificates.ts';
 import { packageDirectory, packageVersion } from '../runtime/version.ts';
 import { readDiskSpace } from '../store/disk-space.ts';
 import type { KeyValueStore } from '../store/store.ts';
 import { createClusterMonitoring, type MonitoredNodeServices } from './monitoring.ts';
-import type { PeerNetwork } from './peer-network.ts';
+import type { PeerNetwork, Ports } from './peer-network.ts';
 
-interface AppContext extends PeerNetwork {
+interface AppContext extends PeerNetwork, Ports {
   readonly certificates: TlsCertificates;
-  readonly clock: Clock;
-  readonly random: RandomSource;
   readonly clusterUuid: string;
   readonly store: KeyValueStore;
   readonly written: DynamicClusterConfig;
-  readonly log: Logger;
 }
 
 export function createNodeHttpApp(

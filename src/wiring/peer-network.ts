@@ -48,7 +48,8 @@ export interface PeerNetwork {
   readonly tooOldPeers: Map<string, string>;
 }
 
-interface Ports {
+/** What the parts of a node get from the world outside, so that a test can replace it. */
+export interface Ports {
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly log: Logger;

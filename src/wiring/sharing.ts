@@ -2,13 +2,13 @@
 
 import type { Cluster } from '../cluster/cluster.ts';
 import type { NodeSettings } from '../config/config.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
 import { requestParameterSourceOfJson } from '../http/input/parameter-source.ts';
 import {
   parseConflictResolverSetting,
   parseReplicationSettings,
   rejectUnknownReplicationSettings,
 } from '../http/input/replication-parameters.ts';
-import type { ClientJsonDocument } from '../services/node-services.ts';
 import { DatabaseSharing, type DatabaseSharingContext } from '../sharing/database-sharing.ts';
 
 interface Context extends Pick<DatabaseSharingContext, 'clock' | 'databases' | 'isOfUser' | 'log'> {
@@ -27,7 +27,7 @@ export function createDatabaseSharing({ providers }: NodeSettings, context: Cont
 }
 
 /** The settings that a `replication` object gives with the present members. @throws TercetError `bad_request` */
-export function parseDatabaseReplicationSettings(replication: ClientJsonDocument, cluster: Cluster) {
+export function parseDatabaseReplicationSettings(replication: JsonObject, cluster: Cluster) {
   const parameters = requestParameterSourceOfJson(replication);
   const choice = parseReplicationSettings(parameters, {
     nodes: cluster.ownersMax() ?? 1,

@@ -80,7 +80,7 @@ export interface ValidatedWritePath<Write> {
   readonly whenCommitted: (ids: readonly string[]) => Promise<void> | undefined;
 }
 
-interface Indexed<Write> {
+export interface Indexed<Write> {
   readonly write: Write;
   readonly index: number;
 }

@@ -5,6 +5,8 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
+import type { QuorumOverrides } from '../../leaderless/core/presets.ts';
+import type { QuorumWriteAcks } from '../../leaderless/core/write-coordinator.ts';
 import type { StorageQuotaReservation } from '../admission/storage-quota.ts';
 import type {
   AckSettings,
@@ -64,24 +66,14 @@ export interface OvertakenDeposedLeaderRevision {
 }
 
 /** The numbers of replicas in total: see LeaderlessSettings. */
-export interface RequestedQuorum {
-  readonly n?: number | undefined;
-  readonly r?: number | undefined;
-  readonly w?: number | undefined;
-  readonly pr?: number | undefined;
-  readonly pw?: number | undefined;
-}
+export type RequestedQuorum = QuorumOverrides;
 
 /** The replicas that had a leaderless write on disk when the receipt was made. */
-export interface QuorumWriteReceipt {
+export interface QuorumWriteReceipt extends QuorumWriteAcks {
   /** False when the write is stored on fewer replicas than requested. */
   readonly met: boolean;
   readonly n: number;
   readonly w: number;
-  readonly owners: readonly string[];
-  readonly fallbackNodes: readonly string[];
-  /** The number of replicas that count. */
-  readonly reached: number;
 }
 
 export type RequestedAckSettings = { readonly [name in keyof AckSettings]: AckSettings[name] | undefined };

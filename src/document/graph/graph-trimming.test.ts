@@ -8,7 +8,6 @@ import {
   buildRevisionGraph,
   emptyRevisionGraph,
   findRevisionGraphNode,
-  graphLeavesOf,
   isLeafRevision,
   type RevisionGraph,
   type RevisionGraphNode,
@@ -34,8 +33,8 @@ describe('stemming', () => {
     fc.assert(
       fc.property(graphs, fc.integer({ min: 1, max: 5 }), (graph, limit) => {
         const stemmed = stemRevisionGraph(graph, limit);
-        expect(graphLeavesOf(stemmed)).toEqual(graphLeavesOf(graph));
-        const kept = new Set(graphLeavesOf(graph).flatMap((leaf) => near(graph, leaf.revision, limit - 1)));
+        expect(stemmed.leaves).toEqual(graph.leaves);
+        const kept = new Set(graph.leaves.flatMap((leaf) => near(graph, leaf.revision, limit - 1)));
         expect(new Set(revisions(stemmed))).toEqual(kept);
         expect(buildRevisionGraph(stemmed.nodes)).toEqual(stemmed);
         expect(stemRevisionGraph(stemmed, limit)).toEqual(stemmed);
@@ -54,7 +53,7 @@ describe('stemming', () => {
     const stemmed = stemRevisionGraph(graphOfAll([node('1-a'), node('2-b', ['1-a'])]), 1);
     const again = addRevision(stemmed, node('1-a'));
     expect(again.outcome).toBe('internal');
-    expect(graphLeavesOf(again.graph).map((leaf) => leaf.revision)).toEqual(['2-b']);
+    expect(again.graph.leaves.map((leaf) => leaf.revision)).toEqual(['2-b']);
   });
 });
 
@@ -63,7 +62,7 @@ describe('a purge', () => {
 
   it('forgets leaves and the ancestors that only they had', () => {
     expect(revisions(purgeLeafRevisions(fork, ['3-c' as Revision]))).toEqual(['2-d', '1-a']);
-    expect(graphLeavesOf(purgeLeafRevisions(fork, ['2-d' as Revision]))).toEqual([node('3-c', ['2-b'])]);
+    expect(purgeLeafRevisions(fork, ['2-d' as Revision]).leaves).toEqual([node('3-c', ['2-b'])]);
     expect(purgeLeafRevisions(fork, ['3-c', '2-d'] as Revision[])).toEqual(emptyRevisionGraph);
   });
 
@@ -74,13 +73,13 @@ describe('a purge', () => {
   it('leaves the other leaves and all their ancestors', () => {
     fc.assert(
       fc.property(graphs, fc.nat({ max: 5 }), (graph, count) => {
-        const purged = graphLeavesOf(graph).slice(0, count);
+        const purged = graph.leaves.slice(0, count);
         const rest = purgeLeafRevisions(
           graph,
           purged.map((leaf) => leaf.revision),
         );
-        expect(graphLeavesOf(rest)).toEqual(graphLeavesOf(graph).slice(count));
-        const needed = graphLeavesOf(rest).flatMap((leaf) => near(graph, leaf.revision, 100));
+        expect(rest.leaves).toEqual(graph.leaves.slice(count));
+        const needed = rest.leaves.flatMap((leaf) => near(graph, leaf.revision, 100));
         expect(new Set(revisions(rest))).toEqual(new Set(needed));
       }),
     );

@@ -20,13 +20,7 @@ import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { RevisionPath } from '../document.ts';
 import { stemRevisionGraph } from './graph-trimming.ts';
 import { generationOf, revisionDigestOf } from './revision.ts';
-import {
-  emptyRevisionGraph,
-  graphLeavesOf,
-  type RevisionGraph,
-  type RevisionGraphNode,
-  winningLeafOf,
-} from './revision-graph.ts';
+import { emptyRevisionGraph, type RevisionGraph, type RevisionGraphNode, winningLeafOf } from './revision-graph.ts';
 import { addRevisionPath } from './revision-path.ts';
 
 const depthUnlimited = 1_000;
@@ -82,7 +76,7 @@ describe('after any arrivals PouchDB and Tercet agree about', () => {
         const graph = all.reduce(inTercet, emptyRevisionGraph);
         const tree = all.reduce<Branch[]>((before, arrival) => inPouch(before, arrival), []);
         expect(winningLeafOf(graph)?.revision).toBe(winningRev({ rev_tree: tree }));
-        expect(sortedRevisions(graphLeavesOf(graph))).toEqual(
+        expect(sortedRevisions(graph.leaves)).toEqual(
           collectLeaves(tree)
             .map((leaf) => leaf.rev)
             .sort(),
@@ -110,7 +104,7 @@ describe('after any arrivals PouchDB and Tercet agree about', () => {
         const whole = all.reduce<Branch[]>((before, arrival) => inPouch(before, arrival), []);
         const tree = inPouch(whole, all[0]!, depth);
         expect(sortedRevisions(graph.nodes)).toEqual([...new Set(revisionsOf(tree))]);
-        expect(sortedRevisions(graphLeavesOf(graph))).toEqual(
+        expect(sortedRevisions(graph.leaves)).toEqual(
           collectLeaves(tree)
             .map((leaf) => leaf.rev)
             .sort(),

@@ -7,7 +7,6 @@ import {
   addRevision,
   emptyRevisionGraph,
   findRevisionGraphNode,
-  graphLeavesOf,
   isLeafRevision,
   type RevisionGraph,
   type RevisionGraphNode,
@@ -71,7 +70,7 @@ describe('what replicas know together', () => {
       fc.property(threeReplicas, ([a, b]) => {
         const before = graphOfAll(a!);
         const together = unionRevisionGraphs(before, graphOfAll(b!));
-        for (const leaf of graphLeavesOf(before)) expect(descendantLeavesOf(together, leaf.revision)).not.toEqual([]);
+        for (const leaf of before.leaves) expect(descendantLeavesOf(together, leaf.revision)).not.toEqual([]);
       }),
     );
   });
@@ -131,7 +130,7 @@ describe('adding a revision', () => {
     expect(addRevision(emptyRevisionGraph, node('1-a')).outcome).toBe('new_leaf');
     const result = addRevision(first, node('2-b', ['1-a']));
     expect(result.outcome).toBe('new_leaf');
-    expect(graphLeavesOf(result.graph)).toEqual([node('2-b', ['1-a'])]);
+    expect(result.graph.leaves).toEqual([node('2-b', ['1-a'])]);
   });
 
   it('is told as a new branch elsewhere', () => {
@@ -145,7 +144,7 @@ describe('adding a revision', () => {
     const orphan = graphOfAll([node('2-b', ['1-a'])]);
     const result = addRevision(orphan, node('1-a'));
     expect(result.outcome).toBe('internal');
-    expect(graphLeavesOf(result.graph)).toEqual([node('2-b', ['1-a'])]);
+    expect(result.graph.leaves).toEqual([node('2-b', ['1-a'])]);
     expect(addRevision(first, node('1-a', [], true)).outcome).toBe('internal');
   });
 
@@ -166,10 +165,10 @@ describe('adding a revision', () => {
 
   it('ends a conflict with a merge', () => {
     const conflict = graphOfAll([node('1-a'), node('2-b', ['1-a']), node('2-c', ['1-a'])]);
-    expect(graphLeavesOf(conflict).map((leaf) => leaf.revision)).toEqual(['2-c', '2-b']);
+    expect(conflict.leaves.map((leaf) => leaf.revision)).toEqual(['2-c', '2-b']);
     const merged = addRevision(conflict, node('3-d', ['2-b', '2-c']));
     expect(merged.outcome).toBe('new_leaf');
-    expect(graphLeavesOf(merged.graph).map((leaf) => leaf.revision)).toEqual(['3-d']);
+    expect(merged.graph.leaves.map((leaf) => leaf.revision)).toEqual(['3-d']);
   });
 });
 
@@ -190,7 +189,7 @@ describe('the leaves', () => {
   it('are recognised, and nothing else is', () => {
     fc.assert(
       fc.property(graphs, (graph) => {
-        const leaves = new Set(graphLeavesOf(graph));
+        const leaves = new Set(graph.leaves);
         for (const each of graph.nodes) expect(isLeafRevision(graph, each.revision)).toBe(leaves.has(each));
         expect(isLeafRevision(graph, '9999-none' as Revision)).toBe(false);
         expect(findRevisionGraphNode(graph, '9999-none' as Revision)).toBeUndefined();

@@ -34,6 +34,7 @@ export interface RevisionGraphNode {
 
 export interface RevisionGraph {
   readonly nodes: readonly RevisionGraphNode[];
+  /** Best first: the winner, then the other live leaves, then the tombstones. */
   readonly leaves: readonly RevisionGraphNode[];
 }
 
@@ -53,11 +54,6 @@ export interface AddRevisionResult {
 }
 
 export const emptyRevisionGraph: RevisionGraph = { nodes: [], leaves: [] };
-
-/** Best first: the winner, then the other live leaves, then the tombstones. */
-export function graphLeavesOf(graph: RevisionGraph): readonly RevisionGraphNode[] {
-  return graph.leaves;
-}
 
 /** Undefined only for the empty graph. */
 export function winningLeafOf(graph: RevisionGraph): RevisionGraphNode | undefined {

@@ -7,7 +7,6 @@ import { formatRevisionId, generationOf, type Revision, revisionDigestOf } from 
 import {
   emptyRevisionGraph,
   findRevisionGraphNode,
-  graphLeavesOf,
   type RevisionGraphNode,
   unionRevisionGraphs,
 } from './revision-graph.ts';
@@ -46,10 +45,10 @@ describe('a merge whose other parent is known by name alone', () => {
   const head = { deleted: true, stored: true };
 
   it('learns from its derived tombstone what that was made from, so that nothing of it is shown beside the merge', () => {
-    expect(graphLeavesOf(named).map(({ revision }) => revision)).toEqual(['4-e', '2-c']);
+    expect(named.leaves.map(({ revision }) => revision)).toEqual(['4-e', '2-c']);
     expect(revisionsMissingFromGraph(named, [end], sha256Digest128).missing).toEqual([end]);
     const { graph } = addRevisionPath(named, wayBack, head, sha256Digest128);
-    expect(graphLeavesOf(graph).map(({ revision }) => revision)).toEqual(['4-e']);
+    expect(graph.leaves.map(({ revision }) => revision)).toEqual(['4-e']);
     expect(revisionsMissingFromGraph(graph, [end], sha256Digest128).missing).toEqual([]);
     expect(addRevisionPath(graph, wayBack, head, sha256Digest128)).toEqual({ graph, outcome: 'known' });
   });
@@ -58,17 +57,17 @@ describe('a merge whose other parent is known by name alone', () => {
     const before = graphOfAll([node('1-a'), node('2-c', ['1-a'])]);
     for (const known of [named, before]) {
       const short = addRevisionPath(known, path(4, revisionDigestOf(end), 'm'), head, sha256Digest128).graph;
-      expect(graphLeavesOf(short).map(({ revision }) => revision)).toContain('2-c');
+      expect(short.leaves.map(({ revision }) => revision)).toContain('2-c');
       expect(tombstonesMissingAncestry(short, [end, '2-c' as Revision], sha256Digest128)).toEqual([end]);
       const whole = addRevisionPath(short, wayBack, head, sha256Digest128).graph;
-      expect(graphLeavesOf(whole).map(({ revision }) => revision)).not.toContain('2-c');
+      expect(whole.leaves.map(({ revision }) => revision)).not.toContain('2-c');
       expect(tombstonesMissingAncestry(whole, [end], sha256Digest128)).toEqual([]);
     }
   });
 
   it('asks no more for the tombstone of one who knows no more either', () => {
     const { graph } = addRevisionPath(named, path(4, revisionDigestOf(end), 'm'), head, sha256Digest128);
-    expect(graphLeavesOf(graph).map(({ revision }) => revision)).toEqual(['4-e', '2-c']);
+    expect(graph.leaves.map(({ revision }) => revision)).toEqual(['4-e', '2-c']);
     expect(revisionsMissingFromGraph(graph, [end], sha256Digest128).missing).toEqual([]);
   });
 });
@@ -126,7 +125,7 @@ describe('joining a path', () => {
       { ...node('2-b', ['1-a']), stored: false },
       { ...node('1-a'), stored: false },
     ]);
-    expect(graphLeavesOf(graph)).toEqual([node('3-c', ['2-b'])]);
+    expect(graph.leaves).toEqual([node('3-c', ['2-b'])]);
   });
 
   it('tells how the revision joined', () => {

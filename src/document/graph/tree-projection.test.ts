@@ -2,13 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { graphOfAll } from '../../../test/arbitraries/revision-graphs.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { type Revision, revisionDigestOf } from './revision.ts';
-import {
-  addRevision,
-  emptyRevisionGraph,
-  graphLeavesOf,
-  type RevisionGraphNode,
-  winningLeafOf,
-} from './revision-graph.ts';
+import { addRevision, emptyRevisionGraph, type RevisionGraphNode, winningLeafOf } from './revision-graph.ts';
 import { addRevisionPath, revisionsMissingFromGraph } from './revision-path.ts';
 import { derivedTombstoneIdOf, isDerivedTombstone, revisionTreeLeavesOf } from './tree-projection.ts';
 
@@ -25,7 +19,7 @@ const asTombstone = { deleted: true, stored: true };
 
 describe('the tree that CouchDB clients see', () => {
   it('is the graph where nothing was merged', () => {
-    expect(revisionTreeLeavesOf(conflict, sha256Digest128)).toEqual(graphLeavesOf(conflict));
+    expect(revisionTreeLeavesOf(conflict, sha256Digest128)).toEqual(conflict.leaves);
     expect(revisionTreeLeavesOf(emptyRevisionGraph, sha256Digest128)).toEqual([]);
   });
 
@@ -63,7 +57,7 @@ describe('a derived tombstone that comes back', () => {
     expect(revisionsMissingFromGraph(conflict, [tombstone], sha256Digest128).missing).toEqual([tombstone]);
     const ended = addRevisionPath(conflict, tombstonePath, asTombstone, sha256Digest128);
     expect(ended.outcome).toBe('new_leaf');
-    expect(graphLeavesOf(ended.graph).map((leaf) => leaf.revision)).toEqual(['2-b', tombstone]);
+    expect(ended.graph.leaves.map((leaf) => leaf.revision)).toEqual(['2-b', tombstone]);
     const both = addRevision(ended.graph, node('3-d', ['2-b', merged])).graph;
     expect(revisionTreeLeavesOf(both, sha256Digest128).map((leaf) => leaf.revision)).toEqual(['3-d', tombstone]);
   });

@@ -8,7 +8,6 @@ import { deriveRevisionId, type Revision } from './revision.ts';
 import {
   addRevision,
   buildRevisionGraph,
-  graphLeavesOf,
   type RevisionGraph,
   type RevisionGraphNode,
   unionRevisionGraphs,
@@ -49,7 +48,7 @@ describe('a document with 10,000 branches', () => {
     let graph = buildRevisionGraph([root]);
     for (const tip of tips.slice(0, 500).reverse()) graph = addRevision(graph, tip).graph;
     expect(unionRevisionGraphs(graph, wide)).toEqual(wide);
-    expect(graphLeavesOf(wide)).toEqual(tips);
+    expect(wide.leaves).toEqual(tips);
     expect(winningLeafOf(wide)).toBe(tips[0]);
   });
 
@@ -102,7 +101,7 @@ describe('a document with 10,000 branches', () => {
     expect(asked.visits()).toBeLessThan((searchVisitsMax + 1) * branches);
     const { graph, outcome } = addRevision(wide, merge);
     expect(outcome).toBe('new_leaf');
-    expect(graphLeavesOf(graph)).toEqual([merge]);
+    expect(graph.leaves).toEqual([merge]);
     const shown = revisionTreeLeavesOf(graph, sha256Digest128);
     expect(shown.length).toBe(branches);
     expect([64, branches].map((count) => mayExceedLeafCount(graph, count))).toEqual([true, false]);

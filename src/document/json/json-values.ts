@@ -12,6 +12,10 @@ export function isJsonObject(value: unknown): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof ExactNumber);
 }
 
+export function ownFieldValueOf(object: unknown, name: string): unknown {
+  return isJsonObject(object) && Object.hasOwn(object, name) ? object[name] : undefined;
+}
+
 /** Whether `===` is enough to compare the value. */
 export function isJsonPrimitive(value: unknown): boolean {
   return typeof value !== 'object' || value === null;

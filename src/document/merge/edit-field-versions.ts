@@ -4,7 +4,7 @@
  */
 
 import type { DigestFunction, Revision } from '../graph/revision.ts';
-import { isJsonObject, type JsonObject } from '../json/json-values.ts';
+import { isJsonObject, type JsonObject, ownFieldValueOf } from '../json/json-values.ts';
 import { fieldValueComparisonKey, survivingFieldValues } from './field-merge.ts';
 import {
   buildObjectVersionVector,
@@ -13,7 +13,6 @@ import {
   type FieldVersions,
   type FieldVersionVector,
   type FieldWriteId,
-  ownFieldValueOf,
   splitFieldWriteId,
   truncateFieldWriteHistory,
   type VersionedField,

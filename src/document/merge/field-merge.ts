@@ -10,7 +10,7 @@
  */
 
 import { canonicalStoredJson } from '../json/canonical-json.ts';
-import { isJsonObject } from '../json/json-values.ts';
+import { isJsonObject, ownFieldValueOf } from '../json/json-values.ts';
 import {
   buildObjectVersionVector,
   createSeenWritePredicate,
@@ -18,7 +18,6 @@ import {
   type FieldVersionVector,
   type FieldWriteId,
   mergeVersionVectors,
-  ownFieldValueOf,
   splitFieldWriteId,
   type VersionedField,
   versionedFieldNamesOf,

@@ -16,7 +16,7 @@
 import type { AttachmentStub } from '../document.ts';
 import { type DigestFunction, generationOf, type Revision } from '../graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraph } from '../graph/revision-graph.ts';
-import { isJsonObject, type JsonObject } from '../json/json-values.ts';
+import { isJsonObject, type JsonObject, ownFieldValueOf } from '../json/json-values.ts';
 import { parseStoredJson } from '../json/stored-json.ts';
 
 /**
@@ -139,10 +139,6 @@ export function createAncestorWritePredicate(
     const found = ancestors.get(generationOfWrite(writeId));
     return found !== undefined && writeIdOfRevision(found, digest) === splitFieldWriteId(writeId)[0];
   };
-}
-
-export function ownFieldValueOf(object: unknown, name: string): unknown {
-  return isJsonObject(object) && Object.hasOwn(object, name) ? object[name] : undefined;
 }
 
 export function versionedSubfieldOf(

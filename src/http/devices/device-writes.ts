@@ -21,10 +21,10 @@ import {
 } from '../../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import { formatHlcStampAuthor } from '../../document/hlc-stamp.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { fieldVersionsLengthMax } from '../../document/merge/field-versions.ts';
 import { failure } from '../../errors/errors.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { requireDeviceUserSignedIn } from '../request/device-user.ts';
@@ -34,8 +34,8 @@ type Merge = Pick<RevisionDigestInput, 'attachmentDigests' | 'parents'>;
 export interface DevicePushMetadata {
   readonly user: string | undefined;
   readonly merges: ReadonlyMap<string, Merge>;
-  readonly ages: ClientJsonDocument;
-  readonly fieldVersions: ClientJsonDocument;
+  readonly ages: JsonObject;
+  readonly fieldVersions: JsonObject;
 }
 
 const parentsMax = 10_000;

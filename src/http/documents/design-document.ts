@@ -3,10 +3,10 @@
  * design documents are taken as they are, since another database holds them already.
  */
 
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { findBuiltInReducer } from '../../query/built-in-reduces.ts';
 import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import type { IncomingDocument } from './document-input.ts';
@@ -43,7 +43,7 @@ export function validateDesignDocument(
   return Promise.resolve(compiled).then(() => services.functions.mustCompile(body, tenant));
 }
 
-function validateFields(body: ClientJsonDocument): void {
+function validateFields(body: JsonObject): void {
   for (const [path, allowed] of fieldTypes) validateFieldType(body, path.split('.'), allowed);
   if (ownJsonField(requireJsonObject(ownJsonField(body, 'options') ?? {}), 'partitioned') === true) {
     throw failure('invalid_design_doc', 'partitioned option cannot be true in a non-partitioned database.');
@@ -54,11 +54,11 @@ function validateFields(body: ClientJsonDocument): void {
   // Mango's indexes are stored as views whose map is an object.
   const mapType = isMango ? 'object' : 'string';
   for (const [name, view] of Object.entries(views)) {
-    if (name !== 'lib') validateView(name, view as ClientJsonDocument, mapType);
+    if (name !== 'lib') validateView(name, view as JsonObject, mapType);
   }
 }
 
-function validateView(name: string, view: ClientJsonDocument, mapType: JsonType): void {
+function validateView(name: string, view: JsonObject, mapType: JsonType): void {
   if (!Object.hasOwn(view, 'map')) {
     throw failure('invalid_design_doc', `View \`${name}\` must contain map function`);
   }
@@ -76,7 +76,7 @@ function validateView(name: string, view: ClientJsonDocument, mapType: JsonType)
 
 /** @param above the path to `object`, for the message */
 function validateFieldType(
-  object: ClientJsonDocument,
+  object: JsonObject,
   [name, ...below]: readonly string[],
   allowed: readonly JsonType[],
   above = '',
@@ -87,7 +87,7 @@ function validateFieldType(
     if (value === undefined) continue;
     const path = `${above}${key}`;
     // An earlier rule has checked that this value is an object.
-    if (below.length > 0) validateFieldType(value as ClientJsonDocument, below, allowed, `${path}.`);
+    if (below.length > 0) validateFieldType(value as JsonObject, below, allowed, `${path}.`);
     else if (!allowed.some((kind) => kind === jsonTypeOf(value))) {
       throw failure('invalid_design_doc', `\`${path}\` field must have ${allowed.join(' or ')} type`);
     }

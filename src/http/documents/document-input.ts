@@ -18,11 +18,10 @@ import {
   parseDocument,
 } from '../../document/document.ts';
 import { generationOf, parseRevision, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
-import { isJsonObject } from '../../document/json/json-values.ts';
+import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { parseEntityTag } from '../exchange/entity-tag.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import {
@@ -103,7 +102,7 @@ export async function admitDocumentWrite(
   const current = database.read(id);
   const before = current.kind === 'found' ? current.document.body.length : 0;
   checkUserRecordSize(exchange, database, { before, bytes: parsed.body.length });
-  const edit: ClientJsonDocument = {
+  const edit: JsonObject = {
     ...value,
     _id: id,
     ...(parsed.revision === undefined ? {} : { _rev: parsed.revision }),

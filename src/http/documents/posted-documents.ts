@@ -1,9 +1,8 @@
 /** Reads the JSON body for the handlers of `POST /{db}` and `_bulk_docs`, and suggests `tercet import` for files. */
 
 import type { Database } from '../../database/database.ts';
-import { keysInSourceOrder } from '../../document/json/json-values.ts';
+import { type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
@@ -17,7 +16,7 @@ export async function readPostedDocuments(
   exchange: HttpExchange,
   database: Database,
   shape: RequestBodyDocumentShape,
-  write: (body: ClientJsonDocument) => Promise<void>,
+  write: (body: JsonObject) => Promise<void>,
 ): Promise<void> {
   let mayBeFile = true;
   try {

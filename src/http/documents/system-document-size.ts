@@ -6,10 +6,9 @@
 
 import { limits } from '../../config/config.ts';
 import { bodyFieldNamesOf } from '../../document/document.ts';
-import { keysInSourceOrder } from '../../document/json/json-values.ts';
+import { type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { isJsonWithinSize } from '../../query/selector.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 
 /** Copying a field of a wide object takes as long as copying several values. */
@@ -21,8 +20,8 @@ const nameWeight = 4;
  */
 export function limitSystemDocumentSize(
   { principal }: HttpExchange,
-  definition: ClientJsonDocument,
-  namesOf: (definition: ClientJsonDocument) => readonly string[] = bodyFieldNamesOf,
+  definition: JsonObject,
+  namesOf: (definition: JsonObject) => readonly string[] = bodyFieldNamesOf,
 ): void {
   if (principal.isAdmin) return;
   const { definitionSizeMax } = limits;

@@ -3,11 +3,10 @@
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit, DocumentEdit, ReplicatedRevision } from '../../database/model.ts';
-import { isJsonObject } from '../../document/json/json-values.ts';
+import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { type DevicePushMetadata, insertDeviceRevisions, parseDevicePushMetadata } from '../devices/device-writes.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
@@ -47,7 +46,7 @@ import {
  * the request has `bad_rows_alone=true`. All later steps can fail only single rows.
  */
 type Row =
-  | { readonly kind: 'document'; readonly incoming: IncomingDocument; readonly value: ClientJsonDocument }
+  | { readonly kind: 'document'; readonly incoming: IncomingDocument; readonly value: JsonObject }
   | { readonly kind: 'local'; readonly write: LocalDocumentWriteRequest }
   | FinishedRow;
 
@@ -71,7 +70,7 @@ export async function handleBulkDocs(exchange: HttpExchange, database: Database)
   await readPostedDocuments(exchange, database, 'documents', (body) => writeAll(exchange, database, body));
 }
 
-async function writeAll(exchange: HttpExchange, database: Database, body: ClientJsonDocument): Promise<void> {
+async function writeAll(exchange: HttpExchange, database: Database, body: JsonObject): Promise<void> {
   const documents = ownJsonField(body, 'docs');
   if (!Array.isArray(documents)) throw failure('bad_request', '`docs` parameter must be an array.');
   if (documents.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
@@ -263,7 +262,7 @@ async function insert(
 }
 
 /** The revision of each document that names one, so that a replicator's log can say which revision was refused. */
-function revisionsNamed(documents: readonly ClientJsonDocument[]): ReadonlyMap<unknown, unknown> {
+function revisionsNamed(documents: readonly JsonObject[]): ReadonlyMap<unknown, unknown> {
   const revisions = new Map<unknown, unknown>();
   for (const document of documents) {
     const [id, revision] = [ownJsonField(document, '_id'), ownJsonField(document, '_rev')];

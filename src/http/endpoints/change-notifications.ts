@@ -12,11 +12,11 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { sleepOnClock } from '../../runtime/sleep.ts';
 import { Ticker } from '../../runtime/ticker.ts';
 import { queueForNextTimeSlice, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { initialSyncPosition, isSyncPositionCurrent } from '../devices/sync-position.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readRequestBody } from '../exchange/request-body.ts';
@@ -115,7 +115,7 @@ export async function handleChangeNotifications(exchange: HttpExchange): Promise
 
 async function readSubscription(
   exchange: HttpExchange,
-): Promise<{ readonly names: readonly string[]; readonly positions: ClientJsonDocument }> {
+): Promise<{ readonly names: readonly string[]; readonly positions: JsonObject }> {
   // Anybody may send this request, so its body is small.
   const body = requireJsonObject(parseRequestJson(await readRequestBody(exchange, bodyBytesMax), 2));
   const names = ownJsonField(body, 'databases');

@@ -3,9 +3,9 @@
 import type { Database } from '../../database/database.ts';
 import type { ChangeRow, ChangesFilter, ChangesQuery } from '../../database/model.ts';
 import { isStrategySwitchedError } from '../../database/write-gate.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import {
   type DocumentResponseOptions,
   renderDocumentForReader,
@@ -136,7 +136,7 @@ function rowHead(row: ChangeRow, sequence: string | null): string {
 }
 
 /** Parameters of the URL win over those of the body. Their names are converted to lower case. */
-function mergedQuery(inUrl: QueryParameters, body: ClientJsonDocument): QueryParameters {
+function mergedQuery(inUrl: QueryParameters, body: JsonObject): QueryParameters {
   const query = new Map([...inUrl].map(([name, value]) => [name.toLowerCase(), value]));
   const { fields: _fields, ...parameters } = sizeCheckedBodyParameters(body, ['selector', 'doc_ids']);
   return mergeQueryParameters(queryParametersOfBody(parameters), query);

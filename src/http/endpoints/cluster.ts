@@ -1,12 +1,8 @@
 /** HTTP handlers (routes.ts) of `/_cluster`: the status of the cluster's Raft group, and changes of its leader. */
 
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import type {
-  ClientJsonDocument,
-  ClusterServices,
-  NodeServices,
-  RaftGroupStatus,
-} from '../../services/node-services.ts';
+import type { ClusterServices, NodeServices, RaftGroupStatus } from '../../services/node-services.ts';
 import { describeDiskFault, diskFaultCodeOf, diskLostWritesErrorText } from '../exchange/disk-faults.ts';
 import { forwardedByNodeHeader, type HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
@@ -235,7 +231,7 @@ async function transfer(exchange: HttpExchange, cluster: ClusterServices): Promi
 }
 
 /** Refuses unknown fields, so that a misspelt `dry_run` changes nothing. @throws TercetError `bad_request` */
-async function readKnownFields(exchange: HttpExchange, known: readonly string[]): Promise<ClientJsonDocument> {
+async function readKnownFields(exchange: HttpExchange, known: readonly string[]): Promise<JsonObject> {
   if (!hasRequestBody(exchange.request)) return {};
   const body = await readForwardableBody(exchange, clusterRequestBodyLimits);
   const extra = Object.keys(body).find((name) => !known.includes(name));
@@ -243,7 +239,7 @@ async function readKnownFields(exchange: HttpExchange, known: readonly string[])
   throw failure('bad_request', `${JSON.stringify(extra)} means nothing here; known are ${known.join(', ')}.`);
 }
 
-function booleanOption(exchange: HttpExchange, body: ClientJsonDocument, name: string): boolean {
+function booleanOption(exchange: HttpExchange, body: JsonObject, name: string): boolean {
   const value = ownJsonField(body, name) ?? booleanQueryParameter(exchange.query, name);
   if (typeof value !== 'boolean') throw failure('bad_request', `\`${name}\` must be true or false.`);
   return value;

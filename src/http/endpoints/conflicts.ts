@@ -17,9 +17,9 @@ import type { AttachmentEdit } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { compareRevisions, generationOf, type Revision } from '../../document/graph/revision.ts';
 import { type HlcStamp, parseHlcStampAuthor } from '../../document/hlc-stamp.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { parseLosslessJson, stringifyLosslessJson } from '../../document/json/lossless-json.ts';
 import { failure } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
   admitDocumentWrite,
@@ -134,7 +134,7 @@ export async function handleResolveConflict(exchange: HttpExchange, database: Da
 }
 
 /** Revisions in the order of the winner rule, best first. @throws TercetError `bad_request` */
-function sidesIn(request: ClientJsonDocument): readonly Revision[] | undefined {
+function sidesIn(request: JsonObject): readonly Revision[] | undefined {
   const list = ownJsonField(request, 'sides');
   if (list === undefined) return undefined;
   if (!Array.isArray(list) || list.length === 0) throw failure('bad_request', '`sides` must be a list of revisions.');
@@ -167,7 +167,7 @@ async function mergedContent(
   exchange: HttpExchange,
   database: Database,
   id: string,
-  merged: ClientJsonDocument,
+  merged: JsonObject,
 ): Promise<Content> {
   const value = { ...merged, _id: id };
   const parsed = parseIncomingDocument(exchange, value);
@@ -193,7 +193,7 @@ async function admitAndValidate(
   exchange: HttpExchange,
   database: Database,
   incoming: IncomingDocument,
-  value: ClientJsonDocument,
+  value: JsonObject,
 ): Promise<IncomingDocument> {
   const checked = await admitDocumentWrite(exchange, database, incoming, value);
   await validateDesignDocument(exchange, checked);

@@ -6,8 +6,9 @@ import type { Database } from '../../database/database.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import { defaultReplicationStrategy } from '../../database/replication-default.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
-import type { ClientJsonDocument, ReplicaOwnerReplacement } from '../../services/node-services.ts';
+import type { ReplicaOwnerReplacement } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
@@ -220,7 +221,7 @@ export async function handleSetReplicationSettings(exchange: HttpExchange, datab
   }
 }
 
-async function changeReplication(exchange: HttpExchange, database: Database, body: ClientJsonDocument): Promise<void> {
+async function changeReplication(exchange: HttpExchange, database: Database, body: JsonObject): Promise<void> {
   const { cluster, databases } = exchange.services;
   const { name } = database;
   const { dry_run: isDryRun = false, ...named } = body;
@@ -249,11 +250,7 @@ async function changeReplication(exchange: HttpExchange, database: Database, bod
 }
 
 /** A switch that names no rule for conflicts, and no preset, keeps the present rule if it can. */
-function withInheritedRule(
-  wanted: ClientJsonDocument,
-  present: ReplicationStrategyChoice,
-  database: Database,
-): ClientJsonDocument {
+function withInheritedRule(wanted: JsonObject, present: ReplicationStrategyChoice, database: Database): JsonObject {
   const strategy = replicationStrategyNames.find((known) => known === ownJsonField(wanted, 'strategy'));
   if (strategy === undefined || strategy === present.strategy || ownJsonField(wanted, 'preset') !== undefined)
     return wanted;
@@ -266,7 +263,7 @@ async function replaceOwner(
   exchange: HttpExchange,
   name: string,
   present: ReplicationStrategyChoice,
-  wanted: ClientJsonDocument,
+  wanted: JsonObject,
 ): Promise<void> {
   const { cluster, leaderless } = exchange.services;
   const owners = present.owners?.map(({ node }) => node);
@@ -286,7 +283,7 @@ async function replaceOwner(
 }
 
 /** The one node that the list names in addition to all present owners. Undefined: the list is not of that form. */
-function addedOwnerOf(owners: readonly string[], wanted: ClientJsonDocument): string | undefined {
+function addedOwnerOf(owners: readonly string[], wanted: JsonObject): string | undefined {
   const list = ownJsonField(wanted, 'owners');
   if (!Array.isArray(list) || list.length !== owners.length + 1 || Object.keys(wanted).length > 1) return undefined;
   const others = list.filter((node) => !owners.includes(node));
@@ -294,10 +291,7 @@ function addedOwnerOf(owners: readonly string[], wanted: ClientJsonDocument): st
 }
 
 /** @throws TercetError `bad_request` */
-function ownerReplacementOf(
-  owners: readonly string[],
-  wanted: ClientJsonDocument,
-): ReplicaOwnerReplacement | undefined {
+function ownerReplacementOf(owners: readonly string[], wanted: JsonObject): ReplicaOwnerReplacement | undefined {
   if (Object.keys(wanted).length > 1) throw failure('bad_request', '`owners` is changed by itself.');
   const list = ownJsonField(wanted, 'owners');
   const named = Array.isArray(list) ? list.filter((node) => typeof node === 'string') : [];

@@ -6,8 +6,8 @@ import type { EditOutcome } from '../../database/model.ts';
 import { checkDocumentId, type ParsedDocument } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
   admitDocumentWrite,
@@ -79,7 +79,7 @@ async function admitPut(
   exchange: HttpExchange,
   database: Database,
   id: string,
-  object: ClientJsonDocument,
+  object: JsonObject,
 ): Promise<AdmittedWrite> {
   // The id in the path wins over an `_id` in the body.
   const isNamedOtherwise = Object.hasOwn(object, '_id') && object._id !== id;
@@ -101,7 +101,7 @@ export async function handlePostDocument(exchange: HttpExchange, database: Datab
   await readPostedDocuments(exchange, database, 'document', (body) => create(exchange, database, body));
 }
 
-async function create(exchange: HttpExchange, database: Database, value: ClientJsonDocument): Promise<void> {
+async function create(exchange: HttpExchange, database: Database, value: JsonObject): Promise<void> {
   const named = Object.hasOwn(value, '_id') ? value._id : undefined;
   const canonicalBody = await canonicalizeLargeDocument(exchange, value);
   if (typeof named === 'string' && named.startsWith('_local/')) {
@@ -125,7 +125,7 @@ async function admitWrite(
   exchange: HttpExchange,
   database: Database,
   incoming: IncomingDocument,
-  value: ClientJsonDocument,
+  value: JsonObject,
 ): Promise<AdmittedWrite> {
   const isReplicated = isReplicatedWriteRequest(exchange);
   if (isReplicated) authorizeReplicatedWrite(exchange, database);

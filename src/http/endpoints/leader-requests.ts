@@ -1,7 +1,7 @@
 /** Helpers for the HTTP handlers of cluster and database administration, which forward to the leader or wait for it. */
 
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { TercetError } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { bufferRawBody } from '../exchange/request-body.ts';
 import { parseRequestJson, requireJsonObject } from '../input/request-json.ts';
@@ -20,7 +20,7 @@ export async function forwardAdminRequestIfNotLeader(
 export async function readForwardableBody(
   exchange: HttpExchange,
   { bytesMax, depthMax }: Readonly<Record<'bytesMax' | 'depthMax', number>>,
-): Promise<ClientJsonDocument> {
+): Promise<JsonObject> {
   return requireJsonObject(parseRequestJson(await bufferRawBody(exchange, bytesMax), depthMax));
 }
 

@@ -9,9 +9,8 @@
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import { renderDocument } from '../../document/document.ts';
-import { keysInSourceOrder } from '../../document/json/json-values.ts';
+import { type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { parseIncomingDocument } from '../documents/document-input.ts';
 import { type CanonicalJsonBodyOrError, canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { parseEntityTag } from '../exchange/entity-tag.ts';
@@ -88,7 +87,7 @@ export async function handleDeleteLocalDocument(
 /** @throws TercetError `bad_request`, `illegal_docid`, `doc_validation` */
 export function parseLocalDocumentWrite(
   exchange: HttpExchange,
-  object: ClientJsonDocument,
+  object: JsonObject,
   canonicalBody?: CanonicalJsonBodyOrError,
   id = ownJsonField(object, '_id'),
 ): LocalDocumentWriteRequest {
@@ -100,7 +99,7 @@ export function parseLocalDocumentWrite(
 }
 
 /** A long document may have a million other fields, and copying them takes a second. */
-function underscoreFields(object: ClientJsonDocument): ClientJsonDocument {
+function underscoreFields(object: JsonObject): JsonObject {
   const names = keysInSourceOrder(object).filter((name) => name.startsWith('_'));
   return Object.fromEntries(names.map((name) => [name, object[name]]));
 }

@@ -10,10 +10,10 @@
 import type { Database } from '../../database/database.ts';
 import type { BlobReference } from '../../database/model.ts';
 import type { AttachmentInput } from '../../document/document.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
 import { Md5AndLengthStream } from '../../runtime/gzip-content.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import {
   concurrentAttachmentBytesMax,
   type IncomingDocument,
@@ -50,7 +50,7 @@ type FollowingAttachment = Extract<AttachmentInput, { kind: 'follows' }>;
 export async function readMultipartDocument<Admitted extends { readonly incoming: IncomingDocument }>(
   exchange: HttpExchange,
   database: Database,
-  admit: (value: ClientJsonDocument) => Promise<Admitted>,
+  admit: (value: JsonObject) => Promise<Admitted>,
 ): Promise<{ readonly admitted: Admitted; readonly contents: MultipartAttachmentBlobs }> {
   const { attachmentBytesMax } = exchange.contentLimits;
   const boundary = parseMultipartBoundary(exchange.header('content-type') ?? '');
@@ -105,7 +105,7 @@ async function skipRest(body: AsyncIterator<Uint8Array>): Promise<void> {
   }
 }
 
-async function readDocumentPart(exchange: HttpExchange, part: MultipartPart): Promise<ClientJsonDocument> {
+async function readDocumentPart(exchange: HttpExchange, part: MultipartPart): Promise<JsonObject> {
   const { requestBodyBytesMax } = exchange.services.http.limits;
   const tooLong = () => bodyTooLargeError('requestBodyBytesMax', requestBodyBytesMax);
   const bytes = await collectBodyChunks(exchange, part.content, requestBodyBytesMax, tooLong);

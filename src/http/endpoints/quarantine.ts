@@ -13,8 +13,8 @@ import type { LeaderlessReplicaState, QuarantinedRevisionKey } from '../../datab
 import type { QuarantinedRevision } from '../../database/leaderless/quarantine.ts';
 import type { EditOutcome } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { parseRevisionParameter } from '../documents/document-input.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
@@ -80,7 +80,7 @@ function discardedRow({ id, revision }: QuarantinedRevisionKey, wasThere: boolea
   return wasThere ? { ok: true, id, rev: revision } : { id, rev: revision, ...toErrorJson(failure('not_found')) };
 }
 
-function namedRevisions(request: ClientJsonDocument, name: 'accept' | 'discard'): QuarantinedRevisionKey[] {
+function namedRevisions(request: JsonObject, name: 'accept' | 'discard'): QuarantinedRevisionKey[] {
   const list = ownJsonField(request, name) ?? [];
   if (!Array.isArray(list)) throw failure('bad_request', `${name} must be a JSON list`);
   return list.map((item) => {

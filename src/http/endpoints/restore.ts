@@ -23,10 +23,10 @@ import type { Database } from '../../database/database.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, ReplicatedRevision } from '../../database/model.ts';
 import { isDesignDocId } from '../../database/writing/write-batch.ts';
 import { parseHlcStamp } from '../../document/hlc-stamp.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import {
   admitDocumentWrite,
   buildDocumentEdit,
@@ -94,11 +94,7 @@ function liftLimits(exchange: HttpExchange): void {
   };
 }
 
-async function assembleBody(
-  exchange: HttpExchange,
-  database: Database,
-  body: ClientJsonDocument,
-): Promise<ClientJsonDocument> {
+async function assembleBody(exchange: HttpExchange, database: Database, body: JsonObject): Promise<JsonObject> {
   if (ownJsonField(body, 'pieces') === undefined) return body;
   const { requestBodyBytesMax } = exchange.services.http.limits;
   const bytes = await collectBodyChunks(exchange, readPieces(database, listIn(body, 'pieces')), requestBodyBytesMax);
@@ -116,7 +112,7 @@ async function* readPieces(database: Database, pieces: readonly unknown[]): Asyn
 async function restoreAll(
   exchange: HttpExchange,
   database: Database,
-  body: ClientJsonDocument,
+  body: JsonObject,
   contents: MultipartAttachmentBlobs,
 ): Promise<void> {
   const [documents, origins] = [listIn(body, 'docs'), listIn(body, 'origins')];
@@ -193,7 +189,7 @@ async function admitRestored(
   return incoming;
 }
 
-async function parse(exchange: HttpExchange, document: ClientJsonDocument): Promise<IncomingDocument> {
+async function parse(exchange: HttpExchange, document: JsonObject): Promise<IncomingDocument> {
   const parsed = parseIncomingDocument(exchange, document, await canonicalizeLargeDocument(exchange, document));
   if (parsed.id === undefined) throw failure('bad_request', 'A restored document needs its _id.');
   return { id: parsed.id, parsed };
@@ -221,7 +217,7 @@ function writeAll(
     : database.edit(writes as readonly DocumentEdit[], writeOptions);
 }
 
-function listIn(object: ClientJsonDocument, name: string): readonly unknown[] {
+function listIn(object: JsonObject, name: string): readonly unknown[] {
   const list = ownJsonField(object, name) ?? [];
   if (!Array.isArray(list)) throw failure('bad_request', `\`${name}\` must be an array.`);
   return list;

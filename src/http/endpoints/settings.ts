@@ -10,11 +10,10 @@ import { limits } from '../../config/config.ts';
 import { isLogReplicated } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { SecurityObject } from '../../database/model.ts';
-import { keysInSourceOrder } from '../../document/json/json-values.ts';
+import { type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
 import { stringifyLosslessJson } from '../../document/json/lossless-json.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { findMostSimilarName } from '../../errors/nearest-name.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { parseRevisionParameter } from '../documents/document-input.ts';
 import { limitSystemDocumentSize } from '../documents/system-document-size.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
@@ -76,7 +75,7 @@ export async function handleSetSecurity(exchange: HttpExchange, database: Databa
  * Missing groups and lists are empty; unknown fields stay as they are. `readers`, CouchDB's older name of `members`, counts if
  * there are no `members`. @throws TercetError `bad_request`
  */
-function parseSecurity(object: ClientJsonDocument): SecurityObject {
+function parseSecurity(object: JsonObject): SecurityObject {
   const { readers: _readers, ...rest } = object;
   const nameOfMembers = ownJsonField(object, 'members') === undefined ? 'readers' : 'members';
   const addedGroups = ['tercet_readers', 'tercet_managers'].filter((name) => Object.hasOwn(object, name));
@@ -113,7 +112,7 @@ function namesSomebody(value: unknown): boolean {
   return [value, names, roles].some((list) => Array.isArray(list) && typeof list[0] === 'string');
 }
 
-function parseGroup(security: ClientJsonDocument, name: string): SecurityObject['admins'] {
+function parseGroup(security: JsonObject, name: string): SecurityObject['admins'] {
   const value = ownJsonField(security, name);
   // PHP writes an empty object as an empty list.
   if (value === undefined || (Array.isArray(value) && value.length === 0)) return { names: [], roles: [] };
@@ -121,7 +120,7 @@ function parseGroup(security: ClientJsonDocument, name: string): SecurityObject[
   return { ...group, names: parseList(group, 'names'), roles: parseList(group, 'roles') };
 }
 
-function parseList(group: ClientJsonDocument, name: 'names' | 'roles'): readonly string[] {
+function parseList(group: JsonObject, name: 'names' | 'roles'): readonly string[] {
   const value = ownJsonField(group, name) ?? [];
   if (!Array.isArray(value) || !value.every((item) => typeof item === 'string')) {
     throw failure('bad_request', `${name} must be a JSON list of strings`);
@@ -228,10 +227,7 @@ export async function handleGetPurgedInfos(exchange: HttpExchange, database: Dat
  * @param countMax ids and revisions together
  * @throws TercetError `bad_request`, `too_large`
  */
-export function parseRevisionsByDocumentId(
-  object: ClientJsonDocument,
-  countMax: number,
-): Map<string, readonly string[]> {
+export function parseRevisionsByDocumentId(object: JsonObject, countMax: number): Map<string, readonly string[]> {
   const lists = new Map<string, readonly string[]>();
   let count = 0;
   for (const [id, revisions] of Object.entries(object)) {

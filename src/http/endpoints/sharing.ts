@@ -13,9 +13,9 @@ import {
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import { isSystemDatabase, templatesDatabaseName } from '../../database/databases.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { formatUnknownNameMessage } from '../../errors/nearest-name.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { type DatabaseSharingServices, grantableRights } from '../../services/sharing.ts';
 import { formatSharedListPosition, wasClusterRolledBack } from '../devices/shared-list-position.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
@@ -87,7 +87,7 @@ export async function handleAcceptInvitation(exchange: HttpExchange, database: D
 }
 
 /** A misspelt `uses` or `days` would give more than its sender meant, so unknown fields are refused. */
-async function readKnownFields(exchange: HttpExchange, known: readonly string[]): Promise<ClientJsonDocument> {
+async function readKnownFields(exchange: HttpExchange, known: readonly string[]): Promise<JsonObject> {
   requireJsonContentType(exchange);
   const body = await readForwardableBody(exchange, bodyLimits);
   const unknown = Object.keys(body).find((name) => !known.includes(name));
@@ -95,7 +95,7 @@ async function readKnownFields(exchange: HttpExchange, known: readonly string[])
   return body;
 }
 
-function rightIn<Right extends string>(body: ClientJsonDocument, allowed: readonly Right[]): Right {
+function rightIn<Right extends string>(body: JsonObject, allowed: readonly Right[]): Right {
   const right = readEnumParameter(requestParameterSourceOfJson(body), 'right', allowed);
   if (right === undefined) throw failure('bad_request', `\`right\` must be one of ${allowed.join(', ')}.`);
   return right;

@@ -7,10 +7,9 @@ import type { Database } from '../../database/database.ts';
 import type { DocumentEdit } from '../../database/model.ts';
 import type { MultiDocumentTransaction } from '../../database/writing/transaction.ts';
 import { checkDocumentId } from '../../document/document.ts';
-import { keysInSourceOrder } from '../../document/json/json-values.ts';
+import { type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import {
   admitDocumentWrite,
   buildDocumentEdit,
@@ -50,7 +49,7 @@ export async function handleTransaction(exchange: HttpExchange, database: Databa
 async function transactionOf(
   exchange: HttpExchange,
   database: Database,
-  body: ClientJsonDocument,
+  body: JsonObject,
 ): Promise<MultiDocumentTransaction> {
   // With a misspelt `reads`, the documents would be written without their condition.
   const unknownField = keysInSourceOrder(body).find((name) => name !== 'reads' && name !== 'docs');

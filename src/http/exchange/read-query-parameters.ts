@@ -2,9 +2,9 @@
 
 import { limits } from '../../config/config.ts';
 import { exactNumbersToDoubles } from '../../document/json/exact-number.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import {
   mergeQueryParameters,
   type QueryParameters,
@@ -53,7 +53,7 @@ export async function readMultiQueryParameters(exchange: HttpExchange): Promise<
 /** Takes a list of keys apart from the other parameters, because only that list may be long. */
 async function parametersOf(
   { tenant }: HttpExchange,
-  body: ClientJsonDocument,
+  body: JsonObject,
 ): Promise<{ readonly query: QueryParameters; readonly keys?: readonly unknown[] }> {
   const sent = ownJsonField(body, 'keys');
   if (!Array.isArray(sent)) return { query: queryParametersOfBody(sizeCheckedBodyParameters(body, [])) };

@@ -10,12 +10,13 @@
 
 import type { IncomingMessage } from 'node:http';
 import { limits } from '../../config/config.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import { gunzipStream } from '../../runtime/gzip-content.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { Ticker } from '../../runtime/ticker.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument, HttpLimits } from '../../services/node-services.ts';
+import type { HttpLimits } from '../../services/node-services.ts';
 import type { JsonMemoryEstimate } from '../input/json-memory-estimate.ts';
 import { parseLargeRequestJson, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
 import type { BodyMemoryReservation } from '../memory/body-memory.ts';
@@ -220,7 +221,7 @@ function parsedMemoryAdmitter(exchange: HttpExchange, hasDocuments: boolean): (e
  * Reads a JSON object. As in CouchDB, a POST needs a JSON content type, which browsers do not send to another origin without
  * asking.
  */
-export async function readJsonObjectBody(exchange: HttpExchange, depthMin?: number): Promise<ClientJsonDocument> {
+export async function readJsonObjectBody(exchange: HttpExchange, depthMin?: number): Promise<JsonObject> {
   requireJsonContentType(exchange);
   return requireJsonObject(await readJsonBody(exchange, depthMin));
 }
@@ -241,7 +242,7 @@ export function tooManyDocumentsError(): TercetError {
 }
 
 /** As readJsonObjectBody, but an empty body counts as `{}`. */
-export async function readOptionalJsonBody(exchange: HttpExchange): Promise<ClientJsonDocument> {
+export async function readOptionalJsonBody(exchange: HttpExchange): Promise<JsonObject> {
   return hasRequestBody(exchange.request) ? readJsonObjectBody(exchange) : {};
 }
 

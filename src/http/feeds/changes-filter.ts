@@ -6,12 +6,12 @@ import { buildFilterFunctionRequest } from '../../database/feed/filter-request.t
 import type { ChangesFilter } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { runInTimeSlices } from '../../runtime/time-slices.ts';
 import type { ProjectedFieldPaths } from '../../selectors/selector-evaluator.ts';
 import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
 import { type ChangesFilterName, parseChangesFilterName } from '../../services/design-functions.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import {
   jsonQueryParameter,
@@ -33,7 +33,7 @@ export interface ChangesFilterAndProjection {
 export async function buildChangesFilter(
   exchange: HttpExchange,
   database: Database,
-  { query, body }: { readonly query: QueryParameters; readonly body: ClientJsonDocument },
+  { query, body }: { readonly query: QueryParameters; readonly body: JsonObject },
 ): Promise<ChangesFilterAndProjection> {
   const name = query.get('filter');
   switch (name) {
@@ -61,7 +61,7 @@ export async function buildChangesFilter(
 async function functionFilter(
   exchange: HttpExchange,
   database: Database,
-  { filterName, body }: { readonly filterName: ChangesFilterName; readonly body: ClientJsonDocument },
+  { filterName, body }: { readonly filterName: ChangesFilterName; readonly body: JsonObject },
 ): Promise<ChangesFilter> {
   const { method, principal, query, request: incoming, segments } = exchange;
   const request = await buildFilterFunctionRequest(database, {
@@ -101,7 +101,7 @@ function* setOf(ids: unknown): Generator<void, ReadonlySet<string>> {
   return set;
 }
 
-async function selectorFilter({ tenant }: HttpExchange, body: ClientJsonDocument): Promise<ChangesFilterAndProjection> {
+async function selectorFilter({ tenant }: HttpExchange, body: JsonObject): Promise<ChangesFilterAndProjection> {
   const selector = requireJsonObject(ownJsonField(body, 'selector'), 'Selector error: expected a JSON object');
   const shared = await TimeLimitedSelector.compile(tenant, selector);
   const paths = fieldPaths(ownJsonField(body, 'fields') ?? []);

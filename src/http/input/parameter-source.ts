@@ -1,7 +1,7 @@
 /** Reads typed parameters from a URL's query or a JSON body alike, for HTTP code that parses replication settings. */
 
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import type { QueryParameters } from './query-parameters.ts';
 
 export interface RequestParameterSource {
@@ -14,7 +14,7 @@ export function requestParameterSourceOfQuery(query: QueryParameters): RequestPa
   return { read: (name) => query.get(name), invalid: (reason) => failure('query_parse_error', reason) };
 }
 
-export function requestParameterSourceOfJson(object: ClientJsonDocument): RequestParameterSource {
+export function requestParameterSourceOfJson(object: JsonObject): RequestParameterSource {
   return {
     read: (name) => (Object.hasOwn(object, name) ? object[name] : undefined),
     invalid: (reason) => failure('bad_request', reason),

@@ -3,8 +3,8 @@
 import { isPullReplicated, type ReplicationStrategyName, replicationStrategyNames } from '../../config/strategies.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import type { ConflictResolverSetting } from '../../database/settings.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { ackParameterNames, ackSettingsToJson, parseAckSettings } from './ack-parameters.ts';
 import {
   leaderlessParameterNames,
@@ -88,10 +88,7 @@ export function rejectOtherStrategySettings(query: QueryParameters, { strategy }
 }
 
 /** Refuses unknown settings, which may be misspelt. @throws TercetError `bad_request` */
-export function rejectUnknownReplicationSettings(
-  object: ClientJsonDocument,
-  { strategy }: ReplicationStrategyChoice,
-): void {
+export function rejectUnknownReplicationSettings(object: JsonObject, { strategy }: ReplicationStrategyChoice): void {
   const extra = Object.keys(object).find((name) => name !== 'strategy' && !settingNames[strategy].includes(name));
   if (extra !== undefined)
     throw failure('bad_request', `A ${strategy} database has no setting ${JSON.stringify(extra)}.`);

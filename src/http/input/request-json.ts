@@ -9,13 +9,12 @@ import {
   isUtf16Charset,
 } from '../../document/charsets.ts';
 import { isLargeJsonValue } from '../../document/json/canonical-json.ts';
-import { isJsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
+import { isJsonObject, type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
 import { parseLosslessJson } from '../../document/json/lossless-json.ts';
 import { JsonParseError } from '../../document/json/lossless-json-parser.ts';
 import { failure } from '../../errors/errors.ts';
 import { concatBuffersYielding } from '../../runtime/concat-buffers.ts';
 import { runInTimeSlices, type Tenant } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { jsonParseChunkBytes, parseJsonIncrementally } from './incremental-json.ts';
 import { estimateJsonMemory, type JsonMemoryEstimate } from './json-memory-estimate.ts';
 
@@ -99,13 +98,13 @@ function charsetOf(contentType: string | undefined): string | undefined {
 }
 
 /** @throws TercetError `bad_request` if the value is not an object */
-export function requireJsonObject(value: unknown, reason = 'Request body must be a JSON object'): ClientJsonDocument {
+export function requireJsonObject(value: unknown, reason = 'Request body must be a JSON object'): JsonObject {
   if (!isJsonObject(value)) throw failure('bad_request', reason);
   return value;
 }
 
 /** `__proto__` and inherited names get no special treatment. */
-export function ownJsonField(object: ClientJsonDocument, name: string): unknown {
+export function ownJsonField(object: JsonObject, name: string): unknown {
   return Object.hasOwn(object, name) ? object[name] : undefined;
 }
 
@@ -117,7 +116,7 @@ export function checkRequestParameterSize<Value>(value: Value): Value {
 }
 
 /** The parameters in a body, without its `long` fields, which have limits of their own. @throws as {@link checkRequestParameterSize} */
-export function sizeCheckedBodyParameters(body: ClientJsonDocument, long: readonly string[]): ClientJsonDocument {
+export function sizeCheckedBodyParameters(body: JsonObject, long: readonly string[]): JsonObject {
   const names = keysInSourceOrder(body);
   if (names.length > parametersMax)
     throw failure('too_large', `The request has more than ${parametersMax} parameters.`);

@@ -23,7 +23,7 @@ export interface VoterSeniorityFacts {
   readonly sinceIndex: number;
 }
 
-interface OwnedDatabase {
+export interface OwnedDatabase {
   readonly settings: LeaderlessSettings;
   readonly owners: readonly string[];
   /** The index of the log entry that created the database. */

@@ -12,7 +12,6 @@ import {
   addRevision,
   buildRevisionGraph,
   emptyRevisionGraph,
-  graphLeavesOf,
   type RevisionGraph,
   unionRevisionGraphs,
 } from '../../document/graph/revision-graph.ts';
@@ -67,7 +66,7 @@ export function* unionReplicaLeaves<Leaf extends RevisionWithPath>(
   // The leaves of a single replica need no union.
   if (leavesByReplica.length === 1) return leavesByReplica[0]!.toSorted(compareLeavesByWinnerRule);
   const all = new Map(leavesByReplica.flat().map((held) => [held.revision, held] as const));
-  return graphLeavesOf(yield* buildRevisionGraphFromLeaves([...all.values()], digest)).flatMap(
+  return (yield* buildRevisionGraphFromLeaves([...all.values()], digest)).leaves.flatMap(
     (leaf) => all.get(leaf.revision) ?? [],
   );
 }

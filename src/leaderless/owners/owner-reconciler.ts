@@ -21,7 +21,7 @@ import type { Clock } from '../../runtime/ports.ts';
 import { createThrottledLogger } from '../../runtime/throttled-logger.ts';
 import type { LeaderlessServices } from '../../services/leaderless-services.ts';
 import type { ClusterServices, LeaderlessOwnersService } from '../../services/node-services.ts';
-import { desiredReplicaCountOf, type VoterSeniorityFacts } from '../core/desired-replica-count.ts';
+import { desiredReplicaCountOf, type OwnedDatabase, type VoterSeniorityFacts } from '../core/desired-replica-count.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import { defaultReplicationFactor } from '../core/presets.ts';
 import {
@@ -55,11 +55,8 @@ export interface ReplicaOwnerReconcilerContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-interface DatabaseOwners {
+interface DatabaseOwners extends OwnedDatabase {
   readonly name: string;
-  readonly owners: readonly string[];
-  readonly settings: LeaderlessSettings;
-  readonly reference: number;
   /** The source of these facts. The cluster refuses a change if it has another one by then. */
   readonly basis: DatabaseReplicationConfig;
 }

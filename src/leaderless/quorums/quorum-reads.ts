@@ -10,6 +10,7 @@ import {
 import { revisionsMissingFromGraph } from '../../document/graph/revision-path.ts';
 import { failure } from '../../errors/errors.ts';
 import { runInTimeSlices } from '../../runtime/time-slices.ts';
+import type { QuorumReadResult } from '../../services/leaderless-services.ts';
 import type { PausableWork } from '../core/pausable-work.ts';
 import { buildRevisionGraphFromLeaves } from '../core/replica-leaves.ts';
 import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
@@ -20,14 +21,7 @@ import {
   QuorumReadRound,
 } from './read-round.ts';
 
-export interface JoinedQuorumReadResult {
-  /** Reads the joined state of the document. Undefined: this node's replica has exactly that state. */
-  readonly reader: DocumentReader | undefined;
-  /** Nodes whose answers counted. */
-  readonly from: readonly string[];
-  /** Whether all these nodes had the same state of the document. */
-  readonly isAgreed: boolean;
-}
+export type JoinedQuorumReadResult = Omit<QuorumReadResult, 'n' | 'r'>;
 
 /**
  * Only an owner may call this.

@@ -18,8 +18,8 @@ import type { AppliedLogIndexTracker } from './applied-index-tracker.ts';
 import type { DatabaseRef, RaftCommand, RaftLoggedRevision } from './raft-commands.ts';
 
 type BatchCommand = Extract<RaftCommand, { kind: 'write' | 'local' | 'purge' | 'settings' }>;
-type BlobCommand = Extract<RaftCommand, { kind: 'chunk' | 'blob' }>;
-export type DatabaseContentCommand = BatchCommand | BlobCommand;
+export type AttachmentLogCommand = Extract<RaftCommand, { kind: 'chunk' | 'blob' }>;
+export type DatabaseContentCommand = BatchCommand | AttachmentLogCommand;
 
 interface PendingCommand {
   readonly index: number;
@@ -147,7 +147,7 @@ export class CommittedWriteApplier {
     });
   }
 
-  async #install(command: BlobCommand): Promise<void> {
+  async #install(command: AttachmentLogCommand): Promise<void> {
     const blobs = this.#context.database(command.database)?.blobs;
     if (command.kind === 'chunk') await blobs?.installChunk(command.chunkSet, command.index, command.bytes);
     else await blobs?.installRecord(command, command.chunkSet);
@@ -158,7 +158,7 @@ export function isDatabaseContentCommand(command: RaftCommand): command is Datab
   return isBlobCommand(command) || isBatchCommand(command);
 }
 
-function isBlobCommand(command: RaftCommand): command is BlobCommand {
+function isBlobCommand(command: RaftCommand): command is AttachmentLogCommand {
   return command.kind === 'chunk' || command.kind === 'blob';
 }
 

@@ -12,6 +12,7 @@
  * node records the last entry that both logs share, and which databases the old indexes meant.
  */
 
+import type { RaftGroupLogPosition } from '../../services/node-services.ts';
 import { formerRaftLogsKey } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { LeaderEpoch } from '../group/raft/log-entry.ts';
@@ -23,11 +24,6 @@ export interface DatabaseNameAndIdentity {
   readonly identity: string;
 }
 
-export interface LastCommonLogPosition {
-  readonly term: number;
-  readonly index: number;
-}
-
 export interface LogDivergenceRecord {
   /** The term in which the membership was forced. This log has entries of earlier terms. */
   readonly lineage: number;
@@ -35,7 +31,7 @@ export interface LogDivergenceRecord {
    * The last entry that the group has, too. It is compared only with entries of its own term: those of other terms may have left
    * the log, and count as not shared.
    */
-  readonly through: LastCommonLogPosition;
+  readonly through: RaftGroupLogPosition;
   readonly databases: readonly (readonly [DatabaseRef, DatabaseNameAndIdentity])[];
 }
 
@@ -67,7 +63,7 @@ export interface LogEpochHistory {
 }
 
 /** Each term has one leader, so two logs are surely equal while both are in the same epoch. */
-export function findLastCommonLogPosition(left: LogEpochHistory, right: LogEpochHistory): LastCommonLogPosition {
+export function findLastCommonLogPosition(left: LogEpochHistory, right: LogEpochHistory): RaftGroupLogPosition {
   const isSame = (one: LeaderEpoch, other: LeaderEpoch) =>
     one.term === other.term && one.leader === other.leader && one.firstIndex === other.firstIndex;
   const at = left.epochs.findLastIndex((epoch) => right.epochs.some((other) => isSame(epoch, other)));

@@ -12,15 +12,14 @@
  * much memory.
  */
 
-import type { Databases } from '../../database/databases.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import type { Clock } from '../../runtime/ports.ts';
 import { DatabaseKeyBuilder, databaseKeyKinds, databaseKeyRange, stripDatabaseKeyPrefix } from '../../store/keys.ts';
 import type { KeyValueStore, StoreEntry, StoreKeyRange } from '../../store/store.ts';
 import type { RaftGroupDatabases } from '../catalog/group-databases.ts';
 import { clusterWideDatabaseIdentityOf, toReplicationStrategyChoice } from '../catalog/replication-choice.ts';
 import type { RaftGroup } from '../group/raft-group.ts';
+import type { ReplicaStreamServerContext } from './replica-stream-server.ts';
 import {
   encodeSnapshotPiece,
   type SnapshotDeltaStartPosition,
@@ -67,14 +66,11 @@ const singleKinds = {
   changes: [databaseKeyKinds.counters, databaseKeyKinds.logChapters, databaseKeyKinds.settings],
 } as const;
 
-export interface SnapshotServerContext {
+export interface SnapshotServerContext extends ReplicaStreamServerContext {
   readonly store: KeyValueStore;
-  readonly databases: Databases;
   readonly catalog: RaftGroupDatabases;
   readonly group: () => Pick<RaftGroup, 'snapshotMetadataAt'>;
-  readonly clock: Clock;
   readonly log: Logger;
-  readonly settings: SnapshotServerSettings;
 }
 
 interface DatabaseScan {

@@ -14,6 +14,7 @@
  */
 
 import { setImmediate as nextTick } from 'node:timers/promises';
+import type { Indexed } from '../../database/admission/write-validator.ts';
 import { idsToMergeAfterReplication, mergeReplicatedConflict } from '../../database/conflicts/in-batch-resolution.ts';
 import type { Database } from '../../database/database.ts';
 import { applyLocalDocumentUpdate } from '../../database/local-documents.ts';
@@ -73,11 +74,6 @@ const CHUNKS_AT_ONCE = 8;
 interface AnyWrite {
   readonly id: string;
   readonly body: Uint8Array;
-}
-
-interface Indexed<Write> {
-  readonly write: Write;
-  readonly index: number;
 }
 
 /** Checks and logs as many of the first writes as a replica can apply in one batch, and reports their number first. */

@@ -6,10 +6,10 @@
  * others copy from one of its nodes.
  */
 
+import type { SkippedDocumentsNotice } from '../../replication/feed-progress.ts';
 import type { MultiLeaderStreamJobStatus } from '../../replicator/job-views.ts';
 import { ReplicationLink, type ReplicationLinkContext } from './replication-link.ts';
 import type { DatabasePullProgress, ReplicationPeer } from './replication-peer.ts';
-import type { PeerRemovalBlocker } from './skipped-document-recheck.ts';
 
 export interface ReplicationLinksContext extends Omit<ReplicationLinkContext, 'heardElsewhere' | 'into' | 'peer'> {
   readonly self: string;
@@ -61,7 +61,7 @@ export class ReplicationLinks {
   }
 
   /** See skipped-document-recheck.ts. Undefined: no link with this name lacks a revision of the database that it passed over. */
-  recheckSkipped(name: string, database: string): PeerRemovalBlocker | undefined {
+  recheckSkipped(name: string, database: string): SkippedDocumentsNotice | undefined {
     const results = this.#linksNamed(name).map((link) => link.recheck.check(database));
     return results.find((result) => result !== undefined);
   }

@@ -9,18 +9,11 @@
  */
 
 import type { Database } from '../../database/database.ts';
+import type { SkippedDocumentsNotice } from '../../replication/feed-progress.ts';
 import type { RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
 import type { MultiLeaderReplicationStream, MultiLeaderStreamContext } from '../stream/leader-stream.ts';
 
 const listedMax = 3;
-
-/** The reason why the peer cannot leave yet: documents are missing, or may be. */
-export interface PeerRemovalBlocker {
-  /** Continues a sentence that begins with the name of this node. */
-  readonly text: string;
-  /** Whether documents cannot be fetched, as opposed to being checked still. */
-  readonly isMissing: boolean;
-}
 
 interface Recheck {
   /** The number of revisions that the stream had skipped when the check began. */
@@ -49,7 +42,7 @@ export class SkippedDocumentRecheck {
    * Starts a check, or returns its result; undefined when nothing is missing. The result of a finished check is given
    * only once: the next call checks again, because the operator may have removed the cause.
    */
-  check(database: string): PeerRemovalBlocker | undefined {
+  check(database: string): SkippedDocumentsNotice | undefined {
     const { copied } = this.#context;
     const identity = copied.identityOf(database);
     const passedOver = identity === undefined ? 0 : this.#stream.progress(identity).counts.passedOver;
@@ -82,7 +75,7 @@ export class SkippedDocumentRecheck {
   }
 }
 
-function blockerOf({ end, missing, pending, listed }: Recheck, database: string): PeerRemovalBlocker | undefined {
+function blockerOf({ end, missing, pending, listed }: Recheck, database: string): SkippedDocumentsNotice | undefined {
   const what = `documents of ${database} that it had passed over`;
   if (end === undefined) {
     const toGo = pending === undefined ? '' : `, ${pending} changes to go`;

@@ -4,10 +4,9 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { decodeRaftCommand, type RaftCommand } from '../../log/catalog/raft-commands.ts';
+import type { AttachmentLogCommand } from '../../log/catalog/committed-write-applier.ts';
+import { decodeRaftCommand } from '../../log/catalog/raft-commands.ts';
 import type { CommittedLogEntry } from '../../log/group/raft-group.ts';
-
-export type AttachmentLogCommand = Extract<RaftCommand, { kind: 'chunk' | 'blob' }>;
 
 interface LoggedAttachments {
   readonly chunks: Map<string, Extract<AttachmentLogCommand, { kind: 'chunk' }>[]>;

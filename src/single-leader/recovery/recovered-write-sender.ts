@@ -14,7 +14,7 @@
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { CatalogStateMachine } from '../../log/catalog/catalog-state-machine.ts';
-import { loggedAttachmentStubToEdit } from '../../log/catalog/committed-write-applier.ts';
+import { type AttachmentLogCommand, loggedAttachmentStubToEdit } from '../../log/catalog/committed-write-applier.ts';
 import { type DatabaseNameAndIdentity, findLogDivergenceRecord } from '../../log/catalog/diverged-log.ts';
 import { findDatabaseRefByIdentity } from '../../log/catalog/feed-lineage.ts';
 import { nodeLocalDatabaseNameOf } from '../../log/catalog/node-local-databases.ts';
@@ -23,7 +23,7 @@ import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-cho
 import type { CommittedLogEntry } from '../../log/group/raft-group.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { KeyValueStore } from '../../store/store.ts';
-import { type AttachmentLogCommand, RecoveredWriteAttachmentFinder } from './attachment-finder.ts';
+import { RecoveredWriteAttachmentFinder } from './attachment-finder.ts';
 import { selectRevisionsToRecover } from './recovery.ts';
 import type { DeposedLeaderWrite, DeposedLeaderWriteResponse, RecoveredRevisionRejection } from './recovery-codec.ts';
 
