@@ -62,7 +62,7 @@ describe('a live document', () => {
       ({ provider, read }) => new Promise((resolve) => provider.once('sync', () => resolve(read()))),
     );
     expect(await Promise.all(seen)).toEqual(['Hello', 'Hello']);
-    expect(liveDocuments.metrics()).toEqual({ pages: 1, failing: 0, editors: 2 });
+    expect(liveDocuments.metrics()).toEqual({ liveDocuments: 1, failing: 0, editors: 2 });
   });
 
   it('is not written when it could not be read', async () => {
@@ -92,7 +92,7 @@ describe('a live document', () => {
     await expect.poll(() => warnings.length).toBeGreaterThan(0);
     editor.close();
     await expect.poll(() => refused.mock.calls.length).toBeGreaterThan(3);
-    expect(liveDocuments.metrics()).toEqual({ pages: 1, failing: 1, editors: 0 });
+    expect(liveDocuments.metrics()).toEqual({ liveDocuments: 1, failing: 1, editors: 0 });
     const { text } = await app.request('GET', '/metrics');
     expect(text).toContain('tercet_live_documents_failing 1');
     refused.mockRestore();
@@ -362,7 +362,7 @@ describe('who may edit', () => {
     expect(await refused(edit('j', eve))).toContain('503');
     const others = ['a', 'z'].map((id) => edit(id, { headers: basic('ann') }));
     await expect.poll(() => others.every(({ provider }) => provider.synced)).toBe(true);
-    await expect.poll(() => liveDocuments.metrics()).toMatchObject({ pages: 10, editors: 12 });
+    await expect.poll(() => liveDocuments.metrics()).toMatchObject({ liveDocuments: 10, editors: 12 });
   });
 
   it('is asked again while the connection is open', async () => {
