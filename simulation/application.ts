@@ -10,7 +10,7 @@
 
 import { assert } from '../src/errors/errors.ts';
 import type { DiskWriteCallback } from '../src/log/group/driver.ts';
-import type { CommitStoreBatch } from '../src/log/group/log-storage.ts';
+import type { StoreBatchCommitter } from '../src/log/group/log-storage.ts';
 import type { RaftLogEntry } from '../src/log/group/raft/log-entry.ts';
 import type { StoreEntry as StoredPair, StoreKeyRange, StoreOperation } from '../src/store/store.ts';
 import { type AppliedState, decodeCommand, traceDocument } from './commands.ts';
@@ -28,9 +28,9 @@ export class SimulatedStateMachine {
   #planned: AppliedState;
   /** Whether another state, with any index, is being written in place of this one. */
   #isReplaced = false;
-  readonly #commit: CommitStoreBatch;
+  readonly #commit: StoreBatchCommitter;
 
-  constructor(state: AppliedState, commit: CommitStoreBatch) {
+  constructor(state: AppliedState, commit: StoreBatchCommitter) {
     this.#state = state;
     this.#planned = state;
     this.#commit = commit;

@@ -12,11 +12,11 @@ import { logEntriesBetween } from '../src/log/group/raft/in-memory-log.ts';
 import { asLogIndex, asRaftTerm, offsetLogIndex } from '../src/log/group/raft/log-entry.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 import type { RaftState } from '../src/log/group/raft/state.ts';
-import type { NodeId, ReplicationStateMachine } from '../src/replication/replication-core.ts';
+import type { NodeId, RaftCoreStateMachine } from '../src/replication/replication-core.ts';
 import { decideTransaction, type idsLockedByTransaction } from '../src/replication/transaction.ts';
 import { majorityMatch } from './replica.ts';
 
-type RaftCore = ReplicationStateMachine<RaftEvent, RaftEffect>;
+type RaftCore = RaftCoreStateMachine<RaftEvent, RaftEffect>;
 
 export interface Canary {
   readonly core?: (core: RaftCore, raft: RaftState) => RaftCore;

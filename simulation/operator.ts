@@ -6,7 +6,7 @@
  * (joining.ts).
  */
 
-import type { JoiningNodesView, RaftJoinStep } from '../src/log/group/joining.ts';
+import type { PendingClusterJoins, RaftJoinStep } from '../src/log/group/joining.ts';
 import type { MembershipChange } from '../src/log/group/raft/membership.ts';
 import type { SimulatedCluster } from './cluster.ts';
 import type { SimulatedNode } from './simulated-node.ts';
@@ -79,7 +79,7 @@ export class SimulatedOperator {
     }
   }
 
-  #arrivals(): JoiningNodesView {
+  #arrivals(): PendingClusterJoins {
     const { cluster, isHasty = false } = this.#options;
     const asked = new Map([...this.#joining].map((name) => [name, { id: cluster.node(name).id }]));
     return {

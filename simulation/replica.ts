@@ -10,17 +10,23 @@
  */
 
 import { assert } from '../src/errors/errors.ts';
-import { CommitIndexCoalescer } from '../src/log/group/commit-index-coalescer.ts';
-import { type DiskWriteCallback, ReplicationCoreDriver } from '../src/log/group/driver.ts';
-import { decideNextRaftJoinStep, type JoiningNodesView, type RaftJoinStep } from '../src/log/group/joining.ts';
+import { CommitIndexSendDelayer } from '../src/log/group/commit-index-coalescer.ts';
+import { type DiskWriteCallback, RaftCoreDriver } from '../src/log/group/driver.ts';
+import { decideNextRaftJoinStep, type PendingClusterJoins, type RaftJoinStep } from '../src/log/group/joining.ts';
 import {
-  type CommitStoreBatch,
   type DecodedRaftLog,
   RaftLogWriter,
   type RaftStorageWrite,
+  type StoreBatchCommitter,
 } from '../src/log/group/log-storage.ts';
 import type { AckPolicyWithTimeout } from '../src/log/group/raft/ack-policy.ts';
-import type { RaftDurableState, RaftEffect, RaftEvent, RaftNotice, RaftRequest } from '../src/log/group/raft/events.ts';
+import type {
+  LocalRaftRequest,
+  RaftDurableState,
+  RaftEffect,
+  RaftEvent,
+  RaftNotice,
+} from '../src/log/group/raft/events.ts';
 import { mayInstallSnapshot } from '../src/log/group/raft/follower.ts';
 import { lastLogPosition } from '../src/log/group/raft/in-memory-log.ts';
 import { currentMembershipOf, snapshotMetadataAtIndex } from '../src/log/group/raft/log-changes.ts';
@@ -38,7 +44,7 @@ import { createRaftState, wrapRaftForDriver } from '../src/log/group/raft/raft.t
 import type { LeaderRole, RaftOptions, RaftState } from '../src/log/group/raft/state.ts';
 import { idleHeartbeatTicksOf } from '../src/log/group/raft/state.ts';
 import { highestValueAtQuorum, majoritySizeOf } from '../src/replication/quorum.ts';
-import type { NodeId, ReplicationStateMachine } from '../src/replication/replication-core.ts';
+import type { NodeId, RaftCoreStateMachine } from '../src/replication/replication-core.ts';
 import type { Clock, RandomSource } from '../src/runtime/ports.ts';
 import { SimulatedStateMachine } from './application.ts';
 import { type Canary, noCanary } from './canaries.ts';
@@ -74,7 +80,7 @@ export interface ReplicaPorts {
   readonly random: RandomSource;
   readonly carry: SimulatedWorld['carry'];
   readonly send: (to: string, message: NodeMessage) => void;
-  readonly commit: CommitStoreBatch;
+  readonly commit: StoreBatchCommitter;
   readonly diskSilentMs: () => number;
   readonly durableOn: (index: number, term: number) => readonly string[];
   readonly seeApplied: (entries: readonly RaftLogEntry[]) => void;
@@ -102,12 +108,12 @@ const recoveredAck: AckPolicyWithTimeout = {
 
 const atOnce = (work: () => void): void => work();
 
-type RaftDriver = ReplicationCoreDriver<RaftMessage, RaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>;
+type RaftDriver = RaftCoreDriver<RaftMessage, LocalRaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>;
 
 export class SimulatedLogReplica {
   readonly #start: ReplicaStart;
   readonly #raft: RaftState;
-  readonly #core: ReplicationStateMachine<RaftEvent, RaftEffect>;
+  readonly #core: RaftCoreStateMachine<RaftEvent, RaftEffect>;
   readonly #driver: RaftDriver;
   readonly #application: SimulatedStateMachine;
   readonly #log: RaftLogWriter;
@@ -119,7 +125,7 @@ export class SimulatedLogReplica {
   readonly #recovering = new Map<number, () => void>();
   /** The driver may put work for the disk off. These run it with the cause of the last step that asked for it. */
   readonly #asked = { persist: atOnce, apply: atOnce };
-  readonly #news: CommitIndexCoalescer;
+  readonly #news: CommitIndexSendDelayer;
   #nextId = 1;
   #truncatedThrough = 0;
   /** The commit index when the node last took its present role. */
@@ -137,8 +143,8 @@ export class SimulatedLogReplica {
     const core = wrapRaftForDriver(this.#raft);
     this.#core = this.#watched(canary.core?.(core, this.#raft) ?? core);
     const send = (to: NodeId, message: RaftMessage) => ports.send(to, { kind: 'raft', message });
-    this.#news = new CommitIndexCoalescer(ports.clock, send);
-    this.#driver = new ReplicationCoreDriver<RaftMessage, RaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>({
+    this.#news = new CommitIndexSendDelayer(ports.clock, send);
+    this.#driver = new RaftCoreDriver<RaftMessage, LocalRaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>({
       core: this.#core,
       tickMs: settings.tickMs,
       idleTicks: settings.isPaced ? idleHeartbeatTicksOf(settings.raft) : 1,
@@ -197,7 +203,7 @@ export class SimulatedLogReplica {
   }
 
   /** Sends a request to the core whose outcome only the trace shows. */
-  request(make: (id: number) => RaftRequest): void {
+  request(make: (id: number) => LocalRaftRequest): void {
     this.#driver.request(make(this.#takeId()));
   }
 
@@ -248,7 +254,7 @@ export class SimulatedLogReplica {
     return lastLogPosition(this.#raft.log);
   }
 
-  joiningStep(id: NodeId, arrivals: JoiningNodesView): RaftJoinStep {
+  joiningStep(id: NodeId, arrivals: PendingClusterJoins): RaftJoinStep {
     const step = decideNextRaftJoinStep(this.#raft, { id, was: undefined, url: undefined }, arrivals);
     return this.#start.canary.joiningStep?.(step, id, this.#raft) ?? step;
   }
@@ -272,7 +278,7 @@ export class SimulatedLogReplica {
    * Reports committed entries to the world, even if this node crashes before it applies them, with the lineage that it knows by
    * then.
    */
-  #watched(core: ReplicationStateMachine<RaftEvent, RaftEffect>): ReplicationStateMachine<RaftEvent, RaftEffect> {
+  #watched(core: RaftCoreStateMachine<RaftEvent, RaftEffect>): RaftCoreStateMachine<RaftEvent, RaftEffect> {
     const see = (effect: RaftEffect) => {
       if (effect.kind === 'apply') this.#start.ports.seeApplied(effect.entries);
       if (effect.kind === 'apply' || effect.kind === 'persist')

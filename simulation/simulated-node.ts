@@ -6,18 +6,18 @@
  */
 
 import type { DiskWriteCallback } from '../src/log/group/driver.ts';
-import type { JoiningNodesView, RaftJoinStep } from '../src/log/group/joining.ts';
+import type { PendingClusterJoins, RaftJoinStep } from '../src/log/group/joining.ts';
 import {
-  type CommitStoreBatch,
   decodeRaftLog,
   RaftLogWriter,
   raftLogEntryKey,
   raftLogKeyRange,
+  type StoreBatchCommitter,
   termOfStoredLogEntry,
   truncatedEntryRecoveryKey,
 } from '../src/log/group/log-storage.ts';
 import { buildNodeId, diskIdHexDigits } from '../src/log/group/node-id.ts';
-import type { RaftRequest } from '../src/log/group/raft/events.ts';
+import type { LocalRaftRequest } from '../src/log/group/raft/events.ts';
 import {
   asLogIndex,
   asRaftTerm,
@@ -219,7 +219,7 @@ export class SimulatedNode {
     return this.#isUp;
   }
 
-  request(make: (id: number) => RaftRequest): void {
+  request(make: (id: number) => LocalRaftRequest): void {
     this.#enter(() => {
       if (this.#replica === undefined) return;
       this.#options.world.note(this.id, 'asked', make(0));
@@ -245,7 +245,7 @@ export class SimulatedNode {
   }
 
   /** The leader's next step to add this member. */
-  joiningStep(id: NodeId, arrivals: JoiningNodesView): RaftJoinStep {
+  joiningStep(id: NodeId, arrivals: PendingClusterJoins): RaftJoinStep {
     return this.#replica?.joiningStep(id, arrivals) ?? 'not_leader';
   }
 
@@ -404,7 +404,7 @@ export class SimulatedNode {
     };
   }
 
-  #commit: CommitStoreBatch = (operations: readonly StoreOperation[], onDone: DiskWriteCallback) => {
+  #commit: StoreBatchCommitter = (operations: readonly StoreOperation[], onDone: DiskWriteCallback) => {
     const life = this.#life;
     const tell = (error: Error | undefined) => this.#enter(() => onDone(error), life);
     if (this.#options.canary.tellsBeforeSync === true) {

@@ -6,8 +6,8 @@
  * again until then.
  */
 
-import type { RaftLogWriter, SnapshotStoreWrite } from '../src/log/group/log-storage.ts';
-import type { RaftNotice, SnapshotScope } from '../src/log/group/raft/events.ts';
+import type { RaftLogWriter, SnapshotInstallWrite } from '../src/log/group/log-storage.ts';
+import type { RaftNotice, SnapshotDeltaOrFull } from '../src/log/group/raft/events.ts';
 import type { RaftLogEntry, RaftSnapshotMetadata } from '../src/log/group/raft/log-entry.ts';
 import type { RaftState } from '../src/log/group/raft/state.ts';
 import type { SimulatedStateMachine } from './application.ts';
@@ -24,9 +24,9 @@ export interface StateTransferHandlerPorts {
   /** The position data that a state up to this index needs. Undefined while the log has been truncated beyond it. */
   readonly pointAt: (index: number) => RaftSnapshotMetadata | undefined;
   /** Whether the core still needs the state that it asked for. */
-  readonly mayInstall: (scope: SnapshotScope, point: RaftSnapshotMetadata) => boolean;
+  readonly mayInstall: (scope: SnapshotDeltaOrFull, point: RaftSnapshotMetadata) => boolean;
   /** Tells the core of a state, and makes it durable together with the core's own writes. */
-  readonly install: (point: RaftSnapshotMetadata, write: SnapshotStoreWrite) => void;
+  readonly install: (point: RaftSnapshotMetadata, write: SnapshotInstallWrite) => void;
   /** As the leader, proposes a write again. Calls back once it is committed. */
   readonly recover: (write: WriteCommand, committed: () => void) => void;
   readonly raft: Pick<RaftState, 'commit' | 'lineage' | 'log'>;

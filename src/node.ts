@@ -14,12 +14,12 @@
 
 import { join } from 'node:path';
 import { DynamicClusterConfig } from './access/dynamic-settings.ts';
-import { Cluster } from './cluster/cluster.ts';
-import { PeerCopyProgressTracker } from './cluster/copy-progress-tracker.ts';
+import { ClusterNode } from './cluster/cluster.ts';
+import { PullFromPeersProgress } from './cluster/copy-progress-tracker.ts';
 import { NodeRemovalDriver } from './cluster/node-removal-driver.ts';
-import { openClusterLog } from './cluster/open-cluster-log.ts';
+import { openClusterRaftLog } from './cluster/open-cluster-log.ts';
 import { addReadinessGuardsToWrites } from './cluster/readiness/guarded-writes.ts';
-import { NodeBootstrapper } from './cluster/readiness/node-bootstrapper.ts';
+import { EmptyNodeBootstrapper } from './cluster/readiness/node-bootstrapper.ts';
 import { openReadinessStageTracker } from './cluster/readiness/stage-tracker.ts';
 import { StrategySwitchManager } from './cluster/switching/switch-manager.ts';
 import { LiveDocumentRegistry } from './collaborate/live-document-registry.ts';
@@ -32,14 +32,14 @@ import { listIndexDefinitionsInUse } from './http/views/design-views.ts';
 import { IndexManager } from './indexes/index-manager.ts';
 import { LeaderlessStrategy } from './leaderless/leaderless-strategy.ts';
 import { openLeaderlessStrategy } from './leaderless/open-leaderless.ts';
-import { ReplicaOwnerReconciler } from './leaderless/owners/owner-reconciler.ts';
+import { ReplicaPlacementReconciler } from './leaderless/owners/owner-reconciler.ts';
 import { RaftGroupRouter } from './log/group/group-router.ts';
 import { buildNodeId, diskIdOfNodeId } from './log/group/node-id.ts';
-import { ReplicatedLog } from './log/replicated-log.ts';
+import { RaftLogSubsystem } from './log/replicated-log.ts';
 import { MultiLeaderStrategy } from './multi-leader/multi-leader-strategy.ts';
 import { RegionManager } from './multi-leader/regions/region-manager.ts';
 import { ReplacedReplicaMerger } from './multi-leader/regions/replaced-replica-merger.ts';
-import { RoamingClientSync } from './multi-leader/roaming-clients.ts';
+import { CrossNodeClientSync } from './multi-leader/roaming-clients.ts';
 import { LeavingNodeWriteGate } from './replication/node-removal.ts';
 import { createLeaderRoutedDatabases } from './replicator/create-endpoints.ts';
 import { createNodeReplicator } from './replicator/node-replicator.ts';
@@ -53,7 +53,7 @@ import { SessionConsistencyManager } from './sessions/session-consistency.ts';
 import type { DatabaseSharing } from './sharing/database-sharing.ts';
 import { SingleLeaderStrategy } from './single-leader/single-leader.ts';
 import { readDiskSpace } from './store/disk-space.ts';
-import { WriteTracer } from './traces/write-tracer.ts';
+import { ClusterWriteTracer } from './traces/write-tracer.ts';
 import {
   authorizeForwardedWrite,
   createJwtVerifier,
@@ -69,11 +69,11 @@ import {
 } from './wiring/disk.ts';
 import type { Databases } from './wiring/embedded.ts';
 import { createEmbeddedDatabasesApi } from './wiring/embedded-guards.ts';
-import { createHttpPortListener, type HostMachine, hostMachineOf } from './wiring/host-machine.ts';
+import { createHttpPortListener, type NodePlatform, nodePlatformOf } from './wiring/host-machine.ts';
 import { createNodeHttpApp } from './wiring/http.ts';
 import { createMultiLeaderLinks } from './wiring/multi-leader-links.ts';
 import { openPeerNetwork, warnOfUnencryptedPeers } from './wiring/peer-network.ts';
-import { openReadinessGateAndDropGuard } from './wiring/readiness-guards.ts';
+import { openReadinessAndDbDropGuards } from './wiring/readiness-guards.ts';
 import { createDatabaseSharing } from './wiring/sharing.ts';
 import { addStrategySwitchCopier } from './wiring/switch-copying.ts';
 
@@ -125,14 +125,14 @@ export async function openNode(options: OpenOptions): Promise<TercetNode> {
   const settings = resolveNodeOptions(options);
   const parts = new NodeLifecycle();
   try {
-    return await assemble(settings, hostMachineOf(options), parts);
+    return await assemble(settings, nodePlatformOf(options), parts);
   } catch (error) {
     await parts.close();
     throw error;
   }
 }
 
-async function assemble(settings: NodeSettings, machine: HostMachine, parts: NodeLifecycle): Promise<TercetNode> {
+async function assemble(settings: NodeSettings, machine: NodePlatform, parts: NodeLifecycle): Promise<TercetNode> {
   const { dataDirectory, followerWrites, isInMemory, name, topology } = settings;
   const { clock, random } = machine;
   const log = machine.openLog(settings);
@@ -159,7 +159,7 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
   const isInTouch = (peer: string) => transport.linkState(peer).kind === 'up';
 
   // The three paths of a write: the cluster's log, the region's log, a quorum.
-  const traces: WriteTracer = parts.add(new WriteTracer({ ...base, members: () => members() }));
+  const traces: ClusterWriteTracer = parts.add(new ClusterWriteTracer({ ...base, members: () => members() }));
   const groups = new RaftGroupRouter(transport, inbox);
   const logContext = {
     ...base,
@@ -169,8 +169,8 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
     watchPersist: traces.watchPersist,
   };
   const clusterContext = { ...logContext, ...buildClusterOptions(settings, base), diskUuid: store.identity };
-  const clusterLog = parts.add(new ReplicatedLog('cluster', logContext));
-  const cluster = new Cluster(clusterLog, clusterContext);
+  const clusterLog = parts.add(new RaftLogSubsystem('cluster', logContext));
+  const cluster = new ClusterNode(clusterLog, clusterContext);
   const members = () => cluster.status().members;
   const changeSettings = cluster.changeSettings.bind(cluster);
   const removal = () => cluster.removal();
@@ -188,7 +188,7 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
   });
 
   // The stored databases, and then the logs, which apply their entries to them.
-  const guards = await openReadinessGateAndDropGuard({ ...base, cluster, region, leaderless, peers: peerNames });
+  const guards = await openReadinessAndDbDropGuards({ ...base, cluster, region, leaderless, peers: peerNames });
   const { drops, keepsDropped, moving, readiness } = guards;
   const gate = new LeavingNodeWriteGate(() => clock.monotonic());
   await openStoredDatabases(databases, {
@@ -200,7 +200,7 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
     leaderless: addReadinessGuardsToWrites(guards, leaderless.routeWrites),
   });
   const content = { openRecovery: singleLeader.openRecovery, region: () => region.id(), keepsDropped };
-  await region.open(parts.add(await openClusterLog(cluster, clusterLog, { ...clusterContext, ...content })));
+  await region.open(parts.add(await openClusterRaftLog(cluster, clusterLog, { ...clusterContext, ...content })));
 
   // Copying and repair between replicas.
   let ownUrl: string | undefined;
@@ -215,7 +215,7 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
   const replications = parts.add(createNodeReplicator({ ...replicatorContext, led, readiness, onRefused }));
   const links = createMultiLeaderLinks({ ...base, region, replications, onRefused });
   const copyContext = { ...base, members, region: () => region.ofNode() };
-  const copyProgress = new PeerCopyProgressTracker({
+  const copyProgress = new PullFromPeersProgress({
     ...copyContext,
     applied: () => cluster.status().applied,
     copiedFrom: links.copiedFrom,
@@ -232,11 +232,11 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
     ownersWanted,
     storeLiveTexts,
   });
-  parts.add(new NodeBootstrapper({ ...base, cluster, region, copyProgress, members, peers: peerNames }));
+  parts.add(new EmptyNodeBootstrapper({ ...base, cluster, region, copyProgress, members, peers: peerNames }));
   const copyAll = async () => [...(await copyProgress.catchUp()), ...(await region.catchUp())];
   const multiLeader = new MultiLeaderStrategy({ ...base, copied: links.copied, peers: peerNames, copyAll });
   const strategies: ReplicationStrategies = { 'single-leader': singleLeader, 'multi-leader': multiLeader, leaderless };
-  const roamingClients = new RoamingClientSync({ ...base, strategies, peers });
+  const roamingClients = new CrossNodeClientSync({ ...base, strategies, peers });
   parts.add(
     await openLeaderlessStrategy(leaderless, {
       ...base,
@@ -247,7 +247,7 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
     }),
   );
   const owners = parts.add(
-    new ReplicaOwnerReconciler({
+    new ReplicaPlacementReconciler({
       ...base,
       cluster,
       leaderless,

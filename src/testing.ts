@@ -2,7 +2,7 @@
 
 import { generateKeyPairSync, randomUUID, sign } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { toExportableKeyPair } from './access/key-pair.ts';
+import { cloneKeyPairForSafeExport } from './access/key-pair.ts';
 import { type NodeOptions, OptionsError, type ProviderOptions } from './config/config.ts';
 import type { PerUserDatabaseOptions } from './config/per-user-settings.ts';
 import { openNode, type TercetNode } from './node.ts';
@@ -91,7 +91,7 @@ export async function openTestCluster({ nodes: count = 3, ...options }: TestClus
  * const anna = connect(cluster.urls, { token: () => tokenFor('anna', ['staff']) }); // her name is test:anna
  */
 export function testProvider(label = 'test'): TestProvider {
-  const { privateKey, publicKey } = toExportableKeyPair(generateKeyPairSync('ed25519'));
+  const { privateKey, publicKey } = cloneKeyPairForSafeExport(generateKeyPairSync('ed25519'));
   const [issuer, audience] = [`urn:tercet:${label}`, 'tercet'];
   const keys = { keys: [publicKey.export({ format: 'jwk' })] };
   const encode = (part: object) => Buffer.from(JSON.stringify(part)).toString('base64url');

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { serveSettingFlags } from '../src/cli/input/serve-options.ts';
-import { adjustableLimits, limits } from '../src/config/config.ts';
+import { adjustableLimitNames, limits } from '../src/config/config.ts';
 import { errorCodes, failure } from '../src/errors/errors.ts';
 import { ackParameterNames } from '../src/http/input/ack-parameters.ts';
 import { leaderlessParameterNames } from '../src/http/input/leaderless-parameters.ts';
@@ -93,7 +93,7 @@ describe('docs/reference/options.md', () => {
   });
 
   it.each(Object.keys(limits))('says of the limit %s if it can be set', (name) => {
-    expect(rows.get(name)?.[2] === 'yes').toBe(adjustableLimits.some((adjustable) => adjustable === name));
+    expect(rows.get(name)?.[2] === 'yes').toBe(adjustableLimitNames.some((adjustable) => adjustable === name));
   });
 
   it.each(Object.entries(serveSettingFlags))('states the flag --%s and its variable', (name, flag) => {

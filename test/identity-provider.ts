@@ -2,7 +2,7 @@
 
 import { generateKeyPairSync, type KeyObject, randomUUID } from 'node:crypto';
 import { SignJWT } from 'jose';
-import { toExportableKeyPair } from '../src/access/key-pair.ts';
+import { cloneKeyPairForSafeExport } from '../src/access/key-pair.ts';
 import { serve } from './client/faulty-line.ts';
 
 export interface SigningKey {
@@ -19,7 +19,7 @@ export function signingKey(alg = 'ES256', kid: string = randomUUID()): SigningKe
     : alg.startsWith('ES')
       ? generateKeyPairSync('ec', { namedCurve: `P-${alg === 'ES512' ? 521 : alg.slice(2)}` })
       : generateKeyPairSync('rsa', { modulusLength: 2_048 });
-  const { privateKey, publicKey } = toExportableKeyPair(generated);
+  const { privateKey, publicKey } = cloneKeyPairForSafeExport(generated);
   return { alg, kid, privateKey, jwk: { ...publicKey.export({ format: 'jwk' }), kid, use: 'sig' } };
 }
 

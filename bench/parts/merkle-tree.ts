@@ -5,7 +5,7 @@
 
 import { fileURLToPath } from 'node:url';
 import type { ReplicatedRevision } from '../../src/database/model.ts';
-import { type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
+import { type RevisionId, revisionDigestOf } from '../../src/document/graph/revision.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { database } from '../database-requests.ts';
 import { cpuMicroseconds, freePort, load, startProcess, stopProcess, waitUntilAnswers } from '../processes.ts';
@@ -127,7 +127,7 @@ function sampleOf(row: BenchSample['row'], value: number): BenchSample {
 
 function revisionOf(index: number): ReplicatedRevision {
   const body = Buffer.from(`{"number":${index}}`);
-  const revision = `1-${sha256Digest128(body)}` as Revision;
+  const revision = `1-${sha256Digest128(body)}` as RevisionId;
   const path = { start: 1, ids: [revisionDigestOf(revision)] };
   return { id: `d${String(index).padStart(9, '0')}`, revision, path, deleted: false, body, attachments: [] };
 }

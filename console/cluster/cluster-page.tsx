@@ -1,7 +1,7 @@
 /** The first page: figures, the nodes by region, the epochs, and the events. */
 
 import { useState } from 'preact/hooks';
-import { type ObservedClusterState, totalDatabaseCount } from '../../src/overview/core/observed-cluster-state.ts';
+import { nodeDatabaseCount, type ObservedClusterState } from '../../src/overview/core/observed-cluster-state.ts';
 import type { ClusterOverviewNode } from '../../src/overview/core/overview.ts';
 import { majoritySizeOf } from '../../src/replication/quorum.ts';
 import { shownCount } from '../parts/figures.ts';
@@ -75,7 +75,7 @@ function Figures({ now: { answering, catalog, group, view } }: { readonly now: O
       </span>
     ),
     committed: shownCount(view.commit),
-    databases: <a href={linkTo('databases')}>{shownCount(catalog && totalDatabaseCount(catalog))}</a>,
+    databases: <a href={linkTo('databases')}>{shownCount(catalog && nodeDatabaseCount(catalog))}</a>,
     conflicts: <a href={linkTo('conflicts')}>{shownCount(conflicts)}</a>,
   };
   return (

@@ -1,6 +1,6 @@
 /** The events of the asked node, on one connection for all tabs. */
 
-import { CrossTabConnection } from '../../src/client/cross-tab-connection.ts';
+import { CrossTabNotifier } from '../../src/client/cross-tab-connection.ts';
 import { askedNode } from '../api/nodes.ts';
 
 /** The stream's end is news too, because its node may have died. */
@@ -19,7 +19,7 @@ export class SharedStream {
     const url = `${askedNode.peek()}_cluster/events?since=now`;
     if (this.#kept?.url === url) return;
     this.release();
-    this.#kept = { url, stop: new CrossTabConnection(`events of ${url}`, { listen }).listen(url, this.#onNews) };
+    this.#kept = { url, stop: new CrossTabNotifier(`events of ${url}`, { listen }).listen(url, this.#onNews) };
   }
 
   release(): void {

@@ -1,7 +1,7 @@
 /** Times on the cluster page. They follow the clock of the asked node, because that of the browser may be wrong. */
 
 import { language } from '../../examples/shared/language.ts';
-import { formatShortTime } from '../../src/overview/short-time.ts';
+import { formatTimeOfDay } from '../../src/overview/short-time.ts';
 import { overview } from './watch.ts';
 
 export function clusterNow(): number {
@@ -9,9 +9,9 @@ export function clusterNow(): number {
 }
 
 export function timeBefore(milliseconds: number): string {
-  return formatShortTime(clusterNow() - milliseconds, language.value);
+  return formatTimeOfDay(clusterNow() - milliseconds, language.value);
 }
 
 export function exactTime(atMs: number): string {
-  return formatShortTime(atMs, language.value, '2-digit');
+  return formatTimeOfDay(atMs, language.value, '2-digit');
 }

@@ -2,14 +2,14 @@
 
 import { decideRegionFormation } from '../../src/multi-leader/core/region-formation.ts';
 import { initialReadinessStage, nextReadinessStage, notReadyReasonOf } from '../../src/replication/readiness.ts';
-import { UnconfirmedWriteTracker } from '../../src/replication/unconfirmed-writes.ts';
+import { DropGuardWriteTracker } from '../../src/replication/unconfirmed-writes.ts';
 
 export const productionDecisions = {
   decideRegionFormation,
   initialReadinessStage,
   notReadyReasonOf,
   nextReadinessStage,
-  UnconfirmedWriteTracker,
+  UnconfirmedWriteTracker: DropGuardWriteTracker,
   /** Whether a fetched state keeps replicas as a drop does. */
   keepsAtState: true,
   /** Whether a replica that is kept gets the writes that are in the region's log only. */
@@ -100,7 +100,7 @@ export const bootstrapBugs: Readonly<Record<string, PlantedBootstrapBug>> = {
   'drop-deletes-all': {
     explanation: 'a drop deletes a replica with writes that were acknowledged after it',
     canary: {
-      UnconfirmedWriteTracker: class extends UnconfirmedWriteTracker {
+      UnconfirmedWriteTracker: class extends DropGuardWriteTracker {
         override drop() {
           return 'delete' as const;
         }
@@ -111,7 +111,7 @@ export const bootstrapBugs: Readonly<Record<string, PlantedBootstrapBug>> = {
   'notes-in-memory': {
     explanation: 'a restart forgets which databases have unconfirmed writes',
     canary: {
-      UnconfirmedWriteTracker: class extends UnconfirmedWriteTracker {
+      UnconfirmedWriteTracker: class extends DropGuardWriteTracker {
         constructor() {
           super([]);
         }
@@ -123,7 +123,7 @@ export const bootstrapBugs: Readonly<Record<string, PlantedBootstrapBug>> = {
   'confirms-too-much': {
     explanation: 'a read barrier also confirms writes that came after it began',
     canary: {
-      UnconfirmedWriteTracker: class extends UnconfirmedWriteTracker {
+      UnconfirmedWriteTracker: class extends DropGuardWriteTracker {
         override confirm() {
           return super.confirm(this.beginRound());
         }

@@ -2,14 +2,14 @@
 
 import type { RegionStatus } from '../../src/multi-leader/core/region-formation.ts';
 import {
-  type BootstrapSource,
-  type DatabaseAccessKind,
-  isBootstrapStage,
+  isNodeBootstrapStage,
   mayStartMultiLeaderPull,
+  type NodeBootstrapSource,
   type NodeReadinessStage,
   type RegionJoinState,
+  type ReplicaRequestKind,
 } from '../../src/replication/readiness.ts';
-import type { UnconfirmedWriteTracker } from '../../src/replication/unconfirmed-writes.ts';
+import type { DropGuardWriteTracker } from '../../src/replication/unconfirmed-writes.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { BootstrapDecisions } from './canaries.ts';
@@ -36,7 +36,7 @@ export class BootstrapNode {
   readonly machine: BootstrapMachine;
   readonly #context: NodeContext;
   readonly #disk: BootstrapDisk;
-  readonly #writes: UnconfirmedWriteTracker;
+  readonly #writes: DropGuardWriteTracker;
   readonly #startedAt: number;
   /** The chance that a piece of background work goes on in a tick. */
   readonly #pace: number;
@@ -77,7 +77,7 @@ export class BootstrapNode {
   // --- clients
 
   /** The replica from which the node answers, or the reason why it refuses. */
-  admit(name: string, use: DatabaseAccessKind): BootstrapReplica | string {
+  admit(name: string, use: ReplicaRequestKind): BootstrapReplica | string {
     const replica = this.#disk.replicas.get(name);
     if (replica === undefined) return 'unknown';
     if (this.#writes.isClosed(replica.database.identity)) return 'dropping';
@@ -213,7 +213,7 @@ export class BootstrapNode {
     const others = new Map(
       this.#others.map((other) => [other.name, reached.includes(other) ? regionStatusOf(other) : undefined]),
     );
-    const facts = { self, region, others, hasWaitTimedOut: false, isBootstrapping: isBootstrapStage(this.#stage) };
+    const facts = { self, region, others, hasWaitTimedOut: false, isBootstrapping: isNodeBootstrapStage(this.#stage) };
     const { kind } = decisions.decideRegionFormation(facts);
     if (kind === 'found') this.#belong({ region, members: new Map(), log: [] }, 0);
     if (kind === 'join' && random.chance(0.2)) this.#fetchState(cluster.groupNear(this.machine)!);
@@ -274,7 +274,7 @@ export class BootstrapNode {
     if (next !== this.#stage) this.#enter(next);
   }
 
-  #sourceOf(other: BootstrapMachine): BootstrapSource {
+  #sourceOf(other: BootstrapMachine): NodeBootstrapSource {
     const { disk, name } = other;
     const isOfRegion = this.machine.region !== undefined && regionStatusOf(other).region === this.machine.region;
     if (!this.#context.cluster.reachedBy(this.machine).includes(other))
@@ -297,7 +297,7 @@ export class BootstrapNode {
 
   #enter(stage: NodeReadinessStage): void {
     this.#stage = stage;
-    this.#disk.stage = isBootstrapStage(stage) ? stage : undefined;
+    this.#disk.stage = isNodeBootstrapStage(stage) ? stage : undefined;
     this.#note('stage', stage);
   }
 

@@ -1,11 +1,11 @@
 /** A node as phones see it. It joins, copies and settles as a simulated region does, and answers like `_sync`. */
 
 import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
-import { mergeFeedPositions, PeerFeedPositionTracker } from '../../src/database/feed/peer-feed-positions.ts';
+import { mergeFeedPositions, PeerFeedSequenceMapper } from '../../src/database/feed/peer-feed-positions.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
 import type { PulledDocumentBatch } from '../../src/device/core/pulled-batch.ts';
 import type { DocumentPushOffer } from '../../src/device/core/push-offers.ts';
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../src/document/synced-document.ts';
 import type {
   DeviceReplicaVisit,
@@ -16,7 +16,7 @@ import {
   appendFeedChapter,
   type FeedChapter,
   feedChapterAt,
-  isPositionInFeed,
+  isPositionInFeedChapters,
 } from '../../src/replication/feed-chapters.ts';
 import { type FeedPosition, feedResumeSequenceOf } from '../../src/replication/feed-position.ts';
 import { noRegionsCanary } from '../regions/canaries.ts';
@@ -66,7 +66,7 @@ export class SyncNode {
   /** Phones reach it, and the other nodes do not. */
   isCutOff = false;
   #chapters: readonly FeedChapter[] = [{ name: '0', after: 0 }];
-  #otherFeeds = new PeerFeedPositionTracker();
+  #otherFeeds = new PeerFeedSequenceMapper();
   readonly #cluster: SyncCluster;
 
   constructor(name: string, cluster: SyncCluster) {
@@ -82,7 +82,7 @@ export class SyncNode {
     this.restores += 1;
     this.content = content;
     this.#chapters = appendFeedChapter(chapters, { name: String(this.restores), after: content.sequence });
-    this.#otherFeeds = new PeerFeedPositionTracker();
+    this.#otherFeeds = new PeerFeedSequenceMapper();
   }
 
   pull(position: string | undefined, ids: readonly string[]): Omit<PulledDocumentBatch, 'isResumed'> {
@@ -144,7 +144,7 @@ export class SyncNode {
 
   read(id: string, generations?: number): SyncedDocument {
     const document = this.content.documents.get(id);
-    const versionOf = (rev: Revision) => {
+    const versionOf = (rev: RevisionId) => {
       const held = document?.bodies.get(rev);
       return held && { rev, body: decodeUtf8(held.body) };
     };
@@ -161,7 +161,7 @@ export class SyncNode {
 
   #holds({ chapter, feed, place }: Omit<DeviceReplicaVisit, 'ms'>): boolean {
     if (feed === this.#positionAt().incarnation)
-      return isPositionInFeed(this.#chapters, { chapter, place }, this.content.sequence);
+      return isPositionInFeedChapters(this.#chapters, { chapter, place }, this.content.sequence);
     return place === 0 || this.#otherFeeds.includes({ incarnation: feed, place, chapter });
   }
 

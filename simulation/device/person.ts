@@ -1,7 +1,7 @@
 /** A person who only ever adds words, each of them once. So every word must be there in the end. */
 
-import { findDescendantLeaf, liveLeafVersionsOf } from '../../src/device/core/document-entry.ts';
-import { applyDraftSave } from '../../src/device/core/draft-saves.ts';
+import { deviceEntryLiveLeaves, findDescendantLeaf } from '../../src/device/core/document-entry.ts';
+import { applyDraftSaveToDeviceEntry } from '../../src/device/core/draft-saves.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf } from '../../src/device/core/edits.ts';
 import type { SyncedRevision } from '../../src/document/synced-document.ts';
 import type { SeededRandom } from '../random.ts';
@@ -37,7 +37,7 @@ export class SimulatedDeviceUser {
     const word = `${name}.${number}`;
     const wanted = canonicalDocumentBodyOf({ ...fields, [field]: [...(fields[field] ?? []), word] });
     const step = this.#random.chance(0.7) && { step: [name, number] as const };
-    const { entry, rev } = applyDraftSave(
+    const { entry, rev } = applyDraftSaveToDeviceEntry(
       before,
       { id, rev: seen?.rev, seen: canonicalDocumentBodyOf(fields), wanted, ...step },
       writing,
@@ -51,7 +51,7 @@ export class SimulatedDeviceUser {
   resolveConflict(): void {
     const { pages, writing } = this.phone;
     const before = pages.entry(this.#random.pick(sharedIds));
-    const sides = liveLeafVersionsOf(before);
+    const sides = deviceEntryLiveLeaves(before);
     if (sides.length < 2) return;
     const all: Fields = {};
     for (const [field, words] of sides.flatMap(({ body }) => Object.entries<string[]>(JSON.parse(body))))

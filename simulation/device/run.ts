@@ -5,7 +5,7 @@
  */
 
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
-import { hasUnsentRevisions, liveLeafVersionsOf } from '../../src/device/core/document-entry.ts';
+import { deviceEntryLiveLeaves, hasUnsentRevisions } from '../../src/device/core/document-entry.ts';
 import { findRevisionGraphNode } from '../../src/document/graph/revision-graph.ts';
 import { liveLeafRevisionsOf, parseRevisionHistory } from '../../src/document/synced-document.ts';
 import { findFailure } from '../failure.ts';
@@ -82,7 +82,7 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
     for (const [phone, words] of shown) {
       // A phone may lose its last pull with the battery.
       if (phone.store({}, 'durable'))
-        for (const word of wordsIn([...phone.pages.entries.values()].flatMap(liveLeafVersionsOf))) words.add(word);
+        for (const word of wordsIn([...phone.pages.entries.values()].flatMap(deviceEntryLiveLeaves))) words.add(word);
       if (restored.includes(phone.node)) phone.breakLine();
     }
   }
@@ -161,7 +161,7 @@ function* untruthsOf(
   // No phone can know of a restore before its next request.
   for (const entry of node.restores === restores ? pages.entries.values() : []) {
     const graph = node.content.documents.get(entry.id)?.graph;
-    for (const { rev } of liveLeafVersionsOf(entry))
+    for (const { rev } of deviceEntryLiveLeaves(entry))
       if (!graph || !findRevisionGraphNode(graph, rev)) yield untruth(`which lacks ${rev} of ${entry.id}`);
   }
   for (const [id, { graph }] of content.documents)
@@ -189,7 +189,7 @@ function* violationsOf(
     node.read(id),
   );
   const kept = new Set(
-    wordsIn([...documents.flatMap(liveLeafVersionsOf), ...entries.flatMap(({ refused = [] }) => refused)]),
+    wordsIn([...documents.flatMap(deviceEntryLiveLeaves), ...entries.flatMap(({ refused = [] }) => refused)]),
   );
   const lost = typed.filter((word) => !kept.has(word));
   if (lost.length > 0)
@@ -201,7 +201,7 @@ function* violationsOf(
   if (dropped.length > 0) yield { checker: 'last-copy', message: `${name} has dropped ${dropped.join(', ')}` };
   for (const document of documents) {
     const [here, there] = [pages.entry(document.id), document].map((each) =>
-      liveLeafVersionsOf(each)
+      deviceEntryLiveLeaves(each)
         .map(({ rev }) => rev)
         .join(),
     );

@@ -4,14 +4,14 @@ import { resolveDeviceConflict } from '../../src/device/core/conflict-resolution
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
+  deviceEntryLiveLeaves,
   hasUnsentRevisions,
-  liveLeafVersionsOf,
 } from '../../src/device/core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../../src/device/core/edits.ts';
 import { createFieldMerger, type FieldMerger } from '../../src/device/core/field-merger.ts';
 import { applyPulledDocument } from '../../src/device/core/pulled-documents.ts';
 import { applyPushAcknowledgement, buildDocumentPushOffer } from '../../src/device/core/push-offers.ts';
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { digest128 } from '../digest.ts';
 import type { SimulatedNetwork } from '../network.ts';
 import { readMembers, writeMembers } from './bodies.ts';
@@ -36,8 +36,8 @@ export class MergingPhone {
     this.#merger = createFieldMerger(`${this.name} ${++this.#lives}`);
   }
 
-  get sides(): readonly Revision[] {
-    return liveLeafVersionsOf(this.#entry).map(({ rev }) => rev);
+  get sides(): readonly RevisionId[] {
+    return deviceEntryLiveLeaves(this.#entry).map(({ rev }) => rev);
   }
 
   get hasUnsent(): boolean {
@@ -45,7 +45,7 @@ export class MergingPhone {
   }
 
   screen(): AuthorView {
-    const sides = liveLeafVersionsOf(this.#entry).map(({ body }) => readMembers(body));
+    const sides = deviceEntryLiveLeaves(this.#entry).map(({ body }) => readMembers(body));
     return { author: this.name, hasClock: true, mayResolve: true, sides };
   }
 

@@ -7,7 +7,7 @@ import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
 import type { DocumentPushOfferRevision } from '../../src/device/core/push-offers.ts';
 import { flagRevisionBodiesCompacted } from '../../src/document/graph/graph-trimming.ts';
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { emptyRevisionGraph, isLeafRevision } from '../../src/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
 import {
@@ -64,7 +64,7 @@ export class MergingReplica {
   /** For each other replica, a sequence at which it had no news for this one. */
   readonly hasHeard = new Map<MergingReplica, number>();
   readonly #options: MergingReplicaOptions;
-  readonly #fieldVersions = new Map<Revision, string | undefined>();
+  readonly #fieldVersions = new Map<RevisionId, string | undefined>();
   /** A single-leader database keeps marks once a device has brought some, which has happened here for another document. */
   readonly #keepsFieldVersions: boolean;
   #runs: FieldWriteIdAllocator;
@@ -83,7 +83,7 @@ export class MergingReplica {
     this.#runs = new FieldWriteIdAllocator(`${this.name} ${++this.#lives}`);
   }
 
-  get sides(): readonly Revision[] {
+  get sides(): readonly RevisionId[] {
     return this.#leaves().flatMap(({ deleted, revision }) => (deleted ? [] : [revision]));
   }
 
@@ -140,7 +140,7 @@ export class MergingReplica {
     for (const { ageMs, body, deleted, marks: fieldVersions, parents, path, revision } of offered) {
       const { bodies } = this.#document;
       const nearest = path.ids
-        .map((each, back) => `${path.start - back}-${each}` as Revision)
+        .map((each, back) => `${path.start - back}-${each}` as RevisionId)
         .find((each) => bodies.has(each));
       const before = [...parents, ...(nearest ? [nearest] : [])].flatMap((each) => bodies.get(each)?.stamp ?? []);
       const isNew = nearest !== revision;
@@ -204,7 +204,7 @@ export class MergingReplica {
     for (const side of parents.slice(1)) this.#end(side);
   }
 
-  #end(side: Revision): void {
+  #end(side: RevisionId): void {
     const end = {
       id,
       revision: derivedTombstoneIdOf(side, digest),
@@ -216,7 +216,7 @@ export class MergingReplica {
   }
 
   /** A revision that arrives without marks gets those that its ancestors tell. */
-  #storeFieldVersions(revision: Revision, fieldVersions: string | undefined, wasStored: boolean): void {
+  #storeFieldVersions(revision: RevisionId, fieldVersions: string | undefined, wasStored: boolean): void {
     if (!this.#keepsFieldVersions || looksLikeDerivedTombstone(revision) || !this.#document.bodies.has(revision))
       return;
     if (this.#fieldVersions.get(revision) !== undefined) return;
@@ -239,7 +239,7 @@ export class MergingReplica {
 
   get #history(): DocumentHistoryReader {
     const { bodies, graph } = this.#document;
-    const contentOf = (revision: Revision) => {
+    const contentOf = (revision: RevisionId) => {
       const held = bodies.get(revision);
       return held && { body: held.body, attachments: [] };
     };

@@ -1,6 +1,6 @@
 /** Checks the promises of a leaderless database, from the observations of its clients and the facts of the oracle. */
 
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { doReadWriteQuorumsOverlap } from '../../src/leaderless/core/presets.ts';
@@ -20,7 +20,7 @@ export interface LeaderlessEvidence {
 const clockDrift = 0.01;
 
 interface MetWrite extends LeaderlessWrite {
-  readonly answer: Extract<LeaderlessWrite['answer'], { revision: Revision; durableOn: unknown }>;
+  readonly answer: Extract<LeaderlessWrite['answer'], { revision: RevisionId; durableOn: unknown }>;
 }
 
 type AnsweredRead = LeaderlessRead & {
@@ -168,7 +168,7 @@ export function checkSiblings({ records, finals, oracle }: LeaderlessEvidence): 
 }
 
 interface Leaf {
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly deleted: boolean;
 }
 

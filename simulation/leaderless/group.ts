@@ -4,7 +4,7 @@
  * The other nodes get it from the leader, one entry after the other, as far as messages reach them: group-view.ts.
  */
 
-import type { DatabaseReplicationConfig, LeaderlessReplicaOwner } from '../../src/database/model.ts';
+import type { DatabaseReplicationConfig, LeaderlessOwnerNode } from '../../src/database/model.ts';
 import {
   applyReplicaOwnerReplacement,
   buildReplacementReplicaOwner,
@@ -14,7 +14,7 @@ export type LeaderlessReplication = Extract<DatabaseReplicationConfig, { strateg
 
 export type GroupEntry =
   | { readonly kind: 'add' | 'remove'; readonly node: string }
-  | { readonly kind: 'replace_owner'; readonly node: string; readonly by: LeaderlessReplicaOwner };
+  | { readonly kind: 'replace_owner'; readonly node: string; readonly by: LeaderlessOwnerNode };
 
 /** The members and owners before the first entry. */
 export interface GroupStart {
@@ -58,7 +58,7 @@ export class ClusterGroupModel {
     return membersAfter(this.start, this.#entries);
   }
 
-  owners(): readonly LeaderlessReplicaOwner[] {
+  owners(): readonly LeaderlessOwnerNode[] {
     return this.#replication.owners!;
   }
 
@@ -71,7 +71,7 @@ export class ClusterGroupModel {
   }
 
   /** @throws TercetError if the rules of the log do not allow it */
-  replaceOwner(node: string, { by, disk }: { readonly by: string; readonly disk: string }): LeaderlessReplicaOwner {
+  replaceOwner(node: string, { by, disk }: { readonly by: string; readonly disk: string }): LeaderlessOwnerNode {
     const members = this.members().map((name) => ({
       id: `${name}#${name === by ? disk : '00000000'}`,
       name,

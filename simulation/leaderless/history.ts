@@ -1,6 +1,6 @@
 /** The observations of the clients in a leaderless run. Checkers judge them, together with the facts of the oracle. */
 
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import type { ReadAnswer, WriteAnswer } from './messages.ts';
 
@@ -33,9 +33,9 @@ export type LeaderlessRecord = LeaderlessWrite | LeaderlessRead;
 /** The state of one owner at the end. */
 export interface FinalReplica {
   readonly node: string;
-  readonly documents: ReadonlyMap<string, readonly { readonly revision: Revision; readonly deleted: boolean }[]>;
-  readonly graves: readonly Revision[];
-  readonly quarantined: readonly Revision[];
+  readonly documents: ReadonlyMap<string, readonly { readonly revision: RevisionId; readonly deleted: boolean }[]>;
+  readonly graves: readonly RevisionId[];
+  readonly quarantined: readonly RevisionId[];
   /** Revisions that are kept as hints for other nodes. */
-  readonly hinted: readonly Revision[];
+  readonly hinted: readonly RevisionId[];
 }

@@ -4,7 +4,7 @@
  * compares replicas.
  */
 
-import { type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
+import { type RevisionId, revisionDigestOf } from '../../src/document/graph/revision.ts';
 import type { RevisionGraph } from '../../src/document/graph/revision-graph.ts';
 import { findRevisionGraphNode } from '../../src/document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../src/document/graph/revision-path.ts';
@@ -208,7 +208,7 @@ export class LeaderlessNode {
   }
 
   /** Revisions that it keeps for other nodes. */
-  hinted(): readonly Revision[] {
+  hinted(): readonly RevisionId[] {
     return this.hints().map(({ revision }) => revision);
   }
 
@@ -231,7 +231,7 @@ export class LeaderlessNode {
   }
 
   /** Whether the disk has a revision now, even if the process does not show it. */
-  hasDurable(id: string, revision: Revision): boolean {
+  hasDurable(id: string, revision: RevisionId): boolean {
     const { disk } = this;
     if (disk.get(encoder.encode(`doc ${id} ${revision}`)) !== undefined) return true;
     if (disk.get(encoder.encode(`quarantine ${revision}`)) !== undefined) return true;
@@ -409,7 +409,7 @@ export class LeaderlessNode {
     const { resolver } = this.#options.settings;
     if (resolver === 'siblings') return undefined;
     const known = leaves.map((leaf) => ({ ...leaf, body: bodyOf(leaf.value), attachments: [] }));
-    const contentOf = (revision: Revision) => known.find((leaf) => leaf.revision === revision);
+    const contentOf = (revision: RevisionId) => known.find((leaf) => leaf.revision === revision);
     const history = { graph, contentOf, fieldVersionsOf: () => undefined, digest: digest128 };
     const resolution =
       resolver === 'merge'

@@ -1,6 +1,6 @@
 /** The messages between simulated replicas of a leaderless database, and the requests of clients. */
 
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import type { HlcStamp } from '../../src/document/hlc-stamp.ts';
 import type { MerkleTreeRequest, MerkleTreeResponse } from '../../src/leaderless/core/anti-entropy.ts';
 import type { DocumentRevisionIds } from '../../src/leaderless/core/bucket-entries.ts';
@@ -60,9 +60,9 @@ export type PeerMessage =
 export interface WriteRequest {
   readonly id: string;
   /** The leaf to replace. Undefined: the write creates the document. */
-  readonly base: Revision | undefined;
+  readonly base: RevisionId | undefined;
   /** Further leaves to replace, which resolves their conflict. None of them wins against `base`. */
-  readonly siblings?: readonly Revision[];
+  readonly siblings?: readonly RevisionId[];
   readonly deleted: boolean;
   readonly value: number;
   readonly settings: LeaderlessSettings;
@@ -71,12 +71,12 @@ export interface WriteRequest {
 export type WriteAnswer =
   | {
       readonly kind: 'met' | 'partial';
-      readonly revision: Revision;
+      readonly revision: RevisionId;
       readonly durableOn: readonly string[];
       /** Those nodes of the answer that are no owners, as far as the coordinator knows. */
       readonly standIns: readonly string[];
     }
-  | { readonly kind: 'unknown' | 'failed'; readonly revision: Revision }
+  | { readonly kind: 'unknown' | 'failed'; readonly revision: RevisionId }
   | { readonly kind: 'conflict' };
 
 export interface ReadRequest {

@@ -1,13 +1,13 @@
 /** Facts that the world knows and no replica does: all revisions with their ancestors, and all lost disks. */
 
-import type { LeaderlessReplicaOwner } from '../../src/database/model.ts';
-import { formatRevisionId, type Revision } from '../../src/document/graph/revision.ts';
+import type { LeaderlessOwnerNode } from '../../src/database/model.ts';
+import { formatRevisionId, type RevisionId } from '../../src/document/graph/revision.ts';
 import type { SimulatedWorld } from '../world.ts';
 import type { ToldRevision } from './messages.ts';
 
 export interface ForgottenDocument {
   readonly id: string;
-  readonly leaves: readonly Revision[];
+  readonly leaves: readonly RevisionId[];
   readonly node: string;
   readonly at: number;
   /** Age of the newest of these revisions. */
@@ -26,15 +26,15 @@ export interface ReplicaDataLoss {
 
 interface Placed {
   readonly at: number;
-  readonly owners: readonly LeaderlessReplicaOwner[];
+  readonly owners: readonly LeaderlessOwnerNode[];
   readonly members: readonly string[];
 }
 
 export class LeaderlessOracle {
   readonly #world: SimulatedWorld;
-  readonly #parents = new Map<Revision, readonly Revision[]>();
-  readonly #lineages = new Map<Revision, ReadonlySet<Revision>>();
-  readonly #madeAt = new Map<Revision, number>();
+  readonly #parents = new Map<RevisionId, readonly RevisionId[]>();
+  readonly #lineages = new Map<RevisionId, ReadonlySet<RevisionId>>();
+  readonly #madeAt = new Map<RevisionId, number>();
   readonly forgottenDocuments: ForgottenDocument[] = [];
   /** Whether all wall clocks are right, except for their drift. */
   areClocksRight = true;
@@ -73,7 +73,7 @@ export class LeaderlessOracle {
     return new Set([...this.#excuses].map(({ id }) => id));
   }
 
-  forgotten(id: string, leaves: readonly Revision[], node: string): void {
+  forgotten(id: string, leaves: readonly RevisionId[], node: string): void {
     const at = this.#world.now();
     const madeAt = leaves.map((leaf) => this.#madeAt.get(leaf) ?? 0);
     this.forgottenDocuments.push({ id, leaves, node, at, ageMs: (at - Math.max(...madeAt)) / 1_000 });
@@ -113,7 +113,7 @@ export class LeaderlessOracle {
   }
 
   /** Records a decision of the group. */
-  placed(owners: readonly LeaderlessReplicaOwner[], members: readonly string[]): void {
+  placed(owners: readonly LeaderlessOwnerNode[], members: readonly string[]): void {
     this.#placements.push({ at: this.#world.now(), owners, members });
   }
 
@@ -131,7 +131,7 @@ export class LeaderlessOracle {
   }
 
   /** Whether `revision` is one of `of`, or an ancestor of one. */
-  isKnownTo(revision: Revision, of: readonly Revision[]): boolean {
+  isKnownTo(revision: RevisionId, of: readonly RevisionId[]): boolean {
     return of.some((one) => this.#lineage(one).has(revision));
   }
 
@@ -140,10 +140,10 @@ export class LeaderlessOracle {
   }
 
   /** A revision and all its ancestors. */
-  #lineage(revision: Revision): ReadonlySet<Revision> {
+  #lineage(revision: RevisionId): ReadonlySet<RevisionId> {
     const known = this.#lineages.get(revision);
     if (known !== undefined) return known;
-    const lineage = new Set<Revision>([revision]);
+    const lineage = new Set<RevisionId>([revision]);
     for (const parent of this.#parents.get(revision) ?? []) {
       for (const ancestor of this.#lineage(parent)) lineage.add(ancestor);
     }

@@ -1,6 +1,11 @@
 /** Coordinates writes of a simulated replica, like src/leaderless/quorums/quorum-writes.ts and the database's turn in production. */
 
-import { deriveRevisionId, generationOf, type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
+import {
+  deriveRevisionId,
+  generationOf,
+  type RevisionId,
+  revisionDigestOf,
+} from '../../src/document/graph/revision.ts';
 import { findRevisionGraphNode, isLeafRevision, winningLeafOf } from '../../src/document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../src/document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
@@ -83,7 +88,7 @@ export class QuorumWriteHandler {
     this.#coordinate(told, request.settings, () => this.#free(id), answer);
   }
 
-  #revisionOf({ id, deleted, siblings = [], value }: WriteRequest, parent: Revision | undefined): ToldRevision {
+  #revisionOf({ id, deleted, siblings = [], value }: WriteRequest, parent: RevisionId | undefined): ToldRevision {
     const { clock, self } = this.#process;
     const body = encoder.encode(JSON.stringify({ value }));
     const parents = parent === undefined ? [] : [parent, ...siblings];
@@ -95,7 +100,7 @@ export class QuorumWriteHandler {
     return { id, revision, deleted, value, stamp, path, ...(parents.length > 1 && { parents }) };
   }
 
-  #wayBack(id: string, parent: Revision): readonly string[] {
+  #wayBack(id: string, parent: RevisionId): readonly string[] {
     const { store } = this.#process;
     const graph = store.graph(id);
     return revisionPathOf(graph.nodes.length > 0 ? graph : store.grave(id)!.graph, parent).ids;

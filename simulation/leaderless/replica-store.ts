@@ -4,7 +4,7 @@
  * replicated revisions are joined unchanged, and graves judge revisions that arrive for dead documents.
  */
 
-import { compareRevisions, type Revision } from '../../src/document/graph/revision.ts';
+import { compareRevisions, type RevisionId } from '../../src/document/graph/revision.ts';
 import {
   addRevision,
   buildRevisionGraph,
@@ -25,7 +25,7 @@ import type { DocumentRevisionIds, MerkleBucketEntry } from '../../src/leaderles
 import {
   createDocumentGrave,
   type DeletedDocumentGrave,
-  decideApplyOrQuarantine,
+  decideRevisionQuarantine,
   mergeGraveGraphs,
   reconcileWithRemoteGrave,
   trimGraphForGrave,
@@ -52,7 +52,7 @@ const nothing = new MerkleSumArray(1).hex(0);
 
 interface Document {
   graph: RevisionGraph;
-  readonly records: Map<Revision, ToldRevision>;
+  readonly records: Map<RevisionId, ToldRevision>;
   /** The place of its last change in this replica's feed. */
   sequence: number;
   /** Computed from the present graph on the first request. */
@@ -81,7 +81,7 @@ export class ReplicaStore {
   readonly #options: ReplicaStoreOptions;
   readonly #documents = new Map<string, Document>();
   readonly #graves = new Map<string, DeletedDocumentGrave>();
-  readonly #quarantine = new Map<Revision, ToldRevision>();
+  readonly #quarantine = new Map<RevisionId, ToldRevision>();
   /** Sums of the hash tree by level, since the last change. */
   readonly #sums = new Map<number, ReadonlyMap<number, MerkleSumArray>>();
   #sequence = 0;
@@ -102,7 +102,7 @@ export class ReplicaStore {
   }
 
   /** Undefined: this replica knows at most the name of the revision. */
-  value(id: string, revision: Revision): number | undefined {
+  value(id: string, revision: RevisionId): number | undefined {
     return this.#documents.get(id)?.records.get(revision)?.value;
   }
 
@@ -210,7 +210,7 @@ export class ReplicaStore {
   }
 
   /** Forgets dead documents. Gives the tombstones of each. */
-  forget(ids: readonly string[]): readonly { readonly id: string; readonly leaves: readonly Revision[] }[] {
+  forget(ids: readonly string[]): readonly { readonly id: string; readonly leaves: readonly RevisionId[] }[] {
     return ids.map((id) => {
       const grave = createDocumentGrave(hashDocumentId(id, digest128), this.#graveGraph(this.graph(id)));
       this.#storeGrave(grave, id, []);
@@ -243,7 +243,7 @@ export class ReplicaStore {
   }
 
   /** Stores a grave. If `id` names its document, that is removed, and its live revisions go to quarantine. */
-  #storeGrave(grave: DeletedDocumentGrave, id?: string, live: readonly Revision[] = []): void {
+  #storeGrave(grave: DeletedDocumentGrave, id?: string, live: readonly RevisionId[] = []): void {
     const { graph, idDigest } = grave;
     const operations: StoreOperation[] = [put(`grave ${idDigest}`, graph.nodes)];
     if (id !== undefined) {
@@ -291,7 +291,7 @@ export class ReplicaStore {
     if (grave === undefined || this.#options.canary.believesTheDead === true) return 'apply';
     const isKnown = revisionsMissingFromGraph(grave.graph, [told.revision], digest128).missing.length === 0;
     if (isKnown || looksLikeDerivedTombstone(told.revision)) return 'known';
-    return decideApplyOrQuarantine(told, grave.leaves);
+    return decideRevisionQuarantine(told, grave.leaves);
   }
 
   #setAside(told: ToldRevision): void {
@@ -336,7 +336,7 @@ export class ReplicaStore {
   /** The graph that a new revision joins: that of the grave, or an empty one. */
   #exhumed(id: string): Document {
     const graph = this.grave(id)?.graph ?? emptyRevisionGraph;
-    const document = { graph, records: new Map<Revision, ToldRevision>(), sequence: 0, shown: undefined };
+    const document = { graph, records: new Map<RevisionId, ToldRevision>(), sequence: 0, shown: undefined };
     this.#recordTombstones(id, document);
     return document;
   }
@@ -362,7 +362,7 @@ export class ReplicaStore {
   }
 
   /** A leaf with its path. A derived tombstone is made from its parent. */
-  #told(id: string, { graph, records }: Document, revision: Revision): ToldRevision {
+  #told(id: string, { graph, records }: Document, revision: RevisionId): ToldRevision {
     const node = findRevisionGraphNode(graph, revision);
     const known = records.get(revision);
     if (known !== undefined && node !== undefined) {

@@ -7,7 +7,7 @@
  * own first. There are no faults and no repairs, so the result shows the effect of the counts alone.
  */
 
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { hashLeafRevisions } from '../../src/leaderless/core/merkle-buckets.ts';
 import { runWithoutPausing } from '../../src/leaderless/core/pausable-work.ts';
 import {
@@ -200,5 +200,5 @@ function read({ world, owners, counts, delays, random, has }: Trial, answered: (
 }
 
 function heldAt(start: number, ids: readonly string[]): RevisionWithPath {
-  return { revision: `${start}-${ids[0]}` as Revision, deleted: false, path: { start, ids } };
+  return { revision: `${start}-${ids[0]}` as RevisionId, deleted: false, path: { start, ids } };
 }

@@ -4,7 +4,12 @@
  * first: there it must never find a sibling of its own acknowledged writes.
  */
 
-import { deriveRevisionId, generationOf, type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
+import {
+  deriveRevisionId,
+  generationOf,
+  type RevisionId,
+  revisionDigestOf,
+} from '../../src/document/graph/revision.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { digest128 } from '../digest.ts';
 import type { SeededRandom } from '../random.ts';
@@ -36,7 +41,7 @@ interface Attempt {
   readonly client: string;
   readonly id: string;
   readonly node: LeaderlessNode;
-  readonly base: Revision | undefined;
+  readonly base: RevisionId | undefined;
   readonly deleted: boolean;
 }
 
@@ -85,7 +90,7 @@ export class LeaderlessWorkload {
     this.#read(lastClient, id, settings, this.#options.world.random.fork(`last ${id}`), () => this.readAll(rest, done));
   }
 
-  #next(client: string, random: SeededRandom, remembered: Map<string, Revision>): void {
+  #next(client: string, random: SeededRandom, remembered: Map<string, RevisionId>): void {
     const { deletions, documents, thinkMsMax, world } = this.#options;
     world.after(microsecondsOf(random.next() * thinkMsMax), () => {
       if (!this.#isActive) return;
@@ -148,11 +153,11 @@ export class LeaderlessWorkload {
     }: {
       readonly client: string;
       readonly id: string;
-      readonly base: Revision | undefined;
+      readonly base: RevisionId | undefined;
       readonly deleted: boolean;
     },
     random: SeededRandom,
-    remembered: Map<string, Revision>,
+    remembered: Map<string, RevisionId>,
     done: () => void,
   ): void {
     const { cluster } = this.#options;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { checkBounds, checkEquality, checkMajorities, checkSequences, checkWrites } from './checkers.ts';
 import { applyCommand, emptyContent, type SimulatedReplicaContent, type ToldRevision } from './content.ts';
 import type { RegionsRecord } from './history.ts';
@@ -10,7 +10,7 @@ function made(revision: string, parent?: string, deleted = false): ToldRevision 
   const body = new TextEncoder().encode('{}');
   return {
     id: 'd1',
-    revision: revision as Revision,
+    revision: revision as RevisionId,
     path: { start: Number(generation), ids },
     deleted,
     body,
@@ -26,9 +26,9 @@ const late = contentOf(made('1-a'));
 const record: RegionsRecord = {
   place: 'a',
   id: 'd1',
-  base: '1-a' as Revision,
+  base: '1-a' as RevisionId,
   deleted: true,
-  revision: '2-b' as Revision,
+  revision: '2-b' as RevisionId,
   durableOn: ['a1', 'a2'],
   at: 1,
 };

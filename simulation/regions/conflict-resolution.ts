@@ -1,13 +1,13 @@
 /** Settles conflicts by a rule, with the steps of src/database/conflicts/background-resolver.ts: it gives the revisions that end a conflict. */
 
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { addRevision, findRevisionGraphNode, isInConflict } from '../../src/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../src/document/graph/tree-projection.ts';
 import type { ConflictResolverName, ResolvableLeaf } from '../../src/document/merge/conflict-resolution.ts';
 import { resolveByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
 import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
 import type { DocumentHistoryReader } from '../../src/document/merge/traced-field-versions.ts';
-import { mergeRuleByName } from '../../src/document/text/text-merge-rule.ts';
+import { mergeRuleOfResolver } from '../../src/document/text/text-merge-rule.ts';
 import { digest128 } from '../digest.ts';
 import type { RegionsCanary } from './canaries.ts';
 import { type HeldDocument, madeRevision, type SimulatedReplicaContent, type ToldRevision } from './content.ts';
@@ -52,7 +52,7 @@ export function resolvingRevisions(
   const resolution =
     rule === 'last-write-wins'
       ? resolveByLastWriteWins(told, digest128)
-      : mergeConflictingLeaves({ rule: mergeRuleByName(rule), leaves: told, history: historyOf(document) });
+      : mergeConflictingLeaves({ rule: mergeRuleOfResolver(rule), leaves: told, history: historyOf(document) });
   const { graph } = document;
   if (resolution.kind === 'ended')
     return resolution.revisions.map((parent) => {
@@ -68,14 +68,14 @@ export function resolvingRevisions(
   });
 }
 
-function leafOf({ bodies, graph }: HeldDocument, revision: Revision): ResolvableLeaf {
+function leafOf({ bodies, graph }: HeldDocument, revision: RevisionId): ResolvableLeaf {
   const { body, stamp } = bodies.get(revision)!;
   return { revision, deleted: findRevisionGraphNode(graph, revision)!.deleted, attachments: [], body, stamp };
 }
 
 /** These regions keep no marks, like nodes that hear of each other only through CouchDB. */
 function historyOf({ bodies, graph }: HeldDocument): DocumentHistoryReader {
-  const contentOf = (revision: Revision) => {
+  const contentOf = (revision: RevisionId) => {
     const held = bodies.get(revision);
     return held && { body: held.body, attachments: [] };
   };

@@ -8,7 +8,7 @@
  */
 
 import type { RevisionPath } from '../../src/document/document.ts';
-import { deriveRevisionId, type Revision } from '../../src/document/graph/revision.ts';
+import { deriveRevisionId, type RevisionId } from '../../src/document/graph/revision.ts';
 import {
   addRevision,
   emptyRevisionGraph,
@@ -39,10 +39,10 @@ import { digest128 } from '../digest.ts';
 /** A revision as replicas tell it to each other. */
 export interface ToldRevision {
   readonly id: string;
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly path: RevisionPath;
   /** All parents of a merge. */
-  readonly parents?: readonly Revision[];
+  readonly parents?: readonly RevisionId[];
   readonly deleted: boolean;
   readonly body: Uint8Array;
   readonly stamp?: HlcStamp | undefined;
@@ -75,7 +75,7 @@ interface Body {
 export interface HeldDocument {
   readonly graph: RevisionGraph;
   /** The stored bodies, in the order in which their revisions arrived here. */
-  readonly bodies: ReadonlyMap<Revision, Body>;
+  readonly bodies: ReadonlyMap<RevisionId, Body>;
   /** Its place in the changes feed. */
   readonly sequence: number;
 }
@@ -90,7 +90,7 @@ export interface SimulatedReplicaContent {
 
 export interface ChangedDocument {
   readonly id: string;
-  readonly revisions: readonly Revision[];
+  readonly revisions: readonly RevisionId[];
 }
 
 export type NamedRevisions = readonly ChangedDocument[];
@@ -195,7 +195,7 @@ export function openRevisions(content: SimulatedReplicaContent, wanted: NamedRev
 }
 
 /** Undefined: its body is not here. */
-export function told(id: string, { bodies, graph }: HeldDocument, revision: Revision): ToldRevision | undefined {
+export function told(id: string, { bodies, graph }: HeldDocument, revision: RevisionId): ToldRevision | undefined {
   const node = findRevisionGraphNode(graph, revision);
   const held = bodies.get(revision);
   if (node !== undefined && held !== undefined) {
@@ -212,9 +212,9 @@ export function told(id: string, { bodies, graph }: HeldDocument, revision: Revi
 export interface SimulatedEdit {
   readonly id: string;
   /** Undefined: the client knows no revision, or a deleted one. */
-  readonly base: Revision | undefined;
+  readonly base: RevisionId | undefined;
   /** All live leaves, for an edit that settles a conflict. */
-  readonly sides?: readonly Revision[];
+  readonly sides?: readonly RevisionId[];
   readonly deleted: boolean;
   readonly body: Uint8Array;
 }
@@ -241,7 +241,7 @@ export function editedRevision(
 /** Completes a revision of which all parents are known here. */
 export function madeRevision(
   graph: RevisionGraph,
-  made: Omit<ToldRevision, 'path'> & { readonly parents: readonly Revision[] },
+  made: Omit<ToldRevision, 'path'> & { readonly parents: readonly RevisionId[] },
 ): ToldRevision {
   const { deleted, parents, revision } = made;
   const grown = addRevision(graph, { revision, parents, deleted, stored: true }).graph;

@@ -1,8 +1,8 @@
 /** The options of all replications here: as in src/replicator/scheduler.ts, with small batches and short pauses. */
 
-import type { ReplicatorOptions } from '../../src/replicator/core/replicator-model.ts';
+import type { ReplicationJobCoreOptions } from '../../src/replicator/core/replicator-model.ts';
 
-export const replicatorOptions: ReplicatorOptions = {
+export const replicatorOptions: ReplicationJobCoreOptions = {
   continuous: true,
   batchRows: 2,
   batchesInFlightMax: 6,

@@ -4,7 +4,7 @@
  */
 
 import type { ReplicationTopology } from '../../src/config/config.ts';
-import { type PeerRegionConnectivity, SourceRegionSelector } from '../../src/multi-leader/core/topology.ts';
+import { type PeerRegionConnectivity, SourceRegionChooser } from '../../src/multi-leader/core/topology.ts';
 import { noCanary } from '../canaries.ts';
 import { SimulatedCluster } from '../cluster.ts';
 import type { Violation } from '../history.ts';
@@ -178,7 +178,7 @@ export class SimulatedRegions {
   #pull(pulling: Pulling): () => void {
     const { topology } = this.#options;
     const { name, process } = pulling;
-    const sources = new SourceRegionSelector(topology, unclearMsMax);
+    const sources = new SourceRegionChooser(topology, unclearMsMax);
     const pulls = new Map<string, SimulatedReplication>();
     let isOver = false;
     const adjust = (): void => {

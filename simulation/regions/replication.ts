@@ -1,12 +1,12 @@
 /** Drives a replication between two ends, as src/replicator/replication-job.ts does: the core of production decides each step. */
 
 import type { ReplicationCheckpoint } from '../../src/replicator/core/checkpoint.ts';
-import { createReplicatorState, stepReplicator } from '../../src/replicator/core/replicator.ts';
+import { createReplicationJobCoreState, stepReplicationJob } from '../../src/replicator/core/replicator.ts';
 import type {
-  ReplicatorEffect,
-  ReplicatorEvent,
-  ReplicatorOptions,
-  ReplicatorState,
+  ReplicationJobCoreEvent,
+  ReplicationJobCoreOptions,
+  ReplicationJobCoreState,
+  ReplicationJobEffect,
 } from '../../src/replicator/core/replicator-model.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import type { SeededRandom } from '../random.ts';
@@ -18,7 +18,7 @@ export interface SimulatedReplicationOptions {
   readonly link: ReplicationEndpointNames;
   readonly source: SendRegionRequest;
   readonly target: SendRegionRequest;
-  readonly replicator: ReplicatorOptions;
+  readonly replicator: ReplicationJobCoreOptions;
   readonly clock: Clock;
   readonly random: SeededRandom;
   readonly canary: RegionsCanary;
@@ -35,13 +35,13 @@ interface Batch {
   revisions: readonly ToldRevision[];
 }
 
-type Working = Extract<ReplicatorEffect, { readonly attempt: number }>;
-type Reply = Extract<ReplicatorEvent, { readonly attempt: number }>;
+type Working = Extract<ReplicationJobEffect, { readonly attempt: number }>;
+type Reply = Extract<ReplicationJobCoreEvent, { readonly attempt: number }>;
 type Finding = Reply extends infer One ? (One extends Reply ? Omit<One, 'attempt' | 'now'> : never) : never;
 
 export class SimulatedReplication {
   readonly #options: SimulatedReplicationOptions;
-  #state: ReplicatorState;
+  #state: ReplicationJobCoreState;
   #batches = new Map<number, Batch>();
   /** The versions of the checkpoints that this replication knows. */
   #versions = { source: 0, target: 0 };
@@ -52,7 +52,7 @@ export class SimulatedReplication {
   constructor(options: SimulatedReplicationOptions) {
     const { clock, random, replicator } = options;
     this.#options = options;
-    this.#state = createReplicatorState(replicator, random.hex(8), clock.now());
+    this.#state = createReplicationJobCoreState(replicator, random.hex(8), clock.now());
   }
 
   start(): void {
@@ -68,14 +68,14 @@ export class SimulatedReplication {
     return this.#options.clock.now();
   }
 
-  #tell(event: ReplicatorEvent): void {
+  #tell(event: ReplicationJobCoreEvent): void {
     if (this.#isStopped) return;
-    const { effects, state } = stepReplicator(this.#state, event);
+    const { effects, state } = stepReplicationJob(this.#state, event);
     this.#state = state;
     for (const effect of effects) this.#perform(effect);
   }
 
-  #perform(effect: ReplicatorEffect): void {
+  #perform(effect: ReplicationJobEffect): void {
     const { clock, onEnd } = this.#options;
     switch (effect.kind) {
       case 'abandon':
@@ -167,7 +167,7 @@ export class SimulatedReplication {
     });
   }
 
-  #readChanges(effect: Extract<ReplicatorEffect, { readonly kind: 'read_changes' }>): void {
+  #readChanges(effect: Extract<ReplicationJobEffect, { readonly kind: 'read_changes' }>): void {
     const { batch, limit, since, wait } = effect;
     const { clock, source } = this.#options;
     this.#ask(effect, source, { kind: 'changes', since: Number(since), limit }, (answer) => {

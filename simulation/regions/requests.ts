@@ -1,6 +1,6 @@
 /** The questions to a replica, of clients and of replications, and its answers. */
 
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import {
   changesSince,
   missingOf,
@@ -36,7 +36,7 @@ export type RegionResponse =
   | { readonly kind: 'leaves'; readonly leaves: readonly ToldRevision[] }
   | {
       readonly kind: 'written';
-      readonly revision: Revision;
+      readonly revision: RevisionId;
       /** The nodes that had the write on their disks by then. */
       readonly durableOn: readonly string[];
     }

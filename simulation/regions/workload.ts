@@ -3,7 +3,7 @@
  * Sometimes it settles a conflict by itself. A phone edits its own replica, and copies now and then.
  */
 
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { SimulatedEdit, ToldRevision } from './content.ts';
@@ -119,7 +119,7 @@ export class RegionsWorkload {
     const live = leaves.filter((leaf) => !leaf.deleted);
     const side = random.chance(0.7) ? live[0] : live.length === 0 ? undefined : random.pick(live);
     const base = side?.revision;
-    const sides: readonly Revision[] | undefined =
+    const sides: readonly RevisionId[] | undefined =
       live.length > 1 && random.chance(0.2) ? live.map(({ revision }) => revision) : undefined;
     const deleted = base !== undefined && random.chance(this.#options.deletions);
     const before = side === undefined ? {} : (JSON.parse(decoder.decode(side.body)) as object);

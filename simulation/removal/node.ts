@@ -1,6 +1,6 @@
 /** A node with one multi-leader database. It takes writes through the production gate, copies the other members, and answers them. */
 
-import type { DatabaseFeedProgress, FeedProgressRequest } from '../../src/replication/feed-progress.ts';
+import type { DatabaseFeedProgress, FeedProgressOrLeaveRequest } from '../../src/replication/feed-progress.ts';
 import { LeavingNodeWriteGate } from '../../src/replication/node-removal.ts';
 import type { SimulatedNetwork } from '../network.ts';
 import type { SeededRandom } from '../random.ts';
@@ -88,7 +88,7 @@ export class RemovalNode {
     this.#send(other, () => other.isUp && serve((told) => other.#send(this, () => hear(told))));
   }
 
-  answer(request: FeedProgressRequest, answer: (extents: readonly DatabaseFeedProgress[]) => void): void {
+  answer(request: FeedProgressOrLeaveRequest, answer: (extents: readonly DatabaseFeedProgress[]) => void): void {
     const { bug, world } = this.#around;
     world.note(this.name, 'is asked', request);
     if (request.op === 'copied') return answer([this.#copied(request.from)]);

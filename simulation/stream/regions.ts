@@ -5,7 +5,7 @@ import {
   defaultMultiLeaderStreamPacing,
   type MultiLeaderStreamPacing,
 } from '../../src/multi-leader/core/stream-model.ts';
-import { SourceRegionSelector } from '../../src/multi-leader/core/topology.ts';
+import { SourceRegionChooser } from '../../src/multi-leader/core/topology.ts';
 import { badLink, calmLink, SimulatedNetwork } from '../network.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { StreamBug } from './canaries.ts';
@@ -50,7 +50,7 @@ export class StreamRegions {
     this.#around = { world, random, network, catalog: this.#catalog, watch: this.watch, pace, bug };
     this.all = names.map((name) => new StreamRegion(name, this.#around));
     for (let number = 0; number < databasesCount; number += 1) this.#create(`d${number}`);
-    for (const region of this.all) this.#tend(region, new SourceRegionSelector(topology, fallbackDelayMs));
+    for (const region of this.all) this.#tend(region, new SourceRegionChooser(topology, fallbackDelayMs));
   }
 
   write(region: StreamRegion, replica: StreamReplica, ids: readonly string[], transferMs = 0): void {
@@ -119,7 +119,7 @@ export class StreamRegions {
   }
 
   /** Applies some of the cluster's log, and copies from the regions that the topology names now. */
-  #tend(target: StreamRegion, sources: SourceRegionSelector): void {
+  #tend(target: StreamRegion, sources: SourceRegionChooser): void {
     const { network, random, world } = this.#around;
     if (random.chance(0.6)) target.applyCatalog(random.between(1, 20));
     const others = this.all.filter((region) => region !== target);

@@ -3,7 +3,7 @@
  * strategies are small models with the same promises: writes.ts. participant.ts answers the leader, and leader.ts drives the core.
  */
 
-import { isLogReplicated, isPullReplicated } from '../../src/config/strategies.ts';
+import { usesLogReplication, usesPullReplication } from '../../src/config/strategies.ts';
 import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
 import type { FeedPosition } from '../../src/replication/feed-position.ts';
 import { planReplicaAfterStrategySwitch } from '../../src/replication/post-switch-replica.ts';
@@ -94,11 +94,11 @@ export class SwitchingNode {
 
   /** The node that writes the feed of this one first. */
   headOf(name: string, { placement } = this.catalog): string {
-    return isPullReplicated(placement) ? this.around.headOf(name) : name;
+    return usesPullReplication(placement) ? this.around.headOf(name) : name;
   }
 
   incarnationOf(name: string, catalog = this.catalog): string {
-    return `${catalog.identity}@${isLogReplicated(catalog.placement) ? 'log' : this.headOf(name, catalog)}`;
+    return `${catalog.identity}@${usesLogReplication(catalog.placement) ? 'log' : this.headOf(name, catalog)}`;
   }
 
   /** Returns false if the node has to wait until it is filled. */
@@ -240,7 +240,7 @@ export class SwitchingProcess {
     const { around, catalog, machine, name } = this.node;
     const tell = () => answer(isReplicaHolder(this.node.catalog.placement, name) ? this.node.own : undefined);
     const isClosed = catalog.switching?.closed !== undefined && around.bug !== 'read-without-barrier';
-    if (!isLogReplicated(catalog.placement) && !isClosed) return tell();
+    if (!usesLogReplication(catalog.placement) && !isClosed) return tell();
     machine.read({ document: wholeLog, level: 'linearizable', after: 0, staleMsMax: 0 }, (told) => {
       if (told.kind === 'refused') answer(undefined);
       else this.when(() => this.node.applied >= told.value, tell);

@@ -12,7 +12,7 @@
  * - `pause`: while the leader lives, no write waits at a gate for longer than promised.
  */
 
-import { isLogReplicated, isPullReplicated } from '../../src/config/strategies.ts';
+import { usesLogReplication, usesPullReplication } from '../../src/config/strategies.ts';
 import { isReplicaHolder } from '../../src/replication/switch-state.ts';
 import type { Violation } from '../history.ts';
 import type { SimulatedWorld } from '../world.ts';
@@ -63,7 +63,7 @@ export class SwitchingOracle implements SwitchingObserver {
       this.report('equality', `${name} begins the database ${identity} with another feed`);
     const late = link.command.kind === 'late' ? link.command.revisions : [];
     const winner = late.find(({ document, id }) => own.leaves(document)[0]?.id === id && !this.#offered.has(id));
-    if (isLogReplicated(placement) && winner !== undefined && !this.#origins.get(identity)!.has(winner.id))
+    if (usesLogReplication(placement) && winner !== undefined && !this.#origins.get(identity)!.has(winner.id))
       this.report('linearizability', `the late write ${winner.id} wins at ${name}`);
     if (link.number <= (this.latest?.number ?? 0)) return;
     this.latest = link;
@@ -84,7 +84,7 @@ export class SwitchingOracle implements SwitchingObserver {
       .find(
         (write) =>
           !own.has(write.id) &&
-          (isLogReplicated(placement) || isLogReplicated(write.catalog.placement)) &&
+          (usesLogReplication(placement) || usesLogReplication(write.catalog.placement)) &&
           !this.#isLate(write),
       );
     if (missed !== undefined && !this.#absences.has(`${identity} ${name}`))
@@ -121,7 +121,7 @@ export class SwitchingOracle implements SwitchingObserver {
       for (const { name, own } of holders) if (!own.has(write.id)) this.report('durability', `${name} lacks ${words}`);
     }
     for (const { catalog, name, own } of holders)
-      if (isLogReplicated(catalog.placement) && !isSame(own.feed, holders[0]!.own.feed))
+      if (usesLogReplication(catalog.placement) && !isSame(own.feed, holders[0]!.own.feed))
         this.report('equality', `${name} and ${holders[0]!.name} count the changes of one log differently`);
     for (const { name, own } of holders) this.#mustShowNoDead(name, own);
     for (const { own, unsent } of phones) {
@@ -144,7 +144,7 @@ export class SwitchingOracle implements SwitchingObserver {
 
   /** Whether the write was on the disk of one node alone, which the leader may not have asked. */
   #isLate({ catalog, node }: Acknowledged): boolean {
-    return isPullReplicated(catalog.placement) && this.#absences.has(`${catalog.identity} ${node}`);
+    return usesPullReplication(catalog.placement) && this.#absences.has(`${catalog.identity} ${node}`);
   }
 }
 

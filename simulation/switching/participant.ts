@@ -5,7 +5,7 @@ import type {
   StrategySwitchNodeStatus,
   StrategySwitchStepRequest,
 } from '../../src/cluster/switching/core/switch-status.ts';
-import { isLogReplicated } from '../../src/config/strategies.ts';
+import { usesLogReplication } from '../../src/config/strategies.ts';
 import type { FeedPosition } from '../../src/replication/feed-position.ts';
 import type { PreSwitchFeed, PreSwitchSequenceMapping } from '../../src/replication/pre-switch-feeds.ts';
 import { isReplicaHolder } from '../../src/replication/switch-state.ts';
@@ -40,7 +40,8 @@ export class SimulatedSwitchParticipant {
     const { node, now } = this.#life;
     const { members, placement, switching } = node.catalog;
     const prepared = switching?.prepared;
-    if (isLogReplicated(placement) || (this.#round?.prepared === prepared && now < (this.#round?.until ?? 0))) return;
+    if (usesLogReplication(placement) || (this.#round?.prepared === prepared && now < (this.#round?.until ?? 0)))
+      return;
     this.#round = { prepared, until: now + roundMs };
     this.#followRegion(() => undefined);
     if (switching === undefined || switching.closed !== undefined) return;
@@ -88,7 +89,7 @@ export class SimulatedSwitchParticipant {
         return;
       }
       case 'reach':
-        if (isLogReplicated(node.catalog.placement))
+        if (usesLogReplication(node.catalog.placement))
           this.#life.when(() => node.own.held.place >= request.at.place, tell);
         else if (node.own.incarnation === request.at.incarnation) this.#followRegion(tell);
         else if (node.copy?.held.place === request.at.place) tell();

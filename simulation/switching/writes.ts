@@ -9,7 +9,7 @@
  */
 
 import { strategySwitchWritePauseMsMax } from '../../src/cluster/switching/core/switch-leader.ts';
-import { isLogReplicated, isPullReplicated } from '../../src/config/strategies.ts';
+import { usesLogReplication, usesPullReplication } from '../../src/config/strategies.ts';
 import { computeTombstoneHorizon } from '../../src/leaderless/core/tombstone-horizon.ts';
 import { nodeNameOfNodeId } from '../../src/log/group/node-id.ts';
 import { isReplicaHolder } from '../../src/replication/switch-state.ts';
@@ -99,7 +99,7 @@ export class SwitchingWritePath {
         if (kind === 'acknowledged' && node.aside === aside) node.aside = [];
       });
     }
-    if (isLogReplicated(catalog.placement) || node.headOf(name) !== name) return;
+    if (usesLogReplication(catalog.placement) || node.headOf(name) !== name) return;
     for (const other of catalog.members)
       if (other !== name && node.headOf(other) === other && isReplicaHolder(catalog.placement, other))
         this.#push(other);
@@ -169,7 +169,7 @@ export class SwitchingWritePath {
   #route(writing: SwitchingWriteRequest, mayForward: boolean, answer: Answer): void {
     const { catalog, machine, name } = this.#life.node;
     const leader = machine.knownLeader();
-    const writer = isLogReplicated(catalog.placement)
+    const writer = usesLogReplication(catalog.placement)
       ? leader && nodeNameOfNodeId(leader)
       : this.#life.node.headOf(name);
     if (writer === name) return this.#pass(writing, answer);
@@ -190,10 +190,10 @@ export class SwitchingWritePath {
     };
     this.#passed += 1;
     const { identity, placement } = catalog;
-    if (isLogReplicated(placement))
+    if (usesLogReplication(placement))
       return life.propose({ ...writing, identity }, (outcome) => end(outcome === 'applied' ? 'acknowledged' : outcome));
     const revisions = writing.kind === 'write' ? [own.revisionOf(writing.draft)] : writing.revisions;
-    if (isPullReplicated(placement))
+    if (usesPullReplication(placement))
       return this.store(identity, revisions, (isStored) => end(isStored ? 'acknowledged' : 'refused'));
     const owners = placement.owners!.map(({ node }) => node);
     const standsIn = !owners.includes(name) && revisions[0]!.id % 2 === 0;

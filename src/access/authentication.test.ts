@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { TestClock } from '../../test/support/test-clock.ts';
 import type { DocumentRevision } from '../database/model.ts';
-import type { Revision } from '../document/graph/revision.ts';
+import type { RevisionId } from '../document/graph/revision.ts';
 import type { Principal, RequestCredentials } from '../services/node-services.ts';
 import { createAccessControl } from './authentication.ts';
 import { hashPassword, passwordHashToFields } from './password.ts';
@@ -48,7 +48,7 @@ async function openAccess(admins: Record<string, string> = { root: 'toor' }, cat
     };
     writes += 1;
     const body = Buffer.from(JSON.stringify(document));
-    users.set(id, { id, revision: `${writes}-a` as Revision, deleted: false, body, attachments: [] });
+    users.set(id, { id, revision: `${writes}-a` as RevisionId, deleted: false, body, attachments: [] });
   };
   const login = async (credentials: RequestCredentials) => access.authenticate(credentials);
   return { access, clock, users, setUser, login };

@@ -7,7 +7,7 @@
  */
 
 import type { Database } from '../database/database.ts';
-import { dynamicSettingsDocumentId, readStashedDynamicSettings } from '../database/settings-document.ts';
+import { readSettingsWithoutUsersDb, serverSettingsDocumentId } from '../database/settings-document.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { ClusterConfigService, ConfigSections } from '../services/node-services.ts';
@@ -55,7 +55,7 @@ export class DynamicClusterConfig implements ClusterConfigService {
       const { store } = this.#context;
       const users = this.#context.users();
       const stored =
-        users === undefined ? store && readStashedDynamicSettings(store) : users.readLocal(dynamicSettingsDocumentId);
+        users === undefined ? store && readSettingsWithoutUsersDb(store) : users.readLocal(serverSettingsDocumentId);
       if (cached !== undefined && cached.revision === stored?.revision) return cached;
       return { revision: stored?.revision, sections: parseSections(stored?.body) };
     } catch (error) {
@@ -78,7 +78,7 @@ export class DynamicClusterConfig implements ClusterConfigService {
       );
     }
     for (let attempt = 1; ; attempt += 1) {
-      const stored = users.readLocal(dynamicSettingsDocumentId);
+      const stored = users.readLocal(serverSettingsDocumentId);
       const sections = new Map(parseSections(stored?.body));
       for (const { section, name, value } of values) {
         const changed = new Map(sections.get(section));
@@ -87,7 +87,7 @@ export class DynamicClusterConfig implements ClusterConfigService {
         sections.set(section, changed);
       }
       try {
-        await users.writeLocal(dynamicSettingsDocumentId, stored?.revision, formatSections(sections));
+        await users.writeLocal(serverSettingsDocumentId, stored?.revision, formatSections(sections));
         this.refresh();
         return;
       } catch (error) {

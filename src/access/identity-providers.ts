@@ -3,7 +3,7 @@
  * node opens its data, because a mistake there would lock everybody out, or let strangers in.
  */
 
-import { OptionsError, type ProviderOptions, refuseUnknownOptions } from '../config/config.ts';
+import { OptionsError, type ProviderOptions, refuseUnknownConfigKeys } from '../config/config.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { isHttpsOrLoopbackUrl, type JwksSource, type ParsedJwks, parseJwks } from './jwks.ts';
 
@@ -53,7 +53,7 @@ export function parseIdentityProviders(
 function parseIdentityProvider(label: string, options: ProviderOptions): IdentityProvider {
   if (!/^[a-z0-9]{1,32}$/.test(label))
     throw new OptionsError(`"${label}" cannot be a provider's label: use 1 to 32 lower-case letters and digits.`);
-  refuseUnknownOptions(`field of the provider ${label} called`, options, optionFields);
+  refuseUnknownConfigKeys(`field of the provider ${label} called`, options, optionFields);
   const { issuer, keys, name = '/sub', plain_names: hasPlainNames = false, roles } = options;
   const invalidField = (field: string, rule: string) =>
     new OptionsError(`"${field}" of the provider ${label} must be ${rule}.`);

@@ -2,11 +2,11 @@
 
 import type { SecurityObject } from '../database/model.ts';
 import type { PostJsonToDatabase } from '../files/stored-documents.ts';
-import { ignoreErrorStatuses, type RunningNodeClient, retryWhileUnavailable } from './running-node-client.ts';
+import { type RunningNodeClient, retryWhileUnavailable, undefinedOnHttpStatuses } from './running-node-client.ts';
 
 export const adminRequestTimeoutMs = 120_000;
 
-export function encodeDatabaseUrlPath(database: string): string {
+export function adminDatabaseUrlPath(database: string): string {
   return `/${encodeURIComponent(database)}`;
 }
 
@@ -21,21 +21,21 @@ export function requestJsonWithRetry<Result>(
 }
 
 export function ignoreNotFound<Result>(response: Promise<Result>): Promise<Result | undefined> {
-  return ignoreErrorStatuses([404], response);
+  return undefinedOnHttpStatuses([404], response);
 }
 
 /** Undefined: there is no such database. */
 export function fetchDatabaseSecurity(node: RunningNodeClient, database: string): Promise<SecurityObject | undefined> {
-  return ignoreNotFound(requestJsonWithRetry(node, 'GET', `${encodeDatabaseUrlPath(database)}/_security`));
+  return ignoreNotFound(requestJsonWithRetry(node, 'GET', `${adminDatabaseUrlPath(database)}/_security`));
 }
 
 /** Checks first, because a member may write into a database and may not make one. @returns whether it has made the database */
 export async function createDatabaseIfMissing(node: RunningNodeClient, path: string, query = ''): Promise<boolean> {
   if ((await ignoreNotFound(requestJsonWithRetry(node, 'GET', path))) !== undefined) return false;
-  return (await ignoreErrorStatuses([412], requestJsonWithRetry(node, 'PUT', path + query))) !== undefined;
+  return (await undefinedOnHttpStatuses([412], requestJsonWithRetry(node, 'PUT', path + query))) !== undefined;
 }
 
-export function createDatabaseJsonPoster(node: RunningNodeClient, database: string): PostJsonToDatabase {
+export function jsonPosterForDatabase(node: RunningNodeClient, database: string): PostJsonToDatabase {
   const headers = { 'content-type': 'application/json' };
   return (path, content) => retryWhileUnavailable(() => node.send('POST', database + path, { content, headers }));
 }

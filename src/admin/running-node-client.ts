@@ -30,7 +30,7 @@ interface CallOptions {
 
 /** A sentence for the operator: the node cannot be reached, or it refuses. */
 export class NodeAdminRequestError extends Error {
-  override readonly name = 'RunningNodeError';
+  override readonly name = 'NodeAdminRequestError';
   /** The error that the node answered, in the words of its API; undefined when it did not answer. */
   readonly answer: Pick<RequestError, 'status' | 'error' | 'reason' | 'subcode'> | undefined;
 
@@ -64,7 +64,7 @@ export function retryWhileUnavailable<Result>(attempt: () => Promise<Result>): P
 }
 
 /** Gives undefined when the node refuses the request with one of these statuses. */
-export function ignoreErrorStatuses<Result>(statuses: readonly number[], response: Promise<Result>) {
+export function undefinedOnHttpStatuses<Result>(statuses: readonly number[], response: Promise<Result>) {
   return response.catch((error: unknown) => {
     if (error instanceof NodeAdminRequestError && statuses.includes(error.status ?? 0)) return undefined;
     throw error;

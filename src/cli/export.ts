@@ -3,7 +3,7 @@
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { createDatabaseJsonPoster } from '../admin/database-requests.ts';
+import { jsonPosterForDatabase } from '../admin/database-requests.ts';
 import { OptionsError } from '../config/config.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { parseLosslessJson } from '../document/json/lossless-json.ts';
@@ -11,7 +11,7 @@ import { JsonParseError } from '../document/json/lossless-json-parser.ts';
 import { type ExportFormat, type ExportOptions, exportDocuments } from '../files/export-documents.ts';
 import { formatCountWithNoun } from '../reporting/counts.ts';
 import { systemErrorCodeOf } from '../store/data-directory.ts';
-import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/connection-flags.ts';
+import { databaseUrlPathFromCliArg, nodeConnectionFlags } from './input/connection-flags.ts';
 import { formatImportExportError, parseCommaListFlag, parseEnumFlag } from './input/file-flags.ts';
 import { type CliFlagTable, type CliFlagValues, formatCommandHelp } from './input/flags.ts';
 import { writeFileAtomically } from './output/atomic-file.ts';
@@ -45,7 +45,7 @@ export function runExportCommand(argv: readonly string[]): Promise<number> {
 async function writeFile({ node, operands, progress, values }: CliCommandContext): Promise<number> {
   const [name = '', path = ''] = operands;
   const options = exportOptions(values, path);
-  const post = createDatabaseJsonPoster(node, checkedDatabaseUrlPath(name));
+  const post = jsonPosterForDatabase(node, databaseUrlPathFromCliArg(name));
   let documents = 0;
   async function* text(): AsyncGenerator<string> {
     for await (const part of exportDocuments(post, options)) {

@@ -1,14 +1,14 @@
 /** The CLI command `tercet import`, run by main.ts: loads the rows of a JSON or CSV file into a database. */
 
-import { createDatabaseIfMissing, createDatabaseJsonPoster } from '../admin/database-requests.ts';
+import { createDatabaseIfMissing, jsonPosterForDatabase } from '../admin/database-requests.ts';
 import { OptionsError } from '../config/config.ts';
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { type OpenedImportFile, openImportFile } from '../files/import-file.ts';
 import { type ImportCounts, importRows } from '../files/import-rows.ts';
-import type { ImportFileOptions, ImportRow, ImportRowDiagnostic } from '../files/rows.ts';
+import type { ImportDocumentOrDiagnostic, ImportFileOptions, ImportRowDiagnostic } from '../files/rows.ts';
 import { formatCount, formatCountWithNoun } from '../reporting/counts.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
-import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/connection-flags.ts';
+import { databaseUrlPathFromCliArg, nodeConnectionFlags } from './input/connection-flags.ts';
 import {
   appendCliFlagHintToError,
   formatImportExportError,
@@ -64,13 +64,13 @@ export function runImportCommand(argv: readonly string[]): Promise<number> {
 
 async function loadFile({ node, operands, progress, values }: CliCommandContext): Promise<number> {
   const [name = '', path = ''] = operands;
-  const database = checkedDatabaseUrlPath(name);
+  const database = databaseUrlPathFromCliArg(name);
   const options = readOptions(values);
   const source = await openImportInputFile(path);
   let counts: ImportCounts | undefined;
   let isFileAtFault = false;
   // The rows before a fault are still written, so the fault itself arrives one step later.
-  async function* watched(rows: AsyncIterable<ImportRow>): AsyncGenerator<ImportRow> {
+  async function* watched(rows: AsyncIterable<ImportDocumentOrDiagnostic>): AsyncGenerator<ImportDocumentOrDiagnostic> {
     try {
       yield* rows;
     } catch (error) {
@@ -83,7 +83,7 @@ async function loadFile({ node, operands, progress, values }: CliCommandContext)
     progress.print(formatFileLayout(file));
     if (values.has('dry-run')) return await dryRun(file.rows, source, progress);
     if (await createDatabaseIfMissing(node, database)) progress.print(`Made the database ${name}.`);
-    for await (const step of importRows(watched(file.rows), createDatabaseJsonPoster(node, database), {
+    for await (const step of importRows(watched(file.rows), jsonPosterForDatabase(node, database), {
       overwrite: values.has('overwrite'),
     })) {
       for (const remark of step.remarks) progress.print(formatRemark(remark));
@@ -127,7 +127,7 @@ function readOptions(values: CliFlagValues): ImportFileOptions {
 }
 
 async function dryRun(
-  rows: AsyncIterable<ImportRow>,
+  rows: AsyncIterable<ImportDocumentOrDiagnostic>,
   source: ImportInputFile,
   progress: CliProgressReporter,
 ): Promise<number> {

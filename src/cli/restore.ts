@@ -2,7 +2,7 @@
 
 import { NodeAdminRequestError } from '../admin/running-node-client.ts';
 import { withRereadableBackupFile } from '../backup/format/backup-file.ts';
-import { abandonRestores } from '../backup/restore/abandon.ts';
+import { abandonUnfinishedRestores } from '../backup/restore/abandon.ts';
 import type { RestoreOptions } from '../backup/restore/options.ts';
 import { restoreBackup } from '../backup/restore/restore-backup.ts';
 import { RestoreRightsReport } from '../backup/restore/rights-report.ts';
@@ -88,7 +88,7 @@ async function abandon({ node, progress, values }: CliCommandContext): Promise<n
   );
   if (stray !== undefined)
     throw new OptionsError(`--abandon takes no --${stray}: --database names the database that the restore wrote to.`);
-  const names = await abandonRestores(node, values.get('database'), (name, outcome) => {
+  const names = await abandonUnfinishedRestores(node, values.get('database'), (name, outcome) => {
     if (outcome === 'not_unfinished') return progress.print(`No restore into ${name} is unfinished.`);
     const state =
       outcome === 'missing'

@@ -6,7 +6,7 @@ import { summarizeClusterHealth } from '../overview/core/health-summary.ts';
 import type { ClusterOverview } from '../overview/core/overview.ts';
 import { hasReplicaShortfallFault, replicaShortfallsInOverview } from '../overview/core/replica-shortfalls.ts';
 import { isClusterHealthy, type PolledNodeStatus } from '../overview/core/status-responses.ts';
-import { formatShortTime } from '../overview/short-time.ts';
+import { formatTimeOfDay } from '../overview/short-time.ts';
 import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp } from './input/flags.ts';
 import { formatClusterStatus, statusListedDatabasesMax } from './output/status-text.ts';
@@ -47,7 +47,7 @@ function isStyled(): boolean {
 }
 
 function formatHealthSummary(overview: ClusterOverview): string {
-  const timeBefore = (milliseconds: number) => formatShortTime(Date.now() - milliseconds, 'en-GB');
+  const timeBefore = (milliseconds: number) => formatTimeOfDay(Date.now() - milliseconds, 'en-GB');
   const { action, effect, others, what } = summarizeClusterHealth(overview, englishClusterHealthTexts, timeBefore);
   const lines = [`${what} ${effect}`, action, ...others.map((other) => `Also: ${other.what} ${other.action}`)];
   return lines.filter(Boolean).join('\n').replaceAll('`', '"');

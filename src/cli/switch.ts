@@ -4,7 +4,7 @@ import { createStrategySwitchClient, type StrategySwitchClient } from '../admin/
 import type { SwitchProgress } from '../client/switch-types.ts';
 import { OptionsError } from '../config/config.ts';
 import { replicationStrategyNames } from '../config/strategies.ts';
-import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/connection-flags.ts';
+import { databaseUrlPathFromCliArg, nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp, unknownCliNameError } from './input/flags.ts';
 import { formatStrategySwitchPlan, formatStrategySwitchProgress } from './output/switch-text.ts';
 import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
@@ -52,7 +52,7 @@ export function runSwitchStrategyCommand(argv: readonly string[]): Promise<numbe
 }
 
 function switchClientOf({ node, operands: [database = ''] }: CliCommandContext): StrategySwitchClient {
-  return createStrategySwitchClient(node, checkedDatabaseUrlPath(database));
+  return createStrategySwitchClient(node, databaseUrlPathFromCliArg(database));
 }
 
 function bodyOf(strategy: string, settings: readonly string[]): object {

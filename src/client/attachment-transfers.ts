@@ -1,12 +1,15 @@
 /** Streams attachment uploads and downloads with progress reports, for the HTTP client and the browser device. */
 
-import type { ClientRequest } from './client-call-executor.ts';
+import type { ClientLibraryRequest } from './client-call-executor.ts';
 import type { Transfer } from './client-types.ts';
 import { isInBrowser } from './wire.ts';
 
 const pieceBytes = 262_144;
 
-export function prepareAttachmentUpload(blob: Blob, { onProgress }: Transfer): NonNullable<ClientRequest['upload']> {
+export function prepareAttachmentUpload(
+  blob: Blob,
+  { onProgress }: Transfer,
+): NonNullable<ClientLibraryRequest['upload']> {
   const { size } = blob;
   function content() {
     let sent = 0;

@@ -5,7 +5,7 @@
  */
 
 import { type ResponseStreamReader, readResponseLines } from './failover.ts';
-import { abortableSleep, backOffMs } from './waiting.ts';
+import { abortableSleep, jitteredBackoffMs } from './waiting.ts';
 
 interface NotificationTransport {
   open(
@@ -48,7 +48,7 @@ export class ChangeNotificationStream {
     for (let round = 0; !signal.aborted; round++) {
       try {
         // The first pause lets listeners that begin together share one request.
-        await abortableSleep(backOffMs(round), signal);
+        await abortableSleep(jitteredBackoffMs(round), signal);
         const body = { databases: [...this.#listeners.keys()] };
         for await (const database of this.#transport.open(body, signal, namesIn)) {
           this.isSupported = true;

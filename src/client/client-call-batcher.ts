@@ -10,10 +10,10 @@
  * 5. A write that may have arrived is not sent again after a failure of the whole request.
  */
 
-import type { ClientCallExecutor, ClientRequest } from './client-call-executor.ts';
+import type { ClientCallExecutor, ClientLibraryRequest } from './client-call-executor.ts';
 import { RequestError } from './client-errors.ts';
 import type { Call, Written } from './client-types.ts';
-import { getBearerAuthorization, type RequestAuthorizationState } from './tokens.ts';
+import { type AuthHeaderAcrossRetries, getBearerAuthorization } from './tokens.ts';
 import { awaitWithDeadline } from './waiting.ts';
 
 /** Several requests of this size keep client and node at work at the same time. */
@@ -36,7 +36,7 @@ interface BatchedResult<Row> {
   /** The time that the call has left, if a request was sent or its token keeps it out of one. */
   readonly left?: Call | undefined;
   /** The token of the call, if the client has asked for it. A shared request may have renewed it. */
-  readonly login?: RequestAuthorizationState | undefined;
+  readonly login?: AuthHeaderAcrossRetries | undefined;
   readonly response?: Response | undefined;
   readonly mayHaveArrived?: boolean | undefined;
 }
@@ -51,13 +51,13 @@ type WrittenRow = Partial<Written> & { readonly error?: string; readonly reason?
 
 /** Compressing a few rows takes longer than sending them within a datacenter. Browsers drop this header. */
 const headers = { 'accept-encoding': 'identity' };
-const bulkWriteRequest: ClientRequest = {
+const bulkWriteRequest: ClientLibraryRequest = {
   path: '/_bulk_docs',
   query: { bad_rows_alone: true },
   headers,
   write: 'keyed',
 };
-const bulkReadRequest: ClientRequest = { path: '/_all_docs', query: { include_docs: true }, headers };
+const bulkReadRequest: ClientLibraryRequest = { path: '/_all_docs', query: { include_docs: true }, headers };
 
 export class ClientCallBatcher {
   readonly #calls: ClientCallExecutor;
@@ -117,7 +117,7 @@ export class ClientCallBatcher {
 
   /** Undefined: the call cannot share a request. */
   #join(
-    request: ClientRequest,
+    request: ClientLibraryRequest,
     database: string,
     id: unknown,
     text: string | undefined,
@@ -143,7 +143,7 @@ export class ClientCallBatcher {
     return { answer: batch.answer, at: batch.texts.push(text) - 1 };
   }
 
-  async #send(request: ClientRequest): Batch['answer'] {
+  async #send(request: ClientLibraryRequest): Batch['answer'] {
     const left = this.#calls.startDeadline(request);
     let response!: Response;
     try {

@@ -1,7 +1,13 @@
 /** Runs each request of the client library (`connect`) with its deadline, idempotency key, session and failover. */
 
-import { ConflictError, hasHttpStatus, invalidCallError, isPermanentRefusal, NoAnswerError } from './client-errors.ts';
-import { ClientSession } from './client-session.ts';
+import {
+  ConflictError,
+  hasHttpStatus,
+  invalidCallError,
+  isPermanentRequestError,
+  NoAnswerError,
+} from './client-errors.ts';
+import { ReadYourWritesSession } from './client-session.ts';
 import type { Call, ClientOptions } from './client-types.ts';
 import {
   type FailoverNodesAndSender,
@@ -14,11 +20,11 @@ import {
 } from './failover.ts';
 import type { HttpRequestContent, HttpRequestOptions, JsonHttpClient } from './json-http-client.ts';
 import { randomHex } from './random-ids.ts';
-import { databaseUrlPath } from './url-paths.ts';
+import { clientDatabaseUrlPath } from './url-paths.ts';
 import type { CallOptionsWithDeadline } from './waiting.ts';
 import { errorFromResponse, isInBrowser } from './wire.ts';
 
-export interface ClientRequest extends Call, FailoverRequest, Pick<HttpRequestOptions, 'headers' | 'login'> {
+export interface ClientLibraryRequest extends Call, FailoverRequest, Pick<HttpRequestOptions, 'headers' | 'login'> {
   /** A value, or its JSON. */
   readonly body?: object | string | undefined;
   /** Default: POST with a body, GET without one. */
@@ -53,7 +59,7 @@ const bytesPerMs = 16;
 const firstRoundsMax = 3;
 
 export class ClientCallExecutor {
-  readonly session: ClientSession;
+  readonly session: ReadYourWritesSession;
   readonly options: ClientOptions;
   /** Gets the result of the option `token` for each request that a node has answered. */
   onToken: ((authorization: string | undefined) => void) | undefined;
@@ -64,7 +70,7 @@ export class ClientCallExecutor {
   constructor(addresses: JsonHttpClient[], options: ClientOptions) {
     this.#addresses = addresses;
     this.options = options;
-    this.session = new ClientSession(options.session);
+    this.session = new ReadYourWritesSession(options.session);
   }
 
   deadlineMs({ deadlineMs }: Call, uploadMs = 0): number {
@@ -101,7 +107,10 @@ export class ClientCallExecutor {
     return this.#knowsKeys === true && (together ?? Boolean(!fetch || token || credentials));
   }
 
-  json<Answer>(request: ClientRequest, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {
+  json<Answer>(
+    request: ClientLibraryRequest,
+    onAnswer?: (answer: Answer, response: Response) => void,
+  ): Promise<Answer> {
     return this.readFull(request, async (chunks, response) => {
       const answer = this.parse<Answer>(await readResponseText(chunks));
       onAnswer?.(answer, response);
@@ -114,15 +123,15 @@ export class ClientCallExecutor {
     return (await this.json<{ strategy: string }>(request)).strategy;
   }
 
-  readFull<Result>(request: ClientRequest, read: FullResponseReader<Result>): Promise<Result> {
+  readFull<Result>(request: ClientLibraryRequest, read: FullResponseReader<Result>): Promise<Result> {
     return readFullResponse((reader) => this.stream(request, reader), read);
   }
 
   /** The items of an answer as they arrive. After a fault `read` gets the answer to a new request. */
-  async *stream<Item>(request: ClientRequest, read: ResponseStreamReader<Item>): AsyncGenerator<Item> {
+  async *stream<Item>(request: ClientLibraryRequest, read: ResponseStreamReader<Item>): AsyncGenerator<Item> {
     // All attempts go with one token. A node recognises a repeated write only from the same person.
     const { body, database, isLong, login = {}, upload, write } = request;
-    const path = (database === undefined ? '' : databaseUrlPath(database)) + (request.path ?? '');
+    const path = (database === undefined ? '' : clientDatabaseUrlPath(database)) + (request.path ?? '');
     const content = typeof body === 'object' ? this.stringify(body) : body;
     const uploadMs = (upload?.bytes ?? content?.length ?? 0) / bytesPerMs;
     let left = this.startDeadline(request, uploadMs);
@@ -148,7 +157,12 @@ export class ClientCallExecutor {
     yield* requestWithFailover(request, route, read);
   }
 
-  async #retryBudget(request: ClientRequest, failure: unknown, rounds: number, left: () => CallOptionsWithDeadline) {
+  async #retryBudget(
+    request: ClientLibraryRequest,
+    failure: unknown,
+    rounds: number,
+    left: () => CallOptionsWithDeadline,
+  ) {
     const { database, mayHaveArrived, write } = request;
     // A single leader would know the earlier attempt by its key, so its conflict proves that the write did not happen.
     if (failure instanceof ConflictError && mayHaveArrived && (await this.#seesAllWrites(request, left())))
@@ -159,7 +173,7 @@ export class ClientCallExecutor {
       if (this.options.strict || 'session' in this.options) return { leftMs: 0 };
     }
     const wasSent = !(hasHttpStatus(failure, 503) && failure.error === 'no_token');
-    if (isPermanentRefusal(failure) || (wasSent && !this.#hadResponse && rounds >= firstRoundsMax))
+    if (isPermanentRequestError(failure) || (wasSent && !this.#hadResponse && rounds >= firstRoundsMax))
       return { leftMs: 0 };
     // If no node says what it is, the caller gets the failure of the write itself.
     const knowsKeys = mayHaveArrived && write === 'keyed' && (await this.#isTercet(left()).catch(() => false));
@@ -170,7 +184,7 @@ export class ClientCallExecutor {
   async #send(
     address: JsonHttpClient,
     path: string,
-    request: ClientRequest,
+    request: ClientLibraryRequest,
     options: HttpRequestOptions,
   ): Promise<Response> {
     const { body, database = '', mayBeOld, method = body ? 'POST' : 'GET', query } = request;
@@ -194,7 +208,7 @@ export class ClientCallExecutor {
     return response;
   }
 
-  async #keyHeader({ idempotencyKey }: ClientRequest, call: Call): Promise<object> {
+  async #keyHeader({ idempotencyKey }: ClientLibraryRequest, call: Call): Promise<object> {
     // CouchDB does not allow pages of other origins to send the header.
     if (idempotencyKey === undefined && isInBrowser && !(await this.#isTercet(call))) return {};
     const key = idempotencyKey ?? randomHex();
@@ -203,7 +217,7 @@ export class ClientCallExecutor {
   }
 
   /** Nodes alter the documents of `_users`, and so do not recognise a repeated write there. */
-  async #seesAllWrites({ database = '' }: ClientRequest, call: Call): Promise<boolean> {
+  async #seesAllWrites({ database = '' }: ClientLibraryRequest, call: Call): Promise<boolean> {
     return (
       database !== '_users' &&
       (await this.strategyOf(database, call).catch(() => undefined)) === requiredStrategyByClientOption.linearizable

@@ -91,7 +91,7 @@ export function isTransientError(error: unknown): boolean {
 }
 
 /** Whether a node has refused the request, and would refuse it again. */
-export function isPermanentRefusal(error: unknown): boolean {
+export function isPermanentRequestError(error: unknown): boolean {
   return error instanceof RequestError && !isTransientError(error);
 }
 

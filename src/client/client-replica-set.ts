@@ -9,7 +9,7 @@ const lateFactor = 4;
 const hedgeDelay = { msMin: 20, msMax: 250 };
 
 /** A failure of one replica. The request may have succeeded all the same. */
-export interface ReplicaFault {
+export interface ReplicaCallFailure {
   readonly replica: string;
   readonly during: 'write' | 'read' | 'repair';
   readonly error: unknown;
@@ -18,7 +18,7 @@ export interface ReplicaFault {
 export interface ClientReplicaSetOptions {
   readonly replicas: readonly ReplicaHttpClient[];
   readonly timeoutMs: number;
-  readonly onFault: (fault: ReplicaFault) => void;
+  readonly onFault: (fault: ReplicaCallFailure) => void;
 }
 
 export class ClientReplicaSet {
@@ -75,7 +75,7 @@ export class ClientReplicaSet {
     }
   }
 
-  tellFault(fault: ReplicaFault): void {
+  tellFault(fault: ReplicaCallFailure): void {
     this.#options.onFault(fault);
   }
 

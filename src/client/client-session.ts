@@ -9,7 +9,7 @@
 const tokenLengthMax = 1_024;
 const databasesMax = 10_000;
 
-export class ClientSession {
+export class ReadYourWritesSession {
   /** The database that was used last comes last. */
   readonly #positions: Map<string, string>;
 

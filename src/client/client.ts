@@ -6,7 +6,7 @@
 
 import { changePassword, createAccount, deleteAccount, type UserAccountHttpTransport } from './accounts.ts';
 import { ClientCallBatcher } from './client-call-batcher.ts';
-import { ClientCallExecutor, type ClientRequest } from './client-call-executor.ts';
+import { ClientCallExecutor, type ClientLibraryRequest } from './client-call-executor.ts';
 import { hasHttpStatus, RequestError } from './client-errors.ts';
 import type { Call, ClientOptions, SchemaOptions, Settings } from './client-types.ts';
 import { DatabaseChangeWatcher } from './database-change-watcher.ts';
@@ -14,10 +14,10 @@ import { DatabaseClient, type DatabaseClientDependencies } from './database-clie
 import { databaseCreationBody } from './database-creation-body.ts';
 import { DocumentWriteQueue } from './document-write-queue.ts';
 import { JsonHttpClient } from './json-http-client.ts';
-import { checkCallOptions, checkOptionNames, extractUrlCredentials } from './options.ts';
+import { checkCallOptions, extractUrlCredentials, refuseMisplacedOptions } from './options.ts';
 import { newSharedDatabaseName } from './shared-database-names.ts';
 import { createJsonRequester, followSharedDatabases } from './shared-databases-feed.ts';
-import { fetchOwnUserName, ignoreHttpStatus, redeemInvitation } from './sharing-requests.ts';
+import { catchHandlerForStatus, fetchOwnUserName, redeemInvitation } from './sharing-requests.ts';
 import type { SharedDatabase } from './sharing-types.ts';
 import type { SwitchOptions, SwitchPlan } from './switch-types.ts';
 import { waitForStrategySwitch } from './wait-for-switch.ts';
@@ -51,7 +51,7 @@ let clients = 0;
  */
 export function connect(to: Address | readonly Address[], given: ClientOptions = {}): TercetClient {
   // A program may give one object to `connect` and to its calls. There is nothing to abort here.
-  checkOptionNames(
+  refuseMisplacedOptions(
     { ...given, signal: undefined },
     'strict credentials token deadlineMs onFault exactNumbers together session headers fetch',
   );
@@ -73,7 +73,7 @@ export function connect(to: Address | readonly Address[], given: ClientOptions =
   });
 }
 
-function replicationRequestFor(database: string): ClientRequest {
+function replicationRequestFor(database: string): ClientLibraryRequest {
   return { database, path: '/_replication', mayBeOld: true };
 }
 
@@ -209,10 +209,10 @@ export class TercetClient {
     const [request, left] = [createJsonRequester(this.#calls), this.#calls.startDeadline(options)];
     const name = newSharedDatabaseName(template, await fetchOwnUserName(request, left()), id);
     await request('PUT', `/${name}`, left()).catch(async (error) => {
-      ignoreHttpStatus(412)(error);
+      catchHandlerForStatus(412)(error);
       // The creator may have left the database, or may have been removed.
       await request('GET', `/${name}/_people`, left()).catch((cause) => {
-        ignoreHttpStatus(403)(cause);
+        catchHandlerForStatus(403)(cause);
         const reason = 'The database with this id exists, and you have no right in it. Choose another id.';
         throw new RequestError(403, 'forbidden', reason, 'did_not_happen');
       });
@@ -273,7 +273,7 @@ export class TercetClient {
     name: string,
     options: SchemaOptions<Body> = {},
   ): DatabaseClient<Body> {
-    checkOptionNames(options, 'schema');
+    refuseMisplacedOptions(options, 'schema');
     return new DatabaseClient<Body>(this.#components, name, options.schema);
   }
 

@@ -15,7 +15,7 @@ type Message =
   | { readonly kind: 'news'; readonly topic: string }
   | { readonly kind: 'farewell' };
 
-export interface NotificationSource {
+export interface TopicNotificationSource {
   /** Waits for a topic until the returned function is called. A new wait must tell of what it may have missed. */
   listen(topic: string, notify: () => void): () => void;
   /** A holder whose source has failed falls silent, so that each tab finds that out for itself. */
@@ -26,9 +26,9 @@ const renewalMs = 1_500;
 /** A hidden tab may ask only once a minute. */
 const topicMs = 180_000;
 
-export class CrossTabConnection {
+export class CrossTabNotifier {
   readonly #name: string;
-  readonly #source: NotificationSource;
+  readonly #source: TopicNotificationSource;
   readonly #listeners = new Map<() => void, string>();
   /** Empty unless this tab holds the connection. */
   readonly #served = new Map<string, { readonly stop: () => void; readonly askedMs: number }>();
@@ -39,7 +39,7 @@ export class CrossTabConnection {
   #wasAnswered = false;
   #leave = () => {};
 
-  constructor(name: string, source: NotificationSource) {
+  constructor(name: string, source: TopicNotificationSource) {
     this.#name = name;
     this.#source = source;
   }

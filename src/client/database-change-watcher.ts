@@ -8,8 +8,8 @@
 import { ChangeNotificationStream } from './change-notification-stream.ts';
 import type { ClientCallExecutor } from './client-call-executor.ts';
 import { hasHttpStatus, isTransientError } from './client-errors.ts';
-import { CrossTabConnection, type NotificationSource } from './cross-tab-connection.ts';
-import type { RequestAuthorizationState } from './tokens.ts';
+import { CrossTabNotifier, type TopicNotificationSource } from './cross-tab-connection.ts';
+import type { AuthHeaderAcrossRetries } from './tokens.ts';
 import { abortableSleep, onAbort } from './waiting.ts';
 
 /** A quiet connection for notifications is renewed, because its node may be cut off from the others. */
@@ -20,7 +20,7 @@ const stayMsMin = 10_000;
 interface Connection {
   readonly authorization: string;
   readonly notifications: ChangeNotificationStream;
-  readonly source: NotificationSource;
+  readonly source: TopicNotificationSource;
   readonly listeners: Set<() => void>;
 }
 
@@ -31,7 +31,7 @@ export interface DatabaseChangeSubscription {
   /** False with CouchDB. The feed then waits on a connection of its own. */
   canNotify(): boolean;
   /** Runs a read of the feed, whose requests must go with `login`. */
-  read<Result>(work: (login: RequestAuthorizationState) => Promise<Result>): Promise<Result>;
+  read<Result>(work: (login: AuthHeaderAcrossRetries) => Promise<Result>): Promise<Result>;
   /** Resolves after the time, or when the database may have changed. */
   waitForChange(ms: number): Promise<void>;
   stop(): void;
@@ -73,7 +73,7 @@ export class DatabaseChangeWatcher {
       mayHaveChanged: false,
       canNotify: () => connection?.notifications.isSupported ?? true,
       async read(work) {
-        const login: RequestAuthorizationState = {};
+        const login: AuthHeaderAcrossRetries = {};
         watch.mayHaveChanged = false;
         const result = await work(login);
         const { authorization = '' } = login;
@@ -130,14 +130,14 @@ export class DatabaseChangeWatcher {
       // The failure wakes the feeds, which renew their token and move to its connection.
       mayRetry: (error) => isTransientError(error) || (authorization !== '' && hasHttpStatus(error, 401)),
     });
-    const alone: NotificationSource = {
+    const alone: TopicNotificationSource = {
       listen: (database, notify) => notifications.listen(database, notify),
       works: () => notifications.isSupported,
     };
     // The tabs of one person share a connection. A tab whose person is unknown waits alone.
     const person = token ? personIn(authorization) : '';
     const isShared = this.#tabs !== undefined && person !== undefined;
-    const source = isShared ? new CrossTabConnection(`tercet news ${this.#tabs}${person}`, alone) : alone;
+    const source = isShared ? new CrossTabNotifier(`tercet news ${this.#tabs}${person}`, alone) : alone;
     return { authorization, notifications, source, listeners: new Set() };
   }
 }

@@ -2,7 +2,11 @@
 
 import { prepareAttachmentUpload, readAttachmentDownload } from './attachment-transfers.ts';
 import type { ClientCallBatcher } from './client-call-batcher.ts';
-import { type ClientCallExecutor, type ClientRequest, requiredStrategyByClientOption } from './client-call-executor.ts';
+import {
+  type ClientCallExecutor,
+  type ClientLibraryRequest,
+  requiredStrategyByClientOption,
+} from './client-call-executor.ts';
 import { ConflictError, invalidCallError, toFailedBulkWriteOutcome, undefinedIfNotFound } from './client-errors.ts';
 import type {
   Access,
@@ -34,7 +38,7 @@ import { type DatabaseNameAndCallExecutor, findRemoteDocuments, listRemoteDocume
 import type { DocumentWriteQueue } from './document-write-queue.ts';
 import { followRemoteChanges, followRemoteQuery } from './feeds.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
-import { checkCallOptions, writeOptionNames } from './options.ts';
+import { checkCallOptions, writeCallOptionNames } from './options.ts';
 import { QuorumError } from './quorum-error.ts';
 import { generateAscendingId } from './random-ids.ts';
 import { validateDocumentBySchema } from './schema.ts';
@@ -48,7 +52,7 @@ import {
   requestInvitationRemoval,
 } from './sharing-requests.ts';
 import type { InviteOptions, NewInvitation, People, Right } from './sharing-types.ts';
-import { runTransaction } from './transaction.ts';
+import { runClientTransaction } from './transaction.ts';
 import { attachmentUrlPath, documentUrlPath } from './url-paths.ts';
 import { awaitWithDeadline, backOffAfterConflict } from './waiting.ts';
 
@@ -135,7 +139,7 @@ export class DatabaseClient<Body extends object> {
    * @example await notes.remove(note);
    */
   async remove(document: Stored | Written, options: WriteOptions = {}): Promise<Written> {
-    checkCallOptions(options, writeOptionNames);
+    checkCallOptions(options, writeCallOptionNames);
     const { _id, _rev } = idAndRevisionOf(document);
     return this.#write({ method: 'DELETE', path: `/${documentUrlPath(_id)}`, query: { rev: _rev } }, options);
   }
@@ -148,7 +152,7 @@ export class DatabaseClient<Body extends object> {
     documents: readonly (New<Body> | Deletion)[],
     options: WriteOptions = {},
   ): Promise<readonly BulkOutcome[]> {
-    checkCallOptions(options, writeOptionNames);
+    checkCallOptions(options, writeCallOptionNames);
     const rows = await Promise.all(
       documents.map((document) =>
         this.#toCheckedJson(withGeneratedId(document, options)).catch((error) =>
@@ -178,7 +182,7 @@ export class DatabaseClient<Body extends object> {
     change: (now: Doc<Body> | undefined) => Body | undefined | Promise<Body | undefined>,
     options: WriteOptions = {},
   ): Promise<Doc<Body> | undefined> {
-    checkCallOptions(options, writeOptionNames);
+    checkCallOptions(options, writeCallOptionNames);
     const { ack, idempotencyKey, w } = options;
     const { calls, writeQueue } = this.#target;
     const left = calls.startDeadline(
@@ -302,7 +306,7 @@ export class DatabaseClient<Body extends object> {
     choice: { readonly keep: Rev } | { readonly merged: Body },
     options: WriteOptions = {},
   ): Promise<Written> {
-    checkCallOptions(options, writeOptionNames);
+    checkCallOptions(options, writeCallOptionNames);
     if ('merged' in choice) await this.#toCheckedJson(choice.merged);
     const body = { ...choice, sides: sides.map(({ rev }) => rev) };
     return this.#write({ path: `/_conflicts/${documentUrlPath(id)}`, body }, options);
@@ -318,7 +322,7 @@ export class DatabaseClient<Body extends object> {
     content: Blob | Uint8Array,
     options: Transfer & WriteOptions & { readonly type?: string } = {},
   ): Promise<Written> {
-    checkCallOptions(options, `type onProgress ${writeOptionNames}`);
+    checkCallOptions(options, `type onProgress ${writeCallOptionNames}`);
     const { _id: id, _rev: rev } = idAndRevisionOf(document);
     const blob = content instanceof Blob ? content : new Blob([content as Uint8Array<ArrayBuffer>]);
     const headers = { 'content-type': options.type ?? (blob.type || 'application/octet-stream') };
@@ -416,14 +420,17 @@ export class DatabaseClient<Body extends object> {
     await requestAccessRightChange(request, this.name, { person, right: 'none' }, left());
   }
 
-  #json<Answer>(request: ClientRequest, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {
+  #json<Answer>(
+    request: ClientLibraryRequest,
+    onAnswer?: (answer: Answer, response: Response) => void,
+  ): Promise<Answer> {
     const { calls, database } = this.#target;
     return calls.json({ ...request, database }, onAnswer);
   }
 
   async #transact<Result>(options: WriteOptions, work: (tx: Transaction<Body>) => Promise<Result> | Result) {
     const left = this.#target.calls.startDeadline(await this.#requireStrategy({ transact: true }, options));
-    return runTransaction({
+    return runClientTransaction({
       ...options,
       ...this.#target,
       work,
@@ -441,8 +448,8 @@ export class DatabaseClient<Body extends object> {
     return text;
   }
 
-  async #writeOne(request: ClientRequest, document: Named, options: WriteOptions): Promise<Written> {
-    checkCallOptions(options, writeOptionNames);
+  async #writeOne(request: ClientLibraryRequest, document: Named, options: WriteOptions): Promise<Written> {
+    checkCallOptions(options, writeCallOptionNames);
     const { _id, _rev } = document;
     const body = await this.#toCheckedJson(document);
     const { calls, database, batcher } = this.#target;
@@ -459,7 +466,7 @@ export class DatabaseClient<Body extends object> {
     return row as Written;
   }
 
-  async #write<Answer = Written>(request: ClientRequest, options: WriteOptions): Promise<Answer> {
+  async #write<Answer = Written>(request: ClientLibraryRequest, options: WriteOptions): Promise<Answer> {
     const { ack, idempotencyKey, w } = options;
     const { if_strategy, ...call } = await this.#requireStrategy({ ack, w }, options);
     const query = { ...request.query, ack, w, if_strategy };

@@ -1,10 +1,10 @@
 /** The client library's `all` and `find`: reads long results from a node, and resumes a list that breaks off. */
 
-import type { ClientCallExecutor, ClientRequest } from './client-call-executor.ts';
+import type { ClientCallExecutor, ClientLibraryRequest } from './client-call-executor.ts';
 import { RequestError } from './client-errors.ts';
 import type { Call, Doc, Found, ListOptions, Page, Query } from './client-types.ts';
 import { readResponseLines } from './failover.ts';
-import { checkCallOptions, checkOptionNames, listOptionNames } from './options.ts';
+import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from './options.ts';
 
 export interface DatabaseNameAndCallExecutor {
   readonly calls: ClientCallExecutor;
@@ -20,9 +20,9 @@ const couchQueryFields = 'conflicts fields skip use_index';
  * The rows of `_all_docs` or `_changes` with their lengths. Each row is a line. The fields behind the rows come last, as one
  * more row. Only rows that pass `isNew` count as progress, so a list that always breaks at one place meets its deadline.
  */
-export function streamResponseRows<Row>(
+export function fetchRowsAsStream<Row>(
   calls: ClientCallExecutor,
-  request: ClientRequest,
+  request: ClientLibraryRequest,
   isNew = (_row: Row) => true,
 ): AsyncIterable<readonly [Row, number]> {
   return calls.stream({ ...request, isLong: true }, async function* (chunks) {
@@ -43,7 +43,7 @@ export async function* listRemoteDocuments<Body>(
   target: DatabaseNameAndCallExecutor,
   options: ListOptions,
 ): AsyncIterable<Doc<Body>> {
-  checkCallOptions(options, `${listOptionNames} ${couchListOptions}`);
+  checkCallOptions(options, `${listCallOptionNames} ${couchListOptions}`);
   const { designs = !target.calls.options.strict, ...range } = options;
   const { limit, skip, ...unlimited } = range;
   // The node counts design documents too. So the client skips and limits a list without them by itself.
@@ -83,7 +83,7 @@ async function* listedRows<Body>(
   let lastId: string | undefined;
   const request = { database, path: '/_all_docs', query, deadlineMs, signal };
   type Row = { id?: string; doc: Doc<Body>; error?: string };
-  for await (const [{ doc, error, id }] of streamResponseRows<Row>(calls, request, ({ id }) => id !== lastId)) {
+  for await (const [{ doc, error, id }] of fetchRowsAsStream<Row>(calls, request, ({ id }) => id !== lastId)) {
     if (id === undefined) continue;
     lastId = id;
     // The next attempt begins with this row again. `skip=1` would miss a row if this one was deleted meanwhile.
@@ -104,7 +104,7 @@ export function findRemoteDocuments<Body>(
 ): Found<Body> {
   async function page(limit: number, after: string | undefined): Promise<Page<Body>> {
     checkCallOptions(call);
-    checkOptionNames(query, `selector sort limit after ${couchQueryFields}`);
+    refuseMisplacedOptions(query, `selector sort limit after ${couchQueryFields}`);
     const from = after !== undefined && { bookmark: after, skip: undefined };
     const body = { selector: {}, ...query, limit, after: undefined, ...from };
     const request = { ...call, database, path: '/_find', body, isLong: true };

@@ -11,12 +11,12 @@ import {
   isDefinitelyNotWritten,
   isNodeFailure,
   isNotFoundFromProxy,
-  isPermanentRefusal,
+  isPermanentRequestError,
   NoAnswerError,
   RequestError,
 } from './client-errors.ts';
 import type { Call } from './client-types.ts';
-import { abortableSleep, awaitWithDeadline, backOffMs } from './waiting.ts';
+import { abortableSleep, awaitWithDeadline, jitteredBackoffMs } from './waiting.ts';
 import { errorFromResponse } from './wire.ts';
 
 export interface FailoverRequest extends Pick<Call, 'signal'> {
@@ -50,7 +50,7 @@ export function decideRetry(failure: unknown, retryState: RetryState): 'next_nod
   if (mayHaveArrived && write !== 'idempotent' && !(write === 'keyed' && knowsKeys)) return 'give_up';
   if (isNotFoundFromProxy(failure)) return rounds < 1 ? 'next_node' : 'give_up';
   // The client throws a 500 at once. A device has nobody to tell, and another node may do better.
-  if (isPermanentRefusal(failure) && (mayPause || !isNodeFailure(failure))) return 'give_up';
+  if (isPermanentRequestError(failure) && (mayPause || !isNodeFailure(failure))) return 'give_up';
   const hasTime = mayPause && pauseMs < leftMs;
   if (rounds < 1 && !hasBegun && !(hasTime && retryAfterMs)) return 'next_node';
   return hasTime ? 'retry' : 'give_up';
@@ -109,14 +109,14 @@ export async function* requestWithFailover<Node, Item>(
       request.mayHaveArrived ||= request.write !== undefined && !isDefinitelyNotWritten(error);
       // Silence does not replace an earlier failure, which says more.
       if (!(error instanceof NoAnswerError)) failure = error;
-      if (!isPermanentRefusal(error) || isNodeFailure(error) || isNotFoundFromProxy(error)) {
+      if (!isPermanentRequestError(error) || isNodeFailure(error) || isNotFoundFromProxy(error)) {
         moveFailedNodeToEndOfList(nodes, node);
         route.onFault(error, node);
       }
     }
     const rounds = ++failures / nodes.length;
     const retryAfterMs = Number(response?.headers.get('retry-after')) * 1_000 || 0;
-    const pauseMs = retryAfterMs || backOffMs(rounds - 1);
+    const pauseMs = retryAfterMs || jitteredBackoffMs(rounds - 1);
     const retryBudget = await route.retryBudget?.(failure, rounds);
     const hasBegun = response?.ok === true;
     const decision = decideRetry(failure, { ...request, ...retryBudget, hasBegun, pauseMs, retryAfterMs, rounds });

@@ -9,14 +9,14 @@ import type { Call, Change, ChangesOptions, Doc, Query, Written } from './client
 import type { DatabaseChangeSubscription, DatabaseChangeWatcher } from './database-change-watcher.ts';
 import {
   type DatabaseNameAndCallExecutor,
+  fetchRowsAsStream,
   findRemoteDocuments,
   isDesignDocumentId,
-  streamResponseRows,
 } from './document-lists.ts';
-import { checkCallOptions, feedOptionNames } from './options.ts';
-import type { RequestAuthorizationState } from './tokens.ts';
+import { checkCallOptions, feedCallOptionNames } from './options.ts';
+import type { AuthHeaderAcrossRetries } from './tokens.ts';
 import { documentUrlPath } from './url-paths.ts';
-import { abortableSleep, backOffMs } from './waiting.ts';
+import { abortableSleep, jitteredBackoffMs } from './waiting.ts';
 
 const batchLengthMax = 262_144;
 const batchRowsMax = 500;
@@ -32,7 +32,7 @@ export async function* followRemoteChanges<Body>(
   watcher: DatabaseChangeWatcher,
   options: ChangesOptions,
 ): AsyncIterable<Change<Body>> {
-  checkCallOptions(options, feedOptionNames);
+  checkCallOptions(options, feedCallOptionNames);
   const { designs = !target.calls.options.strict, includeDocuments, live, signal } = options;
   let left = options.limit ?? Infinity;
   if (!(left >= 0)) throw invalidCallError('limit must be 0 or more.');
@@ -100,7 +100,7 @@ async function* currentRows<Body>(
   { deadlineMs, includeDocuments = true, live = false, selector, signal, since = '0' }: ChangesOptions,
   parameters: object,
   lengthMax = Infinity,
-  login?: RequestAuthorizationState,
+  login?: AuthHeaderAcrossRetries,
 ): AsyncIterable<Row<Body>> {
   const query = {
     since,
@@ -121,7 +121,7 @@ async function* currentRows<Body>(
     mayBeOld: live,
   };
   let lengthLeft = lengthMax;
-  for await (const [row, length] of streamResponseRows<Row<Body>>(calls, request)) {
+  for await (const [row, length] of fetchRowsAsStream<Row<Body>>(calls, request)) {
     query.since = sequenceOf(row);
     yield row;
     lengthLeft -= length;
@@ -141,7 +141,7 @@ async function* liveRows<Body>(
     // A waiting request with `now` would skip changes when it is repeated.
     const waiting = !watch.canNotify() && since !== 'now' && { feed: 'longpoll', timeout: pollMs };
     const batch: Row<Body>[] = [];
-    const read = async (login: RequestAuthorizationState) => {
+    const read = async (login: AuthHeaderAcrossRetries) => {
       const from = { ...options, since, live: true };
       for await (const row of currentRows<Body>(target, from, { limit, ...waiting }, batchLengthMax, login)) {
         batch.push(row);
@@ -194,7 +194,7 @@ export async function retryOnNodeFailure<Result>({ signal }: Call, work: () => P
     } catch (error) {
       if (!isNodeFailure(error)) throw error;
     }
-    await abortableSleep(backOffMs(round), signal);
+    await abortableSleep(jitteredBackoffMs(round), signal);
   }
 }
 

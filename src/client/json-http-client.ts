@@ -2,7 +2,7 @@
 
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { parseStoredJson } from '../document/json/stored-json.ts';
-import { type RequestAuthorizationState, sendWithBearerToken, type TokenSource } from './tokens.ts';
+import { type AuthHeaderAcrossRetries, sendWithBearerToken, type TokenSource } from './tokens.ts';
 import { basicAuthorization, errorFromResponse, isInBrowser, normalizeBaseUrl } from './wire.ts';
 
 export type HttpRequestContent = string | Blob | ReadableStream<Uint8Array> | undefined;
@@ -17,7 +17,7 @@ export interface HttpRequestOptions {
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly signal?: AbortSignal;
   /** Counts only with the option `token`. */
-  readonly login?: RequestAuthorizationState | undefined;
+  readonly login?: AuthHeaderAcrossRetries | undefined;
 }
 
 interface HttpClientSettings {

@@ -8,17 +8,17 @@
 import { invalidCallError } from './client-errors.ts';
 import type { ClientOptions } from './client-types.ts';
 
-export const writeOptionNames = 'idempotencyKey ack w';
-export const listOptionNames = 'startKey endKey inclusiveEnd descending skip limit designs';
-export const feedOptionNames = 'since live checkpoint includeDocuments selector limit designs';
+export const writeCallOptionNames = 'idempotencyKey ack w';
+export const listCallOptionNames = 'startKey endKey inclusiveEnd descending skip limit designs';
+export const feedCallOptionNames = 'since live checkpoint includeDocuments selector limit designs';
 
 /** The options of all calls, apart from those that promise nothing where they are ignored, such as `together`. */
-const knownOptionNames = `signal deadlineMs ${writeOptionNames} ${listOptionNames} ${feedOptionNames} r rev conflicts consistency type onProgress range sort after credentials headers fetch session exactNumbers schema timeoutMs attachments key fields`;
+const knownOptionNames = `signal deadlineMs ${writeCallOptionNames} ${listCallOptionNames} ${feedCallOptionNames} r rev conflicts consistency type onProgress range sort after credentials headers fetch session exactNumbers schema timeoutMs attachments key fields`;
 
 const normalizeNames = (names: string) => ` ${names} `.toLowerCase().replaceAll('_', '');
 
 /** @param names separated by spaces. An option without a value counts as absent. @throws RequestError 400 */
-export function checkOptionNames(options: object | undefined, names: string): void {
+export function refuseMisplacedOptions(options: object | undefined, names: string): void {
   for (const [name, value] of Object.entries(options ?? {}))
     if (
       value !== undefined &&
@@ -28,9 +28,9 @@ export function checkOptionNames(options: object | undefined, names: string): vo
       throw invalidCallError(`This call has no option "${name}", only: ${names}`);
 }
 
-/** As {@link checkOptionNames}, with the two options that every call has. */
+/** As {@link refuseMisplacedOptions}, with the two options that every call has. */
 export function checkCallOptions(options: object | undefined, names = ''): void {
-  checkOptionNames(options, `signal deadlineMs ${names}`.trim());
+  refuseMisplacedOptions(options, `signal deadlineMs ${names}`.trim());
 }
 
 /** A password may contain `@` or `/`. Digits and a slash after the colon are a port, and the `@` then belongs to the path. */

@@ -4,13 +4,13 @@
  */
 
 import type { RevisionPath } from '../document/document.ts';
-import { parseRevision, type Revision } from '../document/graph/revision.ts';
+import { parseRevision, type RevisionId } from '../document/graph/revision.ts';
 import type { RevisionWithPath } from '../leaderless/core/replica-leaves.ts';
 import { hasHttpStatus, isDefinitelyNotWritten, RequestError } from './client-errors.ts';
 import type { HttpRequestOptions, JsonHttpClient } from './json-http-client.ts';
-import { databaseUrlPath, documentUrlPath } from './url-paths.ts';
+import { clientDatabaseUrlPath, documentUrlPath } from './url-paths.ts';
 
-export interface DocumentInput {
+export interface DocumentToWrite {
   readonly _id: string;
   readonly _rev?: string;
   readonly _deleted?: boolean;
@@ -36,7 +36,7 @@ export interface ReplicaLeafDocument extends RevisionWithPath {
 /** All leaves of a document, tombstones included. `grave` has the tombstones of one that the replica has forgotten. */
 export interface ReplicaLeavesResponse {
   readonly held: readonly ReplicaLeafDocument[];
-  readonly grave: readonly Revision[];
+  readonly grave: readonly RevisionId[];
 }
 
 /** A row of the answer to `open_revs=all`, in the form for coordinating clients. */
@@ -46,7 +46,7 @@ interface LeafRow {
 }
 
 interface Written {
-  readonly rev: Revision;
+  readonly rev: RevisionId;
   readonly stamp?: object;
 }
 
@@ -67,7 +67,7 @@ interface FailedRow {
  * - `unknown`: the edit may have happened there.
  */
 export type ReplicaEditResponse =
-  | { readonly kind: 'made'; readonly by: string; readonly revision: Revision; readonly stamp: object | undefined }
+  | { readonly kind: 'made'; readonly by: string; readonly revision: RevisionId; readonly stamp: object | undefined }
   | {
       readonly kind: 'superseded' | 'lacks_base' | 'refused' | 'unknown';
       readonly by: string;
@@ -91,12 +91,12 @@ export class ReplicaHttpClient {
   constructor({ name, requests, database, timeoutMs }: ReplicaHttpClientOptions) {
     this.name = name;
     this.#requests = requests;
-    this.#path = databaseUrlPath(database);
+    this.#path = clientDatabaseUrlPath(database);
     this.#timeoutMs = timeoutMs;
   }
 
   /** Makes a revision of the edit. Every replica that has the edit's base makes the same revision of it. */
-  async edit(document: DocumentInput): Promise<ReplicaEditResponse> {
+  async edit(document: DocumentToWrite): Promise<ReplicaEditResponse> {
     const by = this.name;
     try {
       const { rev, stamp } = await this.#json<Written>('PUT', documentUrlPath(document._id), { body: document });
@@ -159,7 +159,7 @@ export class ReplicaHttpClient {
     if (!ok) throw new Error(`${this.name} found no replica that has forgotten ${JSON.stringify(id)}.`);
   }
 
-  async #whyConflict({ _id, _rev }: DocumentInput): Promise<'superseded' | 'lacks_base'> {
+  async #whyConflict({ _id, _rev }: DocumentToWrite): Promise<'superseded' | 'lacks_base'> {
     if (_rev === undefined) return 'superseded';
     // When this fails, nothing says that the base is missing, so the edit counts as superseded.
     const difference = await this.#json<object>('POST', '_revs_diff', { body: { [_id]: [_rev] } }).catch(() => ({}));
@@ -173,6 +173,6 @@ export class ReplicaHttpClient {
 }
 
 function toLeafDocument(document: DocumentWithRevisionPath, from: string): ReplicaLeafDocument {
-  const revision = parseRevision(document._rev) as Revision;
+  const revision = parseRevision(document._rev) as RevisionId;
   return { revision, deleted: document._deleted === true, path: document._revisions, document, from };
 }

@@ -11,8 +11,8 @@
 import { runWithoutPausing } from '../leaderless/core/pausable-work.ts';
 import {
   addQuorumReadReply,
-  closeQuorumRead,
   decideQuorumRead,
+  endQuorumReadWait,
   onReplicaReadReplyOverdue,
   planReadRepairs,
   type QuorumReadPlan,
@@ -88,7 +88,7 @@ class ReadRound {
     this.#inFlight++;
     const over = work.then(() => {
       this.#inFlight--;
-      if (this.#inFlight === 0) this.#applyStep({ state: closeQuorumRead(this.#state), requests: [] });
+      if (this.#inFlight === 0) this.#applyStep({ state: endQuorumReadWait(this.#state), requests: [] });
     });
     this.#replicaSet.begin(over);
   }

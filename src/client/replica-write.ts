@@ -28,7 +28,7 @@ import { hasHttpStatus, isDefinitelyNotWritten, RequestError } from './client-er
 import type { ClientReplicaSet } from './client-replica-set.ts';
 import { QuorumError } from './quorum-error.ts';
 import type {
-  DocumentInput,
+  DocumentToWrite,
   DocumentWithRevisionPath,
   ReplicaEditResponse,
   ReplicaHttpClient,
@@ -49,7 +49,7 @@ type Made = Extract<ReplicaEditResponse, { kind: 'made' }>;
  */
 export async function writeToReplicas(
   replicaSet: ClientReplicaSet,
-  edit: DocumentInput,
+  edit: DocumentToWrite,
   w: number,
 ): Promise<ClientQuorumWriteResult> {
   return new WriteRound(replicaSet, edit, w).run();
@@ -57,13 +57,13 @@ export async function writeToReplicas(
 
 class WriteRound {
   readonly #replicaSet: ClientReplicaSet;
-  readonly #edit: DocumentInput;
+  readonly #edit: DocumentToWrite;
   readonly #w: number;
   readonly #attempts = new Map<string, Promise<ReplicaEditResponse>>();
   readonly #errors = new Map<string, unknown>();
   #state: QuorumWriteState;
 
-  constructor(replicaSet: ClientReplicaSet, edit: DocumentInput, w: number) {
+  constructor(replicaSet: ClientReplicaSet, edit: DocumentToWrite, w: number) {
     this.#replicaSet = replicaSet;
     this.#edit = edit;
     this.#w = w;

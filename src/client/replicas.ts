@@ -17,12 +17,12 @@
 import { exactNumbersToDoubles } from '../document/json/exact-number.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import { majoritySizeOf } from '../replication/quorum.ts';
-import { ClientReplicaSet, type ReplicaFault } from './client-replica-set.ts';
+import { ClientReplicaSet, type ReplicaCallFailure } from './client-replica-set.ts';
 import type { ClientOptions, Stored, Written } from './client-types.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
 import { JsonHttpClient } from './json-http-client.ts';
-import { checkOptionNames, extractUrlCredentials } from './options.ts';
-import { type DocumentInput, ReplicaHttpClient, type ReplicaLeafDocument } from './replica-http-client.ts';
+import { extractUrlCredentials, refuseMisplacedOptions } from './options.ts';
+import { type DocumentToWrite, ReplicaHttpClient, type ReplicaLeafDocument } from './replica-http-client.ts';
 import { readFromReplicas } from './replica-read.ts';
 import { type ClientQuorumWriteResult, writeToReplicas } from './replica-write.ts';
 import { timerMsMax } from './waiting.ts';
@@ -37,7 +37,7 @@ export interface ClientQuorumSettings {
   /** A replica that has not answered after this time counts as failed; default 5,000. */
   readonly timeoutMs?: number;
   /** Called for each replica that fails, even when the request succeeds. */
-  readonly onFault?: (fault: ReplicaFault) => void;
+  readonly onFault?: (fault: ReplicaCallFailure) => void;
 }
 
 export interface ClientQuorumReadResult<Body> {
@@ -61,7 +61,7 @@ export function connectReplicas(
   urls: Readonly<Record<string, string>>,
   options: Pick<ClientOptions, 'credentials' | 'exactNumbers' | 'fetch' | 'headers' | 'token'> = {},
 ): ReplicasClient {
-  checkOptionNames(options, 'credentials token exactNumbers fetch headers');
+  refuseMisplacedOptions(options, 'credentials token exactNumbers fetch headers');
   const [bare, signed] = extractUrlCredentials(Object.values(urls), options);
   if (bare.length === 0) throw new RangeError('There must be a replica.');
   // A document that is read from one replica may be written to another one, so its numbers must stay exact.
@@ -89,7 +89,7 @@ class ReplicasClient {
     name: string,
     settings: ClientQuorumSettings = {},
   ): ReplicatedDatabase<Body> {
-    checkOptionNames(settings, 'r w readRepair timeoutMs onFault');
+    refuseMisplacedOptions(settings, 'r w readRepair timeoutMs onFault');
     const { onFault = () => undefined } = settings;
     const timeoutMs = Math.min(settings.timeoutMs ?? timeoutMsDefault, timerMsMax);
     const replicas = [...this.#requests].map(
@@ -127,7 +127,7 @@ class ReplicatedDatabase<Body extends object> {
    * @throws QuorumError when fewer than W replicas have the write
    * @example await carts.put({ _id: 'anna', items: ['bread'] }, { w: 3 });
    */
-  put(document: Body & DocumentInput, options: { readonly w?: number } = {}): Promise<ClientQuorumWriteResult> {
+  put(document: Body & DocumentToWrite, options: { readonly w?: number } = {}): Promise<ClientQuorumWriteResult> {
     return writeToReplicas(this.#replicaSet, document, this.#requestedQuorum('w', options));
   }
 
@@ -166,7 +166,7 @@ class ReplicatedDatabase<Body extends object> {
   }
 
   #requestedQuorum(name: 'r' | 'w', options: Pick<ClientQuorumSettings, 'r' | 'w'>): number {
-    checkOptionNames(options, name);
+    refuseMisplacedOptions(options, name);
     return this.#checkQuorum(name, options[name] ?? this.#settings[name]);
   }
 

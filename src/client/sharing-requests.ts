@@ -14,7 +14,7 @@ import type {
   Right,
   SharedDatabase,
 } from './sharing-types.ts';
-import { databaseUrlPath } from './url-paths.ts';
+import { clientDatabaseUrlPath } from './url-paths.ts';
 
 /** Sends a request as the person, and gives the JSON of the answer. */
 export type JsonRequester = <Answer>(method: string, path: string, call: Call, body?: object) => Promise<Answer>;
@@ -41,7 +41,7 @@ export async function requestCreateInvitation(
   const { deadlineMs, signal, right: wanted = 'write', ...more } = options;
   const terms = { right: wanted, ...more };
   const secret = randomHex();
-  const path = `${databaseUrlPath(database)}/_invitations/${sha256Hex(new TextEncoder().encode(secret))}`;
+  const path = `${clientDatabaseUrlPath(database)}/_invitations/${sha256Hex(new TextEncoder().encode(secret))}`;
   const { expires, id, right, uses } = await request<Invitation>('PUT', path, { deadlineMs, signal }, terms);
   return { code: `${database}.${secret}`, id, right, uses, expires };
 }
@@ -54,7 +54,7 @@ export async function requestInvitationRemoval(
 ): Promise<void> {
   checkCallOptions(call);
   if (!/^[\da-f]{64}$/.test(id)) throw invalidCallError('withdraw needs the `id` of an invitation.');
-  await request('DELETE', `${databaseUrlPath(database)}/_invitations/${id}`, call);
+  await request('DELETE', `${clientDatabaseUrlPath(database)}/_invitations/${id}`, call);
 }
 
 /** @param code may be a whole link that has the code behind its `#` */
@@ -72,7 +72,7 @@ export async function redeemInvitation(
 
 export async function fetchDatabaseMembers(request: JsonRequester, database: string, call: Call): Promise<People> {
   checkCallOptions(call);
-  return request('GET', `${databaseUrlPath(database)}/_people`, call);
+  return request('GET', `${clientDatabaseUrlPath(database)}/_people`, call);
 }
 
 export async function requestAccessRightChange(
@@ -85,12 +85,12 @@ export async function requestAccessRightChange(
   const { person, right } = change;
   // A URL would read dots as steps to other endpoints.
   if (typeof person !== 'string' || /^\.{0,2}$/.test(person)) throw invalidCallError("setRight needs a person's name.");
-  await request('PUT', `${databaseUrlPath(database)}/_people/${encodeURIComponent(person)}`, call, { right }).catch(
-    (error) => {
-      // An attempt whose answer got lost may have removed the person.
-      if (right !== 'none' || !hasHttpStatus(error, 404) || error.writeOutcome !== 'unknown') throw error;
-    },
-  );
+  await request('PUT', `${clientDatabaseUrlPath(database)}/_people/${encodeURIComponent(person)}`, call, {
+    right,
+  }).catch((error) => {
+    // An attempt whose answer got lost may have removed the person.
+    if (right !== 'none' || !hasHttpStatus(error, 404) || error.writeOutcome !== 'unknown') throw error;
+  });
 }
 
 /** The name of the person whom the nodes see. @throws RequestError 401 */
@@ -105,7 +105,7 @@ export function requireSignedInUser(user: string | undefined): string {
   return user;
 }
 
-export function ignoreHttpStatus(status: number): (error: unknown) => void {
+export function catchHandlerForStatus(status: number): (error: unknown) => void {
   return (error) => {
     if (!hasHttpStatus(error, status)) throw error;
   };

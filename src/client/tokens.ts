@@ -12,7 +12,7 @@ export type TokenSource = (options: {
 }) => string | null | undefined | PromiseLike<string | null | undefined>;
 
 /** The `Authorization` of one request through all its attempts. It is undefined until the source gives one. */
-export interface RequestAuthorizationState {
+export interface AuthHeaderAcrossRetries {
   authorization?: string | undefined;
 }
 
@@ -31,7 +31,7 @@ const renewals = new WeakMap<TokenSource, Map<unknown, Promise<string | undefine
 export async function sendWithBearerToken(
   source: TokenSource,
   send: (authorization: string | undefined) => Promise<Response>,
-  login: RequestAuthorizationState = {},
+  login: AuthHeaderAcrossRetries = {},
 ): Promise<Response> {
   const first = login.authorization ?? (await getBearerAuthorization(source, false));
   login.authorization = first;

@@ -53,7 +53,7 @@ interface Edit {
 
 const receiptPrefix = 'idempotency-key:';
 
-export async function runTransaction<Body, Result>(run: TransactionRun<Body, Result>): Promise<Ended<Result>> {
+export async function runClientTransaction<Body, Result>(run: TransactionRun<Body, Result>): Promise<Ended<Result>> {
   const { database, left, writeQueue } = run;
   const first = await attempt(run);
   if (first.kind === 'ended') return first;

@@ -3,7 +3,7 @@
 import { invalidCallError } from './client-errors.ts';
 
 /** @throws RequestError 400 */
-export function databaseUrlPath(name: string): string {
+export function clientDatabaseUrlPath(name: string): string {
   return `/${segment(name, 'illegal_database_name', /^_(users|replicator|global_changes|templates)$/.test(name))}`;
 }
 

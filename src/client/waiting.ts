@@ -54,7 +54,7 @@ export async function awaitWithDeadline<Result>(
 export type CallOptionsWithDeadline = Call & { readonly deadlineMs: number };
 
 /** A growing pause. It is random, so that clients which failed together do not return together. */
-export function backOffMs(round: number): number {
+export function jitteredBackoffMs(round: number): number {
   return Math.min(1_000, 20 * 2 ** round) * (0.5 + Math.random());
 }
 
@@ -63,5 +63,5 @@ export function backOffAfterConflict(
   conflicts: number,
   { deadlineMs, signal }: CallOptionsWithDeadline,
 ): Promise<void> {
-  return abortableSleep(Math.min(backOffMs(conflicts / 2), deadlineMs), signal);
+  return abortableSleep(Math.min(jitteredBackoffMs(conflicts / 2), deadlineMs), signal);
 }

@@ -6,19 +6,19 @@
  */
 
 import { type LeaderChoiceMode, limits } from '../config/config.ts';
-import { isPullReplicated } from '../config/strategies.ts';
+import { usesPullReplication } from '../config/strategies.ts';
 import type { Databases, WritePathFactory } from '../database/databases.ts';
 import { validateDatabaseName } from '../database/databases.ts';
 import type {
   AckSettings,
   DatabaseReplicationConfig,
-  LeaderlessReplicaOwner,
+  LeaderlessOwnerNode,
   ReplicationStrategyChoice,
 } from '../database/model.ts';
 import type { DatabaseSettings } from '../database/settings.ts';
 import type { DatabaseWritePath } from '../database/writing/write-path.ts';
 import { databaseNotFoundError, failure, toUnknownOutcomeError } from '../errors/errors.ts';
-import type { VoterSeniorityFacts } from '../leaderless/core/desired-replica-count.ts';
+import type { VoterAgesForOwnerCount } from '../leaderless/core/desired-replica-count.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { RaftCommand, StrategySwitchRaftCommand } from '../log/catalog/raft-commands.ts';
 import {
@@ -33,9 +33,9 @@ import {
 import type { RaftGroup } from '../log/group/raft-group.ts';
 import { RaftLeaderTracker } from '../log/leader-tracker.ts';
 import { toPublicClusterStatus } from '../log/public-status.ts';
-import type { ReplicatedLogHandle } from '../log/replicated-log.ts';
+import type { RaftLogSubsystemHandle } from '../log/replicated-log.ts';
 import { handleLeadershipTransfer } from '../log/transfer-request.ts';
-import { catalogAckSettings, type RaftCommandProposer } from '../log/writes/command-proposer.ts';
+import { catalogWriteAckSettings, type RaftCommandProposer } from '../log/writes/command-proposer.ts';
 import { DocumentIdLocks } from '../log/writes/document-id-locks.ts';
 import { requireSatisfiableAckSettings } from '../log/writes/enough-followers.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
@@ -55,7 +55,7 @@ const APPLY_MS_MAX = 10_000;
 const droppedMeanwhile =
   'The database was deleted again, or another one of the same name was, which was created at the same time.';
 
-export interface ClusterContext {
+export interface ClusterNodeContext {
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly databases: Databases;
@@ -74,21 +74,21 @@ export interface ClusterContext {
   readonly placeOwners: ChooseReplicaOwners;
 }
 
-export class Cluster extends RaftLeaderTracker implements ClusterServices {
+export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
   readonly leaderChoice: LeaderChoiceMode;
   readonly readLease: boolean;
   readonly peerHeaders: ClusterServices['peerHeaders'];
   readonly log: RaftCommandProposer;
   readonly nodes: ClusterMembershipService;
-  readonly #context: ClusterContext;
+  readonly #context: ClusterNodeContext;
   readonly #limit: DatabaseCountLimiter;
   /** By name. The deletion of a database and the changes of its replication run one after the other. */
   readonly #locks = new DocumentIdLocks();
   #announceDrop: ((identity: string) => Promise<void>) | undefined;
-  readonly #replicatedLog: ReplicatedLogHandle;
+  readonly #replicatedLog: RaftLogSubsystemHandle;
   readonly #databases: Databases;
 
-  constructor(replicated: ReplicatedLogHandle, context: ClusterContext) {
+  constructor(replicated: RaftLogSubsystemHandle, context: ClusterNodeContext) {
     super({ ...context, group: () => replicated.group, removal: () => replicated.removal() });
     this.#context = context;
     this.#limit = new DatabaseCountLimiter(context.databases, context.databasesMax ?? limits.databasesMax);
@@ -122,7 +122,7 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
     return this.#group.committedMembership();
   }
 
-  seniority(): VoterSeniorityFacts {
+  seniority(): VoterAgesForOwnerCount {
     const { members, membersSince = Number.POSITIVE_INFINITY } = this.#group.status();
     const voters = members.filter(canMemberOwnReplicas);
     const committed = this.#group.committedMembership();
@@ -182,7 +182,7 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
   async createDatabase(name: string, replication: ReplicationStrategyChoice): Promise<void> {
     validateDatabaseName(name);
     this.log.requireLeading();
-    const isAdopted = isPullReplicated(replication) && !this.isInCatalog(name);
+    const isAdopted = usesPullReplication(replication) && !this.isInCatalog(name);
     if (this.#databases.has(name) && !isAdopted) throw failure('file_exists');
     requireSatisfiableAckSettings(replication, undefined, this.#group.status().members);
     await this.#limit.admit(name, () => this.#create(name, replication));
@@ -190,7 +190,7 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
 
   /** Creates a database of the group. A database of this node alone that has the same name is renamed. */
   async createSystemDatabase(name: string): Promise<void> {
-    await this.#create(name, { strategy: 'single-leader', ack: catalogAckSettings });
+    await this.#create(name, { strategy: 'single-leader', ack: catalogWriteAckSettings });
   }
 
   async #create(name: string, replication: ReplicationStrategyChoice): Promise<void> {
@@ -308,7 +308,7 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
     }
   }
 
-  #replacingOwner(name: string, replacement: ReplicaOwnerReplacement): LeaderlessReplicaOwner {
+  #replacingOwner(name: string, replacement: ReplicaOwnerReplacement): LeaderlessOwnerNode {
     this.log.requireLeading();
     const { members } = this.#group.status();
     // The membership in force may not be committed yet. If it is given up, the node that was removed could return.
@@ -344,7 +344,7 @@ export class Cluster extends RaftLeaderTracker implements ClusterServices {
 
   async #commitCommand(command: RaftCommand): Promise<void> {
     this.log.requireLeading();
-    await this.log.propose([command], catalogAckSettings, {});
+    await this.log.propose([command], catalogWriteAckSettings, {});
     const applied = this.#group.appliedThrough(this.#group.status().commit, APPLY_MS_MAX);
     await applied.catch((cause: unknown) => {
       throw toUnknownOutcomeError(cause);

@@ -70,14 +70,14 @@ export async function detectCopiedDataDirectory(
 }
 
 export function isDataDirectoryCopy({ before, now, isAtOldPath }: CopiedDirectoryEvidence): boolean {
-  if (wasDirectoryReplacedByCopy(before, now)) return true;
+  if (wasDataDirectorySwappedForCopy(before, now)) return true;
   if (before.inode === now.inode) return false;
   if (before.host !== now.host) return true;
   return before.path !== now.path && isAtOldPath;
 }
 
 /** Whether a copy took the place of the directory, or of the store inside. */
-export function wasDirectoryReplacedByCopy(before: DataDirectoryLocation, now: DataDirectoryLocation): boolean {
+export function wasDataDirectorySwappedForCopy(before: DataDirectoryLocation, now: DataDirectoryLocation): boolean {
   const [old, present] = [before.store, now.store];
   if (before.host !== now.host || before.path !== now.path || !old || !present) return false;
   return old.inode !== present.inode && old.bornAt !== present.bornAt;
@@ -87,7 +87,7 @@ export function wasDirectoryReplacedByCopy(before: DataDirectoryLocation, now: D
  * Whether an older copy was written over the files of the directory, as `rsync` does it.
  * @param identityFile when node.json was made, according to its text and to the file system
  */
-export function wasDirectoryOverwrittenByCopy(
+export function wereDataFilesOverwrittenInPlace(
   { before, now }: Pick<CopiedDirectoryEvidence, 'before' | 'now'>,
   identityFile: { readonly said: string | undefined; readonly bornAt: string },
 ): boolean {

@@ -5,7 +5,7 @@
  * The nodes of a region have equal replicas, and their leader answers for all of them how far the region has copied others.
  */
 
-import { isPullReplicated } from '../config/strategies.ts';
+import { usesPullReplication } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import { json } from '../peers/json-shapes.ts';
 import { declarePeerRequest, type PeerRequester, trySendPeerRequest } from '../peers/typed-requests.ts';
@@ -13,16 +13,16 @@ import { parseSinceToken } from '../replication/feed-position.ts';
 import {
   type CopyProgressRequest,
   caughtUpLagChangesMax,
-  copyProgressPollMs,
   copyProgressRequestTimeoutMs,
   type DatabaseFeedProgress,
-  type FeedProgressRequest,
+  type FeedProgressOrLeaveRequest,
   type FeedProgressResponse,
+  peerCatchUpPollMs,
   type SkippedDocumentsNotice,
 } from '../replication/feed-progress.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { sleepOnClock } from '../runtime/sleep.ts';
-import type { ClusterMember, LaggingDatabase, ReplicationLagService } from '../services/node-services.ts';
+import type { ClusterMember, LaggingDatabasesService, LocalDatabaseLag } from '../services/node-services.ts';
 
 /** A backup waits this long for changes that other nodes took before it began. */
 const catchUpMsMax = 30_000;
@@ -51,7 +51,7 @@ export const feedProgressPeerRequest = declarePeerRequest('feedProgress', {
 });
 
 /** The region of a node: the id of its group, the names of its voters, and which of them leads. */
-export interface NodeRegionRaftGroupInfo {
+export interface RegionVotersAndLeader {
   readonly group: string;
   readonly voters: readonly string[];
   /** The other voters that answer, and have the disk with which they became voters. */
@@ -59,7 +59,7 @@ export interface NodeRegionRaftGroupInfo {
   readonly leader: string | undefined;
 }
 
-export interface PeerCopyProgressTrackerContext {
+export interface PullFromPeersProgressContext {
   readonly self: string;
   readonly clock: Clock;
   readonly databases: Pick<Databases, 'get' | 'nameOf' | 'names' | 'replication'>;
@@ -67,7 +67,7 @@ export interface PeerCopyProgressTrackerContext {
   /** The index through which this node has applied the cluster's log. */
   readonly applied: () => number;
   /** The region whose log carries the content of multi-leader databases here; undefined: this node writes them by itself. */
-  readonly region: () => NodeRegionRaftGroupInfo | undefined;
+  readonly region: () => RegionVotersAndLeader | undefined;
   readonly transport: PeerRequester;
   /** How far this node has copied the databases of a peer. */
   readonly copiedFrom: (peer: string) => readonly {
@@ -82,10 +82,10 @@ export interface PeerCopyProgressTrackerContext {
   readonly recheckSkipped: (peer: string, database: string) => SkippedDocumentsNotice | undefined;
 }
 
-export class PeerCopyProgressTracker implements ReplicationLagService {
-  readonly #context: PeerCopyProgressTrackerContext;
+export class PullFromPeersProgress implements LaggingDatabasesService {
+  readonly #context: PullFromPeersProgressContext;
 
-  constructor(context: PeerCopyProgressTrackerContext) {
+  constructor(context: PullFromPeersProgressContext) {
     this.#context = context;
   }
 
@@ -101,7 +101,7 @@ export class PeerCopyProgressTracker implements ReplicationLagService {
       const states = await Promise.all(others.map((name, at) => this.#stateOf(name, wanted[at])));
       if (!states.includes('behind') || clock.monotonic() >= deadline)
         return others.filter((_, at) => states[at] !== 'copied');
-      await sleepOnClock(clock, copyProgressPollMs);
+      await sleepOnClock(clock, peerCatchUpPollMs);
     }
   }
 
@@ -138,13 +138,13 @@ export class PeerCopyProgressTracker implements ReplicationLagService {
         if (progress === undefined) return false;
         if (progress.place >= index) return true;
         if (clock.monotonic() >= deadline) return false;
-        await sleepOnClock(clock, copyProgressPollMs);
+        await sleepOnClock(clock, peerCatchUpPollMs);
       }
     };
     return (await Promise.all(this.replicaNodesExcept(self).map(hasApplied))).every(Boolean);
   }
 
-  laggingDatabases(): readonly LaggingDatabase[] {
+  laggingDatabases(): readonly LocalDatabaseLag[] {
     return this.replicaNodesExcept(this.#context.self).flatMap((from) => this.#laggingBehind(from));
   }
 
@@ -159,7 +159,9 @@ export class PeerCopyProgressTracker implements ReplicationLagService {
     const withAll = withRegion || region() === undefined;
     const copied = databases.names().filter((name) => {
       const replication = databases.replication(name);
-      return name !== '_replicator' && isPullReplicated(replication) && (withAll || replication.region === undefined);
+      return (
+        name !== '_replicator' && usesPullReplication(replication) && (withAll || replication.region === undefined)
+      );
     });
     return copied.map((database) => ({
       database,
@@ -183,7 +185,11 @@ export class PeerCopyProgressTracker implements ReplicationLagService {
     }
   }
 
-  async requestExtents(peer: string, request: FeedProgressRequest, timeoutMs?: number): Promise<FeedProgressResponse> {
+  async requestExtents(
+    peer: string,
+    request: FeedProgressOrLeaveRequest,
+    timeoutMs?: number,
+  ): Promise<FeedProgressResponse> {
     const response = await trySendPeerRequest(
       this.#context.transport,
       peer,
@@ -227,7 +233,7 @@ export class PeerCopyProgressTracker implements ReplicationLagService {
     });
   }
 
-  #laggingBehind(from: string): readonly LaggingDatabase[] {
+  #laggingBehind(from: string): readonly LocalDatabaseLag[] {
     return this.#context
       .copiedFrom(from)
       .flatMap(({ database, pending = 0 }) =>

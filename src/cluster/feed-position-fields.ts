@@ -2,7 +2,7 @@
 
 import { json } from '../peers/json-shapes.ts';
 
-export const feedPositionJsonFields = {
+export const feedPositionFieldSchemas = {
   incarnation: json.string,
   place: json.number,
   chapter: json.string.optional(),

@@ -14,7 +14,7 @@
 import type { LeaderChoiceMode } from '../config/config.ts';
 import { failure, type TercetError } from '../errors/errors.ts';
 import type { RaftMemberProbeResult } from '../log/group/administration.ts';
-import type { LeaderPromotionOutcome } from '../log/group/raft/events.ts';
+import type { RequestedElectionOutcome } from '../log/group/raft/events.ts';
 import { isCandidateLogUpToDate } from '../log/group/raft/in-memory-log.ts';
 import type { RaftGroup, RaftNodeStatus } from '../log/group/raft-group.ts';
 import { formatNodeWasRemovedText } from '../log/group/removal.ts';
@@ -95,7 +95,7 @@ async function electOrForce(
   group: RaftGroup,
   { mayBeElected, staying }: { readonly mayBeElected: boolean; readonly staying: readonly string[] },
   pollLeaders: PollVotersForLeader,
-): Promise<LeaderPromotionOutcome> {
+): Promise<RequestedElectionOutcome> {
   if (mayBeElected) {
     const outcome = await group.promote();
     const status = group.status();

@@ -21,8 +21,8 @@ import {
   detectCopiedDataDirectory,
   isDataDirectoryLocation,
   readDataDirectoryLocation,
-  wasDirectoryOverwrittenByCopy,
-  wasDirectoryReplacedByCopy,
+  wasDataDirectorySwappedForCopy,
+  wereDataFilesOverwrittenInPlace,
 } from './copied-directory.ts';
 import { retryUntilPeerResponds } from './peer-http-requests.ts';
 
@@ -51,7 +51,7 @@ interface StoredIdentity extends NodeIdentity {
   readonly place?: DataDirectoryLocation;
   /** Where the directory was when it became a cluster of its own. */
   readonly separatedAt?: DataDirectoryLocation;
-  /** When this file was made, as the file itself says; see wasDirectoryOverwrittenByCopy. */
+  /** When this file was made, as the file itself says; see wereDataFilesOverwrittenInPlace. */
   readonly bornAt?: string;
 }
 
@@ -82,7 +82,7 @@ export async function openNodeIdentity(context: NodeIdentityContext): Promise<No
       const facts = { before: stored.place, now: place };
       const identityFile = { said: stored.bornAt, bornAt: await birthTimeOf(path) };
       const wasRestoredInPlace =
-        wasDirectoryReplacedByCopy(facts.before, facts.now) || wasDirectoryOverwrittenByCopy(facts, identityFile);
+        wasDataDirectorySwappedForCopy(facts.before, facts.now) || wereDataFilesOverwrittenInPlace(facts, identityFile);
       if (wasRestoredInPlace || (await detectCopiedDataDirectory(facts.before, facts.now)))
         throw new OptionsError(copiedDirectoryMessage(dataDirectory, name, facts.before, wasRestoredInPlace));
     }

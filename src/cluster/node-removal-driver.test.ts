@@ -6,20 +6,20 @@ import { LeavingNodeWriteGate } from '../replication/node-removal.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
 import type { AntiEntropyResult } from '../services/leaderless-services.ts';
-import { PeerCopyProgressTracker, type PeerCopyProgressTrackerContext } from './copy-progress-tracker.ts';
+import { PullFromPeersProgress, type PullFromPeersProgressContext } from './copy-progress-tracker.ts';
 import { NodeRemovalDriver, type NodeRemovalDriverContext } from './node-removal-driver.ts';
 
 /** Nodes that hold `calendar`. `copied` says how far each has copied n1; undefined: the node does not answer. */
 function cluster(copied: Readonly<Record<string, number | undefined>>, changes = 9_000) {
   const nodes = new Map<
     string,
-    { departures: NodeRemovalDriver; progress: PeerCopyProgressTracker; gate: LeavingNodeWriteGate }
+    { departures: NodeRemovalDriver; progress: PullFromPeersProgress; gate: LeavingNodeWriteGate }
   >();
   /** Called before a node answers a request of another one. */
   const onRequest = vi.fn<(request: Readonly<Record<string, unknown>>) => void>();
   const written = { changes };
   /** The outcome for documents that each node had passed over. */
-  const passedOver: Record<string, ReturnType<PeerCopyProgressTrackerContext['recheckSkipped']>> = {};
+  const passedOver: Record<string, ReturnType<PullFromPeersProgressContext['recheckSkipped']>> = {};
   const clock = { ...systemClock, after: vi.fn(systemClock.after) };
   const copies = { ...copied };
   /** The voters of n1's region. */
@@ -83,7 +83,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
         },
       },
     };
-    const [progress, gate] = [new PeerCopyProgressTracker(context), new LeavingNodeWriteGate(() => clock.monotonic())];
+    const [progress, gate] = [new PullFromPeersProgress(context), new LeavingNodeWriteGate(() => clock.monotonic())];
     nodes.set(self, {
       progress,
       gate,

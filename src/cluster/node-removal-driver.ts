@@ -9,7 +9,7 @@ import { failure, TercetError } from '../errors/errors.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
 import type { DecodedValueOf } from '../peers/json-shapes.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import { copyProgressPollMs, type DatabaseFeedProgress } from '../replication/feed-progress.ts';
+import { type DatabaseFeedProgress, peerCatchUpPollMs } from '../replication/feed-progress.ts';
 import {
   doRegionWritesSurviveRemoval,
   isNeededForRegionQuorum,
@@ -30,8 +30,8 @@ import type { LeaderlessServices } from '../services/leaderless-services.ts';
 import type { LeaderlessOwnersService, NodeRemovalService } from '../services/node-services.ts';
 import {
   feedProgressPeerRequest,
-  type PeerCopyProgressTracker,
-  type PeerCopyProgressTrackerContext,
+  type PullFromPeersProgress,
+  type PullFromPeersProgressContext,
 } from './copy-progress-tracker.ts';
 
 /** The owners of so many leaderless databases are asked at the same time. */
@@ -39,8 +39,8 @@ const surveyConcurrency = 64;
 const listedBacklogsMax = 3;
 
 export interface NodeRemovalDriverContext
-  extends Pick<PeerCopyProgressTrackerContext, 'clock' | 'databases' | 'members' | 'region' | 'self'> {
-  readonly copyProgress: PeerCopyProgressTracker;
+  extends Pick<PullFromPeersProgressContext, 'clock' | 'databases' | 'members' | 'region' | 'self'> {
+  readonly copyProgress: PullFromPeersProgress;
   readonly gate: LeavingNodeWriteGate;
   /** Closes the live editors and stores their texts. Returns the databases with texts that are still only in memory. */
   readonly storeLiveTexts: () => Promise<readonly string[]>;
@@ -146,7 +146,7 @@ export class NodeRemovalDriver implements NodeRemovalService {
         const unstored = await storeLiveTexts().finally(() => {
           if (this.#closing.delete(request.attempt)) gate.close(request.attempt);
         });
-        while (gate.isDraining) await sleepOnClock(clock, copyProgressPollMs);
+        while (gate.isDraining) await sleepOnClock(clock, peerCatchUpPollMs);
         const failed = await this.#compareReplicas();
         const error = 'a live text could not be stored';
         return [

@@ -7,17 +7,17 @@ import type { RaftOptions } from '../log/group/raft/state.ts';
 import type { RaftGroup, RaftGroupOptions } from '../log/group/raft-group.ts';
 import type { CommittedMembership } from '../log/group/removal.ts';
 import { raftGroupDefaults } from '../log/group/settings.ts';
-import type { ReplicatedLog, ReplicatedLogContext } from '../log/replicated-log.ts';
+import type { RaftLogSubsystem, RaftLogSubsystemContext } from '../log/replicated-log.ts';
 import { planClusterSnapshotInstall } from '../log/state-transfer/snapshot-install-plan.ts';
 import type { NodeAddressBook } from './address-book.ts';
-import type { Cluster } from './cluster.ts';
+import type { ClusterNode } from './cluster.ts';
 import { syncPeerLinksWithMembers } from './member-links.ts';
 import { type SystemDatabaseCreatorContext, startSystemDatabaseCreator } from './system-databases.ts';
 
 /** Far less than the ticks after which a node elects, because clocks drift and each side may begin to count within a tick. */
 const leaseTicksMax = 8;
 
-export interface OpenClusterLogOptions extends ReplicatedLogContext {
+export interface OpenClusterRaftLogOptions extends RaftLogSubsystemContext {
   readonly diskUuid: string;
   readonly peers: readonly string[];
   /** Whether the node may found a group. Otherwise it waits until its peers take it into theirs. */
@@ -35,18 +35,18 @@ export interface OpenClusterLogOptions extends ReplicatedLogContext {
   readonly openRecovery: (catalog: CatalogStateMachine) => RaftGroupOptions['onRecovered'];
 }
 
-export interface OpenedClusterLog {
+export interface OpenedClusterRaftLog {
   readonly catalog: CatalogStateMachine;
   readonly group: RaftGroup;
   close(): Promise<void>;
 }
 
 /** The databases have to be open already. The caller closes the result first, and then the log. */
-export async function openClusterLog(
-  cluster: Cluster,
-  replicated: ReplicatedLog,
-  options: OpenClusterLogOptions,
-): Promise<OpenedClusterLog> {
+export async function openClusterRaftLog(
+  cluster: ClusterNode,
+  replicated: RaftLogSubsystem,
+  options: OpenClusterRaftLogOptions,
+): Promise<OpenedClusterRaftLog> {
   const { addresses, clock, databases, diskUuid, log, mayFound, peers, region, store } = options;
   const catalog = new CatalogStateMachine({
     store,

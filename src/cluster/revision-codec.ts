@@ -8,7 +8,7 @@
  */
 
 import type { RevisionWithHistory } from '../database/reading/full-revisions.ts';
-import { formatRevisionId, type Revision } from '../document/graph/revision.ts';
+import { formatRevisionId, type RevisionId } from '../document/graph/revision.ts';
 import { json } from '../peers/json-shapes.ts';
 import type { ByteReader, ByteWriter } from '../peers/message-bytes.ts';
 import { MalformedMessageError } from '../peers/peer-frames.ts';
@@ -26,7 +26,7 @@ const attachmentsShape = json.array(
 );
 
 /** A revision whose size is known, so that a writer can be made for it. */
-export interface RevisionReadyToEncode {
+export interface SizedRevisionForPeer {
   readonly revision: RevisionWithHistory;
   readonly ids: readonly string[];
   readonly attachments: Uint8Array | undefined;
@@ -38,11 +38,11 @@ export interface RevisionReadyToEncode {
  * @param ids the newest ids of its path, or all of them
  * @param isOldestProtocol whether the receiver speaks the oldest version
  */
-export function prepareRevisionForEncoding(
+export function prepareRevisionForPeerMessage(
   revision: RevisionWithHistory,
   ids: readonly string[],
   isOldestProtocol: boolean,
-): RevisionReadyToEncode {
+): SizedRevisionForPeer {
   const { attachments: edits, body, id, parents = [], stamp } = revision;
   const attachments = edits.length === 0 ? undefined : attachmentsShape.encode(edits);
   const fieldVersions = isOldestProtocol || revision.marks === undefined ? undefined : Buffer.from(revision.marks);
@@ -55,7 +55,7 @@ export function prepareRevisionForEncoding(
 
 export function encodeWireRevision(
   writer: ByteWriter,
-  { revision, ids, attachments, fieldVersions }: RevisionReadyToEncode,
+  { revision, ids, attachments, fieldVersions }: SizedRevisionForPeer,
 ): void {
   const { body, deleted, id, parents, path, stamp } = revision;
   const hasFullPath = ids.length === path.ids.length;
@@ -97,8 +97,8 @@ export function decodeWireRevision(reader: ByteReader): { revision: RevisionWith
   const first = ids[0];
   if (first === undefined || start < ids.length) throw new MalformedMessageError('a revision without its path');
   const attachments = (flags & flag.attachments) === 0 ? [] : attachmentsShape.decode(reader.bytes(reader.u32()));
-  const revision: Revision = formatRevisionId(start, first);
-  const parents = (flags & flag.parents) === 0 ? undefined : (reader.utf8s(reader.u16()) as Revision[]);
+  const revision: RevisionId = formatRevisionId(start, first);
+  const parents = (flags & flag.parents) === 0 ? undefined : (reader.utf8s(reader.u16()) as RevisionId[]);
   const stamp =
     (flags & flag.stamp) === 0 ? undefined : { ms: reader.u48(), counter: reader.u16(), node: reader.utf8() };
   const fieldVersions =

@@ -7,19 +7,19 @@
  * replications, and run all those of the group.
  */
 
-import { isLogReplicated } from '../config/strategies.ts';
+import { usesLogReplication } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import type { RaftGroup } from '../log/group/raft-group.ts';
 import { BackgroundTask, type NextTaskRun } from '../runtime/background-task.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { Cluster } from './cluster.ts';
+import type { ClusterNode } from './cluster.ts';
 
 const retryMs = 1_000;
 const upgradePollMs = 100;
 
 export interface SystemDatabaseCreatorContext {
-  readonly cluster: Cluster;
+  readonly cluster: ClusterNode;
   readonly group: Pick<RaftGroup, 'status' | 'onChange'>;
   readonly databases: Databases;
   /** Whether a member is known to run a release after 0.3.0. Absent: the cluster is opened without replications. */
@@ -66,7 +66,7 @@ class SystemDatabaseCreator extends BackgroundTask {
   async #shareReplicator(): Promise<boolean> {
     const { cluster, databases, isUpgraded } = this.#context;
     const name = '_replicator';
-    if (isUpgraded === undefined || isLogReplicated(databases.replication(name))) return true;
+    if (isUpgraded === undefined || usesLogReplication(databases.replication(name))) return true;
     if (!cluster.status().members.every((member) => isUpgraded(member.name))) return false;
     // A restore makes it multi-leader while it is each node's own. Each node keeps its documents at this drop.
     if (cluster.isInCatalog(name)) await cluster.deleteDatabase(name);

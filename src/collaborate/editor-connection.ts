@@ -8,7 +8,7 @@ import type { Doc } from 'yjs';
 import { callAfterTokenExpiry } from '../access/token-expiry.ts';
 import { limits as nodeLimits } from '../config/config.ts';
 import { exceedsJsonDepth } from '../document/json/nesting.ts';
-import type { SplitYjsUpdate } from '../document/text/split-updates.ts';
+import type { YjsUpdateFragments } from '../document/text/split-updates.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { ThreadEndedError } from '../runtime/thread.ts';
@@ -71,9 +71,9 @@ interface EditedDocument {
   readonly awareness: Awareness;
   hasInferredEditSince(known: Uint8Array): boolean;
   /** Whether the document has all of these edits. */
-  has(edits: SplitYjsUpdate, editor: EditorConnection): Promise<boolean>;
+  has(edits: YjsUpdateFragments, editor: EditorConnection): Promise<boolean>;
   /** @param known the state vector of an editor that has made these edits while it was not connected */
-  edit(edits: SplitYjsUpdate, editor: EditorConnection, known: Uint8Array | undefined): Promise<void>;
+  edit(edits: YjsUpdateFragments, editor: EditorConnection, known: Uint8Array | undefined): Promise<void>;
   /** Runs work while no change is half applied. */
   betweenChanges(work: () => void, editor: EditorConnection): Promise<void>;
   /** Counts memory for presence. @throws TercetError when the user has no memory left for more */

@@ -7,10 +7,10 @@
  */
 
 import { type AbstractType, ContentFormat, type Doc, decodeSnapshot, findIndexSS, getState, Item } from 'yjs';
-import type { SplitYjsUpdate } from '../document/text/split-updates.ts';
+import type { YjsUpdateFragments } from '../document/text/split-updates.ts';
 
 /** Whether these edits would do no more than delete format markers that have no effect. */
-export function isFormattingCleanupOnly(doc: Doc, { pieces, snapshot }: SplitYjsUpdate): boolean {
+export function isFormattingCleanupOnly(doc: Doc, { pieces, snapshot }: YjsUpdateFragments): boolean {
   if (pieces > 0) return false;
   const formats: Item[] = [];
   for (const [client, ranges] of decodeSnapshot(snapshot).ds.clients)

@@ -67,9 +67,9 @@ export interface LiveDocumentPeersContext {
   /** The stored revisions that the document has taken in. */
   readonly loadedRevisions: () => LiveDocumentBaseRevisions;
   /** Takes the edits of another node. */
-  readonly edit: (updates: readonly Uint8Array[], node: LiveDocumentPeer) => Promise<void>;
+  readonly edit: (updates: readonly Uint8Array[], node: LiveDocumentPeerNode) => Promise<void>;
   /** Takes the edits that a node with this state vector has made apart. Returns false if they do not fit the document. */
-  readonly mergeOnJoin: (update: Uint8Array, node: LiveDocumentPeer, known: Uint8Array) => Promise<boolean>;
+  readonly mergeOnJoin: (update: Uint8Array, node: LiveDocumentPeerNode, known: Uint8Array) => Promise<boolean>;
   /** Runs work in a time slice, while no edits are half applied. */
   readonly runExclusive: <Result>(work: () => Result) => Promise<Result>;
   /** Another node with the document open has these revisions in it, and so has this node now. */
@@ -80,7 +80,7 @@ export interface LiveDocumentPeersContext {
 }
 
 /** Another node, as one live document sees it. It is also the origin of the changes that come from there. */
-export class LiveDocumentPeer {
+export class LiveDocumentPeerNode {
   readonly name: string;
   state: 'asked' | 'open' | 'closed' | 'lost' = 'asked';
   /** The user of the latest edit that this node sent. */
@@ -102,14 +102,15 @@ export class LiveDocumentPeer {
 
 export class LiveDocumentPeers {
   readonly #context: LiveDocumentPeersContext;
-  readonly #nodes = new Map<string, LiveDocumentPeer>();
+  readonly #nodes = new Map<string, LiveDocumentPeerNode>();
   #cancel: (() => void) | undefined;
   #isClosed = false;
 
   constructor(context: LiveDocumentPeersContext) {
     this.#context = context;
     context.awareness.on('update', ({ added, updated }: PresenceChange, origin: unknown) => {
-      if (origin instanceof LiveDocumentPeer) for (const client of [...added, ...updated]) origin.clients.add(client);
+      if (origin instanceof LiveDocumentPeerNode)
+        for (const client of [...added, ...updated]) origin.clients.add(client);
     });
   }
 
@@ -135,7 +136,7 @@ export class LiveDocumentPeers {
       if (node.state === 'open') void this.#send(node, presenceKind, update, author);
   }
 
-  async #sendLocalPresence(node: LiveDocumentPeer): Promise<void> {
+  async #sendLocalPresence(node: LiveDocumentPeerNode): Promise<void> {
     const { awareness, editors, runExclusive } = this.#context;
     for (const { clients, principal } of [...editors()])
       await runExclusive(() => {
@@ -182,7 +183,7 @@ export class LiveDocumentPeers {
   }
 
   /** The answer to a node that joins. @param known its state vector */
-  #respondToJoin(node: LiveDocumentPeer, known: Uint8Array): Uint8Array {
+  #respondToJoin(node: LiveDocumentPeerNode, known: Uint8Array): Uint8Array {
     if (this.#isClosed) return liveDocumentNotOpenResponse;
     const { author, doc, onDefect, loadedRevisions: loaded } = this.#context;
     const { revisions, state } = loaded();
@@ -199,13 +200,13 @@ export class LiveDocumentPeers {
     return toUint8Array(response);
   }
 
-  #node(name: string): LiveDocumentPeer {
-    const node = this.#nodes.get(name) ?? new LiveDocumentPeer(name);
+  #node(name: string): LiveDocumentPeerNode {
+    const node = this.#nodes.get(name) ?? new LiveDocumentPeerNode(name);
     this.#nodes.set(name, node);
     return node;
   }
 
-  async #join(node: LiveDocumentPeer): Promise<void> {
+  async #join(node: LiveDocumentPeerNode): Promise<void> {
     const { doc, runExclusive, mergeOnJoin, onDefect, onLoadedRevisions } = this.#context;
     const response = await this.#send(node, joinKind, encodeStateVector(doc));
     if (response === undefined || this.#isClosed) return;
@@ -227,12 +228,12 @@ export class LiveDocumentPeers {
   }
 
   /** Edits of one tick go together, as do those that come while many frames are on their way. */
-  #sendEdit(node: LiveDocumentPeer, update: Uint8Array): void {
+  #sendEdit(node: LiveDocumentPeerNode, update: Uint8Array): void {
     node.waiting.push(update);
     if (node.waiting.length === 1) queueMicrotask(() => this.#sendWaiting(node));
   }
 
-  #sendWaiting(node: LiveDocumentPeer): void {
+  #sendWaiting(node: LiveDocumentPeerNode): void {
     if (node.waiting.length === 0 || node.framesOut >= framesMax || node.state !== 'open') return;
     const edits = createEncoder();
     for (const update of node.waiting) writeVarUint8Array(edits, update);
@@ -242,7 +243,7 @@ export class LiveDocumentPeers {
 
   /** The answer of the node. Undefined when the document is not open there, or when no answer comes. */
   async #send(
-    node: LiveDocumentPeer,
+    node: LiveDocumentPeerNode,
     kind: number,
     bytes: Uint8Array,
     onBehalfOf = this.#context.author(),
@@ -266,7 +267,7 @@ export class LiveDocumentPeers {
     return undefined;
   }
 
-  #setState(node: LiveDocumentPeer, state: LiveDocumentPeer['state']): void {
+  #setState(node: LiveDocumentPeerNode, state: LiveDocumentPeerNode['state']): void {
     if (state !== 'open') {
       node.waiting = [];
       removeAwarenessStates(this.#context.awareness, [...node.clients], node);

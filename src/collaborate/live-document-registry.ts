@@ -12,7 +12,7 @@ import { identityForInstanceStartTime } from '../database/instance-start-time.ts
 import { failure, TercetError } from '../errors/errors.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
 import { peerMessageRegistry } from '../peers/messages.ts';
-import { toPeerRefusal } from '../peers/peer-acceptor.ts';
+import { toPeerRequestRefusal } from '../peers/peer-acceptor.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Logger } from '../runtime/logger.ts';
 import { MemoryLedger } from '../runtime/memory-ledger.ts';
@@ -88,7 +88,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
   constructor(context: LiveDocumentRegistryContext) {
     this.#context = context;
     context.inbox.handleRequest(peerMessageRegistry.liveEditing, (from, bytes) =>
-      this.#serve(from, bytes).catch((error: unknown) => Promise.reject(toPeerRefusal(error))),
+      this.#serve(from, bytes).catch((error: unknown) => Promise.reject(toPeerRequestRefusal(error))),
     );
     this.#limits = { ...liveEditingLimits, ...context.limits };
     this.#sockets = new WebSocketServer({

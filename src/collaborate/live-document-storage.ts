@@ -12,11 +12,11 @@ import { mergeContentBytesMax } from '../database/conflicts/merge-sides.ts';
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit } from '../database/model.ts';
 import type { RevisionBodyRecord } from '../database/storage/records.ts';
-import type { LiveDocumentLoadInput, LiveDocumentLoadResult } from '../database/text/live-document-jobs.ts';
+import type { LiveDocumentCatchUpInput, LiveDocumentCatchUpResult } from '../database/text/live-document-jobs.ts';
 import { readRevisionBodyInBatch } from '../database/writing/edited-revision.ts';
 import { findCommonAncestorRevision } from '../document/graph/ancestors.ts';
 import { encodeRevisionGraph } from '../document/graph/graph-codec.ts';
-import type { Revision } from '../document/graph/revision.ts';
+import type { RevisionId } from '../document/graph/revision.ts';
 import { emptyRevisionGraph, findRevisionGraphNode, indexOfRevision } from '../document/graph/revision-graph.ts';
 import { yjsDocToBodyFields, yjsSnapshotHasAllEditsOf } from '../document/text/shared-text.ts';
 import { failure } from '../errors/errors.ts';
@@ -59,9 +59,9 @@ export class LiveDocumentStorage {
   readonly #tenant: Tenant;
   #loaded: LiveDocumentBaseRevisions | undefined;
   /** The leaves whose text the live document has. Undefined while only another node knows which sides of a conflict these are. */
-  #visibleLeaves: readonly Revision[] | undefined;
+  #visibleLeaves: readonly RevisionId[] | undefined;
   /** The last revision that the live document has shown alone. Its editors are on that side of a conflict. */
-  #own: Revision | undefined;
+  #own: RevisionId | undefined;
 
   constructor(context: LiveDocumentStorageContext, text: TimeSlicedYjsDoc) {
     this.#context = context;
@@ -78,11 +78,11 @@ export class LiveDocumentStorage {
     if (this.#loaded !== undefined) return;
     this.#loaded = loaded;
     if (loaded.revisions !== '' && !loaded.revisions.includes(','))
-      this.#setVisibleLeaves([loaded.revisions as Revision]);
+      this.#setVisibleLeaves([loaded.revisions as RevisionId]);
   }
 
   /** Whether the live document has the text of these revisions, may still get it, or shows another side of their conflict. */
-  loadStatusOf(revisions: readonly Revision[]): 'shown' | 'awaited' | 'apart' {
+  loadStatusOf(revisions: readonly RevisionId[]): 'shown' | 'awaited' | 'apart' {
     const { database, id } = this.#context;
     const graph = database().preview((batch) => batch.head(id)?.graph) ?? emptyRevisionGraph;
     const missing = revisions.filter(
@@ -119,7 +119,7 @@ export class LiveDocumentStorage {
 
   /** Adds the stored edits to the text. Adds nothing if the text is closed meanwhile, or has come to other revisions. */
   async load(hooks: LoadHooks): Promise<void> {
-    const needed: Revision[] = [];
+    const needed: RevisionId[] = [];
     let loaded = this.#loaded;
     const read = () => {
       loaded = this.#loaded;
@@ -136,7 +136,7 @@ export class LiveDocumentStorage {
   }
 
   async #add(
-    stored: LiveDocumentLoadResult,
+    stored: LiveDocumentCatchUpResult,
     { checkCapacity, onLoaded }: LoadHooks,
     isWanted: () => boolean,
   ): Promise<void> {
@@ -193,24 +193,24 @@ export class LiveDocumentStorage {
     };
   }
 
-  wrote(revision: Revision, state: Snapshot): void {
+  wrote(revision: RevisionId, state: Snapshot): void {
     this.#loaded = { revisions: revision, state };
     this.#setVisibleLeaves([revision]);
   }
 
-  #setVisibleLeaves(leaves: readonly Revision[]): void {
+  #setVisibleLeaves(leaves: readonly RevisionId[]): void {
     this.#visibleLeaves = leaves;
     if (leaves.length === 1) [this.#own] = leaves;
   }
 
-  #read(needed: readonly Revision[]): { readonly input: LiveDocumentLoadInput; readonly weight: number } {
+  #read(needed: readonly RevisionId[]): { readonly input: LiveDocumentCatchUpInput; readonly weight: number } {
     const { database } = this.#context;
     const { bytes, graph, records } = this.#contents(needed);
     const { revisions, state } = this.loadedRevisions;
     const resolver = database().preview((batch) => batch.leaderless?.resolver) ?? database().resolver();
     const input = {
       liveState: encodeStateAsUpdate(this.#text.doc),
-      loadedLeaves: revisions === '' ? [] : (revisions.split(',') as Revision[]),
+      loadedLeaves: revisions === '' ? [] : (revisions.split(',') as RevisionId[]),
       loadedSnapshot: state && encodeSnapshot(state),
       own: this.#own,
       graph: graph === emptyRevisionGraph ? undefined : encodeRevisionGraph(graph),
@@ -224,14 +224,14 @@ export class LiveDocumentStorage {
   }
 
   /** The contents of the live leaves, or else of the tombstones. Ancestors that do not fit beside them count as compacted. */
-  #contents(ancestors: readonly Revision[]) {
+  #contents(ancestors: readonly RevisionId[]) {
     const { database, id } = this.#context;
     return database().preview((batch) => {
       const head = batch.head(id);
       const graph = head?.graph ?? emptyRevisionGraph;
-      const records = new Map<Revision, RevisionBodyRecord | undefined>();
+      const records = new Map<RevisionId, RevisionBodyRecord | undefined>();
       let bytes = 0;
-      const add = (revision: Revision) => {
+      const add = (revision: RevisionId) => {
         if (records.has(revision)) return;
         const record =
           head && bytes <= mergeContentBytesMax ? readRevisionBodyInBatch(batch, head, revision) : undefined;
@@ -246,7 +246,7 @@ export class LiveDocumentStorage {
   }
 
   /** A text without a CRDT state is followed back through many revisions. Each round gives twice as many, so that few rounds are needed. */
-  #withOlder(revisions: readonly Revision[], count: number): readonly Revision[] {
+  #withOlder(revisions: readonly RevisionId[], count: number): readonly RevisionId[] {
     const { database, id } = this.#context;
     const { nodes } = database().preview((batch) => batch.head(id)?.graph) ?? emptyRevisionGraph;
     const from = indexOfRevision(nodes, revisions[0]!) + 1;

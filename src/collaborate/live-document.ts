@@ -26,9 +26,9 @@ import type { MergeJobInput } from '../database/conflicts/merge-jobs.ts';
 import { scheduleMergeJob, textMergeWeightPerByte } from '../database/conflicts/merge-queue.ts';
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit, EditOutcome } from '../database/model.ts';
-import type { SplitYjsUpdate } from '../document/text/split-updates.ts';
-import { hasInferredEditSince } from '../document/text/text-provenance.ts';
-import { yjsClientIdsPerKind } from '../document/text/yjs-snapshots.ts';
+import type { YjsUpdateFragments } from '../document/text/split-updates.ts';
+import { hasInferredTextEditSince } from '../document/text/text-provenance.ts';
+import { yjsClientIdRangeSize } from '../document/text/yjs-snapshots.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import { sleepOnClock } from '../runtime/sleep.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
@@ -41,7 +41,7 @@ import { encodeEditRefusalMessage, type PresenceChange } from './editor-messages
 import { liveEditingLimitError, tooManyYjsItemsError } from './limits.ts';
 import type { LiveDocumentMemoryAccount } from './live-document-memory.ts';
 import {
-  LiveDocumentPeer,
+  LiveDocumentPeerNode,
   LiveDocumentPeers,
   type LiveDocumentPeersContext,
   type LiveEditingPeerFrame,
@@ -99,7 +99,7 @@ export class LiveDocument {
   /** Ends when the node has made its own edits: versions, and what follows from edits that were made apart. */
   #amending = Promise.resolve();
   /** Its range shows that the CRDT state names its inferred edits (document/text/legacy-inferred-edits.ts). */
-  readonly #versionAuthor = yjsClientIdsPerKind + uint32();
+  readonly #versionAuthor = yjsClientIdRangeSize + uint32();
   /** Counts the edits that were made here or on other nodes. */
   #edits = 0;
   /** The value of `#edits` after the latest edit of an editor here, and after the latest one from another node. */
@@ -224,7 +224,7 @@ export class LiveDocument {
     return (this.#edits > this.#storedEdits || this.#lacksVersion) && !this.#stored.isDeleted;
   }
 
-  has(edits: SplitYjsUpdate, { tenant }: EditorConnection): Promise<boolean> {
+  has(edits: YjsUpdateFragments, { tenant }: EditorConnection): Promise<boolean> {
     return this.#text.runExclusive(tenant, () => this.#text.has(edits));
   }
 
@@ -247,7 +247,7 @@ export class LiveDocument {
    * @param known the state vector of a sender that has made the edits apart. The lines that both sides have changed get a record in `clashes`
    * @throws TercetError when an editor exceeds a limit; Error of any kind when the edits do not fit together
    */
-  edit(edits: SplitYjsUpdate, origin: EditorConnection | LiveDocumentPeer, known?: Uint8Array): Promise<void> {
+  edit(edits: YjsUpdateFragments, origin: EditorConnection | LiveDocumentPeerNode, known?: Uint8Array): Promise<void> {
     const tenant = origin instanceof EditorConnection ? origin.tenant : this.#tenant;
     const apply = () =>
       origin instanceof EditorConnection
@@ -277,11 +277,11 @@ export class LiveDocument {
 
   /** Whether the text has an inferred edit that this state vector lacks. The words may be in both, from different edits. */
   hasInferredEditSince(known: Uint8Array): boolean {
-    return hasInferredEditSince(this.doc, createSnapshot(createDeleteSet(), decodeStateVector(known)));
+    return hasInferredTextEditSince(this.doc, createSnapshot(createDeleteSet(), decodeStateVector(known)));
   }
 
   /** Rival inferred edits are never merged here: only the stored revisions can tell how to merge them. */
-  #classifyReconnect({ provenance }: SplitYjsUpdate, known: Uint8Array): 'new' | 'outdated' | 'awaited' | 'apart' {
+  #classifyReconnect({ provenance }: YjsUpdateFragments, known: Uint8Array): 'new' | 'outdated' | 'awaited' | 'apart' {
     const { inferredFor, hasInferredEdit, isComplete, wasStored } = provenance;
     const hasRival = this.hasInferredEditSince(known);
     const isRelated = [...decodeStateVector(known).keys()].some((author) => this.doc.store.clients.has(author));
@@ -294,13 +294,13 @@ export class LiveDocument {
   }
 
   /** Two nodes with rival inferred edits might double words. They get each other's edits from the stored merge. */
-  async #mergeOnJoin(edits: SplitYjsUpdate, node: LiveDocumentPeer, known: Uint8Array): Promise<boolean> {
+  async #mergeOnJoin(edits: YjsUpdateFragments, node: LiveDocumentPeerNode, known: Uint8Array): Promise<boolean> {
     if (edits.provenance.hasInferredEdit && this.hasInferredEditSince(known)) return false;
     await this.edit(edits, node, known);
     return true;
   }
 
-  async #applyEditorUpdate(editor: EditorConnection, edits: SplitYjsUpdate): Promise<void> {
+  async #applyEditorUpdate(editor: EditorConnection, edits: YjsUpdateFragments): Promise<void> {
     const { limits, memory } = this.#context;
     const { tenant } = editor;
     const text = this.#text;
@@ -341,7 +341,7 @@ export class LiveDocument {
     const [tenant, text] = [this.#tenant, this.#text];
     const read = () => ({ input: inputOf(encodeStateAsUpdate(this.doc)), weight: text.bytes * textMergeWeightPerByte });
     try {
-      const edits = (await scheduleMergeJob({ tenant, name, read })) as SplitYjsUpdate;
+      const edits = (await scheduleMergeJob({ tenant, name, read })) as YjsUpdateFragments;
       return await text.runExclusive(tenant, async () => {
         const count = this.#edits;
         await text.apply(edits, { origin: this, tenant });
@@ -462,11 +462,11 @@ export class LiveDocument {
     const { isFormattingCleanup, origin, updates } = change;
     this.#broadcaster.broadcastEdit(change);
     if (origin === yjsOriginOfStoredEdits) return;
-    if (!(origin instanceof LiveDocumentPeer)) this.#peers.sendChange(updates);
+    if (!(origin instanceof LiveDocumentPeerNode)) this.#peers.sendChange(updates);
     // A revision would give writers over HTTP a conflict, and bring a deleted document back.
     if (isFormattingCleanup) return;
     this.#edits += 1;
-    if (origin instanceof LiveDocumentPeer) {
+    if (origin instanceof LiveDocumentPeerNode) {
       this.#author = origin.author || this.#author;
       this.#latest.elsewhere = this.#edits;
     } else if (origin instanceof EditorConnection) {
@@ -480,9 +480,9 @@ export class LiveDocument {
     const clients = [...added, ...updated, ...removed];
     this.#broadcaster.broadcastPresence(clients);
     const author = origin instanceof EditorConnection ? formatOnBehalfOfHeader(origin.principal) : '';
-    if (!(origin instanceof LiveDocumentPeer))
+    if (!(origin instanceof LiveDocumentPeerNode))
       this.#peers.sendPresence(encodeAwarenessUpdate(this.awareness, clients), author);
-    const user = parseOnBehalfOfHeader(origin instanceof LiveDocumentPeer ? origin.presenceUser : author)?.name;
+    const user = parseOnBehalfOfHeader(origin instanceof LiveDocumentPeerNode ? origin.presenceUser : author)?.name;
     for (const client of [...added, ...updated]) {
       const name = user ?? nameIn(this.awareness.getStates().get(client));
       if (name !== undefined) this.#names.set(client, name);

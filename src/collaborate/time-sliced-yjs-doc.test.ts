@@ -11,13 +11,13 @@ import {
   snapshot,
   Map as YMap,
 } from 'yjs';
-import { splitYjsUpdates } from '../document/text/split-updates.ts';
+import { fragmentYjsUpdates } from '../document/text/split-updates.ts';
 import { TimeSlicedYjsDoc } from './time-sliced-yjs-doc.ts';
 
 const tenant = 'user:ann';
 
 function take(text: TimeSlicedYjsDoc, update: Uint8Array): Promise<void> {
-  return text.runExclusive(tenant, () => text.apply(splitYjsUpdates([update])!, { origin: undefined, tenant }));
+  return text.runExclusive(tenant, () => text.apply(fragmentYjsUpdates([update])!, { origin: undefined, tenant }));
 }
 
 function shown(doc: Doc) {

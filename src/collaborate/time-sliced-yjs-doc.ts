@@ -23,7 +23,11 @@ import {
 } from 'yjs';
 import { scheduleMergeJob } from '../database/conflicts/merge-queue.ts';
 import { createEmptyYjsDoc, yjsSnapshotHasAllEditsOf } from '../document/text/shared-text.ts';
-import { iterateYjsUpdateSteps, type SplitYjsUpdate, type YjsUpdateStep } from '../document/text/split-updates.ts';
+import {
+  iterateYjsUpdateFragments,
+  type YjsUpdateFragment,
+  type YjsUpdateFragments,
+} from '../document/text/split-updates.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../runtime/time-slices.ts';
 import { isFormattingCleanupOnly } from './formatting-cleanup.ts';
 import {
@@ -43,7 +47,7 @@ const pieceBytes = 250;
 
 /** A step that has to wait until the text has more than `clock` edits of an author. */
 interface PendingStep {
-  readonly step: YjsUpdateStep;
+  readonly step: YjsUpdateFragment;
   readonly client: number;
   readonly clock: number;
 }
@@ -51,7 +55,7 @@ interface PendingStep {
 /** The ranges that a transaction has deleted, each with its author. */
 type Deleted = readonly [number, NonNullable<ReturnType<Snapshot['ds']['clients']['get']>>[number]];
 
-export interface TextEditSource {
+export interface YjsEditOriginAndTenant {
   /** The origin of the transactions. */
   readonly origin: unknown;
   readonly tenant: Tenant;
@@ -74,7 +78,7 @@ export interface AppliedTextChange {
 export async function scheduleYjsUpdateSplitJob(
   updates: readonly Uint8Array[],
   tenant: Tenant,
-): Promise<SplitYjsUpdate> {
+): Promise<YjsUpdateFragments> {
   const weight = updates.reduce((sum, { length }) => sum + length, 0);
   const steps = await scheduleMergeJob({ tenant, name: 'splitYjsUpdates', read: () => ({ input: updates, weight }) });
   if (steps === undefined) throw new RangeError('the bytes are no edits of Yjs');
@@ -123,7 +127,7 @@ export class TimeSlicedYjsDoc {
     return this.bytes > bytes;
   }
 
-  has({ snapshot: editsSnapshot }: SplitYjsUpdate): boolean {
+  has({ snapshot: editsSnapshot }: YjsUpdateFragments): boolean {
     return yjsSnapshotHasAllEditsOf(snapshot(this.doc), decodeSnapshot(editsSnapshot));
   }
 
@@ -137,7 +141,7 @@ export class TimeSlicedYjsDoc {
   }
 
   /** To be called within {@link runExclusive}. If it throws, the text keeps the earlier steps. */
-  async apply(edits: SplitYjsUpdate, source: TextEditSource): Promise<void> {
+  async apply(edits: YjsUpdateFragments, source: YjsEditOriginAndTenant): Promise<void> {
     // Steps that have waited may become a part of this change.
     const kind = {
       origin: source.origin,
@@ -152,7 +156,7 @@ export class TimeSlicedYjsDoc {
     }
   }
 
-  async #applyInSlices(edits: SplitYjsUpdate, { mustGoOn, origin, tenant }: TextEditSource): Promise<void> {
+  async #applyInSlices(edits: YjsUpdateFragments, { mustGoOn, origin, tenant }: YjsEditOriginAndTenant): Promise<void> {
     const steps = this.#applySteps(edits);
     const unannounced: Deleted[] = [];
     let [isDone, spentMs] = [false, 0];
@@ -178,8 +182,8 @@ export class TimeSlicedYjsDoc {
   }
 
   /** Applies one step at most for each call of `next`. */
-  *#applySteps(edits: SplitYjsUpdate): Generator<YjsIntegrationYieldValue> {
-    for (const step of iterateYjsUpdateSteps(edits)) yield* this.#try(step);
+  *#applySteps(edits: YjsUpdateFragments): Generator<YjsIntegrationYieldValue> {
+    for (const step of iterateYjsUpdateFragments(edits)) yield* this.#try(step);
     for (let isAgain = true; isAgain; ) {
       isAgain = false;
       for (const waiting of this.#pending) {
@@ -192,7 +196,7 @@ export class TimeSlicedYjsDoc {
     }
   }
 
-  *#try(step: YjsUpdateStep): Generator<YjsIntegrationYieldValue> {
+  *#try(step: YjsUpdateFragment): Generator<YjsIntegrationYieldValue> {
     const { author, update, values } = step;
     const { store } = this.doc;
     const known = getState(store, author);

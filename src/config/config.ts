@@ -129,7 +129,7 @@ export const limits = {
  * Limits that an operator may set. The nodes of a cluster have to agree on the others: a document that one node takes must be one
  * that every other node can take.
  */
-export const adjustableLimits = [
+export const adjustableLimitNames = [
   'documentBytesMax',
   'requestBodyBytesMax',
   'attachedBodyBytesMax',
@@ -154,7 +154,7 @@ export const leaderWaitTimeoutMs = 5_000;
 /** Deeper JSON would overflow the stack of the functions that walk through it, whatever an operator allows. */
 export const jsonDepthHardMax = 1_000;
 
-export type AdjustableLimits = { readonly [Name in (typeof adjustableLimits)[number]]: number };
+export type AdjustableLimits = { readonly [Name in (typeof adjustableLimitNames)[number]]: number };
 
 export const logLevels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
@@ -372,7 +372,7 @@ const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserDatab
 };
 
 /** JavaScript has no compiler that finds `admin` in place of `admins`, and such a node would be open to everybody. */
-export function refuseUnknownOptions(what: string, given: object, known: readonly string[]): void {
+export function refuseUnknownConfigKeys(what: string, given: object, known: readonly string[]): void {
   const name = Object.keys(given).find((each) => !known.includes(each));
   if (name !== undefined) throw new OptionsError(formatUnknownNameMessage(what, name, known));
 }
@@ -380,7 +380,7 @@ export function refuseUnknownOptions(what: string, given: object, known: readonl
 /** Adds the defaults, and checks the rules between options. @throws OptionsError */
 export function resolveNodeOptions(options: OpenOptions): NodeSettings {
   const perUserNames = Object.values(perUserSettingDefinitions).map(({ option }) => option);
-  refuseUnknownOptions('option', options, [...Object.keys(optionNames), ...perUserNames]);
+  refuseUnknownConfigKeys('option', options, [...Object.keys(optionNames), ...perUserNames]);
   const name = options.name ?? 'n1';
   if (!isValidNodeName(name)) {
     throw new OptionsError(`"${name}" cannot be a node's name: use letters, digits, "-", "_" and ".", for example n1.`);
@@ -623,9 +623,9 @@ export function parseCorsOrigin(text: string): string {
 }
 
 function resolveLimits(overrides: Partial<AdjustableLimits>): AdjustableLimits {
-  refuseUnknownOptions('limit', overrides, adjustableLimits);
+  refuseUnknownConfigKeys('limit', overrides, adjustableLimitNames);
   const resolved: Record<string, number> = {};
-  for (const name of adjustableLimits) {
+  for (const name of adjustableLimitNames) {
     const value = overrides[name] ?? limits[name];
     if (!Number.isSafeInteger(value) || value < 1) {
       throw new OptionsError(`The limit ${name} must be a whole number above 0; its default is ${limits[name]}.`);

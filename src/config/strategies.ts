@@ -31,13 +31,13 @@ type StrategyWith<Trait extends keyof StrategyTraits> = {
   [Name in ReplicationStrategyName]: (typeof strategies)[Name][Trait] extends true ? Name : never;
 }[ReplicationStrategyName];
 
-export function isLogReplicated<Any extends Replicated>(
+export function usesLogReplication<Any extends Replicated>(
   replication: Any,
 ): replication is Any & { readonly strategy: StrategyWith<'isLogged'> } {
   return strategies[replication.strategy].isLogged;
 }
 
-export function isPullReplicated<Any extends Replicated>(
+export function usesPullReplication<Any extends Replicated>(
   replication: Any,
 ): replication is Any & { readonly strategy: StrategyWith<'isPulled'> } {
   return strategies[replication.strategy].isPulled;

@@ -14,9 +14,9 @@ import type { Database } from './database.ts';
 import type { CompactionHolds } from './storage/compaction-holds.ts';
 import type { DatabaseWritePath } from './writing/write-path.ts';
 
-export type DatabaseStoreAndKeyBuilder = Pick<DatabaseContext, 'keys' | 'store'>;
+export type DatabaseStoreAndKeyBuilder = Pick<ServerDatabaseContext, 'keys' | 'store'>;
 
-export interface DatabaseContext {
+export interface ServerDatabaseContext {
   readonly name: string;
   readonly incarnation: string;
   readonly keys: DatabaseKeyBuilder;

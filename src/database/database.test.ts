@@ -11,7 +11,7 @@ import {
   writeDocument,
   writtenRevisionOf,
 } from '../../test/support/memory-database.ts';
-import type { Revision } from '../document/graph/revision.ts';
+import type { RevisionId } from '../document/graph/revision.ts';
 import { failure } from '../errors/errors.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
 
@@ -128,7 +128,7 @@ describe('Edits', () => {
   it('remembers no more ancestors than the limit', async () => {
     const database = await openTestDatabase();
     await database.setRevisionsLimit(3);
-    let base: Revision | undefined;
+    let base: RevisionId | undefined;
     for (let n = 0; n < 6; n++) base = await writeDocument(database, 'x', { n }, base);
     const read = database.read('x', { path: true });
     expect(read).toMatchObject({ document: { path: { start: 6 } } });

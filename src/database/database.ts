@@ -5,7 +5,7 @@
  */
 
 import { limits } from '../config/config.ts';
-import type { Revision } from '../document/graph/revision.ts';
+import type { RevisionId } from '../document/graph/revision.ts';
 import type { SyncedDocument } from '../document/synced-document.ts';
 import { databaseNotFoundError, failure, type TercetError } from '../errors/errors.ts';
 import { formatFeedPosition } from '../replication/feed-position.ts';
@@ -18,7 +18,7 @@ import { BackgroundConflictResolver } from './conflicts/background-resolver.ts';
 import {
   type ConflictExplanation,
   explainConflict,
-  explainConflictForClient,
+  explainConflictForResponse,
   type FormattedConflictExplanation,
 } from './conflicts/conflict-explanation.ts';
 import {
@@ -27,8 +27,8 @@ import {
   conflictListNotReadyError,
   listConflicts,
 } from './conflicts/conflict-list.ts';
-import { ConflictPolicySelector } from './conflicts/conflict-policy.ts';
-import type { DatabaseContext } from './context.ts';
+import { ConflictPolicyChooser } from './conflicts/conflict-policy.ts';
+import type { ServerDatabaseContext } from './context.ts';
 import { ReplicaChangesFeed } from './feed/replica-feed.ts';
 import { LeaderlessReplicaState } from './leaderless/leaderless-replica.ts';
 import type { MerkleTree } from './leaderless/merkle-tree.ts';
@@ -57,7 +57,7 @@ import type {
   RevsDiffResult,
   SecurityObject,
 } from './model.ts';
-import { hintStoreOfNewDocuments } from './new-documents.ts';
+import { tellStoreToExpectNewIds } from './new-documents.ts';
 import { readAllDocsRowsByIds, readAllDocuments } from './reading/all-documents.ts';
 import {
   computeRevsDiff,
@@ -72,26 +72,26 @@ import {
 import { type DocumentRevisionHistory, readRevisionHistory } from './reading/revision-history.ts';
 import { type DatabaseSnapshot, takeDatabaseSnapshot } from './reading/snapshot.ts';
 import { readDocumentForDeviceSync } from './reading/synced-reads.ts';
-import { ReplicaRepairer } from './repair/replica-repairer.ts';
+import { DiskDamageRepairer } from './repair/replica-repairer.ts';
 import {
   type ConflictResolverSetting,
   conflictResolverOfSettings,
   type DatabaseSettings,
+  databaseSettingsFromResolver,
   decodeDatabaseSettings,
-  settingsForConflictResolver,
 } from './settings.ts';
 import { AttachmentBlobStore, type BlobContent } from './storage/blobs.ts';
 import { DatabaseCompactor, isCompactionDue } from './storage/compaction.ts';
 import { type PurgeRecord, readPurgeRecords } from './storage/purge-records.ts';
 import { bytesWrittenByOperations } from './storage/storage-usage.ts';
 import { isStrategySwitchedError, StrategySwitchWriteGate } from './write-gate.ts';
-import type { WriteApplySettings } from './writing/apply-writes.ts';
+import type { RevisionWriteSettings } from './writing/apply-writes.ts';
 import { DatabaseBatchWriter } from './writing/batch-writer.ts';
 import { LocalStoreWritePath, type WriteBatchStorageContext } from './writing/local-store-write-path.ts';
 import type { MultiDocumentTransaction } from './writing/transaction.ts';
 import {
+  type CommitReadyWriteBatch,
   type DatabaseCounters,
-  type FinishedWriteBatch,
   WriteBatch,
   type WriteBatchContext,
 } from './writing/write-batch.ts';
@@ -108,26 +108,26 @@ export class Database {
   readonly admission: WriteAdmissionControl;
   /** The replica is empty, although its log has gone on. It takes only settings until a fetched one replaces it. */
   readonly needsBootstrap: boolean;
-  readonly #context: DatabaseContext & DocumentReadContext;
+  readonly #context: ServerDatabaseContext & DocumentReadContext;
   readonly #writer: DatabaseBatchWriter;
   readonly #writePath: DatabaseWritePath;
   readonly #stamping: WriteBatchContext['stamping'];
-  readonly #policySelector: ConflictPolicySelector;
+  readonly #policySelector: ConflictPolicyChooser;
   /** Most databases never need these parts, so each is made at its first use. */
   #blobs: AttachmentBlobStore | undefined;
-  #repairer: ReplicaRepairer | undefined;
+  #repairer: DiskDamageRepairer | undefined;
   #compactor: DatabaseCompactor | undefined;
   #resolver: BackgroundConflictResolver | undefined;
   #counters: DatabaseCounters;
   #designChanges = 0;
-  #applySettings!: WriteApplySettings & DatabaseSettings;
+  #applySettings!: RevisionWriteSettings & DatabaseSettings;
   /** The settings by which writes are applied. */
-  #effectiveSettings!: WriteApplySettings & DatabaseSettings;
+  #effectiveSettings!: RevisionWriteSettings & DatabaseSettings;
   #newDocuments = 0;
   #retiredError: TercetError | undefined;
   #hasLostData: boolean;
 
-  constructor(context: DatabaseContext, { buckets, counters, designs, settings, tree }: OpenedState) {
+  constructor(context: ServerDatabaseContext, { buckets, counters, designs, settings, tree }: OpenedState) {
     const { clock, keys, leaderless, node, store } = context;
     const has = (key: Uint8Array) => readUnlessDamaged(() => store.get(key)) !== undefined;
     this.name = context.name;
@@ -143,7 +143,7 @@ export class Database {
     this.#counters = counters;
     this.#adoptSettings(settings);
     this.#stamping = { node, nowMs: () => clock.now() };
-    this.#policySelector = new ConflictPolicySelector(context, this);
+    this.#policySelector = new ConflictPolicyChooser(context, this);
     this.gate = new StrategySwitchWriteGate(clock);
     this.feed = new ReplicaChangesFeed(this.#context, this, buckets);
     this.#writer = new DatabaseBatchWriter({
@@ -225,7 +225,7 @@ export class Database {
   }
 
   /** Makes all edits or none, and returns their revisions. @throws TercetError `conflict`, `forbidden`, ... */
-  transact(transaction: MultiDocumentTransaction, options: DatabaseWriteOptions = {}): Promise<readonly Revision[]> {
+  transact(transaction: MultiDocumentTransaction, options: DatabaseWriteOptions = {}): Promise<readonly RevisionId[]> {
     return this.gate.pass(() => this.admission.transact(transaction, options));
   }
 
@@ -438,7 +438,7 @@ export class Database {
 
   /** As {@link explainConflict}, without holding up the main thread. */
   showConflict(id: string, tenant: Tenant): Promise<FormattedConflictExplanation | undefined> {
-    return explainConflictForClient(this.#records, id, tenant);
+    return explainConflictForResponse(this.#records, id, tenant);
   }
 
   history(id: string, limit: number): DocumentRevisionHistory | undefined {
@@ -503,7 +503,7 @@ export class Database {
   }
 
   async setResolver(resolver: ConflictResolverSetting): Promise<void> {
-    await this.#changeSettings(settingsForConflictResolver(resolver));
+    await this.#changeSettings(databaseSettingsFromResolver(resolver));
   }
 
   /** Applies the rule for conflicts in the background, if there is one. */
@@ -613,12 +613,12 @@ export class Database {
     return this.#compactor;
   }
 
-  get repairer(): ReplicaRepairer {
-    this.#repairer ??= new ReplicaRepairer(this.#context, this);
+  get repairer(): DiskDamageRepairer {
+    this.#repairer ??= new DiskDamageRepairer(this.#context, this);
     return this.#repairer;
   }
 
-  applySettings(): WriteApplySettings & DatabaseSettings {
+  applySettings(): RevisionWriteSettings & DatabaseSettings {
     return this.#effectiveSettings;
   }
 
@@ -643,18 +643,18 @@ export class Database {
     });
   }
 
-  async #commit(batch: FinishedWriteBatch, options: StoreCommitOptions): Promise<void> {
+  async #commit(batch: CommitReadyWriteBatch, options: StoreCommitOptions): Promise<void> {
     if (batch.operations.length === 0) return;
     await this.feed.commit(batch, options, (stored) => this.#adopt(batch, stored));
     this.#backgroundResolver()?.update(batch);
   }
 
   /** Brings the parts in memory up to a batch that is durable. */
-  #adopt({ counters, designs, settings, sums }: FinishedWriteBatch, stored: readonly StoreOperation[]): void {
+  #adopt({ counters, designs, settings, sums }: CommitReadyWriteBatch, stored: readonly StoreOperation[]): void {
     const { compactions } = this.#applySettings;
     const hasChanges = counters.lastSequence !== this.place;
     if (settings !== undefined) this.#adoptSettings(decodeDatabaseSettings(settings));
-    this.#newDocuments = hintStoreOfNewDocuments(this.#context, this.#newDocuments, this.#counters, counters);
+    this.#newDocuments = tellStoreToExpectNewIds(this.#context, this.#newDocuments, this.#counters, counters);
     this.#counters = counters;
     if (designs.length > 0) this.#designChanges += 1;
     this.admission.validator.designsChanged(designs);
@@ -690,7 +690,7 @@ export class Database {
   }
 
   /** The context for a read. @throws TercetError as {@link mustExist} */
-  get #records(): DatabaseContext & DocumentReadContext {
+  get #records(): ServerDatabaseContext & DocumentReadContext {
     this.mustExist();
     return this.#context;
   }

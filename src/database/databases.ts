@@ -4,7 +4,7 @@
  */
 
 import { limits } from '../config/config.ts';
-import { isLogReplicated } from '../config/strategies.ts';
+import { usesLogReplication } from '../config/strategies.ts';
 import { databaseNotFoundError, failure, type TercetError } from '../errors/errors.ts';
 import { forEachConcurrently } from '../runtime/bounded-concurrency.ts';
 import { CommitNotifyingStore } from '../store/commit-notifying-store.ts';
@@ -22,17 +22,17 @@ import {
 import type { StoreOperation } from '../store/store.ts';
 import type { StorageQuotaRules } from './admission/storage-quota.ts';
 import type { DatabaseTemplateValidationFunction } from './admission/write-validator.ts';
-import type { DatabaseContext } from './context.ts';
+import type { ServerDatabaseContext } from './context.ts';
 import type { Database } from './database.ts';
 import type { DatabaseReplicationConfig } from './model.ts';
 import { openDatabase } from './open-database.ts';
-import { stashDynamicSettings, unstashDynamicSettings } from './settings-document.ts';
+import { restoreSettingsToNewUsersDb, saveSettingsOnUsersDbDrop } from './settings-document.ts';
 import { CompactionHolds } from './storage/compaction-holds.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from './storage/records.ts';
 import type { DatabaseWritePath } from './writing/write-path.ts';
 
 export type DatabasesContext = Pick<
-  DatabaseContext,
+  ServerDatabaseContext,
   'store' | 'digest' | 'clock' | 'random' | 'node' | 'runValidation' | 'onBackgroundFailure'
 >;
 
@@ -55,7 +55,7 @@ export interface CreateDatabaseOptions {
 }
 
 /** A database that {@link Databases.exchange} puts in place of another. */
-export interface ReplacementDatabase extends Pick<CreateDatabaseOptions, 'incarnation'> {
+export interface DatabaseToSwapIn extends Pick<CreateDatabaseOptions, 'incarnation'> {
   readonly name: string;
   /** Absent when only this node has the database. */
   readonly replication?: DatabaseReplicationConfig;
@@ -64,7 +64,7 @@ export interface ReplacementDatabase extends Pick<CreateDatabaseOptions, 'incarn
 }
 
 interface Replacement {
-  readonly placed: readonly ReplacementDatabase[];
+  readonly placed: readonly DatabaseToSwapIn[];
   readonly dropped: readonly string[];
   /** The error for callers that still use an old database. */
   readonly refusal?: TercetError;
@@ -213,7 +213,7 @@ export class Databases {
       const { random, store } = this.#context;
       const { number, taken } = this.#nextNumber();
       const record: CatalogRecord = { number, incarnation: random.hex(8), ...options };
-      await store.commit([taken, ...unstashDynamicSettings(store, name, number), putRecord(name, record)]);
+      await store.commit([taken, ...restoreSettingsToNewUsersDb(store, name, number), putRecord(name, record)]);
       const database = await this.load(name, record);
       this.#notify({ name, kind: 'created' });
       return database;
@@ -398,7 +398,7 @@ export class Databases {
       keys: new DatabaseKeyBuilder(number),
       range: databaseKeyRange(number),
       leaderless: replication?.settings && { resolver: () => this.#resolverOf(name) },
-      isLogged: replication !== undefined && (isLogReplicated(replication) || replication.region !== undefined),
+      isLogged: replication !== undefined && (usesLogReplication(replication) || replication.region !== undefined),
       isOfRegion: replication?.region !== undefined,
       routeWrites: replication && routeWrites && ((opened, local) => routeWrites(opened, replication, local)),
       onCommit: (hasChanges) => this.#committed(name, hasChanges),
@@ -449,7 +449,7 @@ export class Databases {
     await this.#context.store.commit([
       { kind: 'delete', key: catalogEntryKey(name) },
       { kind: 'put', key: droppedDatabaseKey(number), value: Buffer.from(name) },
-      ...stashDynamicSettings(this.#context.store, name, number),
+      ...saveSettingsOnUsersDbDrop(this.#context.store, name, number),
       ...withIt,
     ]);
     this.#forget(name);
@@ -555,7 +555,7 @@ export function validateDatabaseName(name: string): void {
   if (!legal) throw failure('illegal_database_name', `Name: '${name}'. ${ILLEGAL_NAME}`);
 }
 
-function placeOperations({ name, ...record }: ReplacementDatabase): StoreOperation[] {
+function placeOperations({ name, ...record }: DatabaseToSwapIn): StoreOperation[] {
   return [putRecord(name, record), { kind: 'delete', key: droppedDatabaseKey(record.number) }];
 }
 

@@ -5,7 +5,7 @@
 
 import type { ReplicationStrategyName } from '../config/strategies.ts';
 import type { AttachmentStub, RevisionPath } from '../document/document.ts';
-import type { Revision } from '../document/graph/revision.ts';
+import type { RevisionId } from '../document/graph/revision.ts';
 import type { HlcStamp } from '../document/hlc-stamp.ts';
 import type { TercetError } from '../errors/errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
@@ -17,7 +17,7 @@ import type { CrdtStatePreparer } from './text/crdt-state-preparer.ts';
 /** One stored revision of a document. */
 export interface DocumentRevision {
   readonly id: string;
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly deleted: boolean;
   /** A canonical JSON object without underscore fields, in UTF-8. It must not be modified. */
   readonly body: Uint8Array;
@@ -27,25 +27,25 @@ export interface DocumentRevision {
   /** Present when it was requested (`revs_info`). */
   readonly revisionsInfo?: readonly RevisionInfo[] | undefined;
   /** Live leaves other than the winner. Present when they were requested and there are any. */
-  readonly conflicts?: readonly Revision[] | undefined;
+  readonly conflicts?: readonly RevisionId[] | undefined;
   /** Deleted leaves other than the winner. Present when they were requested and there are any. */
-  readonly deletedConflicts?: readonly Revision[] | undefined;
+  readonly deletedConflicts?: readonly RevisionId[] | undefined;
   /** Present when it was requested (`local_seq`). */
   readonly localSequence?: number | undefined;
   /** All parents of a merge, the tree parent first; present with `path`. */
-  readonly parents?: readonly Revision[] | undefined;
+  readonly parents?: readonly RevisionId[] | undefined;
   /** The time and the author of the revision, if known. In single-leader databases without a rule only those of devices have a stamp. */
   readonly stamp?: HlcStamp | undefined;
 }
 
 export interface RevisionInfo {
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly status: 'available' | 'missing' | 'deleted';
 }
 
 export interface DocumentReadOptions {
   /** A revision to read instead of the winner. It is found even when it is deleted. */
-  readonly revision?: Revision;
+  readonly revision?: RevisionId;
   /** With `revision`: read the leaf that came from it, if there is one. */
   readonly latest?: boolean;
   readonly path?: boolean;
@@ -98,7 +98,7 @@ export interface BlobReference {
 }
 
 /** The author of a write, as functions of design documents see it. */
-export interface WriteAuthor {
+export interface WriteUserContext {
   /** Undefined for an anonymous author. */
   readonly name: string | undefined;
   readonly roles: readonly string[];
@@ -108,7 +108,7 @@ export interface WriteAuthor {
 /** A write that functions of design documents may refuse; see write-validator.ts. */
 export interface ValidatableWrite {
   /** Undefined when the node itself brings the write: it was validated where it was first written. */
-  readonly author?: WriteAuthor | undefined;
+  readonly author?: WriteUserContext | undefined;
   /** The functions that passed the write. Undefined when no function had to. */
   readonly passed?: ValidationFunctions | undefined;
 }
@@ -129,7 +129,7 @@ export interface DesignDocumentText {
 export interface DocumentEdit extends ValidatableWrite {
   readonly id: string;
   /** The leaf that this edit replaces. Undefined for a new document, or one whose winner is deleted. */
-  readonly base: Revision | undefined;
+  readonly base: RevisionId | undefined;
   readonly deleted: boolean;
   readonly body: Uint8Array;
   readonly attachments: readonly AttachmentEdit[];
@@ -139,7 +139,7 @@ export interface DocumentEdit extends ValidatableWrite {
    * Resolves a conflict: all live leaves that the writer has seen, of which `base` is the best. The edit replaces them
    * all. It is refused as a conflict when there is another live leaf.
    */
-  readonly sides?: readonly Revision[] | undefined;
+  readonly sides?: readonly RevisionId[] | undefined;
   /**
    * A key from a client that may send the edit again. Equal edits with one key are done once; see edited-revision.ts.
    */
@@ -149,20 +149,20 @@ export interface DocumentEdit extends ValidatableWrite {
 }
 
 export type EditOutcome =
-  | { readonly kind: 'written'; readonly id: string; readonly revision: Revision }
+  | { readonly kind: 'written'; readonly id: string; readonly revision: RevisionId }
   | { readonly kind: 'failed'; readonly id: string; readonly error: TercetError };
 
 /** A revision that was made elsewhere (`new_edits: false`). It joins the graph unchanged, and is never a conflict. */
 export interface ReplicatedRevision extends ValidatableWrite {
   readonly id: string;
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   /** The path from the revision back to its oldest known ancestor. */
   readonly path: RevisionPath;
   readonly deleted: boolean;
   readonly body: Uint8Array;
   readonly attachments: readonly AttachmentEdit[];
   /** All parents of a merge, the tree parent first; `path` names only that one. */
-  readonly parents?: readonly Revision[] | undefined;
+  readonly parents?: readonly RevisionId[] | undefined;
   /** The time and the author of the revision, if known. When two stamps of one revision meet, the lower one is kept. */
   readonly stamp?: HlcStamp | undefined;
   /** The field versions (storage/stored-field-versions.ts). The key is part of stored and sent formats. */
@@ -209,7 +209,7 @@ export interface AllDocumentsQuery {
 
 export interface AllDocumentsRow {
   readonly id: string;
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   /** True only in answers for explicit keys. */
   readonly deleted: boolean;
   /** Present with `includeDocuments`, unless deleted. */
@@ -224,7 +224,7 @@ export interface ChangeRow {
   readonly id: string;
   readonly deleted: boolean;
   /** The winner first; with `style: 'all_docs'` every leaf. */
-  readonly revisions: readonly Revision[];
+  readonly revisions: readonly RevisionId[];
   /** Present with `includeDocuments`, also for tombstones. */
   readonly document?: DocumentRevision;
 }
@@ -311,7 +311,7 @@ type StrategyChoice =
        * come or go. Absent before they are chosen, and in databases of earlier builds, whose replicas follow the list of
        * nodes.
        */
-      readonly owners?: readonly LeaderlessReplicaOwner[];
+      readonly owners?: readonly LeaderlessOwnerNode[];
     };
 
 /** The fields that the commands of a switch add to a replication. No client requests them. */
@@ -340,7 +340,7 @@ export interface EndedStrategySwitch extends Pick<ActiveStrategySwitch, 'identit
 }
 
 export interface PreSwitchDatabase
-  extends DatabaseCreationLogIndex,
+  extends DatabaseCreatedAtLogIndex,
     ClusterDatabaseIdentity,
     Pick<SwitchCutoverCommand, 'at' | 'gathered'> {
   /** See instance-start-time.ts. */
@@ -348,7 +348,7 @@ export interface PreSwitchDatabase
 }
 
 /** A node that holds a leaderless database. */
-export interface LeaderlessReplicaOwner {
+export interface LeaderlessOwnerNode {
   readonly node: string;
   /** The disk id with which the node became an owner. With another disk, the node started without the database. */
   readonly disk: string;
@@ -358,7 +358,7 @@ export interface LeaderlessReplicaOwner {
   readonly replaced?: readonly string[];
 }
 
-export interface DatabaseCreationLogIndex {
+export interface DatabaseCreatedAtLogIndex {
   /** The index of the log entry that created the database. It identifies the database in the group's log. */
   readonly reference: number;
 }
@@ -369,7 +369,7 @@ export interface ClusterDatabaseIdentity {
   readonly identity: string;
 }
 
-export interface RegionLogReference {
+export interface RegionRaftGroupRef {
   /** Identifies the region's group, whose log carries the content here. Absent: this node writes by itself. */
   readonly region?: string;
 }
@@ -387,16 +387,16 @@ export type DatabaseReplicationConfig =
       readonly movesAfter?: number;
     })
   | (Extract<ReplicationStrategyChoice, { strategy: 'multi-leader' }> &
-      DatabaseCreationLogIndex &
+      DatabaseCreatedAtLogIndex &
       ClusterDatabaseIdentity &
-      RegionLogReference)
+      RegionRaftGroupRef)
   | (Extract<ReplicationStrategyChoice, { strategy: 'single-leader' }> &
-      DatabaseCreationLogIndex & { readonly region?: undefined })
+      DatabaseCreatedAtLogIndex & { readonly region?: undefined })
   | (Extract<ReplicationStrategyChoice, { strategy: 'leaderless' }> &
-      DatabaseCreationLogIndex &
+      DatabaseCreatedAtLogIndex &
       ClusterDatabaseIdentity & { readonly region?: undefined });
 
-export type PurgeOutcome = ReadonlyMap<string, readonly Revision[]>;
+export type PurgeOutcome = ReadonlyMap<string, readonly RevisionId[]>;
 
 export interface SecurityGroup {
   readonly names: readonly string[];

@@ -4,7 +4,7 @@
  */
 
 import { databaseKeyKinds } from '../store/keys.ts';
-import type { DatabaseContext } from './context.ts';
+import type { ServerDatabaseContext } from './context.ts';
 import type { DatabaseCounters } from './writing/write-batch.ts';
 
 /** A store that expects new ids saves so much for each of them that a scan of this many documents is paid for. */
@@ -13,8 +13,8 @@ const scannedBytesPerDocument = 1_000;
 const newDocumentsMin = 1_000;
 
 /** Waits until the new documents are worth a scan of all. @returns `unreported` for the next call */
-export function hintStoreOfNewDocuments(
-  { keys, store }: DatabaseContext,
+export function tellStoreToExpectNewIds(
+  { keys, store }: ServerDatabaseContext,
   unreported: number,
   before: DatabaseCounters,
   now: DatabaseCounters,

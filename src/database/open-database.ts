@@ -7,7 +7,7 @@ import { failure } from '../errors/errors.ts';
 import { isDamagedDataError } from '../store/damaged-values.ts';
 import { databaseKeyKinds } from '../store/keys.ts';
 import { readValidationDesignDocs } from './admission/write-validator.ts';
-import type { DatabaseContext } from './context.ts';
+import type { ServerDatabaseContext } from './context.ts';
 import { Database } from './database.ts';
 import { readChangeCountsBySequenceBucket } from './feed/changes-feed.ts';
 import { countersAfterStrategySwitch } from './leaderless/leaderless-write-batch.ts';
@@ -19,7 +19,7 @@ import { decodeJsonRecord } from './storage/records.ts';
 import { type DatabaseCounters, emptyDatabaseCounters } from './writing/write-batch.ts';
 
 /** When the disk has lost one of these parts, a database that a log writes refuses use until it has been fetched again. */
-export async function openDatabase(context: DatabaseContext): Promise<Database> {
+export async function openDatabase(context: ServerDatabaseContext): Promise<Database> {
   try {
     return await openStored(context);
   } catch (error) {
@@ -31,7 +31,7 @@ export async function openDatabase(context: DatabaseContext): Promise<Database> 
   }
 }
 
-async function openStored(context: DatabaseContext): Promise<Database> {
+async function openStored(context: ServerDatabaseContext): Promise<Database> {
   const settings = decodeDatabaseSettings(context.store.get(context.keys.single(databaseKeyKinds.settings)));
   const stored = countersIn(context);
   const counters =
@@ -50,7 +50,7 @@ async function openStored(context: DatabaseContext): Promise<Database> {
 }
 
 /** @throws TercetError `damaged_data` for a database that is written by a log, because only the leader knows its counters */
-function countersIn({ isLogged, keys, store }: DatabaseContext): DatabaseCounters | 'lost' {
+function countersIn({ isLogged, keys, store }: ServerDatabaseContext): DatabaseCounters | 'lost' {
   try {
     const bytes = store.get(keys.single(databaseKeyKinds.counters));
     return bytes === undefined ? emptyDatabaseCounters : decodeJsonRecord(bytes);

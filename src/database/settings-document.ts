@@ -9,26 +9,34 @@ import { DatabaseKeyBuilder, databaseKeyKinds, dynamicSettingsKey } from '../sto
 import type { KeyValueStore, StoreOperation } from '../store/store.ts';
 import { decodeLocalDocument, type LocalDocument } from './local-documents.ts';
 
-export const dynamicSettingsDocumentId = '_local/tercet-settings';
+export const serverSettingsDocumentId = '_local/tercet-settings';
 
 /** Operations for the batch that deletes this database. */
-export function stashDynamicSettings(store: KeyValueStore, name: string, number: number): readonly StoreOperation[] {
+export function saveSettingsOnUsersDbDrop(
+  store: KeyValueStore,
+  name: string,
+  number: number,
+): readonly StoreOperation[] {
   return name === '_users' ? move(store, { from: keyIn(number), to: dynamicSettingsKey }) : [];
 }
 
 /** Operations for the batch that creates this database. */
-export function unstashDynamicSettings(store: KeyValueStore, name: string, number: number): readonly StoreOperation[] {
+export function restoreSettingsToNewUsersDb(
+  store: KeyValueStore,
+  name: string,
+  number: number,
+): readonly StoreOperation[] {
   return name === '_users' ? move(store, { from: dynamicSettingsKey, to: keyIn(number) }) : [];
 }
 
 /** The document while there is no `_users`. */
-export function readStashedDynamicSettings(store: KeyValueStore): LocalDocument | undefined {
+export function readSettingsWithoutUsersDb(store: KeyValueStore): LocalDocument | undefined {
   const record = store.get(dynamicSettingsKey);
-  return record && decodeLocalDocument(dynamicSettingsDocumentId, record);
+  return record && decodeLocalDocument(serverSettingsDocumentId, record);
 }
 
 function keyIn(number: number): Uint8Array {
-  return new DatabaseKeyBuilder(number).ofText(databaseKeyKinds.local, dynamicSettingsDocumentId);
+  return new DatabaseKeyBuilder(number).ofText(databaseKeyKinds.local, serverSettingsDocumentId);
 }
 
 function move(

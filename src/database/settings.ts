@@ -31,7 +31,7 @@ export function conflictResolverOfSettings({
   return resolver === 'merge' && mergesText === true ? 'text' : resolver;
 }
 
-export function settingsForConflictResolver(resolver: ConflictResolverSetting): Partial<DatabaseSettings> {
+export function databaseSettingsFromResolver(resolver: ConflictResolverSetting): Partial<DatabaseSettings> {
   return resolver === 'text' ? { resolver: 'merge', mergesText: true } : { resolver, mergesText: false };
 }
 

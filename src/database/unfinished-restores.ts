@@ -12,21 +12,24 @@
 import type { Databases } from './databases.ts';
 import type { SecurityObject } from './model.ts';
 
-export const restoreJournalIdPrefix = '_local/tercet-restoring/';
+export const unfinishedRestoreIdPrefix = '_local/tercet-restoring/';
 
 /** The character "0" follows "/". */
-export const restoreJournalIdRange = { startKey: restoreJournalIdPrefix, endKey: '_local/tercet-restoring0' } as const;
+export const unfinishedRestoreIdRange = {
+  startKey: unfinishedRestoreIdPrefix,
+  endKey: '_local/tercet-restoring0',
+} as const;
 
 /** The names of the databases that have a journal entry. @throws TercetError */
 export async function listUnfinishedRestores(databases: Databases): Promise<ReadonlySet<string>> {
   const names = new Set<string>();
   if (!databases.has('_users')) return names;
-  for await (const documents of databases.get('_users').localDocuments(restoreJournalIdRange))
-    for (const { id } of documents) names.add(id.slice(restoreJournalIdPrefix.length));
+  for await (const documents of databases.get('_users').localDocuments(unfinishedRestoreIdRange))
+    for (const { id } of documents) names.add(id.slice(unfinishedRestoreIdPrefix.length));
   return names;
 }
 
 /** A restore shuts users out of a database that it creates, by a flag in `_security`. */
-export function isLockedByRestore(security: SecurityObject): boolean {
+export function isDbLockedByRestore(security: SecurityObject): boolean {
   return security.tercet_restoring === true;
 }

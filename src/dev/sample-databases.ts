@@ -15,7 +15,11 @@ import {
   ignoreNotFound,
   requestJsonWithRetry,
 } from '../admin/database-requests.ts';
-import { createRunningNodeClient, ignoreErrorStatuses, type RunningNodeClient } from '../admin/running-node-client.ts';
+import {
+  createRunningNodeClient,
+  type RunningNodeClient,
+  undefinedOnHttpStatuses,
+} from '../admin/running-node-client.ts';
 import { formatCount } from '../reporting/counts.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
 import type { DevClusterGuide } from './guide.ts';
@@ -153,7 +157,7 @@ export async function setUpExampleAppSharing(nodeUrl: string): Promise<void> {
   for (const path of ['/_users', '/_templates']) await createDatabaseIfMissing(node, path);
   for (const [app, resolver] of Object.entries(appRules)) {
     const template = { replication: { strategy: 'multi-leader', resolver } };
-    await ignoreErrorStatuses([409], requestJsonWithRetry(node, 'PUT', `/_templates/_design/${app}`, template));
+    await undefinedOnHttpStatuses([409], requestJsonWithRetry(node, 'PUT', `/_templates/_design/${app}`, template));
   }
   for (const name of ['calendar', 'notes', 'wiki']) {
     const security = await fetchDatabaseSecurity(node, name);

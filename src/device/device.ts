@@ -1,6 +1,6 @@
 /** The entry `tercet/device`: apps open a browser replica with the client's API, which works offline and syncs. */
 
-import { checkOptionNames, extractUrlCredentials } from '../client/options.ts';
+import { extractUrlCredentials, refuseMisplacedOptions } from '../client/options.ts';
 import { bytesToHex } from '../client/random-ids.ts';
 import { encodeUtf8 } from './core/edits.ts';
 import { BrowserDevice } from './open-device.ts';
@@ -36,7 +36,7 @@ export function openDevice(
   if (typeof addresses === 'object' && 'fetch' in addresses)
     return openDevice('http://localhost', { storage: memoryStorage(), fetch: addresses.fetch, ...options });
   // A program may give one object to `connect` and to a device.
-  checkOptionNames(
+  refuseMisplacedOptions(
     { ...options, signal: undefined, deadlineMs: undefined },
     'name user author storage credentials token headers fetch onFault',
   );

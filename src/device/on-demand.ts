@@ -4,21 +4,21 @@ import { retryRefusedEdit } from './core/retry-refused.ts';
 import { followDeviceChanges } from './database/changes.ts';
 import { compileDeviceQuery } from './database/compiled-query.ts';
 import { followDeviceConflicts } from './database/conflicts.ts';
-import { importForeignRevisions } from './database/foreign-revisions.ts';
+import { importPouchDbRevisions } from './database/foreign-revisions.ts';
 import type { LazyLoadedDeviceFunctions } from './database/open-device-database.ts';
-import { DeviceDatabaseSharing } from './database/sharing.ts';
+import { DeviceSharingManager } from './database/sharing.ts';
 import { recoverFromLostAttachments } from './sync/lost-attachments.ts';
 
 // Without this line esbuild cuts the first download into the files that this one uses and the rest. The halves compress 1.5 KB worse.
 // biome-ignore lint/performance/noBarrelFile: see above.
 export { openDevice } from './device.ts';
 
-export const onDemand: LazyLoadedDeviceFunctions = {
-  adopt: importForeignRevisions,
+export const lazyDeviceFunctions: LazyLoadedDeviceFunctions = {
+  adopt: importPouchDbRevisions,
   changes: followDeviceChanges,
   conflicts: followDeviceConflicts,
   query: compileDeviceQuery,
   retry: retryRefusedEdit,
-  Sharing: DeviceDatabaseSharing,
+  Sharing: DeviceSharingManager,
   missing_stub: recoverFromLostAttachments,
 };

@@ -3,7 +3,7 @@
 import type { UserAccountHttpTransport } from '../client/accounts.ts';
 import { invalidCallError } from '../client/client-errors.ts';
 import type { Call } from '../client/client-types.ts';
-import { checkOptionNames } from '../client/options.ts';
+import { refuseMisplacedOptions } from '../client/options.ts';
 import { randomHex } from '../client/random-ids.ts';
 import { newSharedDatabaseName, parseSharedDatabaseName } from '../client/shared-database-names.ts';
 import type { SharedDatabase } from '../client/sharing-types.ts';
@@ -12,13 +12,13 @@ import { createDeviceDatabase } from './database/device-database.ts';
 import {
   type DeviceComponents,
   OpenedDeviceDatabase,
-  openedDatabaseKeyPrefix,
+  openedDatabaseMarkerPrefix,
   signedOutError,
 } from './database/open-device-database.ts';
 import { databaseNameAfterSignIn } from './database/pending-databases.ts';
-import type { DeviceDatabaseSharing } from './database/sharing.ts';
+import type { DeviceSharingManager } from './database/sharing.ts';
 import { onWindowEvents } from './ports/browser.ts';
-import { ChangeEmitter } from './ports/change-emitter.ts';
+import { SimpleEventEmitter } from './ports/change-emitter.ts';
 import type { Addresses, DatabaseOptions, Device, DeviceDatabase, DeviceOptions } from './ports/device-types.ts';
 import { createBrowserStorage } from './storage/browser-storage.ts';
 import { DeviceReplica } from './storage/device-replica.ts';
@@ -33,16 +33,16 @@ const pendingSignOutKey = 'leaving';
 const sessionMs = 3_000;
 /** These calls are rare and need a network, so a page loads them on demand. */
 const accounts = () => import('../client/accounts.ts');
-const onDemand = async () => (await import('./on-demand.ts')).onDemand;
+const lazyDeviceFunctions = async () => (await import('./on-demand.ts')).lazyDeviceFunctions;
 
-export class BrowserDevice extends ChangeEmitter implements Device {
+export class BrowserDevice extends SimpleEventEmitter implements Device {
   readonly key = randomHex();
   readonly #components: DeviceComponents;
   readonly #accountTransport: UserAccountHttpTransport;
   readonly #opened: DeviceComponents['opened'] = new Map();
   readonly #open = new AbortController();
   #signingOut = Promise.resolve();
-  #sharing: DeviceDatabaseSharing | undefined;
+  #sharing: DeviceSharingManager | undefined;
 
   constructor(addresses: Addresses, options: DeviceOptions) {
     super();
@@ -60,12 +60,22 @@ export class BrowserDevice extends ChangeEmitter implements Device {
       this.#sharing?.onWritten(space);
     };
     const sharing = async () => {
-      const { Sharing } = await onDemand();
+      const { Sharing } = await lazyDeviceFunctions();
       this.#sharing ??= new Sharing(this.#components, this, this.#open.signal);
       return this.#sharing;
     };
     const opened = this.#opened;
-    this.#components = { ...options, storage, nodes, tabs, opened, onFault, onWritten, onDemand, sharing };
+    this.#components = {
+      ...options,
+      storage,
+      nodes,
+      tabs,
+      opened,
+      onFault,
+      onWritten,
+      onDemand: lazyDeviceFunctions,
+      sharing,
+    };
     this.#accountTransport = {
       basic: basicAuthorization,
       credentials: options.credentials,
@@ -84,7 +94,7 @@ export class BrowserDevice extends ChangeEmitter implements Device {
   }
 
   database<Body extends object>(name: string, options: DatabaseOptions<Body> = {}): DeviceDatabase<Body> {
-    checkOptionNames(options, 'schema selector attachments create resolver upgrade');
+    refuseMisplacedOptions(options, 'schema selector attachments create resolver upgrade');
     const { onFault, sharing } = this.#components;
     let opened = this.#openedAs(databaseNameAfterSignIn(this.user, name));
     if (!opened) {
@@ -153,9 +163,9 @@ export class BrowserDevice extends ChangeEmitter implements Device {
     // A write may have begun while the earlier ones were ending.
     await this.#flush();
     for (const key of user === undefined ? [] : [...notes.keys()])
-      if (key.startsWith(openedDatabaseKeyPrefix))
+      if (key.startsWith(openedDatabaseMarkerPrefix))
         await clearDeviceReplica(
-          new DeviceReplica({ ...this.#components, user, database: key.slice(openedDatabaseKeyPrefix.length) }),
+          new DeviceReplica({ ...this.#components, user, database: key.slice(openedDatabaseMarkerPrefix.length) }),
         );
     await this.#signingOut;
   }

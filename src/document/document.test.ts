@@ -10,7 +10,7 @@ import {
   type RenderableDocument,
   renderDocument,
 } from './document.ts';
-import type { Revision } from './graph/revision.ts';
+import type { RevisionId } from './graph/revision.ts';
 
 const limits: DocumentLimits = { depthMax: 8, documentIdBytesMax: 64, attachmentNameBytesMax: 32 };
 
@@ -186,7 +186,7 @@ describe('a document id', () => {
 });
 
 describe('a document to a client', () => {
-  const revisions = (...texts: string[]): Revision[] => texts as string[] as Revision[];
+  const revisions = (...texts: string[]): RevisionId[] => texts as string[] as RevisionId[];
   const stub: AttachmentStub = {
     name: 'n é',
     contentType: 'text/plain',

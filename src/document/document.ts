@@ -9,7 +9,7 @@
 
 import { failure } from '../errors/errors.ts';
 import { parseAttachments } from './attachment-input.ts';
-import { formatRevisionId, parseRevision, type Revision } from './graph/revision.ts';
+import { formatRevisionId, parseRevision, type RevisionId } from './graph/revision.ts';
 import { type HlcStamp, parseHlcStamp } from './hlc-stamp.ts';
 import { restoreMangoIndexFieldOrder } from './index-field-order.ts';
 import { canonicalJson, canonicalJsonOfFields } from './json/canonical-json.ts';
@@ -60,7 +60,7 @@ export interface RevisionPath {
 /** A client's document after {@link parseDocument}: checked, but not yet compared with the stored one. */
 export interface ParsedDocument {
   readonly id: string | undefined;
-  readonly revision: Revision | undefined;
+  readonly revision: RevisionId | undefined;
   readonly deleted: boolean;
   readonly path: RevisionPath | undefined;
   readonly stamp: HlcStamp | undefined;
@@ -111,7 +111,7 @@ export function parseDocument(value: unknown, limits: DocumentLimits, madeBody?:
   const special = names.filter((name) => !isOfBody(name));
   let id: string | undefined;
   let deleted = false;
-  let namedRevision: Revision | undefined;
+  let namedRevision: RevisionId | undefined;
   let path: RevisionPath | undefined;
   let stamp: HlcStamp | undefined;
   let attachments: readonly AttachmentInput[] = [];
@@ -157,7 +157,7 @@ function isReservedId(id: string): boolean {
   return (id.startsWith('_design/') && id.length > 8) || (id.startsWith('_local/') && id.length > 7);
 }
 
-function parseRevField(field: unknown): Revision {
+function parseRevField(field: unknown): RevisionId {
   const revision = typeof field === 'string' ? parseRevision(field) : undefined;
   if (revision === undefined) throw failure('bad_request', 'Invalid rev format');
   return revision;
@@ -191,18 +191,18 @@ function parseStampField(field: unknown): HlcStamp {
 export interface RenderableDocument {
   readonly id: string;
   /** Undefined when the revision is not written yet. */
-  readonly revision: Revision | string | undefined;
+  readonly revision: RevisionId | string | undefined;
   readonly deleted: boolean;
   /** A canonical JSON object without underscore fields, UTF-8. */
   readonly body: Uint8Array;
   readonly attachments: readonly AttachmentStub[];
   readonly path?: RevisionPath | undefined;
-  readonly revisionsInfo?: readonly { readonly revision: Revision; readonly status: string }[] | undefined;
-  readonly conflicts?: readonly Revision[] | undefined;
-  readonly deletedConflicts?: readonly Revision[] | undefined;
+  readonly revisionsInfo?: readonly { readonly revision: RevisionId; readonly status: string }[] | undefined;
+  readonly conflicts?: readonly RevisionId[] | undefined;
+  readonly deletedConflicts?: readonly RevisionId[] | undefined;
   readonly localSequence?: number | undefined;
   readonly stamp?: HlcStamp | undefined;
-  readonly parents?: readonly Revision[] | undefined;
+  readonly parents?: readonly RevisionId[] | undefined;
 }
 
 export interface DocumentRenderOptions {
@@ -219,7 +219,7 @@ export interface DocumentRenderOptions {
 }
 
 /** A document as clients read it, in two parts: the underscore fields, and the rest of the body, which is not copied. */
-export interface RenderedDocumentParts {
+export interface DocumentJsonHeadAndBody {
   readonly head: string;
   readonly rest: Uint8Array;
 }
@@ -232,7 +232,7 @@ export function renderDocument(document: RenderableDocument, options: DocumentRe
 export function renderDocumentParts(
   document: RenderableDocument,
   options: DocumentRenderOptions = {},
-): RenderedDocumentParts {
+): DocumentJsonHeadAndBody {
   let head = `{"_id":${JSON.stringify(document.id)}`;
   if (document.revision !== undefined) head += `,"_rev":"${document.revision}"`;
   if (document.deleted) head += ',"_deleted":true';
@@ -274,7 +274,7 @@ function renderAttachment(stub: AttachmentStub, options: DocumentRenderOptions):
   return `${JSON.stringify(stub.name)}:${JSON.stringify({ ...common, ...rest })}`;
 }
 
-function concatParts({ head, rest }: RenderedDocumentParts): Uint8Array {
+function concatParts({ head, rest }: DocumentJsonHeadAndBody): Uint8Array {
   const bytes = new Uint8Array(head.length + rest.length);
   // The head is nearly always ASCII, which needs as many bytes as characters. Otherwise it is encoded separately.
   const { read, written } = encoder.encodeInto(head, bytes);

@@ -7,7 +7,7 @@
  */
 
 import { canonicalJson } from './json/canonical-json.ts';
-import { isJsonObject, type JsonObject, ownFieldValueOf } from './json/json-values.ts';
+import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from './json/json-values.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -16,14 +16,14 @@ const decoder = new TextDecoder();
 export function restoreMangoIndexFieldOrder(body: Uint8Array): Uint8Array {
   const text = decoder.decode(body);
   if (!text.includes('"language":"query"')) return body;
-  const views = ownFieldValueOf(JSON.parse(text), 'views');
+  const views = ownFieldIfJsonObject(JSON.parse(text), 'views');
   if (!isJsonObject(views)) return body;
   let rewritten = '';
   let end = 0;
   for (const viewName of Object.keys(views).sort()) {
     const view = views[viewName];
-    const map = ownFieldValueOf(view, 'map');
-    const fields = ownFieldValueOf(map, 'fields');
+    const map = ownFieldIfJsonObject(view, 'map');
+    const fields = ownFieldIfJsonObject(map, 'fields');
     if (!isJsonObject(map) || !isJsonObject(fields)) continue;
     // A search in vain would read the rest of the text, and that for each of thousands of views.
     const isFirst = Object.keys(map).every((name) => name >= 'fields');
@@ -40,7 +40,7 @@ export function restoreMangoIndexFieldOrder(body: Uint8Array): Uint8Array {
 /** The names of an index's fields in the order of its definition; in their present order when the definition names others. */
 export function mangoIndexFieldOrderOf(view: unknown, fields: JsonObject): readonly string[] {
   const names = Object.keys(fields);
-  const defined = ownFieldValueOf(ownFieldValueOf(ownFieldValueOf(view, 'options'), 'def'), 'fields');
+  const defined = ownFieldIfJsonObject(ownFieldIfJsonObject(ownFieldIfJsonObject(view, 'options'), 'def'), 'fields');
   const order = Array.isArray(defined) ? defined.map(nameIn) : [];
   const named = new Set(order);
   const isSame = order.length === names.length && names.every((name) => named.has(name));

@@ -10,7 +10,7 @@
 
 import type { AttachmentStub } from './document.ts';
 import { findCommonAncestorRevision } from './graph/ancestors.ts';
-import { generationOf, type Revision } from './graph/revision.ts';
+import { generationOf, type RevisionId } from './graph/revision.ts';
 import {
   buildRevisionGraph,
   countRevisionsAboveGeneration,
@@ -20,7 +20,7 @@ import {
 } from './graph/revision-graph.ts';
 
 export interface SyncedRevision {
-  readonly rev: Revision;
+  readonly rev: RevisionId;
   /** Canonical JSON. */
   readonly body: string;
   readonly attachments?: readonly AttachmentStub[] | undefined;
@@ -51,7 +51,7 @@ export interface SyncedDocumentRemovalInfo {
 }
 
 /** The first line of a response of `_sync`. */
-export interface SyncResponseHeader {
+export interface SyncResponseFirstLine {
   /** The rule by which devices merge. The others need the clock of a node, or a person. */
   readonly rule?: 'merge' | 'text' | undefined;
   /** The later edit wins. So an edit needs a revision of its own, also if somebody else has made the same one earlier. */
@@ -85,7 +85,7 @@ export function removedSyncedDocument(id: string): SyncedDocument {
 export function buildSyncedDocument(
   id: string,
   graph: RevisionGraph,
-  versionOf: (revision: Revision) => SyncedRevision | undefined,
+  versionOf: (revision: RevisionId) => SyncedRevision | undefined,
   generations = Number.POSITIVE_INFINITY,
   horizon = 0,
 ): SyncedDocument {
@@ -99,11 +99,11 @@ export function buildSyncedDocument(
   return { id, history: formatRevisionHistory(nodes), sides: sides.length, versions, cut };
 }
 
-export function liveLeafRevisionsOf({ leaves }: RevisionGraph): Revision[] {
+export function liveLeafRevisionsOf({ leaves }: RevisionGraph): RevisionId[] {
   return leaves.filter(({ deleted }) => !deleted).map(({ revision }) => revision);
 }
 
-export function conflictAncestorOf(graph: RevisionGraph): [Revision] | [] {
+export function conflictAncestorOf(graph: RevisionGraph): [RevisionId] | [] {
   const sides = liveLeafRevisionsOf(graph);
   const base = sides.length < 2 ? 'none' : findCommonAncestorRevision(graph, sides);
   return base === 'none' || base === 'stemmed' ? [] : [base];
@@ -126,8 +126,8 @@ export function parseRevisionHistory(history: string): RevisionGraph {
   const nodes: RevisionGraphNode[] = [];
   for (const token of history.split(' ').reverse()) {
     const [revision, ...named] = token.replace('!', '').split('<');
-    const parents = (named.length > 0 ? named : [nodes.at(-1)?.revision]).filter(Boolean) as Revision[];
-    nodes.push({ revision: revision as Revision, parents, deleted: token[0] === '!', stored: false });
+    const parents = (named.length > 0 ? named : [nodes.at(-1)?.revision]).filter(Boolean) as RevisionId[];
+    nodes.push({ revision: revision as RevisionId, parents, deleted: token[0] === '!', stored: false });
   }
   lastRead = { history, graph: buildRevisionGraph(nodes.reverse()) };
   return lastRead.graph;

@@ -46,7 +46,7 @@ export async function peekAsyncIterator<Item>(
 }
 
 /** For {@link peekAsyncIterator}: the chunks have this length together. */
-export function createTotalLengthPredicate(length: number): (chunk: { readonly length: number }) => boolean {
+export function createEnoughBytesPredicate(length: number): (chunk: { readonly length: number }) => boolean {
   let sum = 0;
   return (chunk) => {
     sum += chunk.length;

@@ -61,7 +61,7 @@ export function inferCsvColumnType(cells: readonly string[], decimal: DecimalSep
  * Takes the numbers of a column, and gives one cell such as `1.10` when the column also has one such as `1.9`. These may be
  * versions, whose last zero counts. Prices all have the same number of places.
  */
-export function createCsvTrailingZeroDetector(decimal: DecimalSeparator): (cell: string) => string | undefined {
+export function createCsvVersionNumberDetector(decimal: DecimalSeparator): (cell: string) => string | undefined {
   let padded: { readonly cell: string; readonly places: number } | undefined;
   let placesMin = Number.POSITIVE_INFINITY;
   let isFound = false;
@@ -87,7 +87,8 @@ export function formatCsvCell(value: unknown, plain: boolean): string {
   if (value === undefined || value === null) return '';
   const text = typeof value === 'string' ? value : stringifyLosslessJson(value);
   if (plain) return text;
-  const isLongNumber = isJsonNumber(value) && /^-?\d+$/.test(text) && text.replace('-', '').length > digitsKept;
+  const isLongNumber =
+    isNumberOrExactNumber(value) && /^-?\d+$/.test(text) && text.replace('-', '').length > digitsKept;
   if (typeof value !== 'string' && !isLongNumber) return text;
   if (text.length <= literalLengthMax && convertible.test(text)) return `="${text}"`;
   return formula.test(text) ? `'${text}` : text;
@@ -98,7 +99,7 @@ export function valueMatchesCsvCell(value: unknown, cell: string): boolean {
   return [false, true].some((plain) => formatCsvCell(value, plain).replace(/\r\n?/g, '\n') === cell);
 }
 
-export function isJsonNumber(value: unknown): boolean {
+export function isNumberOrExactNumber(value: unknown): boolean {
   return typeof value === 'number' || value instanceof ExactNumber;
 }
 

@@ -11,11 +11,11 @@ import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { peekAsyncIterator } from './byte-streams.ts';
 import {
   type CsvColumnType,
-  createCsvTrailingZeroDetector,
+  createCsvVersionNumberDetector,
   type DecimalSeparator,
   flattenedFieldPaths,
   inferCsvColumnType,
-  isJsonNumber,
+  isNumberOrExactNumber,
   parseCsvCell,
   unescapeCsvCell,
   valueMatchesCsvCell,
@@ -25,9 +25,9 @@ import {
   ImportExportError,
   type ImportFileOptions,
   type ImportRowDiagnostic,
-  importWarning,
-  type ParsedImportRow,
+  importRowWarning,
   quoteForImportMessage,
+  type RawImportRowOrDiagnostic,
   rejectedImportRow,
 } from './rows.ts';
 
@@ -51,7 +51,7 @@ export async function readCsvFile(
   head: string,
   text: AsyncIterable<string>,
   options: ImportFileOptions,
-): Promise<{ readonly layout: CsvLayout; readonly values: AsyncGenerator<ParsedImportRow> }> {
+): Promise<{ readonly layout: CsvLayout; readonly values: AsyncGenerator<RawImportRowOrDiagnostic> }> {
   const dialect = await dialectOf(head, options);
   let rows = 0;
   let length = 0;
@@ -76,9 +76,9 @@ export async function readCsvFile(
   const columns = names.map((name, at) => ({ name, type: inferCsvColumnType(cells[at]!, decimal) }));
   const layout = { delimiter: dialect.delimiter, decimal, header: header?.line, columns };
   const above = records.filter(({ line }) => line < (header?.line ?? 0) && options.header === undefined);
-  async function* values(): AsyncGenerator<ParsedImportRow> {
+  async function* values(): AsyncGenerator<RawImportRowOrDiagnostic> {
     if (above.length > 0)
-      yield importWarning(
+      yield importRowWarning(
         above[0]!.line,
         `The header is in line ${header?.line}. The lines above it are left out.`,
         'header',
@@ -99,33 +99,33 @@ function recordReader(layout: CsvLayout, options: ImportFileOptions, knownDecima
   // An export has the ids, and points in its numbers. Other files must be able to correct the types of an earlier import.
   const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
   const warned = new Set<string | RegExp>();
-  const lostZeros = columns.map(() => createCsvTrailingZeroDetector(decimal));
-  return function* ({ cells, line }: CsvRecord): Generator<ParsedImportRow> {
+  const lostZeros = columns.map(() => createCsvVersionNumberDetector(decimal));
+  return function* ({ cells, line }: CsvRecord): Generator<RawImportRowOrDiagnostic> {
     if (!fits(cells, columns.length, options)) {
       const text = `The row has ${cells.length} ${cells.length === 1 ? 'cell' : 'cells'}, and the table has ${columns.length} columns.`;
       return yield rejectedImportRow(line, text, cells.length < columns.length ? 'shortRows' : undefined);
     }
     if (sumLabel.test(cells[0]!) && !warned.has(sumLabel)) {
       warned.add(sumLabel);
-      yield importWarning(line, 'The row may be a sum of other rows. It becomes a document too.');
+      yield importRowWarning(line, 'The row may be a sum of other rows. It becomes a document too.');
     }
     const fields: FieldPathAndValue[] = [];
     for (const [at, { name, type }] of columns.entries()) {
       const cell = cells[at] ?? '';
       if (!hasContent(cell)) continue;
       const value = parseCsvCell(cell, type, decimal);
-      if (isJsonNumber(value) && /[.,]/.test(cell)) knownDecimal ??= decimalOf([[cell]], [name], delimiter);
+      if (isNumberOrExactNumber(value) && /[.,]/.test(cell)) knownDecimal ??= decimalOf([[cell]], [name], delimiter);
       fields.push([paths[at]!, value ?? unescapeCsvCell(cell)]);
-      const padded = isJsonNumber(value) ? lostZeros[at]!(cell) : undefined;
+      const padded = isNumberOrExactNumber(value) ? lostZeros[at]!(cell) : undefined;
       if (padded !== undefined)
-        yield importWarning(
+        yield importRowWarning(
           line,
           `The column ${quoteForImportMessage(name)} becomes numbers, so ${quoteForImportMessage(padded)} loses the zero at its end.`,
           'text',
         );
       if (value !== undefined || warned.has(name)) continue;
       warned.add(name);
-      yield importWarning(
+      yield importRowWarning(
         line,
         `${quoteForImportMessage(cell)} stays text, unlike other cells of the column ${quoteForImportMessage(name)}.`,
         'text',
@@ -169,7 +169,10 @@ function* fieldsOverStored(
     if (filled.has(name) && options.text?.includes(name)) yield [path, unescapeCsvCell(cell)];
     else if (leaf && valueMatchesCsvCell(before, cell)) yield [path, before];
     else if (filled.has(name))
-      yield [path, parseCsvCell(cell, isJsonNumber(before) ? 'number' : type, decimal) ?? unescapeCsvCell(cell)];
+      yield [
+        path,
+        parseCsvCell(cell, isNumberOrExactNumber(before) ? 'number' : type, decimal) ?? unescapeCsvCell(cell),
+      ];
   }
 }
 

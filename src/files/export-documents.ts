@@ -11,7 +11,7 @@ import type { JsonObject } from '../document/json/json-values.ts';
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { flattenedFieldPaths, formatCsvCell } from './csv-cells.ts';
 import { ImportExportError, quoteForImportMessage } from './rows.ts';
-import { type PostJsonToDatabase, streamDocumentsFromAllDocs, streamJsonResponseItems } from './stored-documents.ts';
+import { type PostJsonToDatabase, parseJsonResponseItems, streamDocumentsFromAllDocs } from './stored-documents.ts';
 
 export type ExportFormat = 'json-lines' | 'json' | 'csv';
 
@@ -66,7 +66,7 @@ async function* selectDocuments(post: PostJsonToDatabase, options: ExportOptions
   const found =
     selector === undefined
       ? streamDocumentsFromAllDocs(post, { attachments })
-      : streamJsonResponseItems(
+      : parseJsonResponseItems(
           await post('/_find', stringifyLosslessJson({ selector, limit: Number.MAX_SAFE_INTEGER })),
           'docs',
         );

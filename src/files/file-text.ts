@@ -9,7 +9,7 @@ import {
   type ByteStream,
   concatByteChunks,
   countLineFeeds,
-  createTotalLengthPredicate,
+  createEnoughBytesPredicate,
   iterateByteStream,
   peekAsyncIterator,
 } from './byte-streams.ts';
@@ -50,7 +50,7 @@ export async function* decodeFileText(
 }
 
 async function* gunzipIfCompressed(source: AsyncGenerator<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const { all, first } = await peekAsyncIterator(source, createTotalLengthPredicate(2));
+  const { all, first } = await peekAsyncIterator(source, createEnoughBytesPredicate(2));
   const [one, two] = concatByteChunks(first);
   if (one !== 0x1f || two !== 0x8b) return yield* all;
   const { readable, writable } = new DecompressionStream('gzip');
@@ -85,7 +85,7 @@ async function* detectAndDecode(
   named: string | undefined,
   decoders: TextDecoderFactory,
 ): AsyncGenerator<Decoded> {
-  const { all, first } = await peekAsyncIterator(source, createTotalLengthPredicate(4));
+  const { all, first } = await peekAsyncIterator(source, createEnoughBytesPredicate(4));
   const start = concatByteChunks(first).subarray(0, 4);
   const letters = String.fromCharCode(...start);
   const other = otherFiles.find(([begin]) => letters.startsWith(begin));
@@ -99,7 +99,7 @@ async function* detectAndDecode(
     const end = chunk.findIndex((byte) => byte > 0x7f);
     yield ascii.decode(end < 0 ? chunk : chunk.subarray(0, end));
     if (end < 0) continue;
-    const rest = await peekAsyncIterator(prepend(chunk.subarray(end), all), createTotalLengthPredicate(sampleBytes));
+    const rest = await peekAsyncIterator(prepend(chunk.subarray(end), all), createEnoughBytesPredicate(sampleBytes));
     const sample = concatByteChunks(rest.first).subarray(0, sampleBytes);
     yield* decodeAs(isKorean(sample) ? 'euc-kr' : 'utf-8', rest.all, decoders);
   }

@@ -2,18 +2,18 @@
 
 import { portableDigest128 } from '../client/sha256.ts';
 import type { DigestFunction } from '../document/graph/revision.ts';
-import { type ByteStream, createTotalLengthPredicate, peekAsyncIterator } from './byte-streams.ts';
+import { type ByteStream, createEnoughBytesPredicate, peekAsyncIterator } from './byte-streams.ts';
 import { type CsvLayout, readCsvFile } from './csv-file.ts';
 import { decodeFileText, type TextDecoderFactory } from './file-text.ts';
 import { type JsonImportFormat, looksLikeJson, readJsonImportFile } from './json-file.ts';
 import { toImportDocuments } from './row-documents.ts';
-import { ImportExportError, type ImportFileOptions, type ImportRow } from './rows.ts';
+import { type ImportDocumentOrDiagnostic, ImportExportError, type ImportFileOptions } from './rows.ts';
 
 export interface OpenedImportFile {
   readonly format: JsonImportFormat | 'csv';
   readonly layout?: CsvLayout;
   /** In the order of the file. @throws ImportExportError where the rest cannot be read */
-  readonly rows: AsyncGenerator<ImportRow>;
+  readonly rows: AsyncGenerator<ImportDocumentOrDiagnostic>;
 }
 
 /** Implementations that a program in Node supplies. Browsers need none of them. */
@@ -34,7 +34,7 @@ export async function openImportFile(
 ): Promise<OpenedImportFile> {
   const { all, first } = await peekAsyncIterator(
     decodeFileText(bytes, options.encoding, decoders),
-    createTotalLengthPredicate(headLength),
+    createEnoughBytesPredicate(headLength),
   );
   const head = first.join('').slice(0, headLength);
   try {

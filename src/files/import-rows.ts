@@ -17,9 +17,9 @@ import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { sendBisectingOnRefusal } from './batch-bisection.ts';
 import {
+  type ImportDocumentOrDiagnostic,
   type ImportDocumentRow,
   ImportExportError,
-  type ImportRow,
   type ImportRowDiagnostic,
   quoteForImportMessage,
   rejectedImportRow,
@@ -55,7 +55,7 @@ interface Refusal {
 
 /** Gives a step after each batch, and at least one. Leaving the loop stops the import. @throws ImportExportError, and what `post` throws */
 export async function* importRows(
-  rows: AsyncIterable<ImportRow>,
+  rows: AsyncIterable<ImportDocumentOrDiagnostic>,
   post: PostJsonToDatabase,
   { batchRowsMax = 1_000, overwrite = false }: ImportOptions = {},
 ): AsyncGenerator<ImportProgress> {
@@ -83,7 +83,7 @@ interface Batch {
 }
 
 /** No id is twice in a batch, so rows with one id are written in the order of the file. */
-async function* batchesOf(rows: AsyncIterable<ImportRow>, rowsMax: number): AsyncGenerator<Batch> {
+async function* batchesOf(rows: AsyncIterable<ImportDocumentOrDiagnostic>, rowsMax: number): AsyncGenerator<Batch> {
   let batch: Batch = { documents: [], remarks: [] };
   let length = 0;
   const ids = new Set<string>();

@@ -1,11 +1,11 @@
 /** Detects and reads the JSON forms of an import file for import-file.ts: arrays, lines, `_all_docs`, couchbackup. */
 
 import { isJsonObject } from '../document/json/json-values.ts';
-import { importRowTooLongError, parseJsonImportRow, streamJsonItems } from './json-items.ts';
-import { importRowBytesMax, type ParsedImportRow, rejectedImportRow } from './rows.ts';
+import { importRowTooLongError, parseJsonImportRow, parseJsonItemStream } from './json-items.ts';
+import { importRowBytesMax, type RawImportRowOrDiagnostic, rejectedImportRow } from './rows.ts';
 
 export type JsonImportFormat = 'json' | 'json-lines' | 'all-docs' | 'couchbackup';
-type Values = AsyncGenerator<ParsedImportRow>;
+type Values = AsyncGenerator<RawImportRowOrDiagnostic>;
 
 /** The answers of `_all_docs` and `_find`, and the body of `_bulk_docs`. */
 const wrapped =
@@ -28,17 +28,17 @@ export function readJsonImportFile(
   text: AsyncIterable<string>,
   list: string | undefined,
 ): { readonly format: JsonImportFormat; readonly values: Values } {
-  if (list !== undefined) return { format: 'json', values: streamJsonItems(encodeUtf8(text), list) };
+  if (list !== undefined) return { format: 'json', values: parseJsonItemStream(encodeUtf8(text), list) };
   if (couchbackupHeader.test(head)) return { format: 'couchbackup', values: couchbackupValues(text) };
   const start = head.trimStart();
   // Rows may have a field `docs` too, but then another row follows the first one.
   const listField = /^\{[^\n]*\}\s*\n\s*\{/.test(start) ? undefined : wrapped.exec(start)?.[1];
   if (listField === 'rows')
-    return { format: 'all-docs', values: documentsOfRows(streamJsonItems(encodeUtf8(text), listField)) };
+    return { format: 'all-docs', values: documentsOfRows(parseJsonItemStream(encodeUtf8(text), listField)) };
   const opensList = /^\[|^\{[^\n]*\[ *\n/.test(start);
   const hasLines = wholeLine.test(start) || !start.includes('\n');
   if (listField === undefined && !opensList && hasLines) return { format: 'json-lines', values: lineValues(text) };
-  return { format: 'json', values: streamJsonItems(encodeUtf8(text), listField) };
+  return { format: 'json', values: parseJsonItemStream(encodeUtf8(text), listField) };
 }
 
 async function* encodeUtf8(text: AsyncIterable<string>): AsyncGenerator<Uint8Array> {

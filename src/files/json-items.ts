@@ -12,8 +12,8 @@ import { concatByteChunks } from './byte-streams.ts';
 import {
   ImportExportError,
   importRowBytesMax,
-  type ParsedImportRow,
   quoteForImportMessage,
+  type RawImportRowOrDiagnostic,
   rejectedImportRow,
 } from './rows.ts';
 
@@ -22,7 +22,7 @@ const depthMax = 1_000;
 const lineFeed = 0x0a;
 
 /** @param line the line of the file in which the bytes begin */
-export function parseJsonImportRow(bytes: Uint8Array, line: number): ParsedImportRow {
+export function parseJsonImportRow(bytes: Uint8Array, line: number): RawImportRowOrDiagnostic {
   const place = (index: number) => {
     const inRow = formatLineAndColumn(new TextDecoder().decode(bytes), index);
     return inRow.replace(/\d+/, (own) => String(line + Number(own) - 1));
@@ -43,10 +43,10 @@ export function importRowTooLongError(line: number): ImportExportError {
 }
 
 /** @param list the field of the outermost object that has the items @throws ImportExportError */
-export async function* streamJsonItems(
+export async function* parseJsonItemStream(
   source: AsyncIterable<Uint8Array>,
   list?: string,
-): AsyncGenerator<ParsedImportRow> {
+): AsyncGenerator<RawImportRowOrDiagnostic> {
   const splitter = new JsonItemSplitter(list);
   for await (const chunk of source) yield* splitter.take(chunk);
   yield* splitter.take(undefined);
@@ -67,7 +67,7 @@ class JsonItemSplitter {
   #openDepth: number | undefined;
   #lastValue: unknown;
   #hasList = false;
-  #found: ParsedImportRow[] = [];
+  #found: RawImportRowOrDiagnostic[] = [];
 
   constructor(list: string | undefined) {
     this.#list = list;
@@ -75,7 +75,7 @@ class JsonItemSplitter {
   }
 
   /** @param chunk undefined at the end */
-  *take(chunk: Uint8Array | undefined): Generator<ParsedImportRow> {
+  *take(chunk: Uint8Array | undefined): Generator<RawImportRowOrDiagnostic> {
     let fault: ImportExportError | undefined;
     try {
       if (chunk === undefined) this.#end();

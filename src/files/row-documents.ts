@@ -14,14 +14,14 @@ import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { fromMongoExtendedJson } from './extended-json.ts';
 import {
+  type ImportDocumentOrDiagnostic,
   type ImportDocumentRow,
   type ImportFileOptions,
-  type ImportRow,
   type ImportRowDiagnostic,
-  importWarning,
-  type ParsedImportRow,
-  type ParsedImportValue,
+  importRowWarning,
   quoteForImportMessage,
+  type RawImportRow,
+  type RawImportRowOrDiagnostic,
   rejectedImportRow,
 } from './rows.ts';
 
@@ -36,16 +36,16 @@ const sourceOnlyFields = ['_rev', '_revisions', '_deleted', ...ignoredUnderscore
 const encoder = new TextEncoder();
 
 export async function* toImportDocuments(
-  values: AsyncIterable<ParsedImportRow>,
+  values: AsyncIterable<RawImportRowOrDiagnostic>,
   options: ImportFileOptions,
   digestOf: DigestFunction,
-): AsyncGenerator<ImportRow> {
+): AsyncGenerator<ImportDocumentOrDiagnostic> {
   const idOfContent = createContentHashIdGenerator(digestOf, countedRowsMax);
   const withoutRepeats = createDuplicateIdDetector(digestOf, comparedIdsMax);
   const warned = new Set<string>();
   let rows = 0;
   let isEmpty = true;
-  let first: ParsedImportValue | undefined;
+  let first: RawImportRow | undefined;
   for await (const read of values) {
     isEmpty &&= read.kind === 'note';
     if (read.kind !== 'value') {
@@ -58,15 +58,15 @@ export async function* toImportDocuments(
     for (const [name, text] of converted.renamed ?? []) {
       if (warned.has(name) || warned.size >= renameWarningsMax) continue;
       warned.add(name);
-      yield importWarning(read.line, text);
+      yield importRowWarning(read.line, text);
     }
     if (converted.hasId && converted.row.kind === 'document') yield* withoutRepeats(converted.row);
     else yield converted.row;
   }
-  if (isEmpty) yield importWarning(1, 'The file has no rows.');
+  if (isEmpty) yield importRowWarning(1, 'The file has no rows.');
   const list = rows === 1 && options.list === undefined ? listIn(first?.value) : undefined;
   if (first !== undefined && list !== undefined)
-    yield importWarning(
+    yield importRowWarning(
       first.line,
       `The file is one document. Its field ${quoteForImportMessage(list)} may be the list of documents.`,
       'list',
@@ -100,7 +100,7 @@ export function createContentHashIdGenerator(
 export function createDuplicateIdDetector(
   digestOf: DigestFunction,
   comparedMax: number,
-): (row: ImportDocumentRow) => readonly ImportRow[] {
+): (row: ImportDocumentRow) => readonly ImportDocumentOrDiagnostic[] {
   const lines = new Map<string, number>();
   let isFull = false;
   return (row) => {
@@ -113,19 +113,19 @@ export function createDuplicateIdDetector(
     if (isFull) return [row];
     isFull = lines.set(key, line).size >= comparedMax;
     const limit = 'The file has too many ids to remember. Two later rows with one id are not named as such.';
-    return isFull ? [importWarning(line, limit), row] : [row];
+    return isFull ? [importRowWarning(line, limit), row] : [row];
   };
 }
 
 interface ConvertedRow {
-  readonly row: ImportRow;
+  readonly row: ImportDocumentOrDiagnostic;
   /** The file names the id. */
   readonly hasId?: boolean;
   readonly renamed?: readonly (readonly [name: string, text: string])[];
 }
 
 function documentOf(
-  { identity, line, over, value }: ParsedImportValue,
+  { identity, line, over, value }: RawImportRow,
   options: ImportFileOptions,
   idOfContent: (content: JsonObject) => string,
 ): ConvertedRow {

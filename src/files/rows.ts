@@ -40,7 +40,7 @@ export interface ImportRowDiagnostic {
 }
 
 /** A value as the file has it. */
-export interface ParsedImportValue {
+export interface RawImportRow {
   readonly kind: 'value';
   readonly line: number;
   readonly value: unknown;
@@ -50,7 +50,7 @@ export interface ParsedImportValue {
   readonly over?: ((stored: JsonObject) => JsonObject) | undefined;
 }
 
-export type ParsedImportRow = ParsedImportValue | ImportRowDiagnostic;
+export type RawImportRowOrDiagnostic = RawImportRow | ImportRowDiagnostic;
 
 export interface ImportDocumentRow {
   readonly kind: 'document';
@@ -62,7 +62,7 @@ export interface ImportDocumentRow {
   readonly over?: ((stored: JsonObject) => JsonObject) | undefined;
 }
 
-export type ImportRow = ImportDocumentRow | ImportRowDiagnostic;
+export type ImportDocumentOrDiagnostic = ImportDocumentRow | ImportRowDiagnostic;
 
 /** The rest of the file cannot be read or written. */
 export class ImportExportError extends Error {
@@ -79,7 +79,7 @@ export function rejectedImportRow(line: number, text: string, option?: ImportExp
   return { kind: 'bad', line, text, option };
 }
 
-export function importWarning(line: number, text: string, option?: ImportExportOptionName): ImportRowDiagnostic {
+export function importRowWarning(line: number, text: string, option?: ImportExportOptionName): ImportRowDiagnostic {
   return { kind: 'note', line, text, option };
 }
 

@@ -2,7 +2,7 @@
 
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { iterateByteStream } from './byte-streams.ts';
-import { streamJsonItems } from './json-items.ts';
+import { parseJsonItemStream } from './json-items.ts';
 import { ImportExportError, importRowBytesMax, quoteForImportMessage } from './rows.ts';
 
 /**
@@ -18,7 +18,7 @@ export async function* streamDocumentsFromAllDocs(
 ): AsyncGenerator<JsonObject> {
   if (keys?.length === 0) return;
   const path = `/_all_docs?include_docs=true&attachments=${attachments}`;
-  for await (const { doc, error, id } of streamJsonResponseItems(await post(path, JSON.stringify({ keys })), 'rows')) {
+  for await (const { doc, error, id } of parseJsonResponseItems(await post(path, JSON.stringify({ keys })), 'rows')) {
     if (isJsonObject(doc)) yield doc;
     else if (typeof id === 'string' && error !== undefined)
       throw new ImportExportError(`The node cannot read the document ${quoteForImportMessage(id)}: ${String(error)}.`);
@@ -26,9 +26,9 @@ export async function* streamDocumentsFromAllDocs(
 }
 
 /** The items of one field of an answer. @throws ImportExportError */
-export async function* streamJsonResponseItems({ body }: Response, listField: string): AsyncGenerator<JsonObject> {
+export async function* parseJsonResponseItems({ body }: Response, listField: string): AsyncGenerator<JsonObject> {
   try {
-    for await (const item of streamJsonItems(iterateByteStream(body!), listField)) {
+    for await (const item of parseJsonItemStream(iterateByteStream(body!), listField)) {
       if (item.kind !== 'value') throw new ImportExportError(item.text);
       yield item.value as JsonObject;
     }

@@ -6,7 +6,7 @@ import {
   writtenRevisionOf,
 } from '../../test/support/memory-database.ts';
 import type { DesignDocumentText, DocumentRevision } from '../database/model.ts';
-import type { Revision } from '../document/graph/revision.ts';
+import type { RevisionId } from '../document/graph/revision.ts';
 import { TercetError } from '../errors/errors.ts';
 import { DesignFunctionDispatcher } from './design-function-dispatcher.ts';
 import { defaultSandboxLimits } from './sandbox.ts';
@@ -151,7 +151,7 @@ describe('A filter', () => {
   }
 
   const documents = [1, 2, 3].map((n): DocumentRevision => {
-    const revision = `1-${String(n).repeat(32)}` as Revision;
+    const revision = `1-${String(n).repeat(32)}` as RevisionId;
     return { id: `d${n}`, revision, deleted: false, body: encodeTestBody({ n }), attachments: [] };
   });
 

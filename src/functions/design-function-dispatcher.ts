@@ -31,10 +31,10 @@ import { DesignFunctionThreadClient } from './function-thread-client.ts';
 import { defaultSandboxLimits, type SandboxLimits } from './sandbox.ts';
 import {
   type ChangesFilterResult,
-  type DesignDocumentSource,
   type DesignFunctionFailure,
   type DesignFunctionPath,
   type DesignFunctionRequest,
+  type SerializedDesignDocument,
   validationFunctionPath,
   type WriteValidationResults,
 } from './thread-messages.ts';
@@ -67,7 +67,7 @@ interface Lane {
 interface RequestScope {
   readonly tenant: string;
   readonly user?: string | undefined;
-  readonly designs: readonly DesignDocumentSource[];
+  readonly designs: readonly SerializedDesignDocument[];
 }
 
 export class DesignFunctionDispatcher implements DesignFunctionService {
@@ -223,14 +223,14 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
     }
   }
 
-  #laneOf(designs: readonly DesignDocumentSource[]): Lane {
+  #laneOf(designs: readonly SerializedDesignDocument[]): Lane {
     return designs.some(({ digest }) => this.#slow.has(digest)) ? this.#slowLane : this.#lane;
   }
 
   async #requestTimed<Result>(
     thread: DesignFunctionThreadClient,
     threadRequest: DesignFunctionRequest,
-    designs: readonly DesignDocumentSource[],
+    designs: readonly SerializedDesignDocument[],
   ) {
     try {
       const response = await thread.request<Result>(threadRequest, designs, this.#timeoutMs);
@@ -242,14 +242,14 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
     }
   }
 
-  #recordSlow(designs: readonly DesignDocumentSource[]): void {
+  #recordSlow(designs: readonly SerializedDesignDocument[]): void {
     if (this.#slow.size > slowMax) this.#slow.clear();
     for (const { digest } of designs) this.#slow.add(digest);
   }
 }
 
 interface Filter extends Omit<RequestScope, 'designs'> {
-  readonly design: DesignDocumentSource;
+  readonly design: SerializedDesignDocument;
   readonly path: DesignFunctionPath;
   readonly request: string;
 }
@@ -260,7 +260,7 @@ const stoppedTooOftenFailure: DesignFunctionFailure = {
     'The validate_doc_update functions of the database had to be stopped for other documents of this moment, so this one was not judged.',
 };
 
-function toDesignSource({ digest, id, text }: DesignDocumentText): DesignDocumentSource {
+function toDesignSource({ digest, id, text }: DesignDocumentText): SerializedDesignDocument {
   assert(text !== undefined, 'functions that are asked can be read');
   return { digest, id, text };
 }

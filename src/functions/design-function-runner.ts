@@ -7,10 +7,10 @@ import { JavaScriptSandbox, SandboxFault, type SandboxLimits } from './sandbox.t
 import { createSelectorValidator, type SelectorWriteValidator } from './selector-validation.ts';
 import {
   type ChangesFilterResult,
-  type DesignDocumentSource,
   type DesignFunctionFailure,
   type DesignFunctionPath,
   type DesignFunctionRequest,
+  type SerializedDesignDocument,
   type TimedResult,
   unknownDesignDocResponse,
   validationFunctionPath,
@@ -66,7 +66,7 @@ export class DesignFunctionRunner {
     }
   }
 
-  #load(designs: readonly DesignDocumentSource[]): void {
+  #load(designs: readonly SerializedDesignDocument[]): void {
     for (const { digest, id, text } of designs) {
       if (this.#designs.has(digest)) continue;
       const content = JSON.parse(text) as JsonObject;

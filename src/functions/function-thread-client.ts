@@ -5,8 +5,8 @@
 
 import { WorkerThread, type WorkerThreadOptions } from '../runtime/thread.ts';
 import {
-  type DesignDocumentSource,
   type DesignFunctionRequest,
+  type SerializedDesignDocument,
   type TimedResult,
   unknownDesignDocResponse,
 } from './thread-messages.ts';
@@ -29,7 +29,7 @@ export class DesignFunctionThreadClient {
   /** @throws ThreadEndedError */
   async request<Result>(
     request: DesignFunctionRequest,
-    designs: readonly DesignDocumentSource[],
+    designs: readonly SerializedDesignDocument[],
     timeMsMax: number,
   ): Promise<TimedResult<Result>> {
     try {
@@ -50,7 +50,7 @@ export class DesignFunctionThreadClient {
     return this.#thread.close();
   }
 
-  async #load(designs: readonly DesignDocumentSource[]): Promise<void> {
+  async #load(designs: readonly SerializedDesignDocument[]): Promise<void> {
     await this.#thread.request({ kind: 'load', designs });
     this.#isWarm = true;
     if (this.#loaded.size > loadedMax) this.#loaded.clear();

@@ -9,7 +9,7 @@ export const validationFunctionPath: DesignFunctionPath = ['validate_doc_update'
 
 export type DesignFunctionRequest =
   /** Stores design documents for later requests, which name them by their digests. */
-  | { readonly kind: 'load'; readonly designs: readonly DesignDocumentSource[] }
+  | { readonly kind: 'load'; readonly designs: readonly SerializedDesignDocument[] }
   /** Checks that functions compile. Answers the {@link DesignFunctionFailure} of the first that does not. */
   | { readonly kind: 'compile'; readonly text: string; readonly paths: readonly DesignFunctionPath[] }
   /** Runs all `validate_doc_update` functions for each write. Answers {@link WriteValidationResults}. */
@@ -29,7 +29,7 @@ export type DesignFunctionRequest =
       readonly request: string;
     };
 
-export interface DesignDocumentSource {
+export interface SerializedDesignDocument {
   readonly id: string;
   /** Digest of the text. */
   readonly digest: string;

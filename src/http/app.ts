@@ -12,14 +12,14 @@ import { getHeapStatistics } from 'node:v8';
 import { failure } from '../errors/errors.ts';
 import type { NodeServices } from '../services/node-services.ts';
 import { AccessRevocationMonitor } from './exchange/access-revocation.ts';
-import { createAscendingIdGenerator } from './exchange/ascending-ids.ts';
+import { createAscendingDocIdGenerator } from './exchange/ascending-ids.ts';
 import { ClientConnection } from './exchange/client-connection.ts';
 import { ConnectionDrainer } from './exchange/connection-drainer.ts';
 import { FairConnectionLimiter, tooManyConnectionsError } from './exchange/connection-limiter.ts';
 import { DatabaseUpdatesFeed } from './exchange/database-updates-feed.ts';
 import { HttpExchange, type HttpExchangeOptions, type HttpServerState } from './exchange/exchange.ts';
 import { createRequestForwarder } from './exchange/forwarder.ts';
-import { countLimitRefusal, createHttpCounters } from './exchange/http-counters.ts';
+import { createHttpCounters, incrementLimitRefusals } from './exchange/http-counters.ts';
 import { createSlowBodyWatchdog } from './exchange/request-body.ts';
 import { respondToThrownError } from './exchange/respond.ts';
 import { RequestBodyMemoryLimiter } from './memory/body-memory.ts';
@@ -67,7 +67,7 @@ export function createHttpApp(services: NodeServices): HttpApp {
     bytesMax: Math.max(heldMemoryShare * limits.answerMemoryBytesMax, 2 * limits.documentBytesMax),
     timeMsMax: limits.answerTimeMsMax,
     tenantOf,
-    onRefusal: (limit) => countLimitRefusal(counters, limit),
+    onRefusal: (limit) => incrementLimitRefusals(counters, limit),
     onCut: (cut) => services.warn?.(cut, 'cut off clients that do not read their answers'),
   });
   const updates = new DatabaseUpdatesFeed(services.databases, random);
@@ -78,7 +78,7 @@ export function createHttpApp(services: NodeServices): HttpApp {
     connectionsMax: limits.connectionsMax,
     feeds,
     shed: (socket, isSilent) => {
-      countLimitRefusal(counters, 'connectionsMax');
+      incrementLimitRefusals(counters, 'connectionsMax');
       // Before its handshake a client of TLS could not read an answer.
       if (isSilent && socket instanceof ClientConnection) destroySocketWithError(socket, tooManyConnectionsError());
       else socket.destroy();
@@ -90,7 +90,7 @@ export function createHttpApp(services: NodeServices): HttpApp {
     services,
     counters,
     updates,
-    newId: createAscendingIdGenerator(random),
+    newId: createAscendingDocIdGenerator(random),
     grants: new AccessRevocationMonitor(services),
     bodyWatchdog,
     bodyMemory,

@@ -7,9 +7,9 @@ import { handleDeleteAttachment, handleGetAttachment, handlePutAttachment } from
 import { handleConfirmBackup, handleGetBackup } from './endpoints/backup.ts';
 import { handleBulkGet } from './endpoints/bulk-reading.ts';
 import { handleBulkDocs } from './endpoints/bulk-writing.ts';
-import { handleChangeNotifications } from './endpoints/change-notifications.ts';
+import { handleMultiDatabaseChangeFeed } from './endpoints/change-notifications.ts';
 import { handleChangesFeed } from './endpoints/changes.ts';
-import { handleClusterDeleteRequest, handleClusterPostRequest, handleGetClusterStatus } from './endpoints/cluster.ts';
+import { handleClusterPostRequest, handleDeleteClusterNode, handleGetClusterStatus } from './endpoints/cluster.ts';
 import { handleIssueEditorToken, handleLiveEditing } from './endpoints/collaborate.ts';
 import { handleListConflicts, handleResolveConflict } from './endpoints/conflicts.ts';
 import { handleConsoleAssets, handleFauxtonRedirect } from './endpoints/console.ts';
@@ -28,19 +28,19 @@ import {
   handlePostDocument,
   handlePutDocument,
 } from './endpoints/document-writing.ts';
-import { handleFetchGraves } from './endpoints/graves.ts';
+import { handlePullDocumentGrave } from './endpoints/graves.ts';
 import { handleWritePermissionCheck } from './endpoints/may-write.ts';
 import { handlePrometheusMetrics } from './endpoints/metrics.ts';
 import { handleChangeNodeConfig, handleGetNodeInfo } from './endpoints/node-info.ts';
 import { handleLivenessProbe, handleReadinessProbe } from './endpoints/probes.ts';
-import { handleListQuarantine, handleQuarantineDecisions } from './endpoints/quarantine.ts';
+import { handleDecideQuarantinedRevs, handleListQuarantinedRevs } from './endpoints/quarantine.ts';
 import {
   handleActiveTasks,
   handleReplicate,
   handleReplicationDryRun,
   handleReplicationScheduler,
 } from './endpoints/replications.ts';
-import { handleRestoreChunkUpload, handleRestoreDocuments } from './endpoints/restore.ts';
+import { handleRestoreChunkUpload, handleRestoreFromBackup } from './endpoints/restore.ts';
 import { handleMissingRevs, handleRevsDiff } from './endpoints/revs-diff.ts';
 import {
   handleGetClusterSetup,
@@ -71,7 +71,7 @@ import {
   handleListDatabaseMembers,
   handleListSharedDatabases,
   handleRevokeInvitation,
-  handleSetUserDatabaseRight,
+  handleSetUserRightOnDatabase,
 } from './endpoints/sharing.ts';
 import { handleSignUp } from './endpoints/sign-up.ts';
 import { handleCancelStrategySwitch } from './endpoints/switching.ts';
@@ -151,7 +151,7 @@ export const httpRoutes: HttpRouteTable = {
         ...server('nobody_asked', { POST: handleLogin, DELETE: handleLogout }),
       ]),
     ],
-    ['_news', server('anyone', { POST: handleChangeNotifications })],
+    ['_news', server('anyone', { POST: handleMultiDatabaseChangeFeed })],
     ['_shared', server('anyone', { GET: handleListSharedDatabases, DELETE: handleLeaveSharedDatabases })],
     ['_backup', server('admin', { GET: handleGetBackup, POST: handleConfirmBackup })],
     ['_replicate', server('admin', { POST: handleReplicate })],
@@ -163,7 +163,7 @@ export const httpRoutes: HttpRouteTable = {
       server('admin', {
         GET: handleGetClusterStatus,
         POST: handleClusterPostRequest,
-        DELETE: handleClusterDeleteRequest,
+        DELETE: handleDeleteClusterNode,
       }),
     ],
   ]),
@@ -195,7 +195,7 @@ export const httpRoutes: HttpRouteTable = {
       '_people',
       new Map([
         ...database('list', { GET: handleListDatabaseMembers }),
-        ...database('signed_in', { PUT: handleSetUserDatabaseRight }),
+        ...database('signed_in', { PUT: handleSetUserRightOnDatabase }),
       ]),
     ],
     ['_invitations', database('signed_in', { PUT: handleCreateInvitation, DELETE: handleRevokeInvitation })],
@@ -211,11 +211,11 @@ export const httpRoutes: HttpRouteTable = {
     ['_purged_infos_limit', settingEndpoint(handleGetPurgedInfosLimit, handleSetPurgedInfosLimit)],
     ['_purged_infos', database('list', { GET: handleGetPurgedInfos })],
     ['_purge', database('server_admin', { POST: handlePurge })],
-    ['_restore', database('server_admin', { POST: handleRestoreDocuments, PUT: handleRestoreChunkUpload })],
-    ['_quarantine', database('database_admin', { GET: handleListQuarantine, POST: handleQuarantineDecisions })],
+    ['_restore', database('server_admin', { POST: handleRestoreFromBackup, PUT: handleRestoreChunkUpload })],
+    ['_quarantine', database('database_admin', { GET: handleListQuarantinedRevs, POST: handleDecideQuarantinedRevs })],
     ['_conflicts', database('list', { GET: handleListConflicts, POST: handleResolveConflict })],
     ['_collaborate', database('document', { GET: handleLiveEditing, POST: handleIssueEditorToken })],
-    ['_graves', database('document', { POST: handleFetchGraves })],
+    ['_graves', database('document', { POST: handlePullDocumentGrave })],
     ['_compact', database('database_admin', { POST: handleCompact })],
     ['_anti_entropy', database('database_admin', { POST: handleRunAntiEntropy })],
     ['_view_cleanup', database('database_admin', { POST: handleViewCleanup })],

@@ -7,7 +7,7 @@
  */
 
 import type { Database } from '../database/database.ts';
-import type { IndexFeedPosition } from '../database/feed/index-feed.ts';
+import type { IndexerFeedPosition } from '../database/feed/index-feed.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { DesignDocumentIndexes, IndexDefinition } from '../services/indexes.ts';
 
@@ -60,7 +60,7 @@ export class DesignDocumentIndexUpdater {
 interface Rounds {
   readonly definitions: Set<IndexDefinition>;
   /** The place that the latest round reaches at least. */
-  wanted: IndexFeedPosition | undefined;
+  wanted: IndexerFeedPosition | undefined;
   isNextWaiting: boolean;
   /** The end of the latest round. */
   done: Promise<void>;

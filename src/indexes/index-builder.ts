@@ -9,22 +9,27 @@
 import type { Database } from '../database/database.ts';
 import {
   hasIndexReachedPosition,
-  type IndexFeedChange,
-  type IndexFeedPosition,
-  type IndexUpdateFeed,
+  type IndexerChangesFeed,
+  type IndexerFeedChange,
+  type IndexerFeedPosition,
 } from '../database/feed/index-feed.ts';
 import { renderDocumentParts } from '../document/document.ts';
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { didRequestKillWorkerThread } from '../runtime/thread.ts';
-import type { IndexDefinition, IndexerTask, IndexUpdateMode, ReduceFunctionSource } from '../services/indexes.ts';
+import type {
+  IndexBuildProgress,
+  IndexDefinition,
+  IndexUpdateMode,
+  ReduceFunctionSource,
+} from '../services/indexes.ts';
 import { type MapFunctionFailedRevision, requireUnderMapFailureLimit } from './map-failures.ts';
 import { type IndexThreadClient, indexedReplicaIdentityOf } from './thread-client.ts';
 import {
   type DocumentToIndex,
   type IndexBuildState,
-  type IndexRequestOfKind,
   type IndexThreadRequest,
+  type IndexThreadRequestOf,
   isCustomReduceFunction,
   revisionOfDocumentToIndex,
 } from './thread-messages.ts';
@@ -36,13 +41,13 @@ const statesMax = 100;
 /** After an update with so many changes, reductions are computed before a query needs them. */
 const reducedAheadMin = 10_000;
 
-type Task = { -readonly [name in keyof IndexerTask]: IndexerTask[name] };
+type Task = { -readonly [name in keyof IndexBuildProgress]: IndexBuildProgress[name] };
 
 interface IndexTarget {
   readonly definition: IndexDefinition;
   readonly reduce: ReduceFunctionSource | undefined;
   /** The changes that the index must have. */
-  readonly wanted: IndexFeedPosition;
+  readonly wanted: IndexerFeedPosition;
 }
 
 export class IndexBuilder {
@@ -62,7 +67,7 @@ export class IndexBuilder {
     this.#onBuilt = onBuilt;
   }
 
-  activeTasks(): readonly IndexerTask[] {
+  activeTasks(): readonly IndexBuildProgress[] {
     return [...this.#building.values()].map(({ task }) => task);
   }
 
@@ -159,7 +164,7 @@ export class IndexBuilder {
   async #indexBatch(
     database: Database,
     name: string,
-    batch: Omit<IndexRequestOfKind<'take'>, 'blamed'>,
+    batch: Omit<IndexThreadRequestOf<'take'>, 'blamed'>,
   ): Promise<IndexBuildState> {
     const blamed = this.#blamed.get(name);
     try {
@@ -213,10 +218,10 @@ function changedSince(database: Database, documents: readonly MapFunctionFailedR
   return documents.filter(isChanged).map(({ id }) => id);
 }
 
-type Batch = Pick<IndexRequestOfKind<'take'>, 'documents' | 'through'>;
+type Batch = Pick<IndexThreadRequestOf<'take'>, 'documents' | 'through'>;
 
 /** Groups changes into batches that are limited in number and length. The last batch ends where the feed ends. */
-async function* batchesOf({ changes, end }: IndexUpdateFeed, definition: IndexDefinition): AsyncIterable<Batch> {
+async function* batchesOf({ changes, end }: IndexerChangesFeed, definition: IndexDefinition): AsyncIterable<Batch> {
   let documents: DocumentToIndex[] = [];
   let length = 0;
   for await (const change of changes) {
@@ -232,7 +237,7 @@ async function* batchesOf({ changes, end }: IndexUpdateFeed, definition: IndexDe
 }
 
 /** Design documents control a database and are not part of its content, so only a view that asks for them gets them. */
-function changedDocument({ document, id, through }: IndexFeedChange, definition: IndexDefinition): DocumentToIndex {
+function changedDocument({ document, id, through }: IndexerFeedChange, definition: IndexDefinition): DocumentToIndex {
   const { includesDesigns = false, showsPlace = false } = definition.kind === 'map' ? definition : {};
   if (document === undefined || (id.startsWith('_design/') && !includesDesigns)) return { id, text: undefined };
   const { head, rest } = renderDocumentParts(document);

@@ -15,7 +15,7 @@ import type { IndexDefinition, IndexRowQuery, IndexSnapshot } from '../services/
 import { openIndexLevelDb } from '../store/index-leveldb.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
 import { IndexManager, type IndexManagerOptions } from './index-manager.ts';
-import { IndexRequestHandler } from './thread/index-request-handler.ts';
+import { IndexThreadDispatcher } from './thread/index-request-handler.ts';
 import type { IndexedReplicaIdentity, IndexThreadRequest } from './thread-messages.ts';
 
 const all: IndexRowQuery = { inclusiveEnd: true, descending: false };
@@ -193,7 +193,7 @@ describe('An index that no design document names', () => {
   it('is removed when its database is gone', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'tercet-indexes-'));
     closers.push(() => rmSync(directory, { recursive: true }));
-    const work = await IndexRequestHandler.begin({ directory, limits });
+    const work = await IndexThreadDispatcher.begin({ directory, limits });
     closers.push(() => work.close());
     const ask = (request: IndexThreadRequest) => work.handle(request, () => undefined);
     const [gone, kept] = [
@@ -336,7 +336,7 @@ describe('An index that was stored in the first edition', () => {
       const level = await openIndexLevelDb(directory);
       await level.put(Buffer.of(0, 0, 0, 0, 1, 0, 0, 0, 1, ...digest), Buffer.of(0, 0, 0, 7));
       await level.close();
-      const work = await IndexRequestHandler.begin({ directory, limits });
+      const work = await IndexThreadDispatcher.begin({ directory, limits });
       closers.push(() => work.close());
       const state = await work.handle({ kind: 'open', database, definition }, () => undefined);
       expect(state).toMatchObject({ index: isUsed ? 7 : 1 });

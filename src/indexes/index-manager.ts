@@ -17,8 +17,8 @@ import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { didRequestKillWorkerThread } from '../runtime/thread.ts';
 import type {
+  IndexBuildProgress,
   IndexDefinition,
-  IndexerTask,
   IndexOpenOptions,
   IndexService,
   IndexSnapshot,
@@ -112,7 +112,7 @@ export class IndexManager implements IndexService {
     await this.#thread.close();
   }
 
-  activeTasks(): readonly IndexerTask[] {
+  activeTasks(): readonly IndexBuildProgress[] {
     return this.#builder.activeTasks();
   }
 

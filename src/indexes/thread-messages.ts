@@ -3,7 +3,7 @@
  * indexes (thread/index-request-handler.ts).
  */
 
-import type { IndexFeedPosition } from '../database/feed/index-feed.ts';
+import type { IndexerFeedPosition } from '../database/feed/index-feed.ts';
 import type { ErrorCode } from '../errors/errors.ts';
 import type { IndexDefinition, IndexRowQuery, ReduceFunctionSource } from '../services/indexes.ts';
 import type { MapFunctionFailures } from './map-failures.ts';
@@ -24,7 +24,7 @@ export interface IndexBuildState extends MapFunctionFailures {
   /** Identifies the index in later requests. */
   readonly index: number;
   /** Undefined: the index is still empty. */
-  readonly at: IndexFeedPosition | undefined;
+  readonly at: IndexerFeedPosition | undefined;
   readonly rowCount: number;
 }
 
@@ -59,7 +59,7 @@ export type IndexThreadRequest =
       /** The place at which the index must be. An earlier batch may have failed. */
       readonly after: number;
       /** The place in the feed up to which the batch goes. */
-      readonly through: IndexFeedPosition;
+      readonly through: IndexerFeedPosition;
       /** Documents that were over a limit and have changed since, so they no longer count. */
       readonly changed: readonly string[];
       /** The number of the database, and the space for all its indexes if it has a size. */
@@ -102,7 +102,7 @@ export type IndexThreadRequest =
       readonly definitions: readonly IndexDefinition[];
     };
 
-export type IndexRequestOfKind<Kind extends IndexThreadRequest['kind']> = Extract<IndexThreadRequest, { kind: Kind }>;
+export type IndexThreadRequestOf<Kind extends IndexThreadRequest['kind']> = Extract<IndexThreadRequest, { kind: Kind }>;
 
 /** Whether this is a user's function, and no built-in one such as `_sum`. */
 export function isCustomReduceFunction(reduce: ReduceFunctionSource | undefined): boolean {

@@ -34,7 +34,7 @@ import {
 } from './owners/replica-sets.ts';
 import {
   antiEntropyToActiveTask,
-  collectReplicaReadiness,
+  collectCaughtUpStatuses,
   listReplicaStatuses,
   replicaBootstrapToActiveTask,
   reportedFailureDetectorPhiMax,
@@ -54,20 +54,20 @@ export interface LeaderlessStrategyComponents extends QuorumRoundComponents {
   readonly bootstrapper: ReplicaBootstrapper;
 }
 
-export interface LeaderlessStrategyOptions extends LeaderlessReplicaSetRegistryOptions {
+export interface LeaderlessStrategyContext extends LeaderlessReplicaSetRegistryOptions {
   /** Changes settings on all nodes. */
   readonly changeSettings: QuorumWritePathContext['changeSettings'];
 }
 
 export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrategy {
   readonly sets: LeaderlessReplicaSetRegistry;
-  readonly #options: LeaderlessStrategyOptions;
+  readonly #options: LeaderlessStrategyContext;
   #readRepairs = 0;
   #parts: LeaderlessStrategyComponents | undefined;
   #readPorts: QuorumReadPorts | undefined;
   #writePorts: QuorumWritePorts | undefined;
 
-  constructor(options: LeaderlessStrategyOptions) {
+  constructor(options: LeaderlessStrategyContext) {
     this.#options = options;
     this.sets = new LeaderlessReplicaSetRegistry(options);
   }
@@ -181,8 +181,8 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
     throw failure('service_unavailable', reason);
   }
 
-  #requestReadiness(set: LeaderlessReplicaSet, nodes: readonly string[]): ReturnType<typeof collectReplicaReadiness> {
-    return collectReplicaReadiness(set, nodes, { ...this.#requireOpen(this.#parts), members: this.sets.members() });
+  #requestReadiness(set: LeaderlessReplicaSet, nodes: readonly string[]): ReturnType<typeof collectCaughtUpStatuses> {
+    return collectCaughtUpStatuses(set, nodes, { ...this.#requireOpen(this.#parts), members: this.sets.members() });
   }
 
   fetchGraves(database: string, id: string): Promise<boolean> {

@@ -24,7 +24,7 @@ import { createFullTokenBucket, type TokenBucketRate } from './core/token-bucket
 import { openHintStore } from './hints/hint-store.ts';
 import { createHandoffHint, HintedHandoff } from './hints/hinted-handoff.ts';
 import type { LeaderlessStrategy, LeaderlessStrategyComponents } from './leaderless-strategy.ts';
-import { AttachmentSender } from './messages/attachment-transfer.ts';
+import { PeerAttachmentSender } from './messages/attachment-transfer.ts';
 import { restrictTransportToMembers } from './messages/members-only.ts';
 import { waitForCatalogToCatchUp } from './messages/new-databases.ts';
 import { RemoteRevisionApplier } from './messages/remote-revision-applier.ts';
@@ -35,7 +35,7 @@ import type { ReceivedReplicaInsert } from './messages/revision-codec.ts';
 import { ReplicaRevisionSender } from './messages/revision-sender.ts';
 import { PeerLivenessMonitor } from './owners/liveness-monitor.ts';
 import type { LeaderlessReplicaSetRegistry } from './owners/replica-sets.ts';
-import { reportLocalReplicaReadiness } from './owners/replica-status.ts';
+import { reportLocalCaughtUpStatus } from './owners/replica-status.ts';
 
 export interface LeaderlessNodeSettings {
   readonly detector: FailureDetectorOptions;
@@ -101,7 +101,7 @@ export async function openLeaderlessStrategy(
     attachments,
     sets,
     readiness: (identity) =>
-      reportLocalReplicaReadiness(sets.byIdentity(identity), { bootstrapper, members: sets.members() }),
+      reportLocalCaughtUpStatus(sets.byIdentity(identity), { bootstrapper, members: sets.members() }),
   });
   strategy.begin(parts);
   router.listen(options.inbox);
@@ -123,7 +123,7 @@ export async function openLeaderlessStrategy(
 }
 
 interface OpenComponents extends LeaderlessStrategyComponents {
-  readonly attachments: AttachmentSender;
+  readonly attachments: PeerAttachmentSender;
 }
 
 async function openComponents({ sets }: LeaderlessStrategy, options: OpenLeaderlessOptions): Promise<OpenComponents> {
@@ -147,7 +147,7 @@ async function openComponents({ sets }: LeaderlessStrategy, options: OpenLeaderl
     now: () => clock.monotonic(),
     onAnswered: (peer, elapsedMs) => liveness.recordResponse(peer, elapsedMs),
   });
-  const attachments = new AttachmentSender(transport, onDefect);
+  const attachments = new PeerAttachmentSender(transport, onDefect);
   const delivery = new ReplicaRevisionSender(caller, attachments);
   const scheduler = new HintDeliveryScheduler(settings.hints);
   const hints = await openHintStore({ store, clock, random, scheduler });

@@ -4,7 +4,7 @@
  */
 
 import type { PurgeOutcome } from '../database/model.ts';
-import type { Revision } from '../document/graph/revision.ts';
+import type { RevisionId } from '../document/graph/revision.ts';
 import { failure } from '../errors/errors.ts';
 import { type PeerRequester, trySendPeerRequest } from '../peers/typed-requests.ts';
 import { replicaControlPeerRequest } from './messages/control-messages.ts';
@@ -59,7 +59,7 @@ async function purgeOn(
 }
 
 function union(outcomes: readonly PurgeOutcome[]): PurgeOutcome {
-  const all = new Map<string, Set<Revision>>();
+  const all = new Map<string, Set<RevisionId>>();
   for (const [id, revisions] of outcomes.flatMap((outcome) => [...outcome]))
     all.set(id, new Set([...(all.get(id) ?? []), ...revisions]));
   return new Map([...all].map(([id, revisions]) => [id, [...revisions]]));

@@ -1,5 +1,5 @@
 /**
- * A background task of ReplicatedLog that repairs databases which the disk of this node damaged, if a Raft log carries their
+ * A background task of RaftLogSubsystem that repairs databases which the disk of this node damaged, if a Raft log carries their
  * content. It fetches them in full from the leader, as a snapshot (snapshot-fetcher.ts), so revisions keep their sequences.
  *
  *     a value changed ─► this node leads? then another takes over ─► the database comes anew ─► the old records are swept

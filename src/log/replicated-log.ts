@@ -1,6 +1,6 @@
 /**
  * Assembles a Raft log that carries databases, with its write path and snapshot transfer. A node (node.ts) has two: the
- * cluster's, and that of its region. They differ in content and founders ({@link ReplicatedLogOpenOptions}), and share the rest:
+ * cluster's, and that of its region. They differ in content and founders ({@link RaftLogSubsystemOpenOptions}), and share the rest:
  *
  *     group/             members, elections, the entries on disk
  *     writes/            edits become entries on the leader; followers forward theirs
@@ -47,7 +47,7 @@ const logs = {
 type NodeOptionKeys = 'self' | 'store' | 'clock' | 'random' | 'log' | 'settings' | 'watchPersist';
 
 /** The parts of a node that both of its logs work with. */
-export interface ReplicatedLogContext
+export interface RaftLogSubsystemContext
   extends Pick<RaftGroupOptions, NodeOptionKeys>,
     Pick<RaftLeaderTrackerContext, 'addresses' | 'followerWrites'>,
     Pick<DocumentEditForwarderContext, 'requireWriter'> {
@@ -58,7 +58,7 @@ export interface ReplicatedLogContext
 }
 
 /** The things in which one log differs from another. */
-export interface ReplicatedLogOpenOptions
+export interface RaftLogSubsystemOpenOptions
   extends Omit<
       RaftGroupOptions,
       Exclude<NodeOptionKeys, 'settings'> | 'number' | 'transport' | 'onSnapshotNeeded' | 'onDefect'
@@ -69,7 +69,7 @@ export interface ReplicatedLogOpenOptions
 }
 
 /** A log as the parts see it that read and write through it. */
-export type ReplicatedLogHandle = Pick<ReplicatedLog, 'group' | 'commands' | 'forward' | 'removal'>;
+export type RaftLogSubsystemHandle = Pick<RaftLogSubsystem, 'group' | 'commands' | 'forward' | 'removal'>;
 
 interface Opened {
   readonly group: RaftGroup;
@@ -78,13 +78,13 @@ interface Opened {
   readonly close: () => Promise<void>;
 }
 
-export class ReplicatedLog {
+export class RaftLogSubsystem {
   readonly commands: RaftCommandProposer;
   readonly #name: keyof typeof logs;
-  readonly #context: ReplicatedLogContext;
+  readonly #context: RaftLogSubsystemContext;
   #opened: Opened | undefined;
 
-  constructor(name: keyof typeof logs, context: ReplicatedLogContext) {
+  constructor(name: keyof typeof logs, context: RaftLogSubsystemContext) {
     this.#name = name;
     this.#context = context;
     const { clock, inbox, random, settings, transport } = context;
@@ -120,7 +120,7 @@ export class ReplicatedLog {
   readonly forward: DocumentEditForwarder['forward'] = (edits, options) =>
     this.#opened?.forwarder.forward(edits, options) ?? Promise.reject(failure('not_leader'));
 
-  async open(options: ReplicatedLogOpenOptions): Promise<RaftGroup> {
+  async open(options: RaftLogSubsystemOpenOptions): Promise<RaftGroup> {
     const context = this.#context;
     const { databases, groups, log, transport } = context;
     const { edits, number, snapshots } = logs[this.#name];

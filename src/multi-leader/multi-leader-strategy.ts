@@ -21,7 +21,7 @@ import type { ReplicationStrategy } from '../services/strategy.ts';
 import { fetchRepairCopiesFromPeer } from './stream/repair-copies.ts';
 import type { MultiLeaderReplicaRegistry } from './stream/replica-registry.ts';
 import { MultiLeaderStreamClient } from './stream/stream-client.ts';
-import { fetchRevisionsFromPeer, type PeerDatabaseHandle } from './stream/write-changes.ts';
+import { fetchRevisionsFromPeer, type RemoteDatabaseHandle } from './stream/write-changes.ts';
 
 /** The longest time for fetching the revisions of one request. */
 const fetchMsMax = 10_000;
@@ -103,7 +103,7 @@ export class MultiLeaderStrategy implements ReplicationStrategy {
 }
 
 async function fetchMissingFrom(
-  remote: PeerDatabaseHandle,
+  remote: RemoteDatabaseHandle,
   replica: Database,
   missing: RevisionsByDocumentId,
   signal: AbortSignal,

@@ -14,7 +14,7 @@
  * Nodes that are out of touch delay nobody. Losing a checkpoint only makes a client compare its data again.
  */
 
-import { isLogReplicated } from '../config/strategies.ts';
+import { usesLogReplication } from '../config/strategies.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { type LocalDocument, putLocalDocumentIfNewer } from '../database/local-documents.ts';
@@ -24,7 +24,7 @@ import type { PeerTransport } from '../peers/peer-transport.ts';
 import { declarePeerRequest, trySendPeerRequest } from '../peers/typed-requests.ts';
 import { revisionsMissingInReplica } from '../replicator/local-endpoint.ts';
 import type { RevisionsByDocumentId } from '../replicator/replication-endpoint.ts';
-import type { RoamingClientService } from '../services/node-services.ts';
+import type { CrossNodeClientService } from '../services/node-services.ts';
 import type { ReplicationStrategies } from '../services/strategy.ts';
 import type { ReplicationPeer } from './links/replication-peer.ts';
 
@@ -48,7 +48,7 @@ const checkpointPeerRequest = declarePeerRequest('checkpoint', {
   timeoutMs: 500,
 });
 
-export interface RoamingClientSyncOptions {
+export interface CrossNodeClientSyncOptions {
   readonly databases: Databases;
   readonly inbox: PeerInbox;
   readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
@@ -56,10 +56,10 @@ export interface RoamingClientSyncOptions {
   readonly strategies: ReplicationStrategies;
 }
 
-export class RoamingClientSync implements RoamingClientService {
-  readonly #options: RoamingClientSyncOptions;
+export class CrossNodeClientSync implements CrossNodeClientService {
+  readonly #options: CrossNodeClientSyncOptions;
 
-  constructor(options: RoamingClientSyncOptions) {
+  constructor(options: CrossNodeClientSyncOptions) {
     this.#options = options;
     options.inbox.handleRequest(checkpointPeerRequest, (_, message) => this.#serve(message));
   }
@@ -124,7 +124,7 @@ export class RoamingClientSync implements RoamingClientService {
   /** Undefined for a database whose local documents a log replicates. */
   #identityOf(name: string): string | undefined {
     const replication = this.#options.databases.replication(name);
-    if (isLogReplicated(replication) || replication.region !== undefined || name === '_replicator') return undefined;
+    if (usesLogReplication(replication) || replication.region !== undefined || name === '_replicator') return undefined;
     return replication.reference === undefined ? name : replication.identity;
   }
 }

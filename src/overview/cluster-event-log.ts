@@ -6,7 +6,7 @@ import {
   type ClusterEvent,
   type ClusterEventPayload,
   clusterEventKeyOf,
-  isClusterEventOfInitialState,
+  isClusterEventOfDefaultState,
 } from './core/events.ts';
 
 const eventsMax = 1_000;
@@ -46,7 +46,7 @@ export class ClusterEventLog implements ClusterEventFeed {
   /** Takes a fact without an event, and says whether it is new. */
   remember(fact: ClusterEventPayload): boolean {
     const subject = clusterEventKeyOf(fact);
-    if (isClusterEventOfInitialState(fact)) return this.#known.delete(subject);
+    if (isClusterEventOfDefaultState(fact)) return this.#known.delete(subject);
     const [before, now] = [this.#known.get(subject), JSON.stringify(fact)];
     this.#known.set(subject, now);
     return before !== now;

@@ -1,7 +1,7 @@
 /** Measures a node's health for `GET /_cluster/overview`: disk space, certificate, links, conflicts and replicas. */
 
 import type { ReplicationStrategyName } from '../config/strategies.ts';
-import { isLockedByRestore, listUnfinishedRestores } from '../database/unfinished-restores.ts';
+import { isDbLockedByRestore, listUnfinishedRestores } from '../database/unfinished-restores.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -10,7 +10,7 @@ import type { NodeServices } from '../services/node-services.ts';
 import type {
   AckRequirementWithDatabaseCount,
   DatabaseCountAndNames,
-  DatabasesWithSameOwners,
+  DatabasesWithSameOwnerNodes,
   NodeHealth,
   WriteAckRequirement,
 } from './core/overview.ts';
@@ -105,7 +105,7 @@ function countDatabases(
 }
 
 function copiesOf({ databases, leaderless, owners }: NodeServices): Pick<NodeHealth, 'local' | 'placements'> {
-  const placements = new Map<string, DatabasesWithSameOwners>();
+  const placements = new Map<string, DatabasesWithSameOwnerNodes>();
   const wanted = owners?.wanted();
   let local = noDatabases;
   for (const name of databases.names()) {
@@ -138,7 +138,7 @@ function incompleteIn(
     open.filter(predicate).map(({ name }) => name);
   const restoring = new Set([
     ...unfinishedRestores,
-    ...namesWhere((database) => isLockedByRestore(database.security())),
+    ...namesWhere((database) => isDbLockedByRestore(database.security())),
   ]);
   return {
     lost: namesWhere(({ hasLostData }) => hasLostData).reduce(withDatabase, noDatabases),

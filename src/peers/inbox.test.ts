@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { PeerInbox } from './inbox.ts';
-import { type PeerMessageSpec, peerMessageRegistry } from './messages.ts';
-import { PeerRefusal } from './peer-acceptor.ts';
+import { type PeerMessageRegistryRow, peerMessageRegistry } from './messages.ts';
+import { PeerRequestRefusal } from './peer-acceptor.ts';
 
-function inboxWithout(left?: PeerMessageSpec): PeerInbox {
+function inboxWithout(left?: PeerMessageRegistryRow): PeerInbox {
   const inbox = new PeerInbox('n1');
   for (const message of Object.values(peerMessageRegistry).filter((one) => one !== left)) {
     if (message.form === 'notice') inbox.handleNotice(message, () => {});
@@ -17,7 +17,7 @@ it('gives a request to the handler of its kind, and refuses one of a later relea
   const inbox = inboxWithout();
   inbox.start();
   expect(inbox.onRequest('n2', 40, new Uint8Array())).toEqual(Uint8Array.of(40));
-  expect(() => inbox.onRequest('n2', 239, new Uint8Array())).toThrow(PeerRefusal);
+  expect(() => inbox.onRequest('n2', 239, new Uint8Array())).toThrow(PeerRequestRefusal);
 });
 
 it('refuses an unknown kind in the words that nodes of 0.3.0 look for', () => {

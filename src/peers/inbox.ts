@@ -1,11 +1,11 @@
 /** Dispatches each message that the peer transport receives to the subsystem that has registered for its kind. */
 
 import { assert } from '../errors/errors.ts';
-import { type PeerMessageSpec, peerMessageRegistry } from './messages.ts';
-import { type PeerMessageHandler, PeerRefusal, type PeerRequestHandler } from './peer-acceptor.ts';
+import { type PeerMessageRegistryRow, peerMessageRegistry } from './messages.ts';
+import { type PeerMessageHandler, type PeerRequestHandler, PeerRequestRefusal } from './peer-acceptor.ts';
 import { type PeerRequestDeclaration, servePeerRequest } from './typed-requests.ts';
 
-export type PeerRequestSpec = PeerMessageSpec & { readonly form: 'request' };
+export type PeerRequestRegistryRow = PeerMessageRegistryRow & { readonly form: 'request' };
 
 /** Returns undefined while this node has no part in the matter. The node then refuses the request like an unknown one. */
 export type PeerInboxRequestHandler<Request = Uint8Array, Response = Uint8Array> = (
@@ -32,9 +32,9 @@ export class PeerInbox {
     message: PeerRequestDeclaration<Request, Response>,
     handler: NoInfer<PeerInboxRequestHandler<Request, Response>>,
   ): void;
-  handleRequest(message: PeerRequestSpec, handler: PeerInboxRequestHandler): void;
+  handleRequest(message: PeerRequestRegistryRow, handler: PeerInboxRequestHandler): void;
   handleRequest(
-    message: PeerRequestSpec | PeerRequestDeclaration<Uint8Array, Uint8Array>,
+    message: PeerRequestRegistryRow | PeerRequestDeclaration<Uint8Array, Uint8Array>,
     handler: PeerInboxRequestHandler,
   ): void {
     const { kind } = message;
@@ -50,7 +50,7 @@ export class PeerInbox {
     );
   }
 
-  handleNotice({ kind }: PeerMessageSpec & { readonly form: 'notice' }, handler: NoticeHandler): void {
+  handleNotice({ kind }: PeerMessageRegistryRow & { readonly form: 'notice' }, handler: NoticeHandler): void {
     assert(!this.#handlers.notice.has(kind), `notices of kind ${kind} have only one handler`);
     this.#handlers.notice.set(kind, handler);
   }
@@ -73,7 +73,7 @@ export class PeerInbox {
 
   /** Nodes of 0.3.0 know this refusal by its words. */
   #refuse(kind: number): never {
-    throw new PeerRefusal(`${this.#self} does not know requests of kind ${kind}`);
+    throw new PeerRequestRefusal(`${this.#self} does not know requests of kind ${kind}`);
   }
 
   notifyPeerGone(peer: string): void {

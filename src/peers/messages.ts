@@ -9,7 +9,7 @@
  * belong to the transport (peer-frames.ts). A node drops a notice that it does not know, and refuses such a request.
  */
 
-export interface PeerMessageSpec {
+export interface PeerMessageRegistryRow {
   readonly kind: number;
   /** A request gets a response. A notice gets none, and may be lost. */
   readonly form: 'notice' | 'request';
@@ -112,7 +112,7 @@ export const peerMessageRegistry = {
   switchBaseFeedPage: { kind: 125, form: 'request', body: 'json', by: 'cluster/switching/switch-participant.ts' },
   /** The leader of a region asks a member which of these switched databases it lacks, too. */
   regionLacks: { kind: 126, form: 'request', body: 'json', by: 'multi-leader/regions/missed-switches.ts' },
-} as const satisfies Record<string, PeerMessageSpec>;
+} as const satisfies Record<string, PeerMessageRegistryRow>;
 
 type Rows = typeof peerMessageRegistry;
 export type TypedPeerRequestName = {

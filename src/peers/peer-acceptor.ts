@@ -35,13 +35,13 @@ import { PeerStream } from './peer-stream.ts';
 import { heartbeatOnlyPeerProtocol, oldestPeerProtocol } from './peer-versions.ts';
 
 /** Thrown by a handler that did not begin the request. The peer then knows that the request had no effect. */
-export class PeerRefusal extends Error {
-  override readonly name = 'PeerRefusal';
+export class PeerRequestRefusal extends Error {
+  override readonly name = 'PeerRequestRefusal';
 }
 
 /** Turns an operating error into a refusal, for a request that a peer may repeat without harm. Any other error stays a defect. */
-export function toPeerRefusal(cause: unknown): unknown {
-  return cause instanceof TercetError ? new PeerRefusal(cause.reason, { cause }) : cause;
+export function toPeerRequestRefusal(cause: unknown): unknown {
+  return cause instanceof TercetError ? new PeerRequestRefusal(cause.reason, { cause }) : cause;
 }
 
 export type PeerMessageHandler = (from: string, kind: number, bytes: Uint8Array) => void;
@@ -241,7 +241,7 @@ export class PeerAcceptor {
   }
 
   #respondWithError(stream: PeerStream, id: number, error: unknown): void {
-    if (error instanceof PeerRefusal) {
+    if (error instanceof PeerRequestRefusal) {
       // The sender may take a refusal for silence, so a malformed request would go unnoticed.
       if (error.cause instanceof MalformedMessageError) this.#options.onDefect(error);
       this.#respondWithRefusal(stream, id, error.message);

@@ -106,7 +106,7 @@ export interface PeerHandshakeContext {
   readonly findNameClash: (name: string, process: string) => string | undefined;
 }
 
-export interface PeerUpgradeRequest {
+export interface PeerHttpUpgradeRequest {
   readonly method: string;
   readonly target: string;
   readonly upgrade: string | undefined;
@@ -114,7 +114,10 @@ export interface PeerUpgradeRequest {
 }
 
 /** Accepts or refuses a handshake request. A caller without a valid proof learns nothing about the node. */
-export function decidePeerHandshake(request: PeerUpgradeRequest, context: PeerHandshakeContext): PeerHandshakeDecision {
+export function decidePeerHandshake(
+  request: PeerHttpUpgradeRequest,
+  context: PeerHandshakeContext,
+): PeerHandshakeDecision {
   const { self, cluster, prover, isPeer } = context;
   const { method, target, upgrade, proof } = request;
   const [path, query = ''] = target.split('?', 2);

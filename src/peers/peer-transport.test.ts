@@ -15,7 +15,7 @@ import {
 import { TestClock } from '../../test/support/test-clock.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
-import { PeerRefusal } from './peer-acceptor.ts';
+import { PeerRequestRefusal } from './peer-acceptor.ts';
 import { PeerRequestError } from './peer-link.ts';
 
 afterEach(closePeerNodes);
@@ -175,7 +175,7 @@ test('a request whose stream breaks may have been done', async () => {
 
 test('what a handler refuses certainly did not happen, what breaks in it may have', async () => {
   const onRequest = (_from: string, kind: number): Uint8Array => {
-    throw kind === 1 ? new PeerRefusal('not the leader') : new Error('a bug');
+    throw kind === 1 ? new PeerRequestRefusal('not the leader') : new Error('a bug');
   };
   const { n1, n2 } = await startLinkedPair({ n2: { onRequest } });
   const refused = await failureOf(n1.transport.request('n2', 1, textToBuffer(''), soon));

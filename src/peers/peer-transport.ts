@@ -47,7 +47,7 @@ export interface PeerTransportOptions extends Omit<PeerEndpointOptions, 'limits'
   readonly random: Pick<RandomSource, 'next' | 'hex'>;
   /** May throw MalformedMessageError, which closes the stream. The bytes are a view of what arrived. */
   readonly onMessage: PeerMessageHandler;
-  /** May throw PeerRefusal for a request that it did not begin. Any other error is a defect. */
+  /** May throw PeerRequestRefusal for a request that it did not begin. Any other error is a defect. */
   readonly onRequest: PeerRequestHandler;
   /** The address at which other nodes reach this one, if it is known. */
   readonly ownUrl?: () => string | undefined;

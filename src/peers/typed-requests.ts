@@ -12,7 +12,7 @@
 
 import type { MessageCodec } from './json-shapes.ts';
 import { peerMessageRegistry, type TypedPeerRequestName } from './messages.ts';
-import { PeerRefusal, toPeerRefusal } from './peer-acceptor.ts';
+import { PeerRequestRefusal, toPeerRequestRefusal } from './peer-acceptor.ts';
 import { MalformedMessageError } from './peer-frames.ts';
 import { PeerRequestError } from './peer-link.ts';
 import type { PeerTransport } from './peer-transport.ts';
@@ -31,7 +31,7 @@ export interface PeerRequestDeclaration<Request, Response> {
 }
 
 /** Bytes that their reader decodes. It gets a copy, so that the buffer in which they arrived can be freed. */
-export const copiedBytesCodec: MessageCodec<Uint8Array> = {
+export const byteCopyingCodec: MessageCodec<Uint8Array> = {
   encode: (bytes) => bytes,
   decode: (bytes) => new Uint8Array(bytes),
 };
@@ -72,7 +72,7 @@ export function trySendPeerRequest<Request, Response>(
   );
 }
 
-/** @throws PeerRefusal for a malformed request. Its cause is a MalformedMessageError, so the transport logs it (peer-acceptor.ts). */
+/** @throws PeerRequestRefusal for a malformed request. Its cause is a MalformedMessageError, so the transport logs it (peer-acceptor.ts). */
 export async function servePeerRequest<Request, Response>(
   message: PeerRequestDeclaration<Request, Response>,
   { bytes, from }: { readonly bytes: Uint8Array; readonly from: string },
@@ -83,11 +83,11 @@ export async function servePeerRequest<Request, Response>(
     request = message.request.decode(bytes);
   } catch (cause) {
     if (!(cause instanceof MalformedMessageError)) throw cause;
-    throw new PeerRefusal(`${from} sent a malformed request ${message.name}: ${cause.message}`, { cause });
+    throw new PeerRequestRefusal(`${from} sent a malformed request ${message.name}: ${cause.message}`, { cause });
   }
   try {
     return message.response.encode(await handler(request));
   } catch (cause) {
-    throw message.isRepeatable ? toPeerRefusal(cause) : cause;
+    throw message.isRepeatable ? toPeerRequestRefusal(cause) : cause;
   }
 }

@@ -8,13 +8,13 @@
  */
 
 import { settingsAllowSignUp } from '../access/user-documents.ts';
-import type { Cluster } from '../cluster/cluster.ts';
+import type { ClusterNode } from '../cluster/cluster.ts';
 import { leaderWaitTimeoutMs } from '../config/config.ts';
 import { type PerUserConfigSection, resolvePerUserConfig } from '../config/per-user-settings.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
 import { peerMessageRegistry } from '../peers/messages.ts';
-import { toPeerRefusal } from '../peers/peer-acceptor.ts';
+import { toPeerRequestRefusal } from '../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import { sleepOnClock } from '../runtime/sleep.ts';
@@ -26,7 +26,7 @@ import { UserDatabaseProvisioner, type UserDatabaseProvisionerContext } from './
 const retryMs = 200;
 
 export interface PerUserDatabasesContext extends Omit<UserDatabaseProvisionerContext, 'section'> {
-  readonly cluster: Cluster;
+  readonly cluster: ClusterNode;
   readonly byOption: ReadonlyMap<string, string>;
   readonly signUpByOption?: boolean | undefined;
   /** Whether identity providers sign people in. Most of them let everybody make an account. */
@@ -52,7 +52,7 @@ export class PerUserDatabases implements PerUserDatabaseServices {
     this.provisioner = new UserDatabaseProvisioner({ ...context, section: () => this.section() });
     const toHandler = (provision: (name: string) => Promise<void>) => async (_: unknown, bytes: Uint8Array) => {
       await provision(Buffer.from(bytes).toString()).catch((cause: unknown) => {
-        throw toPeerRefusal(cause);
+        throw toPeerRequestRefusal(cause);
       });
       return new Uint8Array(0);
     };

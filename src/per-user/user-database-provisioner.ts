@@ -16,12 +16,12 @@
  */
 
 import {
-  readUserChanges,
+  readUsersDbChanges,
   UsersFeedBackgroundTask,
   type UsersFeedBackgroundTaskContext,
 } from '../access/user-changes-task.ts';
 import { userDocumentIdPrefix } from '../access/user-documents.ts';
-import type { Cluster } from '../cluster/cluster.ts';
+import type { ClusterNode } from '../cluster/cluster.ts';
 import { limits } from '../config/config.ts';
 import type { PerUserConfigSection } from '../config/per-user-settings.ts';
 import type { Database } from '../database/database.ts';
@@ -59,7 +59,7 @@ interface Checkpoint {
 }
 
 export interface UserDatabaseProvisionerContext extends UsersFeedBackgroundTaskContext {
-  readonly cluster: Pick<Cluster, 'createDatabase' | 'deleteDatabase' | 'log' | 'onLeaderChange'>;
+  readonly cluster: Pick<ClusterNode, 'createDatabase' | 'deleteDatabase' | 'log' | 'onLeaderChange'>;
   readonly changes: Pick<DatabaseSharingCommands, 'changeSecurity'>;
   readonly section: () => PerUserConfigSection;
   /** The usual settings of a strategy for the present members. */
@@ -215,7 +215,7 @@ export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabas
     const rules = this.#rules();
     const mayGoOn = () => this.mayWork() && this.#users() === users && this.#rules() === rules;
     let failed: unknown;
-    for await (const { changed, sequence } of readUserChanges(users, this.#checkpoint(users))) {
+    for await (const { changed, sequence } of readUsersDbChanges(users, this.#checkpoint(users))) {
       let isCutShort = false;
       await forEachConcurrently(changed, usersAtOnce, async ({ name }) => {
         isCutShort ||= !mayGoOn();

@@ -5,7 +5,7 @@ import {
   type FeedChapter,
   feedChapterAt,
   feedChaptersMax,
-  isPositionInFeed,
+  isPositionInFeedChapters,
 } from './feed-chapters.ts';
 
 interface Disk {
@@ -45,7 +45,7 @@ test('whatever a disk forgets, a sequence counts only for those who have seen th
           readers.push({ place, chapter: feedChapterAt(chapters, place), seen: feed.slice(0, place) });
         for (const reader of readers) {
           const hasSeenTheFirst = reader.seen.every((seen, at) => seen === feed[at]);
-          if (isPositionInFeed(chapters, reader, feed.length)) expect(hasSeenTheFirst).toBe(true);
+          if (isPositionInFeedChapters(chapters, reader, feed.length)) expect(hasSeenTheFirst).toBe(true);
           else expect(hasSeenTheFirst).toBe(false);
         }
       }
@@ -60,8 +60,8 @@ test('after very many runs the oldest sequences count no more, and later ones st
     chapters = appendFeedChapter(chapters, { name: `c${run}`, after: 5 + run });
   const end = 5 + runsOfNode;
   expect(chapters).toHaveLength(feedChaptersMax);
-  expect(isPositionInFeed(chapters, { chapter: undefined, place: 5 }, end)).toBe(false);
-  expect(isPositionInFeed(chapters, { chapter: 'c3', place: 9 }, end)).toBe(false);
-  expect(isPositionInFeed(chapters, { chapter: 'c10', place: 16 }, end)).toBe(true);
-  expect(isPositionInFeed(chapters, { chapter: feedChapterAt(chapters, 5), place: 5 }, end)).toBe(true);
+  expect(isPositionInFeedChapters(chapters, { chapter: undefined, place: 5 }, end)).toBe(false);
+  expect(isPositionInFeedChapters(chapters, { chapter: 'c3', place: 9 }, end)).toBe(false);
+  expect(isPositionInFeedChapters(chapters, { chapter: 'c10', place: 16 }, end)).toBe(true);
+  expect(isPositionInFeedChapters(chapters, { chapter: feedChapterAt(chapters, 5), place: 5 }, end)).toBe(true);
 });

@@ -42,7 +42,7 @@ export function feedChapterAt(chapters: readonly FeedChapter[], sequence: number
 }
 
 /** Whether the feed, which ends at `end`, begins with all changes up to that sequence of that chapter. */
-export function isPositionInFeed(
+export function isPositionInFeedChapters(
   chapters: readonly FeedChapter[],
   { chapter, place }: Pick<FeedPosition, 'chapter' | 'place'>,
   end: number,

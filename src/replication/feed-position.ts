@@ -18,7 +18,7 @@
  * and go on at the sequence. They would take a chapter behind `_` for a foreign one.
  */
 
-import { type FeedChapter, isPositionInFeed } from './feed-chapters.ts';
+import { type FeedChapter, isPositionInFeedChapters } from './feed-chapters.ts';
 
 export interface FeedPosition {
   readonly incarnation: string;
@@ -99,7 +99,7 @@ export function feedResumeSequenceOf(
   chapters: readonly FeedChapter[] = [],
 ): number {
   const ours = named.filter(({ incarnation }) => incarnation === here.incarnation);
-  const counting = ours.filter((position) => isPositionInFeed(chapters, position, here.place));
+  const counting = ours.filter((position) => isPositionInFeedChapters(chapters, position, here.place));
   return Math.max(0, ...counting.map(({ place }) => place));
 }
 

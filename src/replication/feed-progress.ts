@@ -41,9 +41,9 @@ type LeavingNodeRequest =
   /** `close`: refuse writes, and say what you have then. `open`: you stay after all. */
   | { readonly op: 'close' | 'open'; readonly attempt?: string | undefined };
 
-export type FeedProgressRequest = CopyProgressRequest | LeavingNodeRequest;
+export type FeedProgressOrLeaveRequest = CopyProgressRequest | LeavingNodeRequest;
 
 /** With more changes to go, a node counts as far behind. */
 export const caughtUpLagChangesMax = 2_000;
 export const copyProgressRequestTimeoutMs = 5_000;
-export const copyProgressPollMs = 50;
+export const peerCatchUpPollMs = 50;

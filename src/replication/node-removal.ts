@@ -26,11 +26,11 @@
 
 import {
   caughtUpLagChangesMax,
-  copyProgressPollMs,
   copyProgressRequestTimeoutMs,
   type DatabaseFeedProgress,
-  type FeedProgressRequest,
+  type FeedProgressOrLeaveRequest,
   type FeedProgressResponse,
+  peerCatchUpPollMs,
 } from './feed-progress.ts';
 import { majoritySizeOf } from './quorum.ts';
 
@@ -67,7 +67,7 @@ export type NodeRemovalEffect =
   | {
       readonly kind: 'ask';
       readonly nodes: readonly string[];
-      readonly request: FeedProgressRequest;
+      readonly request: FeedProgressOrLeaveRequest;
       readonly timeoutMs: number;
     }
   | { readonly kind: 'survey'; readonly asksOwners: boolean }
@@ -111,7 +111,7 @@ export type NodeRemovalDecision = { readonly kind: 'copied' | 'silent' } | NodeR
 export function* removeNodeSafely(node: string, attempt: string): NodeRemovalSteps<NodeRemovalDecision> {
   let view = yield* observe(0);
   const silentAt = view.now + silenceMsMin;
-  while (!view.isLinked && view.now < silentAt) view = yield* observe(copyProgressPollMs);
+  while (!view.isLinked && view.now < silentAt) view = yield* observe(peerCatchUpPollMs);
   const precheck = yield* check(node, view);
   if (precheck.kind === 'silent') yield* perform({ kind: 'remove' });
   if (precheck.kind !== 'copied') return precheck;
@@ -147,7 +147,7 @@ function* drain(node: string, attempt: string): NodeRemovalSteps<NodeRemovalBloc
   const [last] = yield* requestExtents([node], { op: 'close', attempt }, comparisonMsMax);
   if (last === undefined) return noResponseBlocker(node);
   let view = yield* observe(0);
-  for (const deadline = view.now + lastChangesMsMax; ; view = yield* observe(copyProgressPollMs)) {
+  for (const deadline = view.now + lastChangesMsMax; ; view = yield* observe(peerCatchUpPollMs)) {
     const lacks = yield* backlogsOf(node, last, view.staying);
     if (lacks.length === 0) break;
     const blocker = blockerOf(lacks);
@@ -225,7 +225,7 @@ const namesOf = (rows: readonly { readonly database: string }[]) => rows.map(({ 
 const observe = (afterMs: number) => perform({ kind: 'look', afterMs });
 const requestExtents = (
   nodes: readonly string[],
-  request: FeedProgressRequest,
+  request: FeedProgressOrLeaveRequest,
   timeoutMs = copyProgressRequestTimeoutMs,
 ) => perform({ kind: 'ask', nodes, request, timeoutMs });
 

@@ -12,7 +12,7 @@
  * 2. The end of another feed is not the end of the base's: its reader may lack changes that the base gathered last.
  */
 
-import { type FeedChapter, isPositionInFeed } from './feed-chapters.ts';
+import { type FeedChapter, isPositionInFeedChapters } from './feed-chapters.ts';
 import type { FeedPosition } from './feed-position.ts';
 
 export type PreSwitchSequenceMapping = readonly [own: number, inBase: number];
@@ -30,7 +30,7 @@ export interface PreSwitchFeed {
 export function findPreSwitchFeed(feeds: readonly PreSwitchFeed[], position: FeedPosition): PreSwitchFeed | undefined {
   return feeds.find(
     ({ chapters, end = Number.POSITIVE_INFINITY, incarnation }) =>
-      incarnation === position.incarnation && isPositionInFeed(chapters, position, end),
+      incarnation === position.incarnation && isPositionInFeedChapters(chapters, position, end),
   );
 }
 

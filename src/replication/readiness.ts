@@ -25,7 +25,7 @@ export type NotReadyReason = Exclude<NodeReadinessStage, 'whole'> | 'entering' |
  * `relayed`: a write that has passed these checks at the node of its client. `copy`: another node reads or writes for a
  * replication, which does not mind incomplete data.
  */
-export type DatabaseAccessKind = 'read' | 'write' | 'relayed' | 'copy';
+export type ReplicaRequestKind = 'read' | 'write' | 'relayed' | 'copy';
 
 /** `outside`: a node of the region answers and has a group, whose snapshot is not here. `alone`: no such node answers. */
 export type RegionJoinState = 'inside' | 'outside' | 'alone';
@@ -42,7 +42,7 @@ export interface ReplicaReadinessFacts {
 /** Undefined: the node may answer. */
 export function notReadyReasonOf(
   { content, isMovingIn, place, stage }: ReplicaReadinessFacts,
-  use: DatabaseAccessKind,
+  use: ReplicaRequestKind,
 ): NotReadyReason | undefined {
   if (stage === 'replaying') return stage;
   // A request to a single-leader database names the consistency that it needs.
@@ -55,7 +55,7 @@ export function notReadyReasonOf(
 }
 
 /** Whether the node had an empty disk, and does not have everything yet. */
-export function isBootstrapStage(stage: NodeReadinessStage): stage is 'replaying' | 'copying' {
+export function isNodeBootstrapStage(stage: NodeReadinessStage): stage is 'replaying' | 'copying' {
   return stage === 'replaying' || stage === 'copying';
 }
 
@@ -87,7 +87,7 @@ export const startupPeerWaitMsMax = 3_000;
 const returningMsMax = 30_000;
 
 /** Another member with documents, as a bootstrapping node sees it. */
-export interface BootstrapSource {
+export interface NodeBootstrapSource {
   readonly name: string;
   /** `copied`: everything is here that the member had at its first answer. `failing`: it answers, but gives no changes. */
   readonly progress: 'silent' | 'failing' | 'behind' | 'copied';
@@ -107,7 +107,7 @@ export interface NextReadinessStageInput {
   /** Whether the node has its region's snapshot, and has applied the region's log to its end. */
   readonly isRegionCurrent: boolean;
   /** Undefined: the members were not asked. */
-  readonly sources: readonly BootstrapSource[] | undefined;
+  readonly sources: readonly NodeBootstrapSource[] | undefined;
 }
 
 export function nextReadinessStage(stage: NodeReadinessStage, facts: NextReadinessStageInput): NodeReadinessStage {
@@ -117,7 +117,7 @@ export function nextReadinessStage(stage: NodeReadinessStage, facts: NextReadine
       if (!isCatalogCurrent) return stage;
       return hasPulledDatabases ? 'copying' : 'whole';
     case 'copying': {
-      const isCopied = sources !== undefined && awaitedBootstrapSource(sources) === undefined;
+      const isCopied = sources !== undefined && awaitedNodeBootstrapSource(sources) === undefined;
       return facts.isRegionCurrent || isCopied ? 'whole' : stage;
     }
     case 'returning': {
@@ -133,7 +133,9 @@ export function nextReadinessStage(stage: NodeReadinessStage, facts: NextReadine
  * A member for which a node outside a region's group has to wait; undefined: the node has copied enough. One ready member is
  * enough while the rest is away. Members that are bootstrapping themselves are enough only if there is no other one.
  */
-export function awaitedBootstrapSource<Member extends BootstrapSource>(sources: readonly Member[]): Member | undefined {
+export function awaitedNodeBootstrapSource<Member extends NodeBootstrapSource>(
+  sources: readonly Member[],
+): Member | undefined {
   const hasReadyCopy = sources.some(({ isReady, progress }) => isReady && progress === 'copied');
   return (
     sources.find(({ mayHaveGroup, progress }) => mayHaveGroup || progress === 'behind') ??

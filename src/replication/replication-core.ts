@@ -31,7 +31,7 @@ declare const nodeIdBrand: unique symbol;
  */
 export type NodeId = string & { readonly [nodeIdBrand]: true };
 
-export interface ClockTickEvent {
+export interface RaftClockTickEvent {
   readonly kind: 'tick';
   /** Ticks of monotonic time since any fixed time; never less than before. */
   readonly now: number;
@@ -47,21 +47,21 @@ export interface ClockTickEvent {
 }
 
 /** An event that a core is told. `Request` has the requests of the node around it. */
-export type ReplicationStateMachineEvent<Message, Request> =
-  | ClockTickEvent
+export type RaftCoreInputEvent<Message, Request> =
+  | RaftClockTickEvent
   | { readonly kind: 'received'; readonly from: NodeId; readonly message: Message }
   | { readonly kind: 'persisted'; readonly ticket: number }
   | Request;
 
 /** An effect that a core wants. `Notice` has the messages to the node around it. */
-export type ReplicationStateMachineEffect<Message, Write, Entry, Notice> =
+export type RaftCoreOutputEffect<Message, Write, Entry, Notice> =
   | { readonly kind: 'persist'; readonly ticket: number; readonly write: Write }
   | { readonly kind: 'send'; readonly to: NodeId; readonly message: Message }
   /** These entries cannot be lost any more: make them visible. They follow the entries of the `apply` before. */
   | { readonly kind: 'apply'; readonly entries: readonly Entry[] }
   | Notice;
 
-export interface ReplicationStateMachine<Event, Effect> {
+export interface RaftCoreStateMachine<Event, Effect> {
   step(event: Event): readonly Effect[];
   /** Throws when the core broke a rule of its own. */
   checkInvariants(): void;

@@ -3,7 +3,7 @@
  * leaders counts them, and the replicator lists them in `/_scheduler` beside its own jobs.
  */
 
-export interface ReplicatedRevisionCounts {
+export interface MultiLeaderRevisionCounts {
   readonly checked: number;
   readonly missing: number;
   readonly written: number;
@@ -22,5 +22,5 @@ export interface MultiLeaderCopyProgress {
   readonly lagMs: number;
   readonly error: string | undefined;
   /** Counted since the stream began. `passedOver` includes the checkpoint's number. */
-  readonly counts: ReplicatedRevisionCounts;
+  readonly counts: MultiLeaderRevisionCounts;
 }

@@ -17,10 +17,10 @@
  */
 
 /** `note`: store a marker first. `wait`: a drop is announced. `refuse`: the database is dropped. */
-export type UnconfirmedWriteDecision = 'acknowledge' | 'note' | 'wait' | 'refuse';
+export type DropGuardWriteDecision = 'acknowledge' | 'note' | 'wait' | 'refuse';
 
 /** Databases are named by their identities. */
-export class UnconfirmedWriteTracker {
+export class DropGuardWriteTracker {
   /** For each database with a marker, the last round in which it took a write. */
   readonly #markers: Map<string, number>;
   readonly #announced = new Map<string, number>();
@@ -44,7 +44,7 @@ export class UnconfirmedWriteTracker {
   }
 
   /** Decides on a write. After `note` the caller acknowledges no write of the database until the marker is durable, and asks again. */
-  write(identity: string): UnconfirmedWriteDecision {
+  write(identity: string): DropGuardWriteDecision {
     if (this.#dropping.has(identity)) return 'refuse';
     if (this.#announced.has(identity)) return 'wait';
     const hasMarker = this.#markers.has(identity);

@@ -10,7 +10,7 @@
  *    replica, and counts only at a replica that has copied it so far.
  */
 
-import { isPullReplicated } from '../config/strategies.ts';
+import { usesPullReplication } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import { feedPositionsInToken, parseSinceToken } from '../replication/feed-position.ts';
 import { readUnlessDamaged } from '../store/damaged-values.ts';
@@ -48,7 +48,7 @@ export class ClusterReplicatorCheckpoints implements ReplicationCheckpointStore 
 
   async writeCheckpoint(id: string, checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<void> {
     const { databases, endpoint, isTarget, name } = this.#options;
-    const isOfOneReplica = isTarget && isPullReplicated(databases.replication(name));
+    const isOfOneReplica = isTarget && usesPullReplication(databases.replication(name));
     const sequence = isOfOneReplica ? await endpoint.newestSequence(signal) : undefined;
     await this.verifyCheckpoint();
     const body = Buffer.from(JSON.stringify({ ...checkpoint, target_seq: sequence }));

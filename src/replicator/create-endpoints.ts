@@ -1,6 +1,6 @@
 /** Creates the source and target of a replication, each local or over HTTP, for the replicator's scheduler. */
 
-import { isPullReplicated } from '../config/strategies.ts';
+import { usesPullReplication } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import type { ReplicationStrategyChoice } from '../database/model.ts';
 import { defaultReplicationStrategy } from '../database/replication-default.ts';
@@ -150,7 +150,7 @@ export function createLeaderRoutedDatabases({
     urlOf(name) {
       const url = ownUrl();
       const replication = databases.has(name) ? databases.replication(name) : undefined;
-      const isOwn = replication !== undefined && isPullReplicated(replication) && replication.region === undefined;
+      const isOwn = replication !== undefined && usesPullReplication(replication) && replication.region === undefined;
       return isOwn || url === undefined ? undefined : `${url}/${encodeURIComponent(name)}`;
     },
   };

@@ -1,9 +1,9 @@
 /** Formats the replicator's jobs for `/_scheduler/jobs`, `/_scheduler/docs`, `/_active_tasks` and the metrics. */
 
 import type { MultiLeaderCopyProgress } from '../replication/stream-progress.ts';
-import type { ReplicationLinkMetrics, ReplicationMetrics } from '../services/node-services.ts';
-import { replicationRunOf } from './core/replicator-attempt.ts';
-import type { ReplicatorState } from './core/replicator-model.ts';
+import type { ReplicationLinkMetrics, ReplicatorAndLinkMetrics } from '../services/node-services.ts';
+import { replicationAttemptStateOf } from './core/replicator-attempt.ts';
+import type { ReplicationJobCoreState } from './core/replicator-model.ts';
 import type { ReplicationEndpointSpec } from './replication-request.ts';
 import type { ReplicationJobEvent, ReplicationJobState, ScheduledReplicationJob } from './scheduler.ts';
 
@@ -70,8 +70,8 @@ function refusalsView({ refusals }: ListedJobFields): object {
   return { refused_docs: refusals.map(({ id, revision, reason }) => ({ id, rev: revision, reason })) };
 }
 
-function counters(state: ReplicatorState): object {
-  const run = replicationRunOf(state);
+function counters(state: ReplicationJobCoreState): object {
+  const run = replicationAttemptStateOf(state);
   const { statistics } = state;
   return {
     revisions_checked: statistics.revisionsChecked,
@@ -147,7 +147,10 @@ function pidOf(job: ListedReplication): string | null {
 }
 
 /** @param stranded the number of replications whose node is missing */
-export function computeReplicationMetrics(jobs: readonly ListedReplication[], stranded = 0): ReplicationMetrics {
+export function computeReplicatorAndLinkMetrics(
+  jobs: readonly ListedReplication[],
+  stranded = 0,
+): ReplicatorAndLinkMetrics {
   const states = { pending: 0, running: 0, crashing: stranded };
   const links: ReplicationLinkMetrics[] = [];
   for (const scheduled of jobs) {

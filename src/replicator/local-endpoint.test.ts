@@ -3,7 +3,7 @@ import { openTestDatabases, replicatedRevision } from '../../test/support/memory
 import { noDesignFunctions } from '../../test/support/no-functions.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { type Revision, revisionDigestOf } from '../document/graph/revision.ts';
+import { type RevisionId, revisionDigestOf } from '../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../document/graph/tree-projection.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -55,7 +55,7 @@ async function attachment(name: string, text: string, before?: () => Promise<voi
 
 function document(ids: readonly string[], attachments: readonly AttachmentInTransit[]): RevisionInTransit {
   const path = { start: ids.length, ids };
-  const revision = `${ids.length}-${ids[0]}` as Revision;
+  const revision = `${ids.length}-${ids[0]}` as RevisionId;
   return { id: 'x', revision, path, deleted: false, body: Buffer.from('{}'), attachments };
 }
 
@@ -148,10 +148,10 @@ test('a merged branch whose ancestors no replica has named yet ends once one doe
   const written = (ids: readonly string[], start = ids.length) => ({
     ...document(ids, []),
     path: { start, ids },
-    revision: `${start}-${ids[0]}` as Revision,
+    revision: `${start}-${ids[0]}` as RevisionId,
   });
-  const merge = { ...written([e, d, b, a]), parents: [`3-${d}`, `3-${m}`] as Revision[] };
-  const end = derivedTombstoneIdOf(`3-${m}` as Revision, sha256Digest128);
+  const merge = { ...written([e, d, b, a]), parents: [`3-${d}`, `3-${m}`] as RevisionId[] };
+  const end = derivedTombstoneIdOf(`3-${m}` as RevisionId, sha256Digest128);
   const ended = (...ids: string[]) => ({ ...written([revisionDigestOf(end), m, ...ids], 4), deleted: true });
   const live = () =>
     target

@@ -10,11 +10,11 @@ import type {
   ChangesFilter,
   DocumentRevision,
   ReplicatedRevision,
-  WriteAuthor,
+  WriteUserContext,
 } from '../database/model.ts';
 import type { RevsDiffOptions } from '../database/reading/reads.ts';
 import { type RevisionPath, renderDocument } from '../document/document.ts';
-import { generationOf, type Revision, revisionDigestOf } from '../document/graph/revision.ts';
+import { generationOf, type RevisionId, revisionDigestOf } from '../document/graph/revision.ts';
 import { parseLosslessJson } from '../document/json/lossless-json.ts';
 import { TercetError } from '../errors/errors.ts';
 import { BoundedTaskGroup } from '../runtime/bounded-concurrency.ts';
@@ -50,7 +50,7 @@ const readTogetherBytes = 8_000_000;
 const contentBytesMin = 500_000;
 
 /** Replications act as an admin, because only admins can set them up. */
-const replicationsAuthor: WriteAuthor = { name: undefined, roles: ['_admin'], isAdmin: true };
+const replicationsAuthor: WriteUserContext = { name: undefined, roles: ['_admin'], isAdmin: true };
 
 export interface LocalReplicationEndpointOptions {
   readonly databases: Databases;
@@ -274,7 +274,7 @@ function toRevisionInTransit(source: Database, document: DocumentRevision): Revi
 
 interface InsertOptions {
   /** The author that functions see. Undefined for copies from another node, where functions have decided already. */
-  readonly author: WriteAuthor | undefined;
+  readonly author: WriteUserContext | undefined;
   /** See DatabaseWriteOptions. */
   readonly isGathered?: true | undefined;
   readonly results: ReplicationWriteFailureCollector;
@@ -359,7 +359,7 @@ async function toRevision(
 function revisionOf(
   { body, deleted, id, marks: fieldVersions, parents, path, revision, stamp }: RevisionInTransit,
   attachments: readonly AttachmentEdit[],
-  author: WriteAuthor | undefined,
+  author: WriteUserContext | undefined,
 ): ReplicatedRevision {
   return { id, revision, path, deleted, body, parents, stamp, marks: fieldVersions, attachments, author };
 }
@@ -419,7 +419,7 @@ function attachedBytes({ attachments }: RevisionInTransit): number {
   return attachments.reduce((sum, one) => sum + heldBytes(one), 0);
 }
 
-function isOnPath({ start, ids }: RevisionPath, revision: Revision): boolean {
+function isOnPath({ start, ids }: RevisionPath, revision: RevisionId): boolean {
   return ids[start - generationOf(revision)] === revisionDigestOf(revision);
 }
 

@@ -8,7 +8,7 @@ import { declarePeerRequest, type PeerRequester, trySendPeerRequest } from '../p
 import type { ActiveTask, Principal, ReplicatorService } from '../services/node-services.ts';
 import { probeReplicationEndpoints, replicationEndpointProbeMsMax } from './endpoint-probe.ts';
 import {
-  computeReplicationMetrics,
+  computeReplicatorAndLinkMetrics,
   type MultiLeaderStreamJobStatus,
   replicationEndpointDisplayName,
   toActiveTaskRow,
@@ -22,7 +22,7 @@ import {
 } from './replication-assignment.ts';
 import type { RevisionSkippedByReplication } from './replication-endpoint.ts';
 import type { ReplicationJobResult } from './replication-job.ts';
-import { globalNodeIdentity, parseReplicationRequest, type ReplicationRequest } from './replication-request.ts';
+import { clusterQualifiedNodeName, parseReplicationRequest, type ReplicationRequest } from './replication-request.ts';
 import {
   ReplicatorDatabaseWatcher,
   type ReplicatorDatabaseWatcherOptions,
@@ -78,7 +78,7 @@ export interface NodeReplicator extends ReplicatorService {
 /** Starts the replications that the `_replicator` database requests, as far as they are assigned to this node. */
 export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplicator {
   const { cluster, databases, inbox, isInTouch, self, transport } = options;
-  const localIdentity = globalNodeIdentity(options.clusterUuid, self);
+  const localIdentity = clusterQualifiedNodeName(options.clusterUuid, self);
   const scheduler = new ReplicationScheduler({
     ...options,
     localIdentity,
@@ -149,7 +149,7 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
       return [...new Map([...documents.rows(), ...runnerRows].map((row) => [row.doc_id, row])).values()];
     },
     activeTasks: async () => [...(await rowsFromPeers('tasks')), ...tasksOf(allJobs())],
-    metrics: () => computeReplicationMetrics(allJobs(), documents.countStranded()),
+    metrics: () => computeReplicatorAndLinkMetrics(allJobs(), documents.countStranded()),
     close: async () => {
       await documents.close();
       await scheduler.close();

@@ -7,7 +7,7 @@
  * no harm, because a target joins a revision only once.
  */
 
-import { isLogReplicated } from '../config/strategies.ts';
+import { usesLogReplication } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import type { ClusterServices } from '../services/node-services.ts';
 
@@ -35,7 +35,7 @@ export type ReplicationRunnerRole =
 
 /** Whether `_replicator` is the cluster's. Each node has one of its own as long as a member may run 0.3.0. */
 export function isReplicatorDbClusterWide(databases: Databases): boolean {
-  return isLogReplicated(databases.replication(replicatorDatabaseName));
+  return usesLogReplication(databases.replication(replicatorDatabaseName));
 }
 
 export function pinnedReplicationNodeOf(body: ReplicatorDocumentBody): string | undefined {

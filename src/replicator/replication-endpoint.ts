@@ -1,14 +1,14 @@
 /** The interface and errors of a replication's source or target, local or remote, as `ReplicationJob` uses it. */
 
 import type { RevisionPath } from '../document/document.ts';
-import type { Revision } from '../document/graph/revision.ts';
+import type { RevisionId } from '../document/graph/revision.ts';
 import type { HlcStamp } from '../document/hlc-stamp.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { ReplicationCheckpoint } from './core/checkpoint.ts';
 
 export interface RevisionInTransit {
   readonly id: string;
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly path: RevisionPath;
   readonly deleted: boolean;
   /** A canonical JSON object without underscore fields, in UTF-8. */
@@ -17,7 +17,7 @@ export interface RevisionInTransit {
   /** The time and the author of the revision, if the source reports them. */
   readonly stamp?: HlcStamp | undefined;
   /** All parents of a merge, if the source reports them; `path` names only one. */
-  readonly parents?: readonly Revision[] | undefined;
+  readonly parents?: readonly RevisionId[] | undefined;
   /** The field versions, under their key in messages. Only a replica of this cluster reports them. */
   readonly marks?: string | undefined;
 }

@@ -4,14 +4,14 @@ import type { Clock, RandomSource } from '../runtime/ports.ts';
 import { TimerGroup } from '../runtime/timer-group.ts';
 import type { ReplicationCheckpointIds } from './checkpoint-id.ts';
 import type { ReplicationCheckpoint } from './core/checkpoint.ts';
-import { buildReplicationReport, createReplicatorState, stepReplicator } from './core/replicator.ts';
+import { buildReplicationReport, createReplicationJobCoreState, stepReplicationJob } from './core/replicator.ts';
 import type {
-  ReplicationOutcome,
-  ReplicatorEffect,
-  ReplicatorEffectResult,
-  ReplicatorEvent,
-  ReplicatorOptions,
-  ReplicatorState,
+  ReplicationEndReason,
+  ReplicationJobCoreEvent,
+  ReplicationJobCoreOptions,
+  ReplicationJobCoreState,
+  ReplicationJobEffect,
+  ReplicationJobEffectResult,
 } from './core/replicator-model.ts';
 import type { ReplicationEndpoints } from './create-endpoints.ts';
 import {
@@ -50,7 +50,7 @@ export interface ReplicationJobOptions {
   readonly checkpointIds: (source: ReplicationEndpoint, signal: AbortSignal) => Promise<ReplicationCheckpointIds>;
   /** Called for every attempt, because the place where a database takes its writes may have changed. */
   readonly createEndpoints: () => ReplicationEndpoints;
-  readonly replicator: ReplicatorOptions;
+  readonly replicator: ReplicationJobCoreOptions;
   readonly clock: Clock;
   readonly random: RandomSource;
   /** Called with errors that are mistakes of this program. The job then ends as failed. */
@@ -62,7 +62,7 @@ export interface ReplicationJobOptions {
 }
 
 export interface ReplicationJobResult {
-  readonly outcome: ReplicationOutcome;
+  readonly outcome: ReplicationEndReason;
   /** CouchDB's name for the last fault of a failed job. */
   readonly error: string | undefined;
   /** A summary of the session; undefined when it never read changes. */
@@ -81,7 +81,7 @@ export class ReplicationJob {
   readonly #options: ReplicationJobOptions;
   readonly #batches = new Map<number, BatchContent>();
   readonly #timers = new TimerGroup();
-  #state: ReplicatorState;
+  #state: ReplicationJobCoreState;
   /** The endpoints of the present attempt, or of the last one. */
   #endpoints: ReplicationEndpoints | undefined;
   /** The id under which the present attempt has read its checkpoints. */
@@ -95,7 +95,7 @@ export class ReplicationJob {
 
   constructor(options: ReplicationJobOptions) {
     this.#options = options;
-    this.#state = createReplicatorState(options.replicator, options.random.hex(16), options.clock.now());
+    this.#state = createReplicationJobCoreState(options.replicator, options.random.hex(16), options.clock.now());
     this.ended = new Promise((resolve) => {
       this.#resolveEnded = resolve;
     });
@@ -109,17 +109,17 @@ export class ReplicationJob {
     this.#dispatch({ kind: 'stop', now: this.#options.clock.now() });
   }
 
-  get state(): ReplicatorState {
+  get state(): ReplicationJobCoreState {
     return this.#state;
   }
 
-  #dispatch(event: ReplicatorEvent): void {
-    const { state, effects } = stepReplicator(this.#state, event);
+  #dispatch(event: ReplicationJobCoreEvent): void {
+    const { state, effects } = stepReplicationJob(this.#state, event);
     this.#state = state;
     for (const effect of effects) this.#perform(effect);
   }
 
-  #perform(effect: ReplicatorEffect): void {
+  #perform(effect: ReplicationJobEffect): void {
     const { clock } = this.#options;
     switch (effect.kind) {
       case 'abandon':
@@ -137,7 +137,7 @@ export class ReplicationJob {
   }
 
   /** Gives the core the result of a piece of work. The core ignores results of abandoned attempts. */
-  #dispatchWhenDone(attempt: number, work: Promise<ReplicatorEffectResult>): void {
+  #dispatchWhenDone(attempt: number, work: Promise<ReplicationJobEffectResult>): void {
     const { clock } = this.#options;
     work
       .then(
@@ -168,9 +168,9 @@ export class ReplicationJob {
   }
 
   #execute(
-    effect: Extract<ReplicatorEffect, { readonly attempt: number }>,
+    effect: Extract<ReplicationJobEffect, { readonly attempt: number }>,
     signal: AbortSignal,
-  ): Promise<ReplicatorEffectResult> {
+  ): Promise<ReplicationJobEffectResult> {
     switch (effect.kind) {
       case 'read_checkpoints':
         return this.#readCheckpoints(signal);
@@ -189,7 +189,7 @@ export class ReplicationJob {
     }
   }
 
-  async #readCheckpoints(signal: AbortSignal): Promise<ReplicatorEffectResult> {
+  async #readCheckpoints(signal: AbortSignal): Promise<ReplicationJobEffectResult> {
     const { createEndpoints, replicator } = this.#options;
     this.#endpoints?.close();
     this.#endpoints = createEndpoints();
@@ -246,9 +246,9 @@ export class ReplicationJob {
   }
 
   async #readChanges(
-    effect: Extract<ReplicatorEffect, { readonly kind: 'read_changes' }>,
+    effect: Extract<ReplicationJobEffect, { readonly kind: 'read_changes' }>,
     signal: AbortSignal,
-  ): Promise<ReplicatorEffectResult> {
+  ): Promise<ReplicationJobEffectResult> {
     const { source } = this.#openEndpoints;
     const { onRefused } = this.#options;
     const page = await source.readChanges(effect, signal);
@@ -278,7 +278,7 @@ export class ReplicationJob {
     return false;
   }
 
-  async #compare(number: number, signal: AbortSignal): Promise<ReplicatorEffectResult> {
+  async #compare(number: number, signal: AbortSignal): Promise<ReplicationJobEffectResult> {
     const batch = this.#batch(number);
     const named = new Map<string, readonly string[]>();
     for (const { id, revisions } of batch.rows) named.set(id, [...(named.get(id) ?? []), ...revisions]);
@@ -290,7 +290,7 @@ export class ReplicationJob {
     return { kind: 'compared', batch: number, revisionsChecked: countRevisions(named), revisionsMissing };
   }
 
-  async #fetch(number: number, signal: AbortSignal): Promise<ReplicatorEffectResult> {
+  async #fetch(number: number, signal: AbortSignal): Promise<ReplicationJobEffectResult> {
     const batch = this.#batch(number);
     const found = { documentsRead: 0, documentsWritten: 0, documentWriteFailures: 0 };
     let held: RevisionInTransit[] = [];
@@ -313,7 +313,7 @@ export class ReplicationJob {
     return { kind: 'fetched', batch: number, ...found };
   }
 
-  async #write(number: number, signal: AbortSignal): Promise<ReplicatorEffectResult> {
+  async #write(number: number, signal: AbortSignal): Promise<ReplicationJobEffectResult> {
     const { documents } = this.#batch(number);
     const { written, refused } = await writeDocumentsWithRetries(documents, this.#retryContext(signal));
     signal.throwIfAborted();
@@ -328,7 +328,7 @@ export class ReplicationJob {
   }
 
   /** The target comes first. After a crash in between it is ahead, and the next comparison uses the lower entry. */
-  async #writeCheckpoint(checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<ReplicatorEffectResult> {
+  async #writeCheckpoint(checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<ReplicationJobEffectResult> {
     const { checkpoints, source, target } = this.#openEndpoints;
     const checkpointId = this.#checkpointId;
     await this.#verifyFilter(signal);
@@ -357,7 +357,7 @@ export class ReplicationJob {
     this.#batches.clear();
   }
 
-  #finish(outcome: ReplicationOutcome): void {
+  #finish(outcome: ReplicationEndReason): void {
     const { clock } = this.#options;
     this.#timers.cancelAll();
     this.#abort.abort();

@@ -110,14 +110,14 @@ export function toClusterReplicationRequest(
 ): ReplicationRequest {
   const named = (endpoint: ReplicationEndpointSpec): ReplicationEndpointSpec =>
     endpoint.kind === 'local'
-      ? { ...endpoint, identity: replicationEndpointIdentityOf(endpoint, globalNodeIdentity(clusterUuid, '')) }
+      ? { ...endpoint, identity: replicationEndpointIdentityOf(endpoint, clusterQualifiedNodeName(clusterUuid, '')) }
       : endpoint;
-  const nodeIdentities = nodes.map((node) => globalNodeIdentity(clusterUuid, node));
+  const nodeIdentities = nodes.map((node) => clusterQualifiedNodeName(clusterUuid, node));
   return { ...request, source: named(request.source), target: named(request.target), ofCluster: { nodeIdentities } };
 }
 
 /** The name of a node among all clusters. */
-export function globalNodeIdentity(clusterUuid: string, node: string): string {
+export function clusterQualifiedNodeName(clusterUuid: string, node: string): string {
   return `${clusterUuid}/${node}`;
 }
 

@@ -3,7 +3,7 @@
 import { limits } from '../config/config.ts';
 import { checkContentType } from '../document/attachment-input.ts';
 import { parseDocument } from '../document/document.ts';
-import { generationOf, type Revision } from '../document/graph/revision.ts';
+import { generationOf, type RevisionId } from '../document/graph/revision.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import {
@@ -57,7 +57,7 @@ function parseRevisionInTransit(value: unknown, openAttachment: SourceAttachment
 function readStubs(
   value: unknown,
   id: string,
-  revision: Revision,
+  revision: RevisionId,
   openAttachment: SourceAttachmentStreamOpener,
 ): readonly AttachmentInTransit[] {
   const stubs = (value as { readonly _attachments?: unknown })._attachments;

@@ -19,7 +19,7 @@ export function createSafepointState(): ThreadSafepointState {
 }
 
 /** Called from outside. After `terminate`, the thread makes no further call of its addon. */
-export function announceThreadStop(state: ThreadSafepointState): 'terminate' | 'ask' {
+export function requestThreadStop(state: ThreadSafepointState): 'terminate' | 'ask' {
   return Atomics.exchange(state, 0, states.ending) === states.guarded ? 'ask' : 'terminate';
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { Worker } from 'node:worker_threads';
-import { announceThreadStop, createSafepointState, type ThreadSafepointState } from './safepoints.ts';
+import { createSafepointState, requestThreadStop, type ThreadSafepointState } from './safepoints.ts';
 
 /**
  * The thread ended before it answered. The work for the request may have been done or not. Only the request that the thread was
@@ -177,7 +177,7 @@ export class WorkerThread<ThreadRequest> {
 
 async function stop({ exited, state, worker }: RunningWorker): Promise<void> {
   worker.ref();
-  if (announceThreadStop(state) === 'ask') worker.postMessage('end');
+  if (requestThreadStop(state) === 'ask') worker.postMessage('end');
   else await worker.terminate();
   await exited;
 }

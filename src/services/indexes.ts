@@ -111,7 +111,7 @@ export interface IndexService {
   /** The state of each of these indexes; undefined when no query has used it yet. */
   describe(database: Database, definitions: readonly IndexDefinition[]): Promise<readonly (IndexStats | undefined)[]>;
   /** The indexes that are being built, for `_active_tasks`. */
-  activeTasks(): readonly IndexerTask[];
+  activeTasks(): readonly IndexBuildProgress[];
 }
 
 export interface IndexStats {
@@ -124,7 +124,7 @@ export interface IndexStats {
   readonly lastFailure: { readonly id: string; readonly reason: string } | undefined;
 }
 
-export interface IndexerTask {
+export interface IndexBuildProgress {
   readonly database: string;
   readonly definition: IndexDefinition;
   readonly startedAtMs: number;

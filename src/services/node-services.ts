@@ -168,10 +168,10 @@ export interface ReplicatorService {
   documents(): Listed<object>;
   activeTasks(): Listed<ActiveTask>;
   /** Counts only the replications that this node runs. */
-  metrics?(): ReplicationMetrics;
+  metrics?(): ReplicatorAndLinkMetrics;
 }
 
-export interface ReplicationMetrics {
+export interface ReplicatorAndLinkMetrics {
   /** The number of replications in each state. Links between nodes do not count. */
   readonly states: Readonly<Record<'pending' | 'running' | 'crashing', number>>;
   /** The links between nodes: those whose peer cannot be asked, then those with most to copy. */
@@ -308,9 +308,9 @@ export interface NodeRemovalService {
   precheck(node: string): Promise<'copied' | 'silent' | TercetError>;
 }
 
-export interface ReplicationLagService {
+export interface LaggingDatabasesService {
   /** The databases of which this node lacks many changes that other nodes have. */
-  laggingDatabases(): readonly LaggingDatabase[];
+  laggingDatabases(): readonly LocalDatabaseLag[];
 }
 
 export interface LeaderlessOwnersService {
@@ -323,7 +323,7 @@ export interface LeaderlessOwnersService {
   add(database: string, node: string): Promise<void>;
 }
 
-export interface LaggingDatabase {
+export interface LocalDatabaseLag {
   readonly database: string;
   /** The node from which the database is copied. */
   readonly from: string;
@@ -437,7 +437,7 @@ export interface ClusterServices extends LeadershipServices {
  * Lets a client whose requests reach different nodes see one database, even when each replica counts its changes and
  * keeps its local documents by itself.
  */
-export interface RoamingClientService {
+export interface CrossNodeClientService {
   /** Fetches the named revisions from other nodes, as far as that is possible in a short time. */
   fetchMissing(database: Database, wanted: ReadonlyMap<string, readonly string[]>): Promise<void>;
   /** Fetches the latest version of a local document from other nodes, before a client reads or replaces it. */
@@ -459,14 +459,14 @@ export interface NodeServices {
   readonly switches?: StrategySwitchServices;
   readonly strategies?: ReplicationStrategies;
   /** Absent in a node without peers. */
-  readonly roamingClients?: RoamingClientService;
+  readonly roamingClients?: CrossNodeClientService;
   /** The indexes of views and Mango queries. */
   readonly indexes?: IndexService;
   readonly collaboration?: LiveEditingService;
   readonly userDatabases?: PerUserDatabaseServices;
   readonly sharing?: DatabaseSharingServices;
   readonly departures?: NodeRemovalService;
-  readonly copyProgress?: ReplicationLagService;
+  readonly copyProgress?: LaggingDatabasesService;
   readonly owners?: LeaderlessOwnersService;
   readonly region?: RegionServices;
   readonly readiness?: ReadinessService;

@@ -1,6 +1,6 @@
 /** The interface by which requests and replications wait while a bootstrapping node has only a part of its data. */
 
-import type { DatabaseAccessKind } from '../replication/readiness.ts';
+import type { ReplicaRequestKind } from '../replication/readiness.ts';
 
 /** Data that this node lacks. */
 export interface NodeReadinessProblem {
@@ -14,12 +14,12 @@ export interface ReadinessService {
   /** Why this node is bootstrapping; undefined: it has all its data. */
   problem(): NodeReadinessProblem | undefined;
   /** Whether {@link admit} would wait. */
-  wouldWait(database: string, use: DatabaseAccessKind): boolean;
+  wouldWait(database: string, use: ReplicaRequestKind): boolean;
   /**
    * Resolves when this node may answer for the database; undefined: at once. Another database may have the name by then, or none.
    * @throws TercetError `service_unavailable` with the reason, after the time that a request may wait for a leader
    */
-  admit(database: string, use: DatabaseAccessKind): Promise<void> | undefined;
+  admit(database: string, use: ReplicaRequestKind): Promise<void> | undefined;
   /** Does the same as {@link admit} for the names of all databases, or for their contents. */
   admitAll(wanted: 'names' | 'contents'): Promise<void>;
 }

@@ -7,7 +7,7 @@ import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
 import { type DecodedValueOf, type JsonShape, json } from '../peers/json-shapes.ts';
-import { PeerRefusal } from '../peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../peers/peer-acceptor.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import { declarePeerRequest, type PeerRequestDeclaration, trySendPeerRequest } from '../peers/typed-requests.ts';
 import { sessionPositionOfReplicaVisit } from '../replication/device-visits.ts';
@@ -126,7 +126,7 @@ export class SessionPeerRequests {
     inbox.handleRequest(message, (_from, { identity, name, question: payload }) => {
       // The data is in the successor now, and the other node must not take it for lost.
       if (databases.replication(name).past?.some((former) => former.identity === identity))
-        throw new PeerRefusal('the database has been switched');
+        throw new PeerRequestRefusal('the database has been switched');
       const isHere = databases.has(name) && this.#identityOf(name) === identity;
       return isHere ? work(databases.get(name), payload) : withoutReplica;
     });

@@ -18,9 +18,9 @@ import {
   DeletedAccountCleanup,
   type DeletedAccountCleanupContext,
 } from './deleted-account-cleanup.ts';
-import { LeaderSharingCommands, type LeaderSharingCommandsContext } from './leader-sharing-commands.ts';
+import { LeaderSideSharingCommands, type LeaderSideSharingCommandsContext } from './leader-sharing-commands.ts';
 import { readDatabasesReplacedByRestore } from './restore-replacements.ts';
-import { listOpenInvitations } from './rights.ts';
+import { listOpenDbInvitations } from './rights.ts';
 import { SharedDatabaseIndex } from './shared-database-index.ts';
 import {
   databaseCreatorNameHashOf,
@@ -36,12 +36,12 @@ import {
 } from './templates.ts';
 
 export type DatabaseSharingContext = Omit<
-  LeaderSharingCommandsContext & DeletedAccountCleanupContext,
+  LeaderSideSharingCommandsContext & DeletedAccountCleanupContext,
   'changes' | 'index' | 'isDeleted' | 'templates'
 > & { readonly isOfUser: (database: string) => boolean };
 
 export class DatabaseSharing implements DatabaseSharingServices {
-  readonly changes: LeaderSharingCommands;
+  readonly changes: LeaderSideSharingCommands;
   readonly deletedAccountCleanup: DeletedAccountCleanup;
   readonly templateHooks: DocumentAccessHooks;
   readonly #context: DatabaseSharingContext;
@@ -56,7 +56,7 @@ export class DatabaseSharing implements DatabaseSharingServices {
     this.#index = index;
     this.#templates = templates;
     const isDeleted = (person: string) => accountDeletionRevisionOf(person, context) !== undefined;
-    this.changes = new LeaderSharingCommands({ ...context, index, isDeleted, templates });
+    this.changes = new LeaderSideSharingCommands({ ...context, index, isDeleted, templates });
     this.deletedAccountCleanup = new DeletedAccountCleanup({ ...context, index, changes: this.changes });
     this.templateHooks = createSharingTemplateDocumentHooks(replicationOf);
     databases.onUpdate(({ name }) => {
@@ -120,7 +120,7 @@ export class DatabaseSharing implements DatabaseSharingServices {
   }
 
   invitationsOf(database: Database): readonly SharingInvitation[] {
-    return listOpenInvitations(database.security(), this.#context.clock.now());
+    return listOpenDbInvitations(database.security(), this.#context.clock.now());
   }
 
   /** The size of a shared database. Undefined for other databases, and when there is no size. */

@@ -9,14 +9,14 @@
  */
 
 import {
-  readUserChanges,
+  readUsersDbChanges,
   UsersFeedBackgroundTask,
   type UsersFeedBackgroundTaskContext,
 } from '../access/user-changes-task.ts';
 import { userDocumentIdPrefix } from '../access/user-documents.ts';
 import type { Database } from '../database/database.ts';
 import { templatesDatabaseName } from '../database/databases.ts';
-import type { LeaderSharingCommands } from './leader-sharing-commands.ts';
+import type { LeaderSideSharingCommands } from './leader-sharing-commands.ts';
 import type { SharedDatabaseIndex } from './shared-database-index.ts';
 
 const recordPrefix = '_local/tercet-sharing:';
@@ -24,7 +24,7 @@ const retryMs = 5_000;
 
 export interface DeletedAccountCleanupContext extends UsersFeedBackgroundTaskContext {
   readonly index: SharedDatabaseIndex;
-  readonly changes: LeaderSharingCommands;
+  readonly changes: LeaderSideSharingCommands;
   /** Whether somebody can sign in under this name without a document in `_users`. */
   readonly signsInOtherwise: (name: string) => boolean;
 }
@@ -50,7 +50,7 @@ export class DeletedAccountCleanup extends UsersFeedBackgroundTask<DeletedAccoun
   }
 
   protected async readChanges(users: Database): Promise<void> {
-    for await (const { changed, sequence } of readUserChanges(users, this.#since)) {
+    for await (const { changed, sequence } of readUsersDbChanges(users, this.#since)) {
       for (const { deleted, name } of changed) {
         if (!this.mayWork()) return;
         if (deleted) await this.cleanUpAccount(name);

@@ -13,13 +13,17 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { effectiveDatabaseRight, listGrantedRights, requireServerAdmin } from '../access/database-security.ts';
-import type { Cluster } from '../cluster/cluster.ts';
+import type { ClusterNode } from '../cluster/cluster.ts';
 import { limits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { ReplicationStrategyChoice, SecurityObject } from '../database/model.ts';
-import { adminsOnlySecurity, type ConflictResolverSetting, settingsForConflictResolver } from '../database/settings.ts';
-import { isLockedByRestore } from '../database/unfinished-restores.ts';
+import {
+  adminsOnlySecurity,
+  type ConflictResolverSetting,
+  databaseSettingsFromResolver,
+} from '../database/settings.ts';
+import { isDbLockedByRestore } from '../database/unfinished-restores.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import { DocumentIdLocks } from '../log/writes/document-id-locks.ts';
@@ -38,7 +42,7 @@ import {
   listAllInvitations,
   redeemSharingInvitation,
   removeDeletedUserFromSharing,
-  requireDatabaseManager,
+  requireManageRight,
   withdrawSharingInvitation,
 } from './rights.ts';
 import type { SharedDatabaseIndex } from './shared-database-index.ts';
@@ -53,9 +57,9 @@ import type { DatabaseTemplate, DatabaseTemplateCache } from './templates.ts';
 const minuteMs = 60_000;
 const dayMs = 86_400_000;
 
-export interface LeaderSharingCommandsContext {
-  readonly cluster: Pick<Cluster, 'changeSettings' | 'createDatabase' | 'deleteDatabase'> & {
-    readonly log: Pick<Cluster['log'], 'barrier' | 'requireLeading' | 'whenApplied'>;
+export interface LeaderSideSharingCommandsContext {
+  readonly cluster: Pick<ClusterNode, 'changeSettings' | 'createDatabase' | 'deleteDatabase'> & {
+    readonly log: Pick<ClusterNode['log'], 'barrier' | 'requireLeading' | 'whenApplied'>;
   };
   readonly databases: Databases;
   readonly index: SharedDatabaseIndex;
@@ -70,14 +74,14 @@ export interface LeaderSharingCommandsContext {
   readonly clock: Pick<Clock, 'monotonic' | 'now'>;
 }
 
-export class LeaderSharingCommands implements DatabaseSharingCommands {
-  readonly #context: LeaderSharingCommandsContext;
+export class LeaderSideSharingCommands implements DatabaseSharingCommands {
+  readonly #context: LeaderSideSharingCommandsContext;
   /** A person's limits count many databases. */
   readonly #personLocks = new DocumentIdLocks();
   readonly #databaseLocks = new DocumentIdLocks();
   #rateWindow = { endMs: Number.NEGATIVE_INFINITY, changes: new Map<string, number>() };
 
-  constructor(context: LeaderSharingCommandsContext) {
+  constructor(context: LeaderSideSharingCommandsContext) {
     this.#context = context;
   }
 
@@ -101,7 +105,7 @@ export class LeaderSharingCommands implements DatabaseSharingCommands {
       const security = initialSharedDatabaseSecurity(creator);
       const { choice, resolver } = replicationOf(template.replication);
       if (!isBegun) await cluster.createDatabase(name, choice);
-      await cluster.changeSettings(name, { security, ...(resolver && settingsForConflictResolver(resolver)) });
+      await cluster.changeSettings(name, { security, ...(resolver && databaseSettingsFromResolver(resolver)) });
     };
     await this.#withPersonLock(creator, () => this.#afterReadBarrier(name, create));
   }
@@ -111,7 +115,7 @@ export class LeaderSharingCommands implements DatabaseSharingCommands {
     await this.#afterReadBarrier(name, async () => {
       const { security } = this.#find(name, by);
       if (this.#context.index.templateOf(name) === undefined) requireServerAdmin(by);
-      requireDatabaseManager(security, by);
+      requireManageRight(security, by);
       await this.#context.cluster.deleteDatabase(name);
     });
   }
@@ -221,7 +225,7 @@ export class LeaderSharingCommands implements DatabaseSharingCommands {
     const database = this.#context.databases.get(name);
     const security = database.security();
     // The restore reads the `_security` and writes it back at its end.
-    if (isLockedByRestore(security) && !by.isAdmin) throw beingRestoredError();
+    if (isDbLockedByRestore(security) && !by.isAdmin) throw beingRestoredError();
     return { database, security };
   }
 

@@ -13,7 +13,7 @@ import {
   changeSharedDatabaseMemberRight,
   initialSharedDatabaseSecurity,
   listAllInvitations,
-  listOpenInvitations,
+  listOpenDbInvitations,
   redeemSharingInvitation,
   removeDeletedUserFromSharing,
   withdrawSharingInvitation,
@@ -169,7 +169,7 @@ test('any requests give the answers, rights and invitations of the model, and ne
         isPublic: isPublicDatabase(security),
         listed: listGrantedRights(security, 'names'),
         atTheGate: people.map((each) => effectiveDatabaseRight(personOf(each), security)),
-        invitations: listOpenInvitations(security, nowMs),
+        invitations: listOpenDbInvitations(security, nowMs),
       }).toEqual({
         isPublic: false,
         listed: model.rights,
@@ -192,7 +192,7 @@ test('takes people and invitations up to their limits, and names the limit beyon
     security = addSharingInvitation(security, anna, invitationOf(`${count}`, 'write', limits.sharedPeopleMax, 1), 0);
   const further = invitationOf('further', 'read', 1, 2);
   expect(() => addSharingInvitation(security, anna, further, 0)).toThrow('sharedInvitationsMax');
-  expect(listOpenInvitations(addSharingInvitation(security, anna, further, 1), 1)).toEqual([further]);
+  expect(listOpenDbInvitations(addSharingInvitation(security, anna, further, 1), 1)).toEqual([further]);
   expect(() => redeemSharingInvitation(security, personOf('é'.repeat(129)), '0', 0)).toThrow('sharedNameBytesMax');
   expect(() => redeemSharingInvitation(security, personOf('..'), '0', 0)).toThrow('under the name');
   for (let count = 1; count < limits.sharedPeopleMax; count++)
@@ -252,7 +252,7 @@ test('whatever JSON an earlier release has stored under the new names gives no r
         tercet_managers: value,
         tercet_invitations: value,
       };
-      expect([effectiveDatabaseRight(anna, security), listOpenInvitations(security, 0)]).toEqual(['none', []]);
+      expect([effectiveDatabaseRight(anna, security), listOpenDbInvitations(security, 0)]).toEqual(['none', []]);
     }),
   );
 });

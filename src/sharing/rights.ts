@@ -1,5 +1,5 @@
 /**
- * The rules by which people change the `_security` of a shared database, which `LeaderSharingCommands` applies. Each is
+ * The rules by which people change the `_security` of a shared database, which `LeaderSideSharingCommands` applies. Each is
  * a function from one object to the next. It returns the same object if nothing changes, or throws the refusal.
  *
  *     { members:         { names: ['anna', 'ben'], roles: ['_admin'] },
@@ -37,7 +37,7 @@ import {
 /** Invariant 5. One removal can end all open invitations, and must not push out all that ended before. */
 const endedMax = 2 * limits.sharedInvitationsMax;
 
-export function hasDatabaseManagers(security: SecurityObject): boolean {
+export function isSharedDatabaseSecurity(security: SecurityObject): boolean {
   return security.tercet_managers !== undefined;
 }
 
@@ -46,7 +46,7 @@ export function initialSharedDatabaseSecurity(creator: string): SecurityObject {
   return withRight(adminsOnlySecurity, creator, 'manage');
 }
 
-export function requireDatabaseManager(security: SecurityObject, by: SharingPrincipal): void {
+export function requireManageRight(security: SecurityObject, by: SharingPrincipal): void {
   if (!isAccessRightAtLeast(effectiveDatabaseRight(by, security), 'manage'))
     throw failure('forbidden', 'You do not manage this database.');
 }
@@ -62,7 +62,7 @@ export function listAllInvitations({ tercet_invitations: all }: SecurityObject):
   });
 }
 
-export function listOpenInvitations(security: SecurityObject, nowMs: number): readonly SharingInvitation[] {
+export function listOpenDbInvitations(security: SecurityObject, nowMs: number): readonly SharingInvitation[] {
   return listAllInvitations(security).filter(({ expires, uses }) => uses > 0 && Date.parse(expires) > nowMs);
 }
 
@@ -72,9 +72,9 @@ export function addSharingInvitation(
   invitation: SharingInvitation,
   nowMs: number,
 ): SecurityObject {
-  requireDatabaseManager(security, by);
+  requireManageRight(security, by);
   if (listAllInvitations(security).some(({ id }) => id === invitation.id)) return security;
-  const open = listOpenInvitations(security, nowMs);
+  const open = listOpenDbInvitations(security, nowMs);
   if (open.length >= limits.sharedInvitationsMax)
     throw limitError('sharedInvitationsMax', 'open invitations. Withdraw one');
   const before = endInvitations(security, (each) => !open.includes(each));
@@ -82,7 +82,7 @@ export function addSharingInvitation(
 }
 
 export function withdrawSharingInvitation(security: SecurityObject, by: SharingPrincipal, id: string): SecurityObject {
-  requireDatabaseManager(security, by);
+  requireManageRight(security, by);
   return endInvitations(security, (invitation) => invitation.id === id);
 }
 
@@ -93,7 +93,7 @@ export function redeemSharingInvitation(
   id: string,
   nowMs: number,
 ): SecurityObject {
-  const used = listOpenInvitations(security, nowMs).find((invitation) => invitation.id === id);
+  const used = listOpenDbInvitations(security, nowMs).find((invitation) => invitation.id === id);
   if (isAccessRightAtLeast(effectiveDatabaseRight(by, security), used?.right ?? 'read')) return security;
   if (used === undefined || by.name === undefined)
     throw failure('forbidden', 'The invitation is wrong, has ended or is used up.');
@@ -126,7 +126,7 @@ export function changeSharedDatabaseMemberRight(
 ): SecurityObject {
   const before = listGrantedRights(security, 'names').get(name) ?? 'none';
   const isByChoice = by.name === name && isAccessRightAtLeast(before, right);
-  if (!isByChoice) requireDatabaseManager(security, by);
+  if (!isByChoice) requireManageRight(security, by);
   if (before === right) return isByChoice ? security : withoutInvitationsAbove(security, right);
   if (isPublicDatabase(security))
     throw failure('conflict', 'The database is open to everybody. Give its _security members first.');
@@ -134,7 +134,7 @@ export function changeSharedDatabaseMemberRight(
     throw failure('forbidden', 'Only a server admin can change the right of a database admin.');
   if (!by.isAdmin && before === 'none')
     throw failure('not_found', 'This person has not joined the database. Send an invitation.');
-  if (hasDatabaseManagers(security)) requireCapacityFor(security, name);
+  if (isSharedDatabaseSecurity(security)) requireCapacityFor(security, name);
   const after = withRight(security, name, right);
   if (!by.isAdmin && before === 'manage' && !isManaged(after))
     throw failure('conflict', 'The last manager cannot leave. Make somebody else a manager, or delete the database.');

@@ -8,7 +8,7 @@ import type { Databases } from '../database/databases.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { DatabaseRight, SharedDatabaseListEntry, UserNameAndRoles } from '../services/sharing.ts';
-import { hasDatabaseManagers } from './rights.ts';
+import { isSharedDatabaseSecurity } from './rights.ts';
 import { type SharedDatabaseNameParts, splitSharedDatabaseName } from './shared-database-names.ts';
 
 type Key = `${'name' | 'role'}:${string}`;
@@ -103,7 +103,7 @@ export class SharedDatabaseIndex {
   #securityOf(name: string, entry: Entry): SecurityObject | undefined {
     try {
       const security = this.#databases.get(name).security();
-      return hasDatabaseManagers(security) ? security : undefined;
+      return isSharedDatabaseSecurity(security) ? security : undefined;
     } catch (cause) {
       if (!(cause instanceof TercetError)) throw cause;
       this.#unreadable.add(name);

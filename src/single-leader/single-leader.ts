@@ -3,17 +3,17 @@
  * through the cluster's Raft log, and recovers writes that only a deposed leader had.
  */
 
-import type { Cluster } from '../cluster/cluster.ts';
-import type { OpenClusterLogOptions } from '../cluster/open-cluster-log.ts';
+import type { ClusterNode } from '../cluster/cluster.ts';
+import type { OpenClusterRaftLogOptions } from '../cluster/open-cluster-log.ts';
 import { leaderWaitTimeoutMs } from '../config/config.ts';
-import { isLogReplicated } from '../config/strategies.ts';
+import { usesLogReplication } from '../config/strategies.ts';
 import { isSystemDatabase, type WritePathFactory } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
 import { emptyRepairCopyFetcher, type RepairCopyFetcher } from '../database/repair/replica-repairer.ts';
 import type { DatabaseWriteOptions, DatabaseWritePath } from '../database/writing/write-path.ts';
 import { failure, TercetError } from '../errors/errors.ts';
-import type { ReplicatedLogContext, ReplicatedLogHandle } from '../log/replicated-log.ts';
-import { RaftLogWritePath } from '../log/writes/raft-log-write-path.ts';
+import type { RaftLogSubsystemContext, RaftLogSubsystemHandle } from '../log/replicated-log.ts';
+import { RaftDatabaseWritePath } from '../log/writes/raft-log-write-path.ts';
 import { sendPeerRequest } from '../peers/typed-requests.ts';
 import type { ReplicationStrategy } from '../services/strategy.ts';
 import { RecoveredWriteReceiver } from './recovery/recovered-write-receiver.ts';
@@ -25,9 +25,9 @@ import {
 } from './recovery/recovery-codec.ts';
 
 export interface SingleLeaderStrategyContext
-  extends Pick<ReplicatedLogContext, 'databases' | 'store' | 'log' | 'transport' | 'inbox'> {
-  readonly cluster: Cluster;
-  readonly replicated: ReplicatedLogHandle;
+  extends Pick<RaftLogSubsystemContext, 'databases' | 'store' | 'log' | 'transport' | 'inbox'> {
+  readonly cluster: ClusterNode;
+  readonly replicated: RaftLogSubsystemHandle;
 }
 
 export class SingleLeaderStrategy implements ReplicationStrategy {
@@ -41,14 +41,14 @@ export class SingleLeaderStrategy implements ReplicationStrategy {
   readonly routeWrites = (
     ...[database, replication, local]: Parameters<WritePathFactory>
   ): DatabaseWritePath | undefined => {
-    if (!isLogReplicated(replication)) return undefined;
+    if (!usesLogReplication(replication)) return undefined;
     const { reference } = replication;
     const { cluster, replicated } = this.#context;
     const ack = () => cluster.ackSettings(database.name);
     const forward = async (edits: readonly DocumentEdit[], options: DatabaseWriteOptions) =>
       replicated.forward({ name: database.name, reference, settings: ack(), edits }, options);
     const acksAfterApply = isSystemDatabase(database.name);
-    return new RaftLogWritePath({ database, reference, ack, log: cluster.log, forward, local, acksAfterApply });
+    return new RaftDatabaseWritePath({ database, reference, ack, log: cluster.log, forward, local, acksAfterApply });
   };
 
   /** A node alone has no copies. Otherwise the leader sends the whole database again: see log/damaged-replica-refetcher.ts. */
@@ -69,7 +69,7 @@ export class SingleLeaderStrategy implements ReplicationStrategy {
     }
   }
 
-  readonly openRecovery: OpenClusterLogOptions['openRecovery'] = (catalog) => {
+  readonly openRecovery: OpenClusterRaftLogOptions['openRecovery'] = (catalog) => {
     const { cluster, databases, inbox, log, replicated, store, transport } = this.#context;
     const receiver = new RecoveredWriteReceiver({ catalog, databases, log: cluster.log });
     async function sendToLeader(write: DeposedLeaderWrite): Promise<DeposedLeaderWriteResponse> {

@@ -7,7 +7,7 @@ import {
   databaseNumberOfKey,
   documentIdOfKey,
   parseRevisionKey,
-  trailingNumberOfStoreKey,
+  sequenceOrBucketOfStoreKey,
 } from './keys.ts';
 
 const nodeKeyDescriptions: Readonly<Record<string, string>> = {
@@ -46,7 +46,7 @@ export function describeStoreKey(key: Uint8Array): string {
     case databaseKeyKinds.local:
       return `the local document ${JSON.stringify(documentIdOfKey(key))}`;
     case databaseKeyKinds.sequence:
-      return `change ${trailingNumberOfStoreKey(key)}`;
+      return `change ${sequenceOrBucketOfStoreKey(key)}`;
     case databaseKeyKinds.blob:
     case databaseKeyKinds.chunk:
       return 'the content of an attachment';

@@ -44,7 +44,7 @@ export interface DataDirectory {
   readonly storePath: string;
   /** A uuid that was made when the directory was first opened. It identifies the node even after it is renamed or moved. */
   readonly identity: string;
-  readonly state: DataDirectoryState;
+  readonly state: DataDirectoryFormatState;
   /** Changes the state. The change is durable when the promise resolves. */
   readonly setState: (state: 'ready' | 'upgrading') => Promise<void>;
 }
@@ -55,9 +55,9 @@ export interface DataDirectory {
  * - `upgrading`: the earlier version refuses it from now on, but some values may have no checksums yet.
  * - `ready`: all values have checksums.
  */
-export type DataDirectoryState = 'new' | 'format_1' | 'upgrading' | 'ready';
+export type DataDirectoryFormatState = 'new' | 'format_1' | 'upgrading' | 'ready';
 
-export function mayLackValueChecksums(state: DataDirectoryState): boolean {
+export function mayLackValueChecksums(state: DataDirectoryFormatState): boolean {
   return state === 'format_1' || state === 'upgrading';
 }
 
@@ -151,7 +151,7 @@ export function dataDirectoryInUseError(path: string): DataDirectoryError {
 }
 
 function directoryOf(path: string, { identity, state }: Format, createdBy: string): DataDirectory {
-  const setState = (next: DataDirectoryState) => replaceFormat(path, { createdBy, identity, state: next });
+  const setState = (next: DataDirectoryFormatState) => replaceFormat(path, { createdBy, identity, state: next });
   return { path, storePath: join(path, 'level'), identity, state, setState };
 }
 
@@ -178,7 +178,7 @@ interface Format {
   readonly format: number;
   readonly createdBy: string;
   readonly identity: string;
-  readonly state: DataDirectoryState;
+  readonly state: DataDirectoryFormatState;
 }
 
 function parseFormat(text: string): Format | undefined {

@@ -124,21 +124,21 @@ function ofGroup(kind: number, group: number): Uint8Array {
 
 export const formerRaftLogsKey: Uint8Array = Uint8Array.of(FORMER_LOGS);
 
-export const regionRecordKey: Uint8Array = Uint8Array.of(REGION);
+export const ownRegionRecordKey: Uint8Array = Uint8Array.of(REGION);
 
-export const bootstrapStageKey: Uint8Array = Uint8Array.of(STAGE);
+export const nodeBootstrapStageKey: Uint8Array = Uint8Array.of(STAGE);
 
-export function unconfirmedWritesMarkerKey(identity: string): Uint8Array {
+export function dropGuardMarkerKey(identity: string): Uint8Array {
   return prefixed(UNCONFIRMED, encoder.encode(identity));
 }
 
-export const unconfirmedWritesMarkerKeyRange = keysBeginningWith(UNCONFIRMED);
+export const dropGuardMarkerKeyRange = keysBeginningWith(UNCONFIRMED);
 
-export function parseUnconfirmedWritesMarkerKey(key: Uint8Array): string {
+export function parseDropGuardMarkerKey(key: Uint8Array): string {
   return decoder.decode(key.subarray(1));
 }
 
-export function strategySwitchCopyKey(prepared: number): Uint8Array {
+export function strategySwitchCopyRecordKey(prepared: number): Uint8Array {
   const key = prefixed(SWITCH_COPY, new Uint8Array(6));
   writeUint48BE(key, 1, prepared);
   return key;
@@ -338,7 +338,7 @@ export function documentIdOfKey(key: Uint8Array): string {
 }
 
 /** The number that ends a key of kind sequence, conflict, bucket or purge. */
-export function trailingNumberOfStoreKey(key: Uint8Array): number {
+export function sequenceOrBucketOfStoreKey(key: Uint8Array): number {
   return readUint48BE(key, databaseKeyPrefixLength);
 }
 
@@ -352,7 +352,7 @@ export function parseLegacyMerkleBucketIdKey(
 }
 
 /** The number that ends a key of kind bucketIds; undefined for a key of an earlier build. */
-export function trailingNumberOfMerkleBucketIdsKey(key: Uint8Array): number | undefined {
+export function deltaNumberOfMerkleBucketIdsKey(key: Uint8Array): number | undefined {
   return key[databaseKeyPrefixLength + 2] === NO_UTF8 ? readUint48BE(key, databaseKeyPrefixLength + 3) : undefined;
 }
 

@@ -27,7 +27,7 @@ import { storeCommitNumberOf, storeCommitRecordKey } from './commit-record.ts';
 import { type ByteCorrection, readInt32LE } from './crc32c.ts';
 import {
   DataDirectoryError,
-  type DataDirectoryState,
+  type DataDirectoryFormatState,
   mayLackValueChecksums,
   undefinedIfFileMissing,
 } from './data-directory.ts';
@@ -62,7 +62,10 @@ export interface LevelDbInspection {
  * Changes nothing. The file's header lists the checks.
  * @throws DataDirectoryError `damaged`, naming the file; errors of the file system
  */
-export async function inspectLevelDbFiles(storePath: string, state: DataDirectoryState): Promise<LevelDbInspection> {
+export async function inspectLevelDbFiles(
+  storePath: string,
+  state: DataDirectoryFormatState,
+): Promise<LevelDbInspection> {
   const names = await namesIn(storePath);
   const inspector = new Inspector(storePath, names, !mayLackValueChecksums(state));
   try {
@@ -150,7 +153,7 @@ class Inspector implements LevelDbInspection {
     return this.isCreationUnfinished || this.repairs.length > 0;
   }
 
-  async currentManifest(state: DataDirectoryState): Promise<LevelDbManifest | undefined> {
+  async currentManifest(state: DataDirectoryFormatState): Promise<LevelDbManifest | undefined> {
     if (!this.#names.includes('CURRENT')) {
       for (const name of this.#names.filter((one) => /\.(ldb|sst|log)$/.test(one))) {
         if ((await stat(join(this.#storePath, name))).size === 0) continue;

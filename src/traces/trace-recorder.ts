@@ -9,7 +9,7 @@ import type { PeerWiretap, TappedPeerFrame } from '../peers/wiretap.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { TracedDocument } from './core/trace.ts';
-import { WriteTraceRecording } from './trace-recording.ts';
+import { ActiveWriteTrace } from './trace-recording.ts';
 import { decodeTracedFrame, tracedWritesInLogEntries } from './traced-frames.ts';
 
 const recordingsMax = 100;
@@ -17,20 +17,20 @@ const recordingsMax = 100;
 const listeningMs = 12_000;
 const keptMs = 60_000;
 
-export interface TraceRecorderContext {
+export interface NodeWriteTraceRecorderContext {
   readonly databases: Databases;
   readonly wiretap: PeerWiretap;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-export class WriteTraceRecorder {
-  readonly #context: TraceRecorderContext;
-  readonly #kept = new Map<string, { readonly recording: WriteTraceRecording; readonly forget: () => void }>();
-  readonly #listening = new Set<WriteTraceRecording>();
+export class NodeWriteTraceRecorder {
+  readonly #context: NodeWriteTraceRecorderContext;
+  readonly #kept = new Map<string, { readonly recording: ActiveWriteTrace; readonly forget: () => void }>();
+  readonly #listening = new Set<ActiveWriteTrace>();
   #stopCommits = () => {};
 
-  constructor(context: TraceRecorderContext) {
+  constructor(context: NodeWriteTraceRecorderContext) {
     this.#context = context;
   }
 
@@ -39,13 +39,13 @@ export class WriteTraceRecorder {
     return Math.round(this.#context.clock.monotonic() * 1_000);
   }
 
-  find(id: string): WriteTraceRecording | undefined {
+  find(id: string): ActiveWriteTrace | undefined {
     return this.#kept.get(id)?.recording;
   }
 
-  begin(id: string, subject: TracedDocument): WriteTraceRecording {
+  begin(id: string, subject: TracedDocument): ActiveWriteTrace {
     const { clock, databases, wiretap } = this.#context;
-    const recording = new WriteTraceRecording(subject, databases);
+    const recording = new ActiveWriteTrace(subject, databases);
     const forget = () => {
       for (const cancel of timers) cancel();
       this.#end(recording, 'ended');
@@ -85,7 +85,7 @@ export class WriteTraceRecorder {
   };
 
   /** This runs in the path of every write, so an error ends only the recording. */
-  #notifyRecordings(notify: (recording: WriteTraceRecording, at: number) => void): void {
+  #notifyRecordings(notify: (recording: ActiveWriteTrace, at: number) => void): void {
     const at = this.now();
     for (const recording of this.#listening) {
       try {
@@ -98,7 +98,7 @@ export class WriteTraceRecorder {
     }
   }
 
-  #end(recording: WriteTraceRecording, state: 'ended' | 'cut'): void {
+  #end(recording: ActiveWriteTrace, state: 'ended' | 'cut'): void {
     if (!this.#listening.delete(recording)) return;
     recording.state = state;
     if (this.#listening.size > 0) return;

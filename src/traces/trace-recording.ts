@@ -1,6 +1,6 @@
 /** Records the steps of one traced write on one node, from the frames and commits that trace-recorder.ts passes in. */
 
-import { isLogReplicated } from '../config/strategies.ts';
+import { usesLogReplication } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import type { TappedPeerFrame } from '../peers/wiretap.ts';
 import { readUnlessDamaged } from '../store/damaged-values.ts';
@@ -12,7 +12,7 @@ const stepsMax = 1_000;
 
 type ObservedFrame = Pick<TappedPeerFrame, 'direction' | 'peer'> & { readonly at: number; readonly bytes: number };
 
-export class WriteTraceRecording {
+export class ActiveWriteTrace {
   state: NodeTraceRecord['state'] = 'listening';
   clocks: NodeTraceRecord['clocks'];
   readonly #subject: TracedDocument;
@@ -74,7 +74,7 @@ export class WriteTraceRecording {
     if (database !== this.#subject.database) return;
     const replication = this.#databases.replication(database);
     // Without a log, one commit makes a write durable and visible.
-    const kind = isLogReplicated(replication) || replication.region !== undefined ? 'applied' : 'persisted';
+    const kind = usesLogReplication(replication) || replication.region !== undefined ? 'applied' : 'persisted';
     const revisions = this.#revisions();
     for (const revision of revisions) if (!this.#present.has(revision)) this.addStep(at, { kind }, revision);
     this.#present = new Set(revisions);

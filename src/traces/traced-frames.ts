@@ -4,7 +4,7 @@ import type { DocumentEdit } from '../database/model.ts';
 import { TercetError } from '../errors/errors.ts';
 import { decodeReplicaInsertResults } from '../leaderless/messages/response-codec.ts';
 import { decodeReplicaInserts } from '../leaderless/messages/revision-codec.ts';
-import { type DatabaseRef, decodeRaftCommand } from '../log/catalog/raft-commands.ts';
+import { type DatabaseRaftRef, decodeRaftCommand } from '../log/catalog/raft-commands.ts';
 import { decodeRaftEnvelope } from '../log/group/envelope-codec.ts';
 import { unwrapRaftGroupFrame } from '../log/group/group-router.ts';
 import type { RaftLogEntry } from '../log/group/raft/log-entry.ts';
@@ -18,7 +18,7 @@ import { peerMessageRegistry } from '../peers/messages.ts';
 import { concatMessageBuffers } from '../peers/peer-frames.ts';
 import type { TappedPeerFrame } from '../peers/wiretap.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
-import { type TracedMessageKind, tracedEditIdPrefix } from './core/trace.ts';
+import { type TracedMessageKind, tracedPendingWritePrefix } from './core/trace.ts';
 
 export interface TracedLogPosition {
   readonly group: number;
@@ -28,7 +28,7 @@ export interface TracedLogPosition {
 
 export interface TracedWrite {
   /** A log names a database by its reference, and the others by its identity. */
-  readonly database: DatabaseRef | string;
+  readonly database: DatabaseRaftRef | string;
   readonly id: string;
   /** See `write` of TimedTraceStep. */
   readonly write: string;
@@ -107,7 +107,7 @@ function writesInEdits(requestBytes: Uint8Array, responseBytes: Uint8Array | und
   const { edits, reference: database } = decodeForwardedEdits(requestBytes);
   const responses = responseBytes && decodeEditResponses(responseBytes, edits);
   return edits.map(({ base = '', body, id }, at) => {
-    const edit = `${tracedEditIdPrefix}${base} ${sha256Digest128(body)}`;
+    const edit = `${tracedPendingWritePrefix}${base} ${sha256Digest128(body)}`;
     const editResponse = responses?.[at];
     const made =
       editResponse?.kind === 'done' && editResponse.outcome.kind === 'written' ? editResponse.outcome.revision : edit;

@@ -18,13 +18,13 @@ import type {
   WriteTrace,
   WriteTraceStep,
 } from './core/trace.ts';
-import { type TraceRecorderContext, WriteTraceRecorder } from './trace-recorder.ts';
+import { NodeWriteTraceRecorder, type NodeWriteTraceRecorderContext } from './trace-recorder.ts';
 
 /** The shortest of several round trips counts. The write waits for them, so a far node gets only one. */
 const roundTripsMax = 4;
 const comparingUsMax = 50_000;
 
-interface WriteTracerContext extends TraceRecorderContext {
+interface WriteTracerContext extends NodeWriteTraceRecorderContext {
   readonly self: string;
   readonly members: () => readonly { readonly name: string }[];
   readonly inbox: PeerInbox;
@@ -54,14 +54,14 @@ const tracePeerRequest = declarePeerRequest('trace', {
   isRepeatable: true,
 });
 
-export class WriteTracer implements WriteTraceService {
-  readonly watchPersist: WriteTraceRecorder['watchPersist'];
+export class ClusterWriteTracer implements WriteTraceService {
+  readonly watchPersist: NodeWriteTraceRecorder['watchPersist'];
   readonly #context: WriteTracerContext;
-  readonly #recorder: WriteTraceRecorder;
+  readonly #recorder: NodeWriteTraceRecorder;
 
   constructor(context: WriteTracerContext) {
     this.#context = context;
-    this.#recorder = new WriteTraceRecorder(context);
+    this.#recorder = new NodeWriteTraceRecorder(context);
     this.watchPersist = this.#recorder.watchPersist;
     context.inbox.handleRequest(tracePeerRequest, (_, request) => this.#respond(request));
   }

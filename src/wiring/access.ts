@@ -8,7 +8,7 @@ import { parseIdentityProviders } from '../access/identity-providers.ts';
 import type { JwksCacheContext } from '../access/jwks-cache.ts';
 import { JwtVerifier } from '../access/jwt-verifier.ts';
 import { parseOnBehalfOfHeader } from '../access/on-behalf-of.ts';
-import type { Cluster } from '../cluster/cluster.ts';
+import type { ClusterNode } from '../cluster/cluster.ts';
 import type { NodeIdentity } from '../cluster/node-identity.ts';
 import type { ReadinessStageTracker } from '../cluster/readiness/stage-tracker.ts';
 import type { NodeSettings } from '../config/config.ts';
@@ -30,7 +30,7 @@ import { parseDatabaseReplicationSettings } from './sharing.ts';
 
 interface AccessContext {
   readonly clock: Clock;
-  readonly cluster: Cluster;
+  readonly cluster: ClusterNode;
   readonly databases: Databases;
   readonly identity: NodeIdentity;
   readonly log: Logger;

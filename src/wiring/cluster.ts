@@ -1,8 +1,8 @@
 /** Derives the options and peer callbacks of the cluster's Raft group from a node's settings, for node.ts. */
 
 import { formatOnBehalfOfHeader, onBehalfOfHeader } from '../access/on-behalf-of.ts';
-import type { ClusterContext } from '../cluster/cluster.ts';
-import type { OpenClusterLogOptions } from '../cluster/open-cluster-log.ts';
+import type { ClusterNodeContext } from '../cluster/cluster.ts';
+import type { OpenClusterRaftLogOptions } from '../cluster/open-cluster-log.ts';
 import {
   fetchCommittedMembership,
   fetchLeaderKnownToPeer,
@@ -38,7 +38,7 @@ export function buildClusterOptions(
     placeOwners: ({ identity, n, nodes }) =>
       computeReplicaPlacement({ database: identity, nodes, n }, sha256Digest128).owners,
     peerHeaders: (request) => ({ ...peerHeaders(request), [onBehalfOfHeader]: request.onBehalfOf }),
-  } satisfies Partial<ClusterContext & OpenClusterLogOptions>;
+  } satisfies Partial<ClusterNodeContext & OpenClusterRaftLogOptions>;
 }
 
 /** Lets this node edit `_replicator` as an admin. A follower takes the edit to the leader. */

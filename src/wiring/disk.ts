@@ -19,9 +19,9 @@ import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import type { WriteRoutesByStrategy } from '../services/strategy.ts';
 import { forceNewCluster } from './force-new-cluster.ts';
 import type { NodeKeyValueStore } from './host-machine.ts';
-import type { Ports } from './peer-network.ts';
+import type { ClockRandomAndLogger } from './peer-network.ts';
 
-interface DiskContext extends Ports {
+interface DiskContext extends ClockRandomAndLogger {
   readonly self: string;
   readonly store: NodeKeyValueStore;
 }

@@ -18,7 +18,7 @@ import type {
   EditOutcome,
   KeepAttachmentEdit,
 } from '../database/model.ts';
-import type { Revision } from '../document/graph/revision.ts';
+import type { RevisionId } from '../document/graph/revision.ts';
 
 /** The databases on this node's disk. No rights are checked. An error has a `code` from the table in docs/reference/http-api.md. */
 export interface Databases extends DeprecatedOfDatabases {
@@ -63,7 +63,7 @@ interface Edit {
   /** The node does not check it. */
   readonly id: string;
   /** The revision that the edit replaces. Undefined for a new or deleted document. */
-  readonly base: Revision | undefined;
+  readonly base: RevisionId | undefined;
   readonly deleted: boolean;
   /** A JSON object in UTF-8. The node sorts its names, drops `_id` and `_rev`, and refuses other names that begin with an underscore. */
   readonly body: Uint8Array;

@@ -13,12 +13,12 @@ import { PeerInbox } from '../peers/inbox.ts';
 import { noopPeerTransport } from '../peers/peer-transport.ts';
 import type { KeyValueStore } from '../store/store.ts';
 import { authorizeForwardedWrite } from './access.ts';
-import { openMinimalCluster } from './minimal-cluster.ts';
-import type { Ports } from './peer-network.ts';
+import { openClusterLogAndDbs } from './minimal-cluster.ts';
+import type { ClockRandomAndLogger } from './peer-network.ts';
 
 const leaderTimeoutMs = 10_000;
 
-export interface ForceNewClusterContext extends Ports {
+export interface ForceNewClusterContext extends ClockRandomAndLogger {
   readonly store: KeyValueStore;
   readonly diskUuid: string;
   readonly self: string;
@@ -29,7 +29,7 @@ export interface ForceNewClusterContext extends Ports {
 /** @throws TercetError for a node that cannot lead: a witness, a learner */
 export async function forceNewCluster(context: ForceNewClusterContext): Promise<void> {
   const { databases, diskUuid, self, store } = context;
-  const { close, cluster } = await openMinimalCluster({
+  const { close, cluster } = await openClusterLogAndDbs({
     ...context,
     addresses: new NodeAddressBook({ self, url: undefined, fixed: [], learned: [] }),
     transport: noopPeerTransport,

@@ -5,7 +5,7 @@ import type { Agent } from 'node:http';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import type { NodeSettings, OpenOptions } from '../config/config.ts';
 import type { HttpApp } from '../http/app.ts';
-import type { SocketTransport } from '../http/exchange/client-connection.ts';
+import type { SocketLikeStream } from '../http/exchange/client-connection.ts';
 import type { Logger } from '../runtime/logger.ts';
 import { createLogger } from '../runtime/pino-logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
@@ -18,7 +18,7 @@ import type { KeyValueStore } from '../store/store.ts';
 
 export type NodeKeyValueStore = KeyValueStore & Pick<LevelDbStore, 'identity'>;
 
-export interface HostMachine {
+export interface NodePlatform {
   readonly clock: Clock;
   readonly random: RandomSource;
   openLog(settings: NodeSettings): Logger;
@@ -28,11 +28,11 @@ export interface HostMachine {
     /** Makes the connections to other servers. */
     readonly agent: Agent;
     /** Opens the node's port. The returned function closes it, with its connections. */
-    listen(accept: (socket: SocketTransport) => void): () => void;
+    listen(accept: (socket: SocketLikeStream) => void): () => void;
   };
 }
 
-const thisMachine: HostMachine = {
+const thisMachine: NodePlatform = {
   clock: systemClock,
   random: systemRandom,
   openLog: ({ logLevel, name }) => createLogger(logLevel, name),
@@ -41,19 +41,19 @@ const thisMachine: HostMachine = {
 
 /** The key is a symbol, so that the option is no part of the package's API. */
 const machineKey = Symbol('machine');
-type OptionsWithMachine = OpenOptions & { readonly [machineKey]?: HostMachine };
+type OptionsWithMachine = OpenOptions & { readonly [machineKey]?: NodePlatform };
 
 /** Options for `openNode` that run the node on the given machine. */
-export function withHostMachine(machine: HostMachine, options: OpenOptions): OptionsWithMachine {
+export function withNodePlatform(machine: NodePlatform, options: OpenOptions): OptionsWithMachine {
   return { ...options, [machineKey]: machine };
 }
 
-export function hostMachineOf(options: OptionsWithMachine): HostMachine {
+export function nodePlatformOf(options: OptionsWithMachine): NodePlatform {
   return options[machineKey] ?? thisMachine;
 }
 
 /** The app's port in the network of the machine. */
-export function createHttpPortListener({ network }: HostMachine, app: HttpApp): Pick<HttpApp, 'listen' | 'close'> {
+export function createHttpPortListener({ network }: NodePlatform, app: HttpApp): Pick<HttpApp, 'listen' | 'close'> {
   if (network === undefined) return app;
   let closePort: (() => void) | undefined;
   return {

@@ -11,9 +11,9 @@ import { packageDirectory, packageVersion } from '../runtime/version.ts';
 import { readDiskSpace } from '../store/disk-space.ts';
 import type { KeyValueStore } from '../store/store.ts';
 import { createClusterMonitoring, type MonitoredNodeServices } from './monitoring.ts';
-import type { PeerNetwork, Ports } from './peer-network.ts';
+import type { ClockRandomAndLogger, PeerNetwork } from './peer-network.ts';
 
-interface AppContext extends PeerNetwork, Ports {
+interface AppContext extends PeerNetwork, ClockRandomAndLogger {
   readonly certificates: TlsCertificates;
   readonly clusterUuid: string;
   readonly store: KeyValueStore;

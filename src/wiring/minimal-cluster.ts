@@ -1,13 +1,13 @@
 /** Opens only the cluster's Raft log and its databases, without HTTP or regions, for `--new-cluster` and for tests. */
 
-import { Cluster } from '../cluster/cluster.ts';
-import { type OpenClusterLogOptions, openClusterLog } from '../cluster/open-cluster-log.ts';
+import { ClusterNode } from '../cluster/cluster.ts';
+import { type OpenClusterRaftLogOptions, openClusterRaftLog } from '../cluster/open-cluster-log.ts';
 import { RaftGroupRouter } from '../log/group/group-router.ts';
-import { ReplicatedLog } from '../log/replicated-log.ts';
+import { RaftLogSubsystem } from '../log/replicated-log.ts';
 import { NodeLifecycle } from '../runtime/lifecycle.ts';
 import { SingleLeaderStrategy } from '../single-leader/single-leader.ts';
 
-type MinimalClusterOptions = Omit<OpenClusterLogOptions, keyof typeof fixedOptions | 'groups' | 'openRecovery'>;
+type MinimalClusterOptions = Omit<OpenClusterRaftLogOptions, keyof typeof fixedOptions | 'groups' | 'openRecovery'>;
 
 const fixedOptions = {
   followerWrites: 'forward',
@@ -17,13 +17,13 @@ const fixedOptions = {
 } as const;
 
 /** Opens the databases, too. The caller closes them. */
-export async function openMinimalCluster(
+export async function openClusterLogAndDbs(
   options: MinimalClusterOptions,
-): Promise<{ cluster: Cluster; close: () => Promise<void> }> {
+): Promise<{ cluster: ClusterNode; close: () => Promise<void> }> {
   const context = { ...fixedOptions, ...options, groups: new RaftGroupRouter(options.transport, options.inbox) };
   const parts = new NodeLifecycle();
-  const replicated = parts.add(new ReplicatedLog('cluster', context));
-  const cluster = new Cluster(replicated, {
+  const replicated = parts.add(new RaftLogSubsystem('cluster', context));
+  const cluster = new ClusterNode(replicated, {
     ...context,
     hasSecret: false,
     peerHeaders: () => ({}),
@@ -31,6 +31,6 @@ export async function openMinimalCluster(
   });
   const { openRecovery, routeWrites } = new SingleLeaderStrategy({ ...context, cluster, replicated });
   await options.databases.open((...opened) => routeWrites(...opened) ?? cluster.routeWrites(...opened));
-  parts.add(await openClusterLog(cluster, replicated, { ...context, openRecovery }));
+  parts.add(await openClusterRaftLog(cluster, replicated, { ...context, openRecovery }));
   return { cluster, close: () => parts.close() };
 }

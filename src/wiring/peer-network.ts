@@ -49,7 +49,7 @@ export interface PeerNetwork {
 }
 
 /** What the parts of a node get from the world outside, so that a test can replace it. */
-export interface Ports {
+export interface ClockRandomAndLogger {
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly log: Logger;
@@ -62,7 +62,7 @@ export async function openPeerNetwork(
   settings: NodeSettings,
   identity: NodeIdentity,
   tlsOptions: TlsConnectOptionsSource,
-  ports: Ports,
+  ports: ClockRandomAndLogger,
 ): Promise<PeerNetwork> {
   const { name, secret: peerSecret = loopbackSecret(settings) } = settings;
   const peerHeaders: PeerNetwork['peerHeaders'] = (request) =>
@@ -138,7 +138,7 @@ function createTransport(
   { name, limits }: NodeSettings,
   { clusterUuid: cluster }: NodeIdentity,
   { addresses, inbox, peerSecret: secret, refusals, tooOldPeers, tlsOptions, wiretap }: Omit<PeerNetwork, 'transport'>,
-  { clock, log, random }: Ports,
+  { clock, log, random }: ClockRandomAndLogger,
 ): PeerTransport {
   if (secret === undefined) return noopPeerTransport;
   const { check } = createPeerAuthProofVerifier(secret, clock);

@@ -3,28 +3,28 @@
  * keeps the drop of a database from deleting later writes.
  */
 
-import type { Cluster } from '../cluster/cluster.ts';
-import { type DatabaseDropGuardContext, openDatabaseDropGuard } from '../cluster/readiness/drop-guard.ts';
+import type { ClusterNode } from '../cluster/cluster.ts';
+import { type DropDataLossGuardContext, openDropDataLossGuard } from '../cluster/readiness/drop-guard.ts';
 import { NodeReadinessGate, type NodeReadinessGateContext } from '../cluster/readiness/readiness-gate.ts';
 import type { Databases } from '../database/databases.ts';
 import type { CatalogStateMachineContext } from '../log/catalog/catalog-state-machine.ts';
 import { clusterWideDatabaseIdentityOf } from '../log/catalog/replication-choice.ts';
 import { applyRegionLogTailToDatabase } from '../multi-leader/regions/region-replicas.ts';
 import { ReplacedReplicaTracker } from '../multi-leader/regions/replaced-replica-tracker.ts';
-import { isBootstrapStage } from '../replication/readiness.ts';
+import { isNodeBootstrapStage } from '../replication/readiness.ts';
 
-type ReadinessGuardsContext = Omit<DatabaseDropGuardContext, 'isCutOff' | 'readBarrier'> &
-  Omit<NodeReadinessGateContext, 'drops' | 'moving'> & { readonly cluster: Cluster; readonly databases: Databases };
+type ReadinessGuardsContext = Omit<DropDataLossGuardContext, 'isCutOff' | 'readBarrier'> &
+  Omit<NodeReadinessGateContext, 'drops' | 'moving'> & { readonly cluster: ClusterNode; readonly databases: Databases };
 
-export async function openReadinessGateAndDropGuard(context: ReadinessGuardsContext) {
+export async function openReadinessAndDbDropGuards(context: ReadinessGuardsContext) {
   const { cluster, databases, leaderless, stage, store } = context;
   databases.holdMergesWhile((name) =>
     databases.replication(name).settings === undefined
-      ? isBootstrapStage(stage.current)
+      ? isNodeBootstrapStage(stage.current)
       : leaderless.placementOf(name)?.isCaughtUp !== true,
   );
   stage.onChange(() => databases.resolveConflicts());
-  const drops = await openDatabaseDropGuard({
+  const drops = await openDropDataLossGuard({
     ...context,
     readBarrier: () => cluster.readBarrier(),
     isCutOff: () => stage.current === 'whole' && !cluster.knowsLeader(),

@@ -1,9 +1,9 @@
 /** Builds the service for databases that users share, for node.ts, and gives it the parser of replication settings. */
 
-import type { Cluster } from '../cluster/cluster.ts';
+import type { ClusterNode } from '../cluster/cluster.ts';
 import type { NodeSettings } from '../config/config.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
-import { requestParameterSourceOfJson } from '../http/input/parameter-source.ts';
+import { requestParameterReaderOfJson } from '../http/input/parameter-source.ts';
 import {
   parseConflictResolverSetting,
   parseReplicationSettings,
@@ -12,7 +12,7 @@ import {
 import { DatabaseSharing, type DatabaseSharingContext } from '../sharing/database-sharing.ts';
 
 interface Context extends Pick<DatabaseSharingContext, 'clock' | 'databases' | 'isOfUser' | 'log'> {
-  readonly cluster: Cluster;
+  readonly cluster: ClusterNode;
   readonly isAdmin: (name: string) => boolean;
 }
 
@@ -27,8 +27,8 @@ export function createDatabaseSharing({ providers }: NodeSettings, context: Cont
 }
 
 /** The settings that a `replication` object gives with the present members. @throws TercetError `bad_request` */
-export function parseDatabaseReplicationSettings(replication: JsonObject, cluster: Cluster) {
-  const parameters = requestParameterSourceOfJson(replication);
+export function parseDatabaseReplicationSettings(replication: JsonObject, cluster: ClusterNode) {
+  const parameters = requestParameterReaderOfJson(replication);
   const choice = parseReplicationSettings(parameters, {
     nodes: cluster.ownersMax() ?? 1,
     defaultStrategy: 'single-leader',

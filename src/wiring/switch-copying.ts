@@ -2,8 +2,8 @@
 
 import { StrategySwitchCopier, type StrategySwitchCopierContext } from '../cluster/switching/switch-copier.ts';
 import type { IndexManager } from '../indexes/index-manager.ts';
-import { replicaStreamPeerRequest } from '../log/state-transfer/replica-stream-codec.ts';
-import { ReplicaStreamServer } from '../log/state-transfer/replica-stream-server.ts';
+import { replicaCopyStreamPeerRequest } from '../log/state-transfer/replica-stream-codec.ts';
+import { ReplicaCopyStreamServer } from '../log/state-transfer/replica-stream-server.ts';
 import { snapshotServerDefaults } from '../log/state-transfer/snapshot-server.ts';
 import { SwitchBaseReplicaGatherer } from '../multi-leader/gathering/switch-revision-gatherer.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
@@ -16,8 +16,8 @@ interface Context extends Omit<StrategySwitchCopierContext, 'beginGathering' | '
 
 export function addStrategySwitchCopier(parts: NodeLifecycle, context: Context): StrategySwitchCopier {
   const { inbox, indexes } = context;
-  const source = parts.add(new ReplicaStreamServer({ ...context, settings: snapshotServerDefaults }));
-  inbox.handleRequest(replicaStreamPeerRequest, (from, request) => source.serve(from, request));
+  const source = parts.add(new ReplicaCopyStreamServer({ ...context, settings: snapshotServerDefaults }));
+  inbox.handleRequest(replicaCopyStreamPeerRequest, (from, request) => source.serve(from, request));
   return parts.add(
     new StrategySwitchCopier({
       ...context,

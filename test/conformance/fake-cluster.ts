@@ -7,7 +7,7 @@ import type { AckSettings } from '../../src/database/model.ts';
 import type {
   DatabaseWriteOptions,
   RequestedAckSettings,
-  WriteAckReceipt,
+  SingleLeaderAckReceipt,
 } from '../../src/database/writing/write-path.ts';
 import { failure, type TercetError } from '../../src/errors/errors.ts';
 import { buildDatabaseReplicationConfig } from '../../src/log/catalog/replication-choice.ts';
@@ -32,7 +32,7 @@ export interface FakeGroup {
   stalenessMs: number | undefined;
   applied: RaftGroupLogPosition;
   /** What the next writes are told. */
-  receipt: Partial<WriteAckReceipt>;
+  receipt: Partial<SingleLeaderAckReceipt>;
   /** What edits fail with. */
   refusal: TercetError | undefined;
   status: Partial<RaftGroupStatus>;

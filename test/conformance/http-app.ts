@@ -23,10 +23,10 @@ import type { ClusterMonitoringService } from '../../src/services/monitoring.ts'
 import type {
   ClusterServices,
   CorsSettings,
+  CrossNodeClientService,
   HttpLimits,
   NodeServices,
   ReplicatorService,
-  RoamingClientService,
 } from '../../src/services/node-services.ts';
 import { createMemoryStore } from '../../src/store/memory-store.ts';
 import type { KeyValueStore, StoreHealth } from '../../src/store/store.ts';
@@ -48,7 +48,7 @@ export interface TestAppOptions {
   readonly monitoring?: (services: NodeServices) => ClusterMonitoringService;
   readonly routeWrites?: WritePathFactory;
   /** As a node with peers has them. */
-  readonly roamingClients?: RoamingClientService;
+  readonly roamingClients?: CrossNodeClientService;
   /** Live editing. */
   readonly collaboration?: (databases: Databases) => LiveEditingService;
   /** Whether it answers views and Mango queries, which takes a thread. */

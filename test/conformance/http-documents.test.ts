@@ -2,7 +2,7 @@
 
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { type Reply, startTestApp, type TestApp } from './http-app.ts';
 
 let app: TestApp;
@@ -258,7 +258,7 @@ test.each(['application/json', 'multipart/mixed'])(
           const path = { start: 1, ids: ['b'] };
           const body = Buffer.from('{"n":2}');
           await database.insert([
-            { id: 'late', revision: '1-b' as Revision, path, deleted: false, body, attachments: [] },
+            { id: 'late', revision: '1-b' as RevisionId, path, deleted: false, body, attachments: [] },
           ]);
         },
         catchUp: async () => {},

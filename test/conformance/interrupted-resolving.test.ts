@@ -2,7 +2,7 @@
 
 import { afterEach, expect, it, vi } from 'vitest';
 import { Databases, type WritePathFactory } from '../../src/database/databases.ts';
-import { RaftLogWritePath } from '../../src/log/writes/raft-log-write-path.ts';
+import { RaftDatabaseWritePath } from '../../src/log/writes/raft-log-write-path.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { DatabaseKeyBuilder } from '../../src/store/keys.ts';
@@ -55,7 +55,7 @@ it('resolves the conflicts of a single-leader database that a new leader finds',
   await ledger.setResolver('last-write-wins');
   const conflicts = () => others.map(({ databases }) => databases.get('ledger').openConflicts());
   // The first leader stops before it has resolved anything.
-  const stalled = vi.spyOn(RaftLogWritePath.prototype, 'rework').mockResolvedValue();
+  const stalled = vi.spyOn(RaftDatabaseWritePath.prototype, 'rework').mockResolvedValue();
   await ledger.insert(sidesOf('sum'));
   await retryUntilPassing(() => expect([ledger.openConflicts(), ...conflicts()]).toEqual([1, 1, 1]));
   await ledger.whenConflictsResolved();

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parseIdentityProviders } from '../../src/access/identity-providers.ts';
 import { JwtVerifier } from '../../src/access/jwt-verifier.ts';
-import { toExportableKeyPair } from '../../src/access/key-pair.ts';
+import { cloneKeyPairForSafeExport } from '../../src/access/key-pair.ts';
 import { readServeCommandOptions } from '../../src/cli/input/serve-options.ts';
 import { limits, type ProviderOptions } from '../../src/config/config.ts';
 import { TercetError } from '../../src/errors/errors.ts';
@@ -272,7 +272,7 @@ describe('the keys', () => {
 
   const setOf = (...keys: unknown[]) => Response.json({ keys });
   const { jwk, privateKey } = signingKey();
-  const weak = toExportableKeyPair(generateKeyPairSync('rsa', { modulusLength: 1_024 })).publicKey.export({
+  const weak = cloneKeyPairForSafeExport(generateKeyPairSync('rsa', { modulusLength: 1_024 })).publicKey.export({
     format: 'jwk',
   });
   test.each<[string, () => Response | Promise<Response>]>([

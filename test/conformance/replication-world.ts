@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { waitUntil } from '../waiting.ts';
@@ -152,7 +152,7 @@ export async function contentOf(databaseUrl: string): Promise<Record<string, rea
  * stored it, and one that got the merge first does not show it. Both know the same, so replication leaves it at that.
  */
 function isNeedlessEnd(leaf: Record<string, unknown>, all: readonly Record<string, unknown>[]): boolean {
-  if (!looksLikeDerivedTombstone(leaf._rev as Revision)) return false;
+  if (!looksLikeDerivedTombstone(leaf._rev as RevisionId)) return false;
   const ancestorsOf = ({ _revisions }: typeof leaf) => (_revisions as { ids: string[] }).ids.slice(1);
   const [parent] = ancestorsOf(leaf);
   return all.some((other) => other !== leaf && ancestorsOf(other).includes(parent!));

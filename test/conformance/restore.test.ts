@@ -14,7 +14,7 @@ import { runBackupCommand } from '../../src/cli/backup.ts';
 import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import type { Database } from '../../src/database/database.ts';
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { createProxyServer } from '../proxy-server.ts';
 import { runOn } from './backup-commands.ts';
@@ -86,7 +86,7 @@ async function leavesAt(world: SharingWorld, node: TercetNode, db: string, ids: 
     const { revisions = [] } = await read(`${id}?revisions=graph`);
     const contents = await read(`${id}?open_revs=all&revs=true&attachments=true`);
     // A tombstone that ends a merged branch may be stored or derived.
-    const leaves = (revisions as { leaf?: true; rev: Revision }[]).filter(
+    const leaves = (revisions as { leaf?: true; rev: RevisionId }[]).filter(
       ({ leaf, rev }) => leaf && !/-0{16}/.test(rev),
     );
     const replica = holder.databases.get(db) as unknown as Database;

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { runBackupCommand } from '../../src/cli/backup.ts';
 import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { connect, connectReplicas } from '../../src/client/client.ts';
-import { Cluster } from '../../src/cluster/cluster.ts';
+import { ClusterNode } from '../../src/cluster/cluster.ts';
 import { limits } from '../../src/config/config.ts';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { Database } from '../../src/database/database.ts';
@@ -593,9 +593,9 @@ test('a creation that broke off at any step leaves a closed database, which the 
     for (const [step, when, repeat] of steps) {
       const anna = own.person();
       const db = databaseName(strategy, anna);
-      const real: (...given: never[]) => Promise<void> = Cluster.prototype[step];
-      const spy = vi.spyOn(Cluster.prototype, step).mockImplementationOnce(async function (
-        this: Cluster,
+      const real: (...given: never[]) => Promise<void> = ClusterNode.prototype[step];
+      const spy = vi.spyOn(ClusterNode.prototype, step).mockImplementationOnce(async function (
+        this: ClusterNode,
         ...given: unknown[]
       ) {
         if (when === 'after') await Reflect.apply(real, this, given);

@@ -9,7 +9,7 @@ import {
   type DigestFunction,
   formatRevisionId,
   generationOf,
-  type Revision,
+  type RevisionId,
 } from '../../src/document/graph/revision.ts';
 import {
   addRevision,
@@ -28,7 +28,7 @@ import {
   yjsDocToBodyFields,
 } from '../../src/document/text/shared-text.ts';
 import { descendsFromTextMerge, digestWithTextMergeFlag } from '../../src/document/text/text-merge-flag.ts';
-import { textMergeRule } from '../../src/document/text/text-merge-rule.ts';
+import { textMergeFunctions } from '../../src/document/text/text-merge-rule.ts';
 import { sha256Digest128 as digest } from '../../src/runtime/digest.ts';
 
 /**
@@ -45,8 +45,8 @@ export interface StoryOptions {
 }
 
 interface Written {
-  readonly revision: Revision;
-  readonly parents: readonly Revision[];
+  readonly revision: RevisionId;
+  readonly parents: readonly RevisionId[];
   readonly body: JsonObject;
   /** All words that were ever in this revision or its ancestors, and those of them that somebody deleted. */
   readonly added: ReadonlySet<string>;
@@ -55,7 +55,7 @@ interface Written {
 
 interface StoryNode {
   graph: RevisionGraph;
-  readonly compacted: Set<Revision>;
+  readonly compacted: Set<RevisionId>;
   /** The graph in which the node last looked for conflicts. */
   checkedGraph?: RevisionGraph;
 }
@@ -87,7 +87,7 @@ export class TextStory {
   /** The texts of the sides and of the merge, for each merge that is not right. */
   readonly wrong: unknown[][] = [];
   readonly #nodes: readonly StoryNode[];
-  readonly #written = new Map<Revision, Written>();
+  readonly #written = new Map<RevisionId, Written>();
   /** The edits of people that have reached a node, joined by Yjs alone. */
   readonly #edits = createEmptyYjsDoc();
   readonly #seed: number;
@@ -218,7 +218,7 @@ export class TextStory {
 
   #put(parent: Written | undefined, text: string): JsonObject {
     const kept = { always: true, digest, writer: this.#draw() };
-    return parsed(textMergeRule.attachCrdtState(bytesOf({ text }), parent && bytesOf(parent.body), kept));
+    return parsed(textMergeFunctions.attachCrdtState(bytesOf({ text }), parent && bytesOf(parent.body), kept));
   }
 
   #putLetters(before: JsonObject, text: string): JsonObject {
@@ -279,15 +279,15 @@ export class TextStory {
   #resolveConflicts(node: StoryNode): void {
     while (this.wrong.length === 0 && node.checkedGraph !== node.graph) {
       node.checkedGraph = node.graph;
-      textMergeRule
+      textMergeFunctions
         .candidateSideSetsToMerge(liveLeaves(node))
         .some((live) => live.length > 1 && this.#merge(node, live));
     }
   }
 
-  #merge(node: StoryNode, live: readonly Revision[]): boolean {
+  #merge(node: StoryNode, live: readonly RevisionId[]): boolean {
     const { compacted, graph } = node;
-    const add = (revision: Revision, parents: readonly Revision[], deleted = false) => {
+    const add = (revision: RevisionId, parents: readonly RevisionId[], deleted = false) => {
       node.graph = addRevision(node.graph, { revision, parents, deleted, stored: true }).graph;
     };
     const sides = live.map((revision) => this.#written.get(revision)!);
@@ -295,28 +295,29 @@ export class TextStory {
     if (
       bodies.every(
         (body) =>
-          JSON.stringify(body) === JSON.stringify(bodies[0]) || textMergeRule.haveSameTextAndEdits(body, bodies[0]!),
+          JSON.stringify(body) === JSON.stringify(bodies[0]) ||
+          textMergeFunctions.haveSameTextAndEdits(body, bodies[0]!),
       )
     ) {
       for (const side of live.slice(1)) add(derivedTombstoneIdOf(side, digest), [side], true);
       return true;
     }
-    const bodyOf = (revision: Revision) =>
+    const bodyOf = (revision: RevisionId) =>
       findRevisionGraphNode(graph, revision)?.stored === true && !compacted.has(revision)
         ? this.#written.get(revision)?.body
         : undefined;
-    const ancestry = textMergeRule.findTextMergeAncestry(graph, live, bodyOf);
-    const body = textMergeRule.mergeTextFields(bodies, ancestry, digest, live);
+    const ancestry = textMergeFunctions.findTextMergeAncestry(graph, live, bodyOf);
+    const body = textMergeFunctions.mergeTextFields(bodies, ancestry, digest, live);
     if (body === 'conflict') return false;
     const all = (name: 'added' | 'deleted') => new Set(sides.flatMap((side) => [...side[name]]));
     const made = { body, added: all('added'), deleted: all('deleted') };
-    const step = (parents: readonly Revision[], idOf: DigestFunction = digest) => {
+    const step = (parents: readonly RevisionId[], idOf: DigestFunction = digest) => {
       const merge = this.#record({ ...made, parents }, idOf(bytesOf({ body, parents })));
       add(merge.revision, parents);
       return merge;
     };
-    const child = (parents: readonly Revision[]) => {
-      const [side, ...others] = parents as [Revision, ...Revision[]];
+    const child = (parents: readonly RevisionId[]) => {
+      const [side, ...others] = parents as [RevisionId, ...RevisionId[]];
       if (body.text === bodyOf(side)!.text || descendsFromTextMerge(graph, side)) return step(parents);
       const flagged = step([side], digestWithTextMergeFlag(digest));
       return others.length > 0 ? step([flagged.revision, ...others]) : flagged;

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { createDatabaseJsonPoster } from '../../src/admin/database-requests.ts';
+import { jsonPosterForDatabase } from '../../src/admin/database-requests.ts';
 import type { RunningNodeClient } from '../../src/admin/running-node-client.ts';
 import { createNodeClientFromFlags } from '../../src/cli/input/connection-flags.ts';
 import { ExactNumber } from '../../src/document/json/exact-number.ts';
@@ -26,7 +26,7 @@ afterAll(() => cluster.close());
 async function database(documents: readonly object[] = [], strategy = 'single-leader'): Promise<PostJsonToDatabase> {
   made += 1;
   await node.json('PUT', `/d${made}`, { timeoutMs: 60_000, body: { replication: { strategy } } });
-  const post = createDatabaseJsonPoster(node, `/d${made}`);
+  const post = jsonPosterForDatabase(node, `/d${made}`);
   const results = await (await post('/_bulk_docs', stringifyLosslessJson({ docs: documents }))).json();
   expect(results).toEqual(documents.map(() => expect.objectContaining({ ok: true })));
   return post;

@@ -6,11 +6,11 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { buildLeaderlessSettings } from '../../simulation/leaderless/settings.ts';
 import type { SeededRandom } from '../../simulation/random.ts';
-import type { Cluster } from '../../src/cluster/cluster.ts';
+import type { ClusterNode } from '../../src/cluster/cluster.ts';
 import type { Database } from '../../src/database/database.ts';
 import { Databases } from '../../src/database/databases.ts';
 import type { AckSettings, DatabaseReplicationConfig } from '../../src/database/model.ts';
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
@@ -55,8 +55,8 @@ function someBody(random: SeededRandom): object {
 
 interface Leaves {
   readonly id: string;
-  readonly winner: Revision | undefined;
-  readonly live: readonly Revision[];
+  readonly winner: RevisionId | undefined;
+  readonly live: readonly RevisionId[];
 }
 
 function leavesOf(database: Database, id: string): Leaves {
@@ -177,8 +177,8 @@ async function copyOf(store: MemoryStore): Promise<MemoryStore> {
   return copy;
 }
 
-async function collectDeleted(database: Database): Promise<[string, Revision[]][]> {
-  const deleted: [string, Revision[]][] = [];
+async function collectDeleted(database: Database): Promise<[string, RevisionId[]][]> {
+  const deleted: [string, RevisionId[]][] = [];
   for (const id of documents) {
     const leaves = database.readOpenRevisions(id, 'all');
     const revisions = leaves.flatMap((leaf) => (leaf.kind === 'found' ? [leaf.document] : []));
@@ -194,7 +194,7 @@ const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout
 
 interface Side {
   readonly log: ScriptedRaftLog;
-  readonly leader: ScriptedLogReplica & { readonly cluster: Cluster };
+  readonly leader: ScriptedLogReplica & { readonly cluster: ClusterNode };
 }
 
 async function openSide(): Promise<Side> {

@@ -15,7 +15,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import type { Database } from '../../src/database/database.ts';
 import type { Databases } from '../../src/database/databases.ts';
-import type { IndexFeedPosition } from '../../src/database/feed/index-feed.ts';
+import type { IndexerFeedPosition } from '../../src/database/feed/index-feed.ts';
 import { renderDocument } from '../../src/document/document.ts';
 import { IndexManager } from '../../src/indexes/index-manager.ts';
 import { compareCollatedWithTieBreak } from '../../src/query/collation.ts';
@@ -145,10 +145,10 @@ describe.each(Object.entries(worlds))('the indexes of %s', (_, open) => {
 });
 
 /** Changes how far an index is said to have come when it asks for the changes since. */
-function saying(change: (seen: IndexFeedPosition, database: Database) => IndexFeedPosition): Bug {
+function saying(change: (seen: IndexerFeedPosition, database: Database) => IndexerFeedPosition): Bug {
   return (database) => {
     const { feed } = database;
-    const indexFeed = (seen: IndexFeedPosition | undefined) => feed.indexFeed(seen && change(seen, database));
+    const indexFeed = (seen: IndexerFeedPosition | undefined) => feed.indexFeed(seen && change(seen, database));
     return replacing(database, 'feed', replacing(feed, 'indexFeed', indexFeed));
   };
 }

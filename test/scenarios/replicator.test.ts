@@ -6,15 +6,15 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { compareCheckpoints, type ReplicationCheckpoint } from '../../src/replicator/core/checkpoint.ts';
-import { createReplicatorState, stepReplicator } from '../../src/replicator/core/replicator.ts';
+import { createReplicationJobCoreState, stepReplicationJob } from '../../src/replicator/core/replicator.ts';
 import type {
-  ReplicatorEffect,
-  ReplicatorEvent,
-  ReplicatorOptions,
-  ReplicatorState,
+  ReplicationJobCoreEvent,
+  ReplicationJobCoreOptions,
+  ReplicationJobCoreState,
+  ReplicationJobEffect,
 } from '../../src/replicator/core/replicator-model.ts';
 
-const baseOptions: ReplicatorOptions = {
+const baseOptions: ReplicationJobCoreOptions = {
   continuous: false,
   batchRows: 3,
   batchesInFlightMax: 4,
@@ -39,7 +39,7 @@ function randomFrom(seed: number): () => number {
   };
 }
 
-type Working = Extract<ReplicatorEffect, { readonly attempt: number }>;
+type Working = Extract<ReplicationJobEffect, { readonly attempt: number }>;
 
 /** A source with a feed, a target that may lose what is not committed, and whatever a replicator left behind. */
 class World {
@@ -53,16 +53,16 @@ class World {
   targetCheckpoint: ReplicationCheckpoint | undefined;
   now = 0;
   sessions = 0;
-  state: ReplicatorState;
+  state: ReplicationJobCoreState;
   pending: Working[] = [];
   wakeAt: number[] = [];
   batches = new Map<number, readonly (readonly [string, number])[]>();
-  readonly #options: ReplicatorOptions;
+  readonly #options: ReplicationJobCoreOptions;
 
-  constructor(seed: number, options: ReplicatorOptions) {
+  constructor(seed: number, options: ReplicationJobCoreOptions) {
     this.#random = randomFrom(seed);
     this.#options = options;
-    this.state = createReplicatorState(options, 'session0', 0);
+    this.state = createReplicationJobCoreState(options, 'session0', 0);
   }
 
   draw(): number {
@@ -85,7 +85,7 @@ class World {
     this.wakeAt = [];
     this.batches.clear();
     this.sessions += 1;
-    this.state = createReplicatorState(this.#options, `session${this.sessions}`, this.now);
+    this.state = createReplicationJobCoreState(this.#options, `session${this.sessions}`, this.now);
     this.tell({ kind: 'start', now: this.now });
   }
 
@@ -94,8 +94,8 @@ class World {
     this.volatile.clear();
   }
 
-  tell(event: ReplicatorEvent): void {
-    const { state, effects } = stepReplicator(this.state, event);
+  tell(event: ReplicationJobCoreEvent): void {
+    const { state, effects } = stepReplicationJob(this.state, event);
     this.state = state;
     for (const effect of effects) {
       if (effect.kind === 'abandon') this.pending = [];
@@ -167,7 +167,7 @@ class World {
     }
   }
 
-  #readChanges(effect: Extract<ReplicatorEffect, { readonly kind: 'read_changes' }>): void {
+  #readChanges(effect: Extract<ReplicationJobEffect, { readonly kind: 'read_changes' }>): void {
     const all = [...this.feed].filter(([, place]) => place > Number(effect.since));
     if (effect.wait && all.length === 0) {
       this.pending.push(effect); // Nothing yet: the feed goes on waiting.

@@ -12,7 +12,7 @@ import {
 } from '../../src/log/group/raft-group.ts';
 import type { RaftGroupSettings } from '../../src/log/group/settings.ts';
 import type { RaftStateMachine } from '../../src/log/group/state-machine.ts';
-import { PeerRefusal } from '../../src/peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../src/peers/peer-acceptor.ts';
 import type { Logger } from '../../src/runtime/logger.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
@@ -164,7 +164,7 @@ export async function startRaftMember({
     },
     onRequest: (from, kind, bytes) => {
       const response = isCut ? undefined : group?.serve(from, kind, bytes);
-      if (response === undefined) throw new PeerRefusal('not now');
+      if (response === undefined) throw new PeerRequestRefusal('not now');
       return response;
     },
   });

@@ -5,11 +5,11 @@ import fc from 'fast-check';
 import type { Database } from '../../src/database/database.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import type { DatabaseReplicationConfig } from '../../src/database/model.ts';
-import { replicaStreamPeerRequest } from '../../src/log/state-transfer/replica-stream-codec.ts';
-import { ReplicaStreamServer } from '../../src/log/state-transfer/replica-stream-server.ts';
+import { replicaCopyStreamPeerRequest } from '../../src/log/state-transfer/replica-stream-codec.ts';
+import { ReplicaCopyStreamServer } from '../../src/log/state-transfer/replica-stream-server.ts';
 import { type SnapshotServerSettings, snapshotServerDefaults } from '../../src/log/state-transfer/snapshot-server.ts';
 import { PeerInbox } from '../../src/peers/inbox.ts';
-import { PeerRefusal } from '../../src/peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../src/peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../src/peers/peer-link.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
@@ -40,7 +40,7 @@ export interface ReplicaStreamTestNode {
   readonly databases: Databases;
   readonly database: Database;
   readonly inbox: PeerInbox;
-  readonly source: ReplicaStreamServer;
+  readonly source: ReplicaCopyStreamServer;
 }
 
 export async function openReplicaStreamNode(
@@ -52,13 +52,13 @@ export async function openReplicaStreamNode(
   const replication: DatabaseReplicationConfig =
     strategy === 'leaderless' ? leaderlessTestConfig() : { strategy, reference: 1, identity: testDatabaseIdentity };
   const database = await databases.create('notes', { incarnation: systemRandom.hex(8), replication });
-  const source = new ReplicaStreamServer({
+  const source = new ReplicaCopyStreamServer({
     databases,
     clock: skipShortDelaysClock,
     settings: { ...snapshotServerDefaults, ...settings },
   });
   const inbox = new PeerInbox('peer');
-  inbox.handleRequest(replicaStreamPeerRequest, (from, request) => source.serve(from, request));
+  inbox.handleRequest(replicaCopyStreamPeerRequest, (from, request) => source.serve(from, request));
   return { store, databases, database, inbox, source };
 }
 
@@ -86,7 +86,9 @@ export function createLossyReaderContext(
       const response = outcome === 'question_lost' ? undefined : await inbox.onRequest('reader', kind, bytes, false);
       if (response !== undefined && outcome === 'answered') return response;
     } catch (error) {
-      throw error instanceof PeerRefusal ? new PeerRequestError('refused', 'not_delivered', error.message) : error;
+      throw error instanceof PeerRequestRefusal
+        ? new PeerRequestError('refused', 'not_delivered', error.message)
+        : error;
     }
     throw new PeerRequestError('link_lost', 'unknown', 'the line was cut');
   };

@@ -11,7 +11,7 @@ import type {
   ReplicatedRevision,
 } from '../../src/database/model.ts';
 import { parseDocument } from '../../src/document/document.ts';
-import type { Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { failure } from '../../src/errors/errors.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
@@ -111,7 +111,7 @@ export function encodeTestBody(value: object): Uint8Array {
 }
 
 export function documentEdit(id: string, value: object, base?: string, deleted = false): DocumentEdit {
-  return { id, base: base as Revision | undefined, deleted, body: encodeTestBody(value), attachments: [] };
+  return { id, base: base as RevisionId | undefined, deleted, body: encodeTestBody(value), attachments: [] };
 }
 
 /** A revision that was made elsewhere; `digests` are newest first. */
@@ -124,7 +124,7 @@ export function replicatedRevision(
 ): ReplicatedRevision {
   return {
     id,
-    revision: `${generation}-${digests[0]}` as Revision,
+    revision: `${generation}-${digests[0]}` as RevisionId,
     path: { start: generation, ids: digests },
     deleted,
     body: encodeTestBody(value),
@@ -133,18 +133,18 @@ export function replicatedRevision(
 }
 
 /** Writes one edit, which must succeed. Returns its revision. */
-export async function writeDocument(database: Database, id: string, value: object, base?: string): Promise<Revision> {
+export async function writeDocument(database: Database, id: string, value: object, base?: string): Promise<RevisionId> {
   return writtenRevisionOf((await database.edit([documentEdit(id, value, base)]))[0]);
 }
 
-export function writtenRevisionOf(outcome: EditOutcome | undefined): Revision {
+export function writtenRevisionOf(outcome: EditOutcome | undefined): RevisionId {
   if (outcome?.kind !== 'written') throw new Error(`not written: ${outcome?.error.message}`);
   return outcome.revision;
 }
 
 /** The body of the winner or of a given revision, as a value; undefined when there is none. */
 export function readBodyValue(database: Database, id: string, revision?: string): unknown {
-  const outcome = database.read(id, revision === undefined ? {} : { revision: revision as Revision });
+  const outcome = database.read(id, revision === undefined ? {} : { revision: revision as RevisionId });
   return outcome.kind === 'found' ? JSON.parse(new TextDecoder().decode(outcome.document.body)) : undefined;
 }
 

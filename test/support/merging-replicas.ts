@@ -1,7 +1,7 @@
 /** Replicas of one document for the tests of the rule `merge`. They store, copy and compact as nodes do. */
 
 import { flagRevisionBodiesCompacted, stemRevisionGraph } from '../../src/document/graph/graph-trimming.ts';
-import { deriveRevisionId, type Revision } from '../../src/document/graph/revision.ts';
+import { deriveRevisionId, type RevisionId } from '../../src/document/graph/revision.ts';
 import {
   addRevision,
   emptyRevisionGraph,
@@ -45,9 +45,9 @@ export class MergingTestReplica implements DocumentHistoryReader {
   graph = emptyRevisionGraph;
   revisionsLimit = 1_000;
   /** The revisions that it has made by the rule. */
-  readonly merges = new Set<Revision>();
-  readonly #contents = new Map<Revision, RevisionBodyAndAttachments>();
-  readonly #fieldVersions = new Map<Revision, string | undefined>();
+  readonly merges = new Set<RevisionId>();
+  readonly #contents = new Map<RevisionId, RevisionBodyAndAttachments>();
+  readonly #fieldVersions = new Map<RevisionId, string | undefined>();
   #runs = new FieldWriteIdAllocator(String(processes++));
   /** False for PouchDB, and for a node of an earlier release. */
   readonly #keepsFieldVersions: boolean;
@@ -56,10 +56,10 @@ export class MergingTestReplica implements DocumentHistoryReader {
     this.#keepsFieldVersions = keepsFieldVersions;
   }
 
-  readonly contentOf = (revision: Revision) => this.#contents.get(revision);
-  readonly fieldVersionsOf = (revision: Revision) => this.#fieldVersions.get(revision);
+  readonly contentOf = (revision: RevisionId) => this.#contents.get(revision);
+  readonly fieldVersionsOf = (revision: RevisionId) => this.#fieldVersions.get(revision);
 
-  get live(): readonly Revision[] {
+  get live(): readonly RevisionId[] {
     return this.graph.leaves.filter(({ deleted }) => !deleted).map(({ revision }) => revision);
   }
 
@@ -75,7 +75,7 @@ export class MergingTestReplica implements DocumentHistoryReader {
   put(
     document: JsonObject | undefined,
     parents = this.graph.leaves.slice(0, 1).map((leaf) => leaf.revision),
-  ): Revision {
+  ): RevisionId {
     const [content, deleted] = [contentOf(document ?? {}), document === undefined];
     const attachmentDigests = content.attachments.map(({ blob, name }) => [name, blob] as const);
     const revision = deriveRevisionId({ parents, deleted, body: content.body, attachmentDigests }, digest);
@@ -149,7 +149,12 @@ export class MergingTestReplica implements DocumentHistoryReader {
     this.#runs = new FieldWriteIdAllocator(String(processes++));
   }
 
-  #add(revision: Revision, parents: readonly Revision[], deleted: boolean, content: RevisionBodyAndAttachments): void {
+  #add(
+    revision: RevisionId,
+    parents: readonly RevisionId[],
+    deleted: boolean,
+    content: RevisionBodyAndAttachments,
+  ): void {
     this.graph = addRevision(this.graph, { revision, parents, deleted, stored: true }).graph;
     this.#contents.set(revision, content);
   }

@@ -13,7 +13,7 @@ import type { RegionStatus } from '../../src/multi-leader/core/region-formation.
 import { RegionManager } from '../../src/multi-leader/regions/region-manager.ts';
 import { PeerInbox } from '../../src/peers/inbox.ts';
 import { peerMessageRegistry } from '../../src/peers/messages.ts';
-import { PeerRefusal } from '../../src/peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../src/peers/peer-acceptor.ts';
 import { messageBuffersOf } from '../../src/peers/peer-frames.ts';
 import { type PeerLinkState, PeerRequestError } from '../../src/peers/peer-link.ts';
 import type { PeerTransport } from '../../src/peers/peer-transport.ts';
@@ -77,7 +77,7 @@ export async function openRegionNode(
         const other = running.get(peer);
         if (other !== undefined) return other.answer(self, kind, Buffer.concat([...messageBuffersOf(bytes)]));
       } catch (error) {
-        if (!(error instanceof PeerRefusal)) throw error;
+        if (!(error instanceof PeerRequestRefusal)) throw error;
       }
       if (kind !== peerMessageRegistry.regionStatus.kind || isRemoved)
         throw new PeerRequestError('link_down', 'not_delivered', `${peer} is not there`);

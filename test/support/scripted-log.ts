@@ -5,7 +5,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { NodeAddressBook } from '../../src/cluster/address-book.ts';
-import { Cluster } from '../../src/cluster/cluster.ts';
+import { ClusterNode } from '../../src/cluster/cluster.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import { failure } from '../../src/errors/errors.ts';
 import { CatalogStateMachine, type CatalogStateMachineContext } from '../../src/log/catalog/catalog-state-machine.ts';
@@ -19,7 +19,7 @@ import type {
   RaftProposalResult,
 } from '../../src/log/group/raft-group.ts';
 import type { RaftStatusSummary } from '../../src/log/group/status.ts';
-import type { ReplicatedLogHandle } from '../../src/log/replicated-log.ts';
+import type { RaftLogSubsystemHandle } from '../../src/log/replicated-log.ts';
 import { RaftCommandProposer } from '../../src/log/writes/command-proposer.ts';
 import { PeerInbox } from '../../src/peers/inbox.ts';
 import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
@@ -54,7 +54,7 @@ export class ScriptedRaftLog {
   #applying: Promise<void> = Promise.resolve();
 
   /** Opens the replica that applies proposals at once. */
-  async openLeader(): Promise<ScriptedLogReplica & { readonly cluster: Cluster }> {
+  async openLeader(): Promise<ScriptedLogReplica & { readonly cluster: ClusterNode }> {
     const store = createMemoryStore();
     const databases = createTestDatabases(store);
     const group = this.#group();
@@ -68,13 +68,13 @@ export class ScriptedRaftLog {
       removal: () => undefined,
       addresses: new NodeAddressBook({ self: 'n1', url: undefined, fixed: [], learned: [] }),
     };
-    const replicated: ReplicatedLogHandle = {
+    const replicated: RaftLogSubsystemHandle = {
       group,
       removal: common.removal,
       commands: new RaftCommandProposer({ ...common, isOpen: () => true, tickMs: 50 }),
       forward: () => Promise.reject(failure('not_leader')),
     };
-    const cluster = new Cluster(replicated, {
+    const cluster = new ClusterNode(replicated, {
       ...common,
       hasSecret: false,
       followerWrites: 'forward',

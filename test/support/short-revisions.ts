@@ -1,6 +1,6 @@
 /** Short revisions for tests: `leafWithPath('2-b', '1-a')` is a leaf 2-b made from 1-a. */
 
-import { generationOf, type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
+import { generationOf, type RevisionId, revisionDigestOf } from '../../src/document/graph/revision.ts';
 import type { RevisionGraph, RevisionGraphNode } from '../../src/document/graph/revision-graph.ts';
 import { hashLeafRevisions } from '../../src/leaderless/core/merkle-buckets.ts';
 import type { RevisionWithPath } from '../../src/leaderless/core/replica-leaves.ts';
@@ -8,7 +8,7 @@ import { sha256Digest128 } from '../../src/runtime/digest.ts';
 
 /** The path starts with the newest revision. */
 export function leafWithPath(...path: readonly string[]): RevisionWithPath {
-  const revisions = path as readonly Revision[];
+  const revisions = path as readonly RevisionId[];
   const start = generationOf(revisions[0]!);
   return { revision: revisions[0]!, deleted: false, path: { start, ids: revisions.map(revisionDigestOf) } };
 }

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { expect } from 'vitest';
 import { NodeAddressBook } from '../../src/cluster/address-book.ts';
-import type { Cluster } from '../../src/cluster/cluster.ts';
+import type { ClusterNode } from '../../src/cluster/cluster.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import { failure } from '../../src/errors/errors.ts';
 import { raftDefaults } from '../../src/log/group/raft/state.ts';
@@ -13,7 +13,7 @@ import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { catalogKeyRange } from '../../src/store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
-import { openMinimalCluster } from '../../src/wiring/minimal-cluster.ts';
+import { openClusterLogAndDbs } from '../../src/wiring/minimal-cluster.ts';
 import { createTestDatabases } from './memory-database.ts';
 import { closePeerNodes, linkPeerNodes, type PeerTestNode, retryUntilPassing, startPeerNode } from './peer-nodes.ts';
 
@@ -67,7 +67,7 @@ export interface SingleLeaderTestNode {
   readonly url: string;
   readonly directory: TestDataDirectory;
   readonly databases: Databases;
-  readonly cluster: Cluster;
+  readonly cluster: ClusterNode;
   /** Warnings and errors that the node logged. */
   readonly complaints: string[];
   /** Defects that its links reported. Refusals are not among them. */
@@ -113,7 +113,7 @@ export async function startClusterNode(
   });
   const databases = createTestDatabases(store);
   const complain = (fields: object, message: string) => complaints.push(`${message} ${String(Object.values(fields))}`);
-  const { close, cluster } = await openMinimalCluster({
+  const { close, cluster } = await openClusterLogAndDbs({
     clock: systemClock,
     random: systemRandom,
     inbox,

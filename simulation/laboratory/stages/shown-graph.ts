@@ -1,4 +1,4 @@
-import { generationOf, type Revision } from '../../../src/document/graph/revision.ts';
+import { generationOf, type RevisionId } from '../../../src/document/graph/revision.ts';
 import type { RevisionGraph } from '../../../src/document/graph/revision-graph.ts';
 import type { ShownRevision } from '../happening.ts';
 
@@ -7,7 +7,7 @@ const revisionsMax = 12;
 /** Nobody deletes here. Tombstones only tell that a merge has ended a branch, and are left out. */
 export function shownGraph(
   { nodes }: RevisionGraph,
-  textOf: (revision: Revision) => string | undefined,
+  textOf: (revision: RevisionId) => string | undefined,
 ): readonly ShownRevision[] {
   return nodes
     .filter(({ deleted }) => !deleted)

@@ -2,7 +2,7 @@
 
 import { fetchDatabaseSecurity } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
-import { isLockedByRestore } from '../../database/unfinished-restores.ts';
+import { isDbLockedByRestore } from '../../database/unfinished-restores.ts';
 import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
 import { RestoreJournal } from './journal.ts';
 import { reopenAfterAbandonedRestore } from './rights-restorer.ts';
@@ -10,7 +10,7 @@ import { reopenAfterAbandonedRestore } from './rights-restorer.ts';
 const databasesAtOnce = 32;
 
 /** @param databases undefined: all that are unfinished @returns the databases that it has looked at @throws NodeAdminRequestError */
-export async function abandonRestores(
+export async function abandonUnfinishedRestores(
   node: RunningNodeClient,
   databases: readonly string[] | undefined,
   onOutcome: (database: string, outcome: 'reopened' | 'missing' | 'not_unfinished') => void,
@@ -20,7 +20,7 @@ export async function abandonRestores(
   const names = databases ?? journal.unfinished;
   await forEachConcurrently(names, databasesAtOnce, async (name) => {
     const present = await fetchDatabaseSecurity(node, name);
-    const isClosed = present !== undefined && isLockedByRestore(present);
+    const isClosed = present !== undefined && isDbLockedByRestore(present);
     if (!unfinished.has(name) && !isClosed) return onOutcome(name, 'not_unfinished');
     // A shared database that is missing stays in the lists of its people, so that their devices keep the last copies.
     if (present !== undefined) await reopenAfterAbandonedRestore(node, name, present, journal);

@@ -1,9 +1,9 @@
 /** Restores one database of a backup for restore-backup.ts: creates it if needed, then writes bounded batches. */
 
-import { encodeDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
+import { adminDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { defaultDatabaseSettings } from '../../database/settings.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { formatCount } from '../../reporting/counts.ts';
 import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
@@ -11,7 +11,7 @@ import { RestoreAttachmentSpool } from './attachment-spool.ts';
 import {
   type BackupLeafMetadata,
   type BackupLeafRevision,
-  backupRevisionToEditJson,
+  backupRevisionToNewEditJson,
   type DocumentRestoreOutcome,
   type PredictedRestoreOutcome,
   parseBackupLeafRevision,
@@ -23,11 +23,11 @@ import type { RestoreOptions } from './options.ts';
 import {
   createDatabaseForRestore,
   describeReplicationSettingsDiff,
-  growReplicaCountsForRestore,
+  raiseReplicationFactorOnRestore,
 } from './replication.ts';
 import { type RestorePayloadDocument, type RestoreRefusalReason, RestoreRequestSender } from './request-sender.ts';
 import { DatabaseRightsRestorer, fetchSecurityIfDatabaseUsed } from './rights-restorer.ts';
-import { restoredCopyLosesTemplateRules, withoutAutoMergeOfConflicts } from './templates.ts';
+import { restoredCopyLosesTemplateRules, withNonMergingResolver } from './templates.ts';
 
 const batchBytesMax = 4_000_000;
 const batchDocumentsMax = 1_000;
@@ -69,7 +69,7 @@ export class DatabaseRestorer {
   private constructor(node: RunningNodeClient, options: DatabaseRestoreOptions, prepared: PreparedDatabase) {
     this.#node = node;
     this.#options = options;
-    this.#path = encodeDatabaseUrlPath(options.name);
+    this.#path = adminDatabaseUrlPath(options.name);
     this.#requests = new RestoreRequestSender(node, this.#path);
     this.#notes = prepared.notes;
     this.#isNew = prepared.isNew;
@@ -146,13 +146,13 @@ export class DatabaseRestorer {
       const first = before?.[at];
       const wanted = first && refusals[at] === undefined ? this.#wantedEdit(document, first, after![at]!) : undefined;
       // The tombstone of a merged branch is no leaf that the operator knows of.
-      if (refusals[at] === undefined && looksLikeDerivedTombstone(document.revision as Revision)) continue;
+      if (refusals[at] === undefined && looksLikeDerivedTombstone(document.revision as RevisionId)) continue;
       if (wanted === undefined) this.#countOutcome(document.id, first?.outcome ?? 'restored', refusals[at]);
       else
         edits.push({
           ...document,
           ...wanted,
-          text: backupRevisionToEditJson(document, wanted.present),
+          text: backupRevisionToNewEditJson(document, wanted.present),
           origin: undefined,
         });
     }
@@ -212,11 +212,11 @@ interface PreparedDatabase {
 /** Creates the database with its settings, unless it exists. */
 async function prepareDatabase(node: RunningNodeClient, options: DatabaseRestoreOptions): Promise<PreparedDatabase> {
   const { ids, name, progress, replaces, rightsReport, settings } = options;
-  const path = encodeDatabaseUrlPath(name);
+  const path = adminDatabaseUrlPath(name);
   const { revs_limit, purged_infos_limit } = settings;
   const isOutside = restoredCopyLosesTemplateRules(settings, name);
-  const grown = await growReplicaCountsForRestore(node, settings);
-  const replication = isOutside ? withoutAutoMergeOfConflicts(grown) : grown;
+  const grown = await raiseReplicationFactorOnRestore(node, settings);
+  const replication = isOutside ? withNonMergingResolver(grown) : grown;
   const put = (at: string, value: unknown) => requestJsonWithRetry(node, 'PUT', `${path}${at}`, value);
   const notes: string[] = [];
   // The next run could not tell this, once the database is deleted.

@@ -78,7 +78,7 @@ export function parseBackupLeafRevision(
 }
 
 /** The same content as an edit of the revision `base`. @param base undefined: the database has forgotten the document */
-export function backupRevisionToEditJson({ text }: BackupLeafRevision, base: string | undefined): string {
+export function backupRevisionToNewEditJson({ text }: BackupLeafRevision, base: string | undefined): string {
   return text.replace(underscoreFields, (_, id: string) => `{"_id":${id}${base ? `,"_rev":"${base}"` : ''}`);
 }
 

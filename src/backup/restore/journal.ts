@@ -9,7 +9,7 @@ import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { documentUrlPath } from '../../client/url-paths.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import type { SecurityObject } from '../../database/model.ts';
-import { restoreJournalIdPrefix, restoreJournalIdRange } from '../../database/unfinished-restores.ts';
+import { unfinishedRestoreIdPrefix, unfinishedRestoreIdRange } from '../../database/unfinished-restores.ts';
 import { formatCount } from '../../reporting/counts.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
 import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
@@ -37,13 +37,16 @@ export class RestoreJournal {
     // A node catches up with the leader before it gives an admin a `_security`, so the list has all records.
     if ((await fetchDatabaseSecurity(node, '_users')) === undefined) return new RestoreJournal(node, new Map());
     const query = new URLSearchParams({
-      startkey: JSON.stringify(restoreJournalIdRange.startKey),
-      endkey: JSON.stringify(restoreJournalIdRange.endKey),
+      startkey: JSON.stringify(unfinishedRestoreIdRange.startKey),
+      endkey: JSON.stringify(unfinishedRestoreIdRange.endKey),
       include_docs: 'true',
     });
     type Listed = { readonly rows: readonly { readonly id: string; readonly doc: JournalRecord }[] };
     const { rows } = await requestJsonWithRetry<Listed>(node, 'GET', `/_users/_local_docs?${query}`);
-    return new RestoreJournal(node, new Map(rows.map(({ doc, id }) => [id.slice(restoreJournalIdPrefix.length), doc])));
+    return new RestoreJournal(
+      node,
+      new Map(rows.map(({ doc, id }) => [id.slice(unfinishedRestoreIdPrefix.length), doc])),
+    );
   }
 
   /** The databases that earlier restores have left unfinished. */
@@ -97,7 +100,12 @@ export class RestoreJournal {
 
   async #send(method: 'PUT' | 'DELETE', database: string, record?: JournalRecord): Promise<void> {
     await ignoreNotFound(
-      requestJsonWithRetry(this.#node, method, `/_users/${documentUrlPath(restoreJournalIdPrefix + database)}`, record),
+      requestJsonWithRetry(
+        this.#node,
+        method,
+        `/_users/${documentUrlPath(unfinishedRestoreIdPrefix + database)}`,
+        record,
+      ),
     );
   }
 }

@@ -1,8 +1,12 @@
 /** Creates a database for `tercet restore` with the backup's replication settings, as far as the cluster allows. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { encodeDatabaseUrlPath, requestJsonWithRetry } from '../../admin/database-requests.ts';
-import { ignoreErrorStatuses, NodeAdminRequestError, type RunningNodeClient } from '../../admin/running-node-client.ts';
+import { adminDatabaseUrlPath, requestJsonWithRetry } from '../../admin/database-requests.ts';
+import {
+  NodeAdminRequestError,
+  type RunningNodeClient,
+  undefinedOnHttpStatuses,
+} from '../../admin/running-node-client.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
 import { defaultReplicationFactor } from '../../leaderless/core/presets.ts';
 import { quorumsAfterAddingOwner } from '../../leaderless/core/quorum-resizing.ts';
@@ -14,7 +18,7 @@ const timeoutMs = 10_000;
 type Counts = Pick<LeaderlessSettings, 'n' | 'r' | 'w' | 'pr' | 'pw'>;
 
 /** A restore into a larger cluster is a way of growing, so the counts are those that the database would have after growing in place. */
-export async function growReplicaCountsForRestore(
+export async function raiseReplicationFactorOnRestore(
   node: RunningNodeClient,
   { n_wanted: wanted = defaultReplicationFactor, replication = {} }: BackupDatabaseHeader,
 ): Promise<BackupReplicationSettings> {
@@ -46,7 +50,7 @@ export async function createDatabaseForRestore(
   let refusal: NodeAdminRequestError | undefined;
   for (const [replication, what] of attempts) {
     try {
-      await requestJsonWithRetry(node, 'PUT', encodeDatabaseUrlPath(name), { replication });
+      await requestJsonWithRetry(node, 'PUT', adminDatabaseUrlPath(name), { replication });
       return { isNew: true, lacks: what && `${what}: ${refusal?.message}` };
     } catch (error) {
       if (!(error instanceof NodeAdminRequestError)) throw error;
@@ -65,7 +69,7 @@ export async function describeReplicationSettingsDiff(
   desired: BackupReplicationSettings,
 ): Promise<string | undefined> {
   // A replacement is also the remedy for a database that is missing, or whose owners are.
-  const present = await ignoreErrorStatuses(
+  const present = await undefinedOnHttpStatuses(
     [404, 503],
     node.json<BackupReplicationSettings>('GET', `${path}/_replication`, { timeoutMs }),
   );

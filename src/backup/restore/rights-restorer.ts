@@ -12,7 +12,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import {
-  encodeDatabaseUrlPath,
+  adminDatabaseUrlPath,
   fetchDatabaseSecurity,
   ignoreNotFound,
   requestJsonWithRetry,
@@ -21,8 +21,8 @@ import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { isSystemDatabase } from '../../database/databases.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { adminsOnlySecurity } from '../../database/settings.ts';
-import { isLockedByRestore } from '../../database/unfinished-restores.ts';
-import { hasDatabaseManagers } from '../../sharing/rights.ts';
+import { isDbLockedByRestore } from '../../database/unfinished-restores.ts';
+import { isSharedDatabaseSecurity } from '../../sharing/rights.ts';
 import type { BackupDatabaseHeader } from '../format/lines.ts';
 import type { RestoreJournal } from './journal.ts';
 import { sharingTemplateNameInBackup } from './templates.ts';
@@ -61,7 +61,7 @@ export class DatabaseRightsRestorer {
     this.#journal = journal;
     this.#isFullRestore = ids === undefined;
     this.#backedUp = withoutRestoringFlag(settings.security ?? adminsOnlySecurity);
-    const isShared = hasDatabaseManagers(this.#backedUp);
+    const isShared = isSharedDatabaseSecurity(this.#backedUp);
     const isClosed = name !== settings.database && (isShared || sharingTemplateNameInBackup(settings) !== undefined);
     this.#kind = isClosed ? 'closed' : 'given';
     this.#security = !isClosed ? this.#backedUp : isShared ? closedCopy : adminsOnlySecurity;
@@ -83,8 +83,8 @@ export class DatabaseRightsRestorer {
     [this.#kind, this.#security] = ['kept', kept];
     if (!replaces) return;
     await this.#journal.saveRights(this.#name, kept);
-    if (hasDatabaseManagers(kept)) await this.#journal.recordReplacement(this.#name, kept);
-    await ignoreNotFound(requestJsonWithRetry(this.#node, 'DELETE', encodeDatabaseUrlPath(this.#name)));
+    if (isSharedDatabaseSecurity(kept)) await this.#journal.recordReplacement(this.#name, kept);
+    await ignoreNotFound(requestJsonWithRetry(this.#node, 'DELETE', adminDatabaseUrlPath(this.#name)));
   }
 
   /** Comes before the first document. @param inUse the present rights; undefined for a database that is as it was created */
@@ -93,7 +93,7 @@ export class DatabaseRightsRestorer {
     else this.#keep(inUse);
     // From now on the database has its rights itself, where an admin may change them.
     if (this.#isSaved) await this.#journal.saveRights(this.#name, undefined);
-    if (hasDatabaseManagers(this.#security)) await this.#journal.recordReplacement(this.#name, undefined);
+    if (isSharedDatabaseSecurity(this.#security)) await this.#journal.recordReplacement(this.#name, undefined);
   }
 
   async #give(): Promise<void> {
@@ -106,7 +106,7 @@ export class DatabaseRightsRestorer {
 
   /** Leaves a database in use as it is. One with the flag `tercet_restoring` got its rights from a restore that was interrupted. */
   #keep(present: SecurityObject): void {
-    this.#hasRestoringFlag = this.#isFullRestore && isLockedByRestore(present);
+    this.#hasRestoringFlag = this.#isFullRestore && isDbLockedByRestore(present);
     const isAsGiven = isDeepStrictEqual(withoutRestoringFlag(present), this.#security);
     if (!isAsGiven || (this.#kind === 'given' && !this.#hasRestoringFlag)) this.#kind = 'kept';
     this.#security = withoutRestoringFlag(present);
@@ -122,7 +122,7 @@ export class DatabaseRightsRestorer {
   }
 
   #put(security: SecurityObject): Promise<unknown> {
-    return requestJsonWithRetry(this.#node, 'PUT', `${encodeDatabaseUrlPath(this.#name)}/_security`, security);
+    return requestJsonWithRetry(this.#node, 'PUT', `${adminDatabaseUrlPath(this.#name)}/_security`, security);
   }
 }
 
@@ -135,8 +135,8 @@ export async function reopenAfterAbandonedRestore(
 ): Promise<void> {
   const rights = await rightsToKeep(node, name, present, journal.savedRights(name));
   if (!isDeepStrictEqual(rights, present))
-    await requestJsonWithRetry(node, 'PUT', `${encodeDatabaseUrlPath(name)}/_security`, rights);
-  if (hasDatabaseManagers(rights)) await journal.recordReplacement(name, undefined);
+    await requestJsonWithRetry(node, 'PUT', `${adminDatabaseUrlPath(name)}/_security`, rights);
+  if (isSharedDatabaseSecurity(rights)) await journal.recordReplacement(name, undefined);
 }
 
 /** The present rights, or the saved ones of a database that an interrupted replacement has left as it was created. */
@@ -155,7 +155,7 @@ export async function fetchSecurityIfDatabaseUsed(
   node: RunningNodeClient,
   name: string,
 ): Promise<SecurityObject | undefined> {
-  const security = await requestJsonWithRetry<SecurityObject>(node, 'GET', `${encodeDatabaseUrlPath(name)}/_security`);
+  const security = await requestJsonWithRetry<SecurityObject>(node, 'GET', `${adminDatabaseUrlPath(name)}/_security`);
   return (await isAsCreated(node, name, security)) ? undefined : security;
 }
 
@@ -163,7 +163,7 @@ export async function fetchSecurityIfDatabaseUsed(
 async function isAsCreated(node: RunningNodeClient, name: string, security: SecurityObject): Promise<boolean> {
   if (!isDeepStrictEqual(security, adminsOnlySecurity)) return false;
   type Counts = Readonly<Record<string, unknown>>;
-  const { doc_count, doc_del_count } = await requestJsonWithRetry<Counts>(node, 'GET', encodeDatabaseUrlPath(name));
+  const { doc_count, doc_del_count } = await requestJsonWithRetry<Counts>(node, 'GET', adminDatabaseUrlPath(name));
   return doc_count === 0 && doc_del_count === 0;
 }
 

@@ -4,7 +4,7 @@
  * that leaves its template gets a resolver that merges nothing.
  */
 
-import { encodeDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
+import { adminDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { OptionsError } from '../../config/config.ts';
 import { perUserSettingDefinitions } from '../../config/per-user-settings.ts';
@@ -36,7 +36,7 @@ export function restoredCopyLosesTemplateRules(original: BackupDatabaseHeader, c
 }
 
 /** For a copy that leaves its template, and would merge the conflicts that the template's function has kept open. */
-export function withoutAutoMergeOfConflicts(replication: BackupReplicationSettings): BackupReplicationSettings {
+export function withNonMergingResolver(replication: BackupReplicationSettings): BackupReplicationSettings {
   if (!hasMergingResolver(replication)) return replication;
   return { ...replication, resolver: replication.n === undefined ? 'keep' : 'siblings' };
 }
@@ -77,7 +77,7 @@ export async function requireNonMergingRestoreTarget(
 ): Promise<void> {
   if (!restoredCopyLosesTemplateRules(original, copy)) return;
   const present = await ignoreNotFound(
-    requestJsonWithRetry<BackupReplicationSettings>(node, 'GET', `${encodeDatabaseUrlPath(copy)}/_replication`),
+    requestJsonWithRetry<BackupReplicationSettings>(node, 'GET', `${adminDatabaseUrlPath(copy)}/_replication`),
   );
   if (present !== undefined && hasMergingResolver(present))
     throw new OptionsError(

@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { unescape as percentDecoded } from 'node:querystring';
-import { encodeDatabaseUrlPath } from '../../admin/database-requests.ts';
+import { adminDatabaseUrlPath } from '../../admin/database-requests.ts';
 import { createRunningNodeClient, type RunningNodeClient } from '../../admin/running-node-client.ts';
 import { OptionsError } from '../../config/config.ts';
 import { createFetchWithCustomCa } from '../../runtime/custom-ca-fetch.ts';
@@ -59,8 +59,8 @@ function credentialsOf(text: string) {
 }
 
 /** @throws OptionsError */
-export function checkedDatabaseUrlPath(name: string): string {
+export function databaseUrlPathFromCliArg(name: string): string {
   // People swap the operands, and a URL would drop `.` and `..`.
   if (/^$|^-$|\./.test(name)) throw new OptionsError(`"${name}" is no name of a database: the database comes first.`);
-  return encodeDatabaseUrlPath(name);
+  return adminDatabaseUrlPath(name);
 }

@@ -7,7 +7,7 @@
 
 import type { AdjustableLimits, NodeOptions } from '../../config/config.ts';
 import {
-  adjustableLimits,
+  adjustableLimitNames,
   followerWriteModes,
   leaderChoiceModes,
   logLevels,
@@ -275,8 +275,8 @@ function fileValue(key: string, value: unknown): readonly string[] {
 function fileLimits(value: unknown): Partial<AdjustableLimits> {
   if (!isJsonObject(value)) throw new OptionsError('The config key "limits" must be an object: {"jsonDepthMax": 100}.');
   for (const [name, limit] of Object.entries(value)) {
-    if (!adjustableLimits.some((known) => known === name))
-      throw unknownCliNameError('limit', `"${name}"`, adjustableLimits.map(quoted));
+    if (!adjustableLimitNames.some((known) => known === name))
+      throw unknownCliNameError('limit', `"${name}"`, adjustableLimitNames.map(quoted));
     if (typeof limit !== 'number') throw new OptionsError(`The limit "${name}" must be a number.`);
   }
   return value;

@@ -5,7 +5,7 @@ import type { RestoreRightsReport } from '../../backup/restore/rights-report.ts'
 import type { RestoredRightsOutcome } from '../../backup/restore/rights-restorer.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { formatCount } from '../../reporting/counts.ts';
-import { listOpenInvitations } from '../../sharing/rights.ts';
+import { listOpenDbInvitations } from '../../sharing/rights.ts';
 
 /** About one screen. A new cluster gets thousands of databases and accounts, and nobody would read their names. */
 const listedMax = 20;
@@ -61,6 +61,6 @@ function rightsByHolder(security: SecurityObject): ReadonlyMap<string, string> {
 
 function formatAccess(security: SecurityObject): string {
   const holders = [...rightsByHolder(security)].map(([who, right]) => `${who} (${right})`);
-  const invitations = listOpenInvitations(security, Date.now()).map(({ right }) => `an open invitation (${right})`);
+  const invitations = listOpenDbInvitations(security, Date.now()).map(({ right }) => `an open invitation (${right})`);
   return [...holders, ...invitations].join(', ');
 }

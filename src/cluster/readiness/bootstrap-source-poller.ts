@@ -3,19 +3,19 @@
  * multi-leader databases has this node yet to copy? node-bootstrapper.ts calls it.
  */
 
-import { isPullReplicated } from '../../config/strategies.ts';
+import { usesPullReplication } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { PeerInbox } from '../../peers/inbox.ts';
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { declarePeerRequest, type PeerRequester, trySendPeerRequest } from '../../peers/typed-requests.ts';
 import {
-  awaitedBootstrapSource,
-  type BootstrapSource,
-  isBootstrapStage,
+  awaitedNodeBootstrapSource,
+  isNodeBootstrapStage,
+  type NodeBootstrapSource,
   type RegionJoinState,
 } from '../../replication/readiness.ts';
 import type { ClusterMember, LeadershipServices } from '../../services/node-services.ts';
-import type { PeerCopyProgressTracker } from '../copy-progress-tracker.ts';
+import type { PullFromPeersProgress } from '../copy-progress-tracker.ts';
 import type { ReadinessStageTracker } from './stage-tracker.ts';
 
 const readinessPeerRequest = declarePeerRequest('readiness', {
@@ -32,11 +32,11 @@ interface PeerRegionStatus {
   readonly members: readonly string[];
 }
 
-export interface BootstrapSourcePollerContext {
+export interface BootstrapProgressPollerContext {
   readonly self: string;
   readonly stage: ReadinessStageTracker;
   readonly databases: Pick<Databases, 'names' | 'replication'>;
-  readonly copyProgress: Pick<PeerCopyProgressTracker, 'progressFrom'>;
+  readonly copyProgress: Pick<PullFromPeersProgress, 'progressFrom'>;
   readonly inbox: Pick<PeerInbox, 'handleRequest'>;
   readonly transport: PeerRequester;
   readonly members: () => readonly Pick<ClusterMember, 'name' | 'kind'>[];
@@ -50,32 +50,32 @@ export interface BootstrapSourcePollerContext {
   };
 }
 
-interface SourceProgress extends Pick<BootstrapSource, 'progress'> {
+interface SourceProgress extends Pick<NodeBootstrapSource, 'progress'> {
   /** Continues "this node waits for". */
   readonly awaited: string;
 }
 
 /** The cluster's multi-leader databases. No node copies `_replicator`, whatever its strategy. */
-export function multiLeaderDatabaseNames(databases: BootstrapSourcePollerContext['databases']): readonly string[] {
+export function listMultiLeaderDatabases(databases: BootstrapProgressPollerContext['databases']): readonly string[] {
   return databases.names().filter((name) => {
     const replication = databases.replication(name);
-    return isPullReplicated(replication) && replication.reference !== undefined && name !== '_replicator';
+    return usesPullReplication(replication) && replication.reference !== undefined && name !== '_replicator';
   });
 }
 
-export class BootstrapSourcePoller {
-  readonly #context: BootstrapSourcePollerContext;
+export class BootstrapProgressPoller {
+  readonly #context: BootstrapProgressPollerContext;
   /** The feed positions that each member named first. A copy might never reach the latest ones while clients write. */
   readonly #goals = new Map<string, { readonly isReady: boolean; readonly places: ReadonlyMap<string, number> }>();
 
-  constructor(context: BootstrapSourcePollerContext) {
+  constructor(context: BootstrapProgressPollerContext) {
     this.#context = context;
     context.inbox.handleRequest(readinessPeerRequest, () => this.#ownResponse());
   }
 
   /** Undefined while this node does not know the members. */
   async survey(): Promise<
-    { readonly sources: readonly BootstrapSource[]; readonly awaited: string | undefined } | undefined
+    { readonly sources: readonly NodeBootstrapSource[]; readonly awaited: string | undefined } | undefined
   > {
     const { members, self, transport } = this.#context;
     if (members().length === 0) return undefined;
@@ -96,7 +96,7 @@ export class BootstrapSourcePoller {
         return { name, mayHaveGroup, isReady: response?.isWhole === true, ...progress };
       }),
     );
-    return { sources, awaited: awaitedBootstrapSource(sources)?.awaited };
+    return { sources, awaited: awaitedNodeBootstrapSource(sources)?.awaited };
   }
 
   async #progress(name: string, response: ReadinessResponse | undefined): Promise<SourceProgress> {
@@ -106,7 +106,7 @@ export class BootstrapSourcePoller {
       const advice = `if it is gone for good, take it out with "tercet node remove ${name}"`;
       return { progress: 'silent', awaited: `${name}, which does not answer: ${advice}` };
     }
-    const wanted = multiLeaderDatabaseNames(databases);
+    const wanted = listMultiLeaderDatabases(databases);
     if (this.#goals.get(name)?.isReady !== response.isWhole) {
       const unknown = wanted.find((database) => !peerProgress.has(database));
       if (unknown !== undefined) return { progress: 'failing', awaited: `${name}, which lacks ${unknown}` };
@@ -149,6 +149,6 @@ export class BootstrapSourcePoller {
     const regions = [...region.others()].flatMap(([name, status]) =>
       status === undefined ? [] : [[name, status.region ?? null]],
     );
-    return { isWhole: !isBootstrapStage(stage.current), regions: Object.fromEntries(regions) };
+    return { isWhole: !isNodeBootstrapStage(stage.current), regions: Object.fromEntries(regions) };
   }
 }

@@ -8,19 +8,15 @@ import type { Databases } from '../../database/databases.ts';
 import { databaseNotFoundError, failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import type { PeerInbox } from '../../peers/inbox.ts';
 import { peerMessageRegistry } from '../../peers/messages.ts';
-import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal, toPeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { UnconfirmedWriteTracker } from '../../replication/unconfirmed-writes.ts';
+import { DropGuardWriteTracker } from '../../replication/unconfirmed-writes.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { sleepOnClock } from '../../runtime/sleep.ts';
 import { awaitWithTimeout } from '../../runtime/timeouts.ts';
 import { TimerGroup } from '../../runtime/timer-group.ts';
-import {
-  parseUnconfirmedWritesMarkerKey,
-  unconfirmedWritesMarkerKey,
-  unconfirmedWritesMarkerKeyRange,
-} from '../../store/keys.ts';
+import { dropGuardMarkerKey, dropGuardMarkerKeyRange, parseDropGuardMarkerKey } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 
 /** How long the leader waits for nodes that do not answer its announcement. */
@@ -36,7 +32,7 @@ const markerWaitMsMax = 100;
 /** A marker shares the fsync of the write that needs it. */
 const withNextWrite = { delayMsMax: 5 };
 
-export interface DatabaseDropGuardContext {
+export interface DropDataLossGuardContext {
   readonly store: KeyValueStore;
   readonly databases: Pick<Databases, 'follow' | 'nameOf' | 'onUpdate' | 'replication'>;
   readonly inbox: Pick<PeerInbox, 'handleRequest'>;
@@ -50,24 +46,24 @@ export interface DatabaseDropGuardContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-export async function openDatabaseDropGuard(context: DatabaseDropGuardContext): Promise<DatabaseDropGuard> {
+export async function openDropDataLossGuard(context: DropDataLossGuardContext): Promise<DropDataLossGuard> {
   const stored: string[] = [];
-  for await (const entries of context.store.scan(unconfirmedWritesMarkerKeyRange, { keysOnly: true }))
-    stored.push(...entries.map(({ key }) => parseUnconfirmedWritesMarkerKey(key)));
-  return new DatabaseDropGuard(context, new UnconfirmedWriteTracker(stored));
+  for await (const entries of context.store.scan(dropGuardMarkerKeyRange, { keysOnly: true }))
+    stored.push(...entries.map(({ key }) => parseDropGuardMarkerKey(key)));
+  return new DropDataLossGuard(context, new DropGuardWriteTracker(stored));
 }
 
-export class DatabaseDropGuard {
-  readonly #context: DatabaseDropGuardContext;
-  readonly #writes: UnconfirmedWriteTracker;
+export class DropDataLossGuard {
+  readonly #context: DropDataLossGuardContext;
+  readonly #writes: DropGuardWriteTracker;
   /** The commits of markers that are under way, by the identity of the database. */
   readonly #storing = new Map<string, Promise<void>>();
   readonly #timers = new TimerGroup();
   #isConfirming = false;
   #isClosed = false;
 
-  /** Use {@link openDatabaseDropGuard}. */
-  constructor(context: DatabaseDropGuardContext, writes: UnconfirmedWriteTracker) {
+  /** Use {@link openDropDataLossGuard}. */
+  constructor(context: DropDataLossGuardContext, writes: DropGuardWriteTracker) {
     this.#context = context;
     this.#writes = writes;
     context.inbox.handleRequest(peerMessageRegistry.dropAnnouncement, async (_, bytes) => {
@@ -77,10 +73,10 @@ export class DatabaseDropGuard {
     context.inbox.handleRequest(peerMessageRegistry.dropCheck, async (_, bytes) => {
       const identity = Buffer.from(bytes).toString();
       await context.readBarrier().catch((cause: unknown) => {
-        throw toPeerRefusal(cause);
+        throw toPeerRequestRefusal(cause);
       });
       if (!this.#isHere(identity) || this.isDropPending(identity))
-        throw new PeerRefusal('the database is not here, or is being dropped');
+        throw new PeerRequestRefusal('the database is not here, or is being dropped');
       return new Uint8Array();
     });
   }
@@ -184,7 +180,7 @@ export class DatabaseDropGuard {
       return;
     }
     this.#confirmLater();
-    const key = unconfirmedWritesMarkerKey(identity);
+    const key = dropGuardMarkerKey(identity);
     const storing = store.commit([{ kind: 'put', key, value: Uint8Array.of(1) }], withNextWrite);
     this.#storing.set(identity, storing);
     const end = (isDurable: boolean) => {
@@ -217,7 +213,7 @@ export class DatabaseDropGuard {
       if (this.#isClosed) return;
       const gone = this.#writes
         .confirm(round)
-        .map((identity): StoreOperation => ({ kind: 'delete', key: unconfirmedWritesMarkerKey(identity) }));
+        .map((identity): StoreOperation => ({ kind: 'delete', key: dropGuardMarkerKey(identity) }));
       if (gone.length > 0) await store.commit(gone, withNextWrite);
     } catch (cause) {
       // Without a leader, or with a disk that refuses, the markers stay. A marker too many deletes nothing.

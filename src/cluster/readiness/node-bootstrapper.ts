@@ -4,21 +4,21 @@
  */
 
 import { TercetError } from '../../errors/errors.ts';
-import { isBootstrapStage, nextReadinessStage } from '../../replication/readiness.ts';
+import { isNodeBootstrapStage, nextReadinessStage } from '../../replication/readiness.ts';
 import { BackgroundTask, type NextTaskRun } from '../../runtime/background-task.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 import {
-  BootstrapSourcePoller,
-  type BootstrapSourcePollerContext,
-  multiLeaderDatabaseNames,
+  BootstrapProgressPoller,
+  type BootstrapProgressPollerContext,
+  listMultiLeaderDatabases,
 } from './bootstrap-source-poller.ts';
 
 const stepMs = 250;
 const backoff = { firstMs: stepMs, maxMs: 60_000 };
 
-export interface NodeBootstrapperContext extends BootstrapSourcePollerContext {
+export interface EmptyNodeBootstrapperContext extends BootstrapProgressPollerContext {
   readonly cluster: Pick<ClusterServices, 'hasDocuments' | 'readBarrier' | 'status'>;
   readonly peers: () => readonly string[];
   readonly clock: Clock;
@@ -26,17 +26,17 @@ export interface NodeBootstrapperContext extends BootstrapSourcePollerContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-export class NodeBootstrapper {
-  readonly #context: NodeBootstrapperContext;
-  readonly #sources: BootstrapSourcePoller;
+export class EmptyNodeBootstrapper {
+  readonly #context: EmptyNodeBootstrapperContext;
+  readonly #sources: BootstrapProgressPoller;
   readonly #catalogTask: BackgroundTask;
   readonly #stageTask: BackgroundTask;
   #startedAt = 0;
   #isCatalogCurrent = false;
 
-  constructor(context: NodeBootstrapperContext) {
+  constructor(context: EmptyNodeBootstrapperContext) {
     this.#context = context;
-    this.#sources = new BootstrapSourcePoller(context);
+    this.#sources = new BootstrapProgressPoller(context);
     const { clock, onDefect: onFailure } = context;
     this.#catalogTask = new BackgroundTask({ clock, run: () => this.#reachCatalog(), onFailure, backoff });
     this.#stageTask = new BackgroundTask({ clock, run: () => this.#advance(), onFailure, backoff });
@@ -64,7 +64,8 @@ export class NodeBootstrapper {
   async #reachCatalog(): Promise<NextTaskRun | undefined> {
     const { cluster } = this.#context;
     // A witness passes the barrier without any database. It bootstraps if it ever becomes another kind of member.
-    const hasPassed = !this.#isOver && cluster.hasDocuments() && (await didOperationSucceed(cluster.readBarrier()));
+    const hasPassed =
+      !this.#isOver && cluster.hasDocuments() && (await resolvesWithoutTercetError(cluster.readBarrier()));
     if (this.#isOver) return undefined;
     this.#isCatalogCurrent = hasPassed && cluster.hasDocuments();
     if (!this.#isCatalogCurrent) return { afterMs: stepMs };
@@ -76,7 +77,7 @@ export class NodeBootstrapper {
     const { stage } = this.#context;
     if (this.#isOver) return undefined;
     const before = stage.current;
-    await didOperationSucceed(this.#step());
+    await resolvesWithoutTercetError(this.#step());
     return stage.current === before ? { afterMs: stepMs } : 'at_once';
   }
 
@@ -85,7 +86,7 @@ export class NodeBootstrapper {
     const before = stage.current;
     const isInside = region.place === 'inside';
     const isRegionCurrent =
-      before === 'copying' && isInside && (await didOperationSucceed(region.leadership.readBarrier()));
+      before === 'copying' && isInside && (await resolvesWithoutTercetError(region.leadership.readBarrier()));
     const survey = before === 'copying' && !isInside ? await this.#sources.survey() : undefined;
     if (this.#stageTask.isClosed) return;
     stage.awaited = survey?.awaited;
@@ -94,17 +95,17 @@ export class NodeBootstrapper {
       isCatalogCurrent: this.#isCatalogCurrent || peers().length === 0,
       knowsLeader: cluster.status().leader !== undefined,
       knowsJoinState: region.knowsJoinState(),
-      hasPulledDatabases: this.#isCatalogCurrent && multiLeaderDatabaseNames(databases).length > 0,
+      hasPulledDatabases: this.#isCatalogCurrent && listMultiLeaderDatabases(databases).length > 0,
       isRegionCurrent,
       sources: survey?.sources,
     });
     await stage.enter(next);
-    if (isBootstrapStage(before) && next === 'whole') log.info({}, 'this node has the databases of its cluster');
+    if (isNodeBootstrapStage(before) && next === 'whole') log.info({}, 'this node has the databases of its cluster');
   }
 }
 
 /** False after an operating error, such as a missing leader or a full disk. `/readyz` names both, and the caller tries again. */
-export async function didOperationSucceed(work: Promise<unknown>): Promise<boolean> {
+export async function resolvesWithoutTercetError(work: Promise<unknown>): Promise<boolean> {
   try {
     await work;
     return true;

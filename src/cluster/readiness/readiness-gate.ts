@@ -4,14 +4,14 @@
  */
 
 import { leaderWaitTimeoutMs } from '../../config/config.ts';
-import { isLogReplicated, isPullReplicated } from '../../config/strategies.ts';
+import { usesLogReplication, usesPullReplication } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import {
-  type DatabaseAccessKind,
   type NotReadyReason,
   notReadyReasonOf,
   type RegionJoinState,
+  type ReplicaRequestKind,
   startupPeerWaitMsMax,
 } from '../../replication/readiness.ts';
 import type { Clock } from '../../runtime/ports.ts';
@@ -19,7 +19,7 @@ import { sleepOnClock } from '../../runtime/sleep.ts';
 import type { BootstrappingReplica, LeaderlessServices } from '../../services/leaderless-services.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 import type { NodeReadinessProblem, ReadinessService } from '../../services/readiness.ts';
-import type { DatabaseDropGuard } from './drop-guard.ts';
+import type { DropDataLossGuard } from './drop-guard.ts';
 import type { ReadinessStageTracker } from './stage-tracker.ts';
 
 const pollMs = 10;
@@ -36,7 +36,7 @@ export interface NodeReadinessGateContext {
   readonly leaderless: Pick<LeaderlessServices, 'placementOf'> & {
     bootstrappingReplicas(): readonly BootstrappingReplica[];
   };
-  readonly drops: Pick<DatabaseDropGuard, 'isDropPending'>;
+  readonly drops: Pick<DropDataLossGuard, 'isDropPending'>;
   readonly clock: Clock;
 }
 
@@ -77,11 +77,11 @@ export class NodeReadinessGate implements ReadinessService {
     };
   }
 
-  wouldWait(database: string, use: DatabaseAccessKind): boolean {
+  wouldWait(database: string, use: ReplicaRequestKind): boolean {
     return this.#blockerOf(database, use) !== undefined;
   }
 
-  admit(database: string, use: DatabaseAccessKind): Promise<void> | undefined {
+  admit(database: string, use: ReplicaRequestKind): Promise<void> | undefined {
     if (!this.wouldWait(database, use)) return undefined;
     return this.#wait(() => this.#blockerOf(database, use), database);
   }
@@ -109,7 +109,7 @@ export class NodeReadinessGate implements ReadinessService {
     );
   }
 
-  #blockerOf(database: string, use: DatabaseAccessKind): Blocker | undefined {
+  #blockerOf(database: string, use: ReplicaRequestKind): Blocker | undefined {
     const { databases, drops, stage } = this.#context;
     const replication = databases.replication(database);
     // The client may have heard of the drop already, and mean the next database of this name.
@@ -119,20 +119,24 @@ export class NodeReadinessGate implements ReadinessService {
 
   #notReadyReasonOf(
     database: string,
-    use: DatabaseAccessKind,
+    use: ReplicaRequestKind,
     stage: ReadinessStageTracker['current'],
   ): NotReadyReason | undefined {
     const { databases, moving, region } = this.#context;
     const replication = databases.replication(database);
     if (replication.reference === undefined) return undefined;
     const isInside = replication.region !== undefined;
-    const content = isLogReplicated(replication) ? 'logged' : isPullReplicated(replication) ? 'pulled' : 'compared';
+    const content = usesLogReplication(replication)
+      ? 'logged'
+      : usesPullReplication(replication)
+        ? 'pulled'
+        : 'compared';
     // The replica of the region may be open a moment before the own one that was set aside for it.
     const isMovingIn = (isInside && databases.isExchanging) || moving.unmergedReplicaOf(database) !== undefined;
     return notReadyReasonOf({ stage, place: isInside ? 'inside' : region.place, content, isMovingIn }, use);
   }
 
-  #notReadyReasonOfNode(use: DatabaseAccessKind): NotReadyReason | undefined {
+  #notReadyReasonOfNode(use: ReplicaRequestKind): NotReadyReason | undefined {
     const { clock, cluster, moving, region, stage } = this.#context;
     const isMovingIn = moving.unmergedReplicaOf() !== undefined;
     const reason = notReadyReasonOf({ stage: stage.current, place: region.place, content: 'pulled', isMovingIn }, use);

@@ -1,8 +1,8 @@
 /** Stores a node's readiness stage across restarts. The bootstrapper advances it; the readiness gate reads it. */
 
 import { clusterRaftGroupNumber } from '../../log/group/group-numbers.ts';
-import { initialReadinessStage, isBootstrapStage, type NodeReadinessStage } from '../../replication/readiness.ts';
-import { appliedLogPositionKey, bootstrapStageKey } from '../../store/keys.ts';
+import { initialReadinessStage, isNodeBootstrapStage, type NodeReadinessStage } from '../../replication/readiness.ts';
+import { appliedLogPositionKey, nodeBootstrapStageKey } from '../../store/keys.ts';
 import type { KeyValueStore } from '../../store/store.ts';
 
 /** Call this before the cluster's log applies entries. Otherwise a crash would leave a disk that looks ready. */
@@ -10,7 +10,7 @@ export async function openReadinessStageTracker(
   store: KeyValueStore,
   { hasPeers }: { readonly hasPeers: boolean },
 ): Promise<ReadinessStageTracker> {
-  const bytes = store.get(bootstrapStageKey);
+  const bytes = store.get(nodeBootstrapStageKey);
   const stored = bytes && (Buffer.from(bytes).toString() as NodeReadinessStage);
   const hasAppliedLog = store.get(appliedLogPositionKey(clusterRaftGroupNumber)) !== undefined;
   const stage = new ReadinessStageTracker(store, stored ?? 'whole');
@@ -41,9 +41,10 @@ export class ReadinessStageTracker {
 
   async enter(stage: NodeReadinessStage): Promise<void> {
     if (stage === this.#current) return;
-    if (isBootstrapStage(stage))
-      await this.#store.commit([{ kind: 'put', key: bootstrapStageKey, value: Buffer.from(stage) }]);
-    else if (isBootstrapStage(this.#current)) await this.#store.commit([{ kind: 'delete', key: bootstrapStageKey }]);
+    if (isNodeBootstrapStage(stage))
+      await this.#store.commit([{ kind: 'put', key: nodeBootstrapStageKey, value: Buffer.from(stage) }]);
+    else if (isNodeBootstrapStage(this.#current))
+      await this.#store.commit([{ kind: 'delete', key: nodeBootstrapStageKey }]);
     this.#current = stage;
     for (const listener of this.#listeners) listener();
   }

@@ -16,18 +16,15 @@ const rowsMax = 1_000;
 const comparing = "compares its feed with the base's";
 const unreadable = "cannot read the base's feed";
 
-export interface StrategySwitchBaseFeedPage {
+export interface SwitchBaseReplicaFeedPage {
   readonly rows: readonly (readonly [place: number, id: string, leaves: readonly string[]])[];
   /** The token for the next page. */
   readonly since: string;
 }
 
 /** Runs on the base. */
-export async function readStrategySwitchBaseFeedPage(
-  base: Database,
-  since: string,
-): Promise<StrategySwitchBaseFeedPage> {
-  const rows: StrategySwitchBaseFeedPage['rows'][number][] = [];
+export async function readSwitchBaseReplicaFeedPage(base: Database, since: string): Promise<SwitchBaseReplicaFeedPage> {
+  const rows: SwitchBaseReplicaFeedPage['rows'][number][] = [];
   let last = since;
   const tenant = `database:${base.name}` as const;
   for await (const batch of base.changes({ since, style: 'all_docs', limit: rowsMax, tenant })) {
@@ -53,10 +50,7 @@ export class StrategySwitchSequenceMapper {
   }
 
   /** @param read undefined: the base does not answer, or the switch is over */
-  async advance(
-    own: Database,
-    read: (since: string) => Promise<StrategySwitchBaseFeedPage | undefined>,
-  ): Promise<void> {
+  async advance(own: Database, read: (since: string) => Promise<SwitchBaseReplicaFeedPage | undefined>): Promise<void> {
     if (this.#isReading) return;
     this.#isReading = true;
     try {
@@ -74,7 +68,7 @@ export class StrategySwitchSequenceMapper {
   }
 
   /** Returns whether all changes of the page are here. */
-  *#mapPage(own: Database, { rows }: StrategySwitchBaseFeedPage): Generator<void, boolean> {
+  *#mapPage(own: Database, { rows }: SwitchBaseReplicaFeedPage): Generator<void, boolean> {
     const mappings = [...this.#mappings];
     let isHere = true;
     for (const [baseSequence, id, leaves] of rows) {

@@ -8,15 +8,15 @@
  * switch-participant.ts calls it for the leader's requests.
  */
 
-import { isLogReplicated } from '../../config/strategies.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { ActiveStrategySwitch } from '../../database/model.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import {
-  type CaughtUpReplicaCopy,
-  listCaughtUpReplicaCopies,
-  releaseCaughtUpReplicaCopy,
+  discardStrategySwitchCopy,
+  listStrategySwitchCopies,
+  type StrategySwitchCopy,
 } from '../../log/catalog/caught-up-copies.ts';
 import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-choice.ts';
 import { LiveReplicaCopier, type LiveReplicaCopierContext } from '../../log/state-transfer/live-replica-copy.ts';
@@ -43,7 +43,7 @@ export interface StrategySwitchCopierContext extends LiveReplicaCopierContext {
 }
 
 /** The node that answers for the base, and one node for each other feed. */
-export interface StrategySwitchNodeRoles {
+export interface SwitchBaseAndSourceNodes {
   readonly baseNode: string;
   readonly sources: readonly ChangesFeedSource[];
 }
@@ -76,7 +76,7 @@ export class StrategySwitchCopier {
   readonly #bases = new Map<string, BaseWork>();
   readonly #copies = new Map<string, CopyWork>();
   /** Copies that an earlier run of the node has reported, by the name of the database. */
-  readonly #inherited = new Map<string, CaughtUpReplicaCopy>();
+  readonly #inherited = new Map<string, StrategySwitchCopy>();
   #cleaning: Promise<unknown> = Promise.resolve();
   #stopFollowing: (() => void) | undefined;
 
@@ -86,7 +86,7 @@ export class StrategySwitchCopier {
 
   async start(): Promise<void> {
     const { databases } = this.#context;
-    for (const copy of await listCaughtUpReplicaCopies(databases.store)) {
+    for (const copy of await listStrategySwitchCopies(databases.store)) {
       if (this.#switchOf(copy.name)?.closed === copy.closed) this.#inherited.set(copy.name, copy);
       else this.#discard(copy);
     }
@@ -103,11 +103,11 @@ export class StrategySwitchCopier {
   }
 
   /** Lets gathering or copying begin, or go on. */
-  applyRoles(name: string, { baseNode, sources }: StrategySwitchNodeRoles): void {
+  applyRoles(name: string, { baseNode, sources }: SwitchBaseAndSourceNodes): void {
     const { databases, self } = this.#context;
     const switching = this.#switchOf(name);
     // The replicas of a single-leader database are equal already. During a try nothing new may begin.
-    const isIdle = isLogReplicated(databases.replication(name)) || switching?.closed !== undefined;
+    const isIdle = usesLogReplication(databases.replication(name)) || switching?.closed !== undefined;
     if (switching === undefined || isIdle || this.#stopFollowing === undefined) return;
     const replica = databases.get(name);
     if (baseNode !== self) this.#endBase(name);
@@ -133,7 +133,7 @@ export class StrategySwitchCopier {
   /** At the base: resolves when it has everything that these feeds have up to these positions. */
   async gather(name: string, ends: readonly FeedEndPosition[]): Promise<void> {
     const replication = this.#context.databases.replication(name);
-    if (isLogReplicated(replication)) return;
+    if (usesLogReplication(replication)) return;
     const work = this.#bases.get(name);
     if (work === undefined || !(await work.gathering.through(ends)))
       throw notYetError(`This node ${this.progress(name).hindrance ?? 'has not gathered everything'}.`);
@@ -242,9 +242,9 @@ export class StrategySwitchCopier {
     this.#cleanUp(this.#enqueueChange(work, () => work.copy.abandon()));
   }
 
-  #discard({ number, prepared }: CaughtUpReplicaCopy): void {
+  #discard({ number, prepared }: StrategySwitchCopy): void {
     const { databases } = this.#context;
-    this.#cleanUp(releaseCaughtUpReplicaCopy(databases.store, prepared).then(() => databases.sweepLater(number)));
+    this.#cleanUp(discardStrategySwitchCopy(databases.store, prepared).then(() => databases.sweepLater(number)));
   }
 
   #enqueueChange(work: CopyWork, change: () => Promise<void>): Promise<void> {

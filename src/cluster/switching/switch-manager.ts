@@ -27,7 +27,7 @@ import {
 } from './core/switch-leader.ts';
 import {
   chooseStrategySwitchBaseReplica,
-  findStrategySwitchBaseNode,
+  findNodeServingBaseReplica,
   findStrategySwitchBlockers,
   nodesNeedingStrategySwitchCopy,
   nodesRequiredForStrategySwitch,
@@ -36,15 +36,15 @@ import {
   type StrategySwitchTopology,
   strategySwitchBacklogByNode,
 } from './core/switch-status.ts';
-import type { StrategySwitchNodeRoles } from './switch-copier.ts';
+import type { SwitchBaseAndSourceNodes } from './switch-copier.ts';
 import type { StrategySwitchStepResponse } from './switch-messages.ts';
-import { StrategySwitchParticipant, type StrategySwitchParticipantContext } from './switch-participant.ts';
+import { StrategySwitchStepExecutor, type StrategySwitchStepExecutorContext } from './switch-participant.ts';
 
 type Target = ActiveStrategySwitch['to'];
 
 const backoffAfterDefect = { firstMs: strategySwitchWritePauseMsMax, holdsWakes: true };
 
-export interface StrategySwitchManagerContext extends StrategySwitchParticipantContext {
+export interface StrategySwitchManagerContext extends StrategySwitchStepExecutorContext {
   readonly random: RandomSource;
   readonly log: Logger;
 }
@@ -59,14 +59,14 @@ interface CollectedResponses {
 
 export class StrategySwitchManager implements StrategySwitchServices {
   readonly #context: StrategySwitchManagerContext;
-  readonly #participant: StrategySwitchParticipant;
+  readonly #participant: StrategySwitchStepExecutor;
   /** By the name of the database. A task has work only while this node leads, and ends with its switch. */
   readonly #tasks = new Map<string, BackgroundTask>();
   #stops: readonly (() => void)[] = [];
 
   constructor(context: StrategySwitchManagerContext) {
     this.#context = context;
-    this.#participant = new StrategySwitchParticipant(context);
+    this.#participant = new StrategySwitchStepExecutor(context);
   }
 
   start(): void {
@@ -214,7 +214,7 @@ export class StrategySwitchManager implements StrategySwitchServices {
     nodes: readonly string[],
     request: StrategySwitchStepRequest,
     timeoutMs: number,
-    roles?: StrategySwitchNodeRoles,
+    roles?: SwitchBaseAndSourceNodes,
   ) {
     const { reference = 0, switching } = this.#context.databases.replication(name);
     const envelope = { name, reference, prepared: switching?.prepared, roles, question: request };
@@ -254,12 +254,12 @@ export class StrategySwitchManager implements StrategySwitchServices {
   }
 }
 
-function rolesIn(statuses: StrategySwitchStatusByNode, base: string): StrategySwitchNodeRoles | undefined {
-  const baseNode = findStrategySwitchBaseNode(statuses, base);
+function rolesIn(statuses: StrategySwitchStatusByNode, base: string): SwitchBaseAndSourceNodes | undefined {
+  const baseNode = findNodeServingBaseReplica(statuses, base);
   const feeds = new Set([...statuses.values()].map(({ own }) => own.incarnation));
   feeds.delete(base);
   const sources = [...feeds].flatMap((incarnation) => {
-    const node = findStrategySwitchBaseNode(statuses, incarnation);
+    const node = findNodeServingBaseReplica(statuses, incarnation);
     return node === undefined ? [] : [{ node, incarnation }];
   });
   return baseNode === undefined ? undefined : { baseNode, sources };
@@ -278,7 +278,7 @@ function nodesOf(
   statuses: ReadonlyMap<string, StrategySwitchStepResponse>,
   base: string,
 ): StrategySwitchProgressSurvey['nodes'] {
-  const baseNode = findStrategySwitchBaseNode(statuses, base);
+  const baseNode = findNodeServingBaseReplica(statuses, base);
   const copying = nodesNeedingStrategySwitchCopy(topology, statuses, base);
   const toGo = strategySwitchBacklogByNode(topology, statuses, base);
   const roleOf = (node: string) => {

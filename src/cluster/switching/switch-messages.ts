@@ -3,7 +3,7 @@
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { declarePeerRequest } from '../../peers/typed-requests.ts';
 import type { PreSwitchFeed } from '../../replication/pre-switch-feeds.ts';
-import { feedPositionJsonFields } from '../feed-position-fields.ts';
+import { feedPositionFieldSchemas } from '../feed-position-fields.ts';
 import { strategySwitchStatusTimeoutMs } from './core/switch-leader.ts';
 import type { StrategySwitchNodeStatus } from './core/switch-status.ts';
 
@@ -17,7 +17,7 @@ export type StrategySwitchStepRequestEnvelope = DecodedValueOf<typeof strategySw
 
 const closed = json.number;
 const sources = json.array(json.object({ node: json.string, incarnation: json.string }));
-const positionAndCounts = json.object({ ...feedPositionJsonFields, counters: json.string });
+const positionAndCounts = json.object({ ...feedPositionFieldSchemas, counters: json.string });
 
 export const strategySwitchStepPeerRequest = declarePeerRequest('strategySwitchStep', {
   request: json.object({
@@ -30,8 +30,8 @@ export const strategySwitchStepPeerRequest = declarePeerRequest('strategySwitchS
       standing: {},
       shut: { closed },
       end: { closed },
-      gather: { closed, ends: json.array(json.object({ ...feedPositionJsonFields, node: json.string })) },
-      reach: { closed, at: json.object(feedPositionJsonFields) },
+      gather: { closed, ends: json.array(json.object({ ...feedPositionFieldSchemas, node: json.string })) },
+      reach: { closed, at: json.object(feedPositionFieldSchemas) },
     }),
   }),
   response: json.objectOf<StrategySwitchStepResponse>({
@@ -57,7 +57,7 @@ export const strategySwitchStepPeerRequest = declarePeerRequest('strategySwitchS
   isRepeatable: true,
 });
 
-export const switchBaseFeedPagePeerRequest = declarePeerRequest('switchBaseFeedPage', {
+export const baseReplicaFeedPagePeerRequest = declarePeerRequest('switchBaseFeedPage', {
   request: json.object({ name: json.string, base: json.string, since: json.string }),
   response: json.object({ rows: json.array(json.tuple(json.number, json.string, json.strings)), since: json.string }),
   timeoutMs: 10_000,

@@ -2,14 +2,14 @@ import { expect, it, vi } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
 import { failure } from '../../errors/errors.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
-import { StrategySwitchParticipant } from './switch-participant.ts';
+import { StrategySwitchStepExecutor } from './switch-participant.ts';
 
 it('tells the leader why it cannot do a step of a try', async () => {
   const databases = await openTestDatabases();
   await databases.create('notes');
   const replication = { strategy: 'multi-leader', reference: 3, switching: { prepared: 5, closed: 7 } };
   vi.spyOn(databases, 'replication').mockReturnValue(replication as never);
-  const participant = new StrategySwitchParticipant({
+  const participant = new StrategySwitchStepExecutor({
     self: 'n1',
     databases,
     store: databases.store,

@@ -3,7 +3,7 @@
  * (core/switch-status.ts), and reports the node's status. switch-manager.ts sends the leader's requests through it.
  */
 
-import { isLogReplicated } from '../../config/strategies.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { ActiveStrategySwitch } from '../../database/model.ts';
@@ -11,7 +11,7 @@ import { failure, TercetError } from '../../errors/errors.ts';
 import { databaseCountersFingerprint, readDatabaseCounters } from '../../log/state-transfer/snapshot-delta.ts';
 import type { RaftCommandProposer } from '../../log/writes/command-proposer.ts';
 import type { PeerInbox } from '../../peers/inbox.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { trySendPeerRequest } from '../../peers/typed-requests.ts';
@@ -22,24 +22,24 @@ import type { LeaderlessServices } from '../../services/leaderless-services.ts';
 import type { ReadinessService } from '../../services/readiness.ts';
 import { DatabaseKeyBuilder } from '../../store/keys.ts';
 import type { KeyValueStore } from '../../store/store.ts';
-import type { Cluster } from '../cluster.ts';
+import type { ClusterNode } from '../cluster.ts';
 import type { StrategySwitchNodeStatus, StrategySwitchStepRequest } from './core/switch-status.ts';
-import { readStrategySwitchBaseFeedPage, StrategySwitchSequenceMapper } from './sequence-mapper.ts';
-import type { StrategySwitchCopier, StrategySwitchNodeRoles } from './switch-copier.ts';
+import { readSwitchBaseReplicaFeedPage, StrategySwitchSequenceMapper } from './sequence-mapper.ts';
+import type { StrategySwitchCopier, SwitchBaseAndSourceNodes } from './switch-copier.ts';
 import {
+  baseReplicaFeedPagePeerRequest,
   type StrategySwitchStepRequestEnvelope,
   type StrategySwitchStepResponse,
   strategySwitchStepPeerRequest,
-  switchBaseFeedPagePeerRequest,
 } from './switch-messages.ts';
 
 const applyMsMax = 2_000;
 
-export interface StrategySwitchParticipantContext {
+export interface StrategySwitchStepExecutorContext {
   readonly self: string;
   readonly store: KeyValueStore;
   readonly databases: Databases;
-  readonly cluster: Cluster;
+  readonly cluster: ClusterNode;
   readonly region: { readonly log: RaftCommandProposer };
   readonly leaderless: Pick<LeaderlessServices, 'placementOf'>;
   readonly readiness: Pick<ReadinessService, 'wouldWait'>;
@@ -52,19 +52,19 @@ export interface StrategySwitchParticipantContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-export class StrategySwitchParticipant {
-  readonly #context: StrategySwitchParticipantContext;
+export class StrategySwitchStepExecutor {
+  readonly #context: StrategySwitchStepExecutorContext;
   /** By name, for the switches whose roles this node has heard. */
   readonly #begun = new Map<string, { readonly prepared: number; readonly mapper?: StrategySwitchSequenceMapper }>();
 
-  constructor(context: StrategySwitchParticipantContext) {
+  constructor(context: StrategySwitchStepExecutorContext) {
     this.#context = context;
     const { databases, inbox } = context;
     inbox.handleRequest(strategySwitchStepPeerRequest, (_, envelope) => this.#handleRequest(envelope));
-    inbox.handleRequest(switchBaseFeedPagePeerRequest, (_, { base, name, since }) => {
+    inbox.handleRequest(baseReplicaFeedPagePeerRequest, (_, { base, name, since }) => {
       const database = databases.has(name) ? databases.get(name) : undefined;
-      if (database === undefined || database.incarnation !== base) throw new PeerRefusal('the base is not here');
-      return readStrategySwitchBaseFeedPage(database, since);
+      if (database === undefined || database.incarnation !== base) throw new PeerRequestRefusal('the base is not here');
+      return readSwitchBaseReplicaFeedPage(database, since);
     });
     databases.follow((name) => {
       if (this.#begun.get(name)?.prepared !== databases.replication(name).switching?.prepared) this.#begun.delete(name);
@@ -131,11 +131,11 @@ export class StrategySwitchParticipant {
   #logOf(name: string): RaftCommandProposer | undefined {
     const { cluster, databases, region } = this.#context;
     const replication = databases.replication(name);
-    if (isLogReplicated(replication)) return cluster.log;
+    if (usesLogReplication(replication)) return cluster.log;
     return replication.region === undefined ? undefined : region.log;
   }
 
-  #applyRoles(database: Database, { base, prepared }: ActiveStrategySwitch, roles: StrategySwitchNodeRoles): void {
+  #applyRoles(database: Database, { base, prepared }: ActiveStrategySwitch, roles: SwitchBaseAndSourceNodes): void {
     const { copying, leaderless, onDefect, transport } = this.#context;
     const { name } = database;
     const hasReaders = database.incarnation !== base && leaderless.placementOf(name)?.isOwner !== false;
@@ -147,7 +147,7 @@ export class StrategySwitchParticipant {
     copying.applyRoles(name, roles);
     const read = async (since: string) =>
       this.#begun.get(name) === begun
-        ? trySendPeerRequest(transport, roles.baseNode, switchBaseFeedPagePeerRequest, { name, base, since })
+        ? trySendPeerRequest(transport, roles.baseNode, baseReplicaFeedPagePeerRequest, { name, base, since })
         : undefined;
     begun.mapper?.advance(database, read).catch(ignoreRefusal).catch(onDefect);
   }

@@ -12,13 +12,13 @@ import {
 import { TercetError } from '../../errors/errors.ts';
 import { databaseKeyRange } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import type { AttachmentEdit, EditOutcome, WriteAuthor } from '../model.ts';
+import type { AttachmentEdit, EditOutcome, WriteUserContext } from '../model.ts';
 
 const size = 200_000;
 const hourMs = 3_600_000;
 /** The model lets the records of a document or attachment take so much, and those of the database ten times as much. */
 const recordBytes = 1_000;
-const author: WriteAuthor = { name: 'anna', roles: [], isAdmin: false };
+const author: WriteUserContext = { name: 'anna', roles: [], isAdmin: false };
 
 async function openSized() {
   const time = { ms: 0 };

@@ -19,7 +19,7 @@ import type { RevisionPath } from '../../document/document.ts';
 import { generationOf, revisionDigestOf } from '../../document/graph/revision.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { DocumentEdit, DocumentRevision, EditOutcome, ReplicatedRevision } from '../model.ts';
 import { type BlobQuotaReservation, blobMetadataBytesMax } from '../storage/blobs.ts';
@@ -90,7 +90,7 @@ const restMsMax = 300_000;
 const never = Number.NEGATIVE_INFINITY;
 
 export class StorageQuota {
-  readonly #context: DatabaseContext;
+  readonly #context: ServerDatabaseContext;
   readonly #host: StorageQuotaHost;
   #usage: DatabaseStorageUsage = { kept: 0, unnamed: 0, local: 0 };
   #grown = 0;
@@ -114,7 +114,7 @@ export class StorageQuota {
   #reclaimedAtMs = never;
   #watchedAtMs = never;
 
-  constructor(context: DatabaseContext, host: StorageQuotaHost) {
+  constructor(context: ServerDatabaseContext, host: StorageQuotaHost) {
     this.#context = context;
     this.#host = host;
   }

@@ -8,7 +8,7 @@
  */
 
 import type { RenderableDocument } from '../../document/document.ts';
-import { generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import { generationOf, type RevisionId, revisionDigestOf } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode, isLeafRevision } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { TercetError } from '../../errors/errors.ts';
@@ -17,8 +17,8 @@ import type { DocumentHead } from '../storage/records.ts';
 import {
   createAncestorAttachmentFinder,
   prepareDocumentEdit,
+  type RevisionWriteSettings,
   readDocumentHeadForReplication,
-  type WriteApplySettings,
 } from '../writing/apply-writes.ts';
 import { readRevisionBodyInBatch, resolveAttachmentStubs } from '../writing/edited-revision.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
@@ -32,7 +32,7 @@ export interface WriteValidationInput {
 export function validationInputForEdit(
   batch: WriteBatch,
   edit: DocumentEdit,
-  settings: WriteApplySettings,
+  settings: RevisionWriteSettings,
 ): WriteValidationInput | undefined {
   const prepared = prepareDocumentEdit(batch, edit, settings);
   if (prepared.kind !== 'valid') return undefined;
@@ -72,14 +72,18 @@ function newestAncestor(
   { path }: ReplicatedRevision,
 ): RenderableDocument | undefined {
   for (let back = 1; back < path.ids.length; back++) {
-    const ancestor = readStoredRevision(batch, head, `${path.start - back}-${path.ids[back]}` as Revision);
+    const ancestor = readStoredRevision(batch, head, `${path.start - back}-${path.ids[back]}` as RevisionId);
     if (ancestor !== undefined) return ancestor;
   }
   return undefined;
 }
 
 /** Undefined when only the name of the revision is kept. */
-function readStoredRevision(batch: WriteBatch, head: DocumentHead, revision: Revision): RenderableDocument | undefined {
+function readStoredRevision(
+  batch: WriteBatch,
+  head: DocumentHead,
+  revision: RevisionId,
+): RenderableDocument | undefined {
   const node = findRevisionGraphNode(head.graph, revision);
   const record = node && readRevisionBodyInBatch(batch, head, revision);
   if (node === undefined || record === undefined) return undefined;

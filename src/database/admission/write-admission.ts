@@ -4,14 +4,14 @@
  * the write, and then it has to fit into the storage quota.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
-import type { DesignDocumentText, DocumentEdit, EditOutcome, ReplicatedRevision, WriteAuthor } from '../model.ts';
+import type { DesignDocumentText, DocumentEdit, EditOutcome, ReplicatedRevision, WriteUserContext } from '../model.ts';
 import { attachCrdtPreparerToEdits, CrdtStatePreparer } from '../text/crdt-state-preparer.ts';
 import type { MultiDocumentTransaction } from '../writing/transaction.ts';
-import { isWriteValidationPending } from '../writing/validation-pending.ts';
+import { isRetryAfterValidation } from '../writing/validation-pending.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from '../writing/write-path.ts';
 import { StorageQuota, type StorageQuotaReservation } from './storage-quota.ts';
@@ -20,13 +20,13 @@ import { WriteValidator } from './write-validator.ts';
 
 export class WriteAdmissionControl {
   readonly validator: WriteValidator;
-  readonly #context: DatabaseContext;
+  readonly #context: ServerDatabaseContext;
   readonly #database: Database;
   readonly #writePath: DatabaseWritePath;
   #quota: StorageQuota | undefined;
 
   constructor(
-    context: DatabaseContext,
+    context: ServerDatabaseContext,
     database: Database,
     writePath: DatabaseWritePath,
     designs: readonly DesignDocumentText[],
@@ -41,7 +41,7 @@ export class WriteAdmissionControl {
     if (edits.length !== 1 || this.#database.hasValidation) return this.#editValidated(edits, options);
     // Nearly every single edit needs neither a function nor a thread, and its batch tells if it does.
     return this.#withinQuota(edits, options, (fitting) => this.#writePath.edit(fitting, options)).then((outcomes) =>
-      isWriteValidationPending(outcomes[0]!) ? this.#editValidated(edits, options) : outcomes,
+      isRetryAfterValidation(outcomes[0]!) ? this.#editValidated(edits, options) : outcomes,
     );
   }
 
@@ -57,7 +57,7 @@ export class WriteAdmissionControl {
     });
   }
 
-  async transact(transaction: MultiDocumentTransaction, options: DatabaseWriteOptions): Promise<readonly Revision[]> {
+  async transact(transaction: MultiDocumentTransaction, options: DatabaseWriteOptions): Promise<readonly RevisionId[]> {
     const transact = this.#writePath.transact?.bind(this.#writePath);
     if (transact === undefined) throw failure('bad_request', 'A transaction needs a single-leader database.');
     const states = new CrdtStatePreparer(this.#context.name);
@@ -131,7 +131,7 @@ export class WriteAdmissionControl {
     return this.#quotaFor(writes[0]?.author)?.writeThoseThatFit(writes, write) ?? write(writes);
   }
 
-  #quotaFor(author: WriteAuthor | undefined): StorageQuota | undefined {
+  #quotaFor(author: WriteUserContext | undefined): StorageQuota | undefined {
     return author === undefined || author.isAdmin ? undefined : this.#quotaIfLimited();
   }
 

@@ -11,14 +11,14 @@ import {
 } from '../../../test/support/memory-database.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
-import type { DocumentEdit, EditOutcome, WriteAuthor } from '../model.ts';
+import type { DocumentEdit, EditOutcome, WriteUserContext } from '../model.ts';
 import type { ValidationFunctionRunner } from './write-validator.ts';
 
-const kim: WriteAuthor = { name: 'kim', roles: ['clerk'], isAdmin: false };
+const kim: WriteUserContext = { name: 'kim', roles: ['clerk'], isAdmin: false };
 const limited = `function (doc, old, user, security) { if (doc.n > 9) throw 'above 9'; }`;
 const shown = `function () { throw JSON.stringify([...arguments]); }`;
 
-function by(author: WriteAuthor, written: DocumentEdit): DocumentEdit {
+function by(author: WriteUserContext, written: DocumentEdit): DocumentEdit {
   return { ...written, author };
 }
 

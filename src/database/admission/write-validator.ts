@@ -26,7 +26,7 @@ import { type DocumentRenderOptions, renderDocument } from '../../document/docum
 import { failure, type TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type {
   DesignDocumentText,
@@ -34,12 +34,12 @@ import type {
   EditOutcome,
   ValidatableWrite,
   ValidationFunctions,
-  WriteAuthor,
+  WriteUserContext,
 } from '../model.ts';
 import { readAllDocuments } from '../reading/all-documents.ts';
 import { type DatabaseScanContext, readDocument } from '../reading/reads.ts';
 import { asBuffer } from '../storage/records.ts';
-import { isWriteValidationPending } from '../writing/validation-pending.ts';
+import { isRetryAfterValidation } from '../writing/validation-pending.ts';
 import { isDesignDocId, type WriteBatch } from '../writing/write-batch.ts';
 import { writeBatchCostMax } from '../writing/write-batch-cost.ts';
 import type { WriteValidationInput } from './validation-input.ts';
@@ -60,7 +60,7 @@ export type ValidationFunctionRunner = (
   texts: readonly string[],
   database: string,
   /** The author of the first write. */
-  author?: WriteAuthor,
+  author?: WriteUserContext,
 ) => Promise<readonly (TercetError | undefined)[]>;
 
 /** Shorter lists of writes reach their batch without a pause, and so in the order in which they came. */
@@ -80,19 +80,19 @@ export interface ValidatedWritePath<Write> {
   readonly whenCommitted: (ids: readonly string[]) => Promise<void> | undefined;
 }
 
-export interface Indexed<Write> {
+export interface WriteWithIndex<Write> {
   readonly write: Write;
   readonly index: number;
 }
 
 export class WriteValidator {
-  readonly #context: DatabaseContext;
+  readonly #context: ServerDatabaseContext;
   readonly #database: Database;
   readonly #designs = new Map<string, DesignDocumentText>();
   #functions: ValidationFunctions | undefined;
   #inherited: DatabaseTemplateValidationFunction;
 
-  constructor(context: DatabaseContext, database: Database, designs: readonly DesignDocumentText[]) {
+  constructor(context: ServerDatabaseContext, database: Database, designs: readonly DesignDocumentText[]) {
     this.#context = context;
     this.#database = database;
     for (const design of designs) this.#designs.set(design.id, design);
@@ -138,8 +138,8 @@ export class WriteValidator {
   ): Promise<EditOutcome[]> {
     // As in CouchDB, the functions that were in force when the request came validate its documents. Design documents in the
     // same request do not count yet, so they are written last.
-    const designs: Indexed<Write>[] = [];
-    const others: Indexed<Write>[] = [];
+    const designs: WriteWithIndex<Write>[] = [];
+    const others: WriteWithIndex<Write>[] = [];
     let count = 0;
     for (const write of writes) {
       const indexed = { write, index: count++ };
@@ -183,17 +183,17 @@ export class WriteValidator {
 
   /** Returns the writes that pass, with the functions that passed them. The others get an error as their outcome. */
   async #validate<Write extends AnyWrite>(
-    writes: readonly Indexed<Write>[],
+    writes: readonly WriteWithIndex<Write>[],
     { buildInput }: Pick<ValidatedWritePath<Write>, 'buildInput'>,
     outcomes: EditOutcome[],
-  ): Promise<Indexed<Write>[]> {
+  ): Promise<WriteWithIndex<Write>[]> {
     const { functions } = this;
     if (functions === undefined) return [...writes];
-    const passed: Indexed<Write>[] = [];
+    const passed: WriteWithIndex<Write>[] = [];
     let next = 0;
     while (next < writes.length) {
       const texts: string[] = [];
-      const submitted: Indexed<Write>[] = [];
+      const submitted: WriteWithIndex<Write>[] = [];
       let length = 0;
       this.#database.preview((batch) => {
         const hasCapacity = () =>
@@ -228,7 +228,7 @@ export class WriteValidator {
   #runFunctions(
     functions: ValidationFunctions,
     texts: readonly string[],
-    author: WriteAuthor | undefined,
+    author: WriteUserContext | undefined,
   ): Promise<readonly (TercetError | undefined)[]> {
     // A restore brings the documents before the template.
     if (this.#inherited === 'missing' && author?.isAdmin !== true) throw missingTemplateError();
@@ -240,7 +240,7 @@ export class WriteValidator {
     return runValidation(functions, texts, this.#context.name, author);
   }
 
-  #argumentsOf({ document, former }: WriteValidationInput, author: WriteAuthor): string {
+  #argumentsOf({ document, former }: WriteValidationInput, author: WriteUserContext): string {
     const proposed = asBuffer(renderDocument(document)).toString();
     const replaced =
       former === undefined ? 'null' : asBuffer(renderDocument(former, designFunctionDocRenderOptions)).toString();
@@ -253,29 +253,29 @@ export class WriteValidator {
  * write may bring it.
  */
 function toRepeat<Write extends AnyWrite>(
-  writes: readonly Indexed<Write>[],
+  writes: readonly WriteWithIndex<Write>[],
   outcomes: readonly EditOutcome[],
-): Indexed<Write>[] {
+): WriteWithIndex<Write>[] {
   const waiting = new Set<string>();
   return writes.filter(({ index, write: { id } }) => {
     const outcome = outcomes[index]!;
-    if (!isWriteValidationPending(outcome))
+    if (!isRetryAfterValidation(outcome))
       return waiting.has(id) && outcome.kind === 'failed' && outcome.error.code === 'missing_stub';
     waiting.add(id);
     return true;
   });
 }
 
-export function toCouchUserContext(database: string, author: WriteAuthor): object {
+export function toCouchUserContext(database: string, author: WriteUserContext): object {
   return { db: database, name: author.name ?? null, roles: effectiveRolesOf(author) };
 }
 
 /** Every admin has the role `_admin`, as in CouchDB. */
-export function effectiveRolesOf({ isAdmin, roles }: WriteAuthor): readonly string[] {
+export function effectiveRolesOf({ isAdmin, roles }: WriteUserContext): readonly string[] {
   return isAdmin && !roles.includes('_admin') ? ['_admin', ...roles] : roles;
 }
 
-function isOfDesign({ write }: Indexed<AnyWrite>): boolean {
+function isOfDesign({ write }: WriteWithIndex<AnyWrite>): boolean {
   return isDesignDocId(write.id);
 }
 

@@ -8,8 +8,8 @@ import {
   readBodyValue,
   replicatedRevision,
 } from '../../../test/support/memory-database.ts';
-import type { Revision } from '../../document/graph/revision.ts';
-import { textMergeRule } from '../../document/text/text-merge-rule.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
+import { textMergeFunctions } from '../../document/text/text-merge-rule.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
@@ -219,10 +219,10 @@ describe('nodes that resolve texts', () => {
 
   it('rest after a slow merge, and then merge together the sides that came meanwhile', async () => {
     const node = await openNode('n1', 'text');
-    const { mergeTextFields } = textMergeRule;
+    const { mergeTextFields } = textMergeFunctions;
     let nowMs = performance.now();
     vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
-    const merging = vi.spyOn(textMergeRule, 'mergeTextFields').mockImplementation((...given) => {
+    const merging = vi.spyOn(textMergeFunctions, 'mergeTextFields').mockImplementation((...given) => {
       nowMs += 25;
       return mergeTextFields(...given);
     });
@@ -253,7 +253,7 @@ describe('nodes that resolve texts', () => {
             continue;
           }
           const node = nodes[step.node]!;
-          const { revision } = (node.read('plan') as { readonly document: { readonly revision: Revision } }).document;
+          const { revision } = (node.read('plan') as { readonly document: { readonly revision: RevisionId } }).document;
           const body = readBodyValue(node, 'plan') as { readonly text: string };
           words.push(`w${at}`);
           const text = step.place === 'first' ? `w${at} ${body.text}` : `${body.text} w${at}`;

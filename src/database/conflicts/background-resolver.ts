@@ -9,7 +9,7 @@
  * dropped here, because the write that changed it resolves it or brings it here again.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import type {
   ConflictResolution,
   ConflictResolverName,
@@ -22,16 +22,16 @@ import { TercetError } from '../../errors/errors.ts';
 import { BackgroundTask, type NextTaskRun } from '../../runtime/background-task.ts';
 import { runInTimeSlices, type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
-import { databaseKeyKinds, successorKey, trailingNumberOfStoreKey } from '../../store/keys.ts';
-import type { DatabaseContext } from '../context.ts';
+import { databaseKeyKinds, sequenceOrBucketOfStoreKey, successorKey } from '../../store/keys.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import { type DocumentHead, decodeChangesFeedRecord } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
-import type { FinishedWriteBatch, WriteBatch } from '../writing/write-batch.ts';
+import type { CommitReadyWriteBatch, WriteBatch } from '../writing/write-batch.ts';
 import type { DatabaseWritePath } from '../writing/write-path.ts';
 import { documentHistoryInWriteBatch } from './batch-field-versions.ts';
-import type { ConflictPolicySelector, ConflictResolutionPolicy } from './conflict-policy.ts';
-import { readAllConflictSides, readConflictSideSubsets, withLazyLeafRevisionBody } from './conflict-sides.ts';
+import type { ConflictPolicyChooser, ConflictResolutionPolicy } from './conflict-policy.ts';
+import { readAllConflictSides, readLeafSetsToTryMerging, withLazyLeafRevisionBody } from './conflict-sides.ts';
 import {
   isMergeBudgetError,
   mainThreadMergeJobWeightMax,
@@ -72,7 +72,7 @@ interface Pass {
   /** The commits that have added to the lists since they were read. Without any, a write costs no search. */
   unreadCommits: number;
   /** The sides of each document whose merge has exceeded its budget. */
-  readonly givenUp: Map<string, readonly Revision[]>;
+  readonly givenUp: Map<string, readonly RevisionId[]>;
 }
 
 /** The sets of leaves that the rule has still to try, and the document from which they were read. */
@@ -82,9 +82,9 @@ interface Choices {
 }
 
 export class BackgroundConflictResolver extends BackgroundTask {
-  readonly #context: DatabaseContext;
+  readonly #context: ServerDatabaseContext;
   readonly #database: Database;
-  readonly #policySelector: ConflictPolicySelector;
+  readonly #policySelector: ConflictPolicyChooser;
   readonly #writePath: DatabaseWritePath;
   readonly #tenant: Tenant;
   /** The documents that a batch has put off, or whose resolution was interrupted or has failed. */
@@ -95,9 +95,9 @@ export class BackgroundConflictResolver extends BackgroundTask {
   #restedAtMs = 0;
 
   constructor(
-    context: DatabaseContext,
+    context: ServerDatabaseContext,
     database: Database,
-    policySelector: ConflictPolicySelector,
+    policySelector: ConflictPolicyChooser,
     writePath: DatabaseWritePath,
   ) {
     super({
@@ -114,7 +114,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
   }
 
   /** Begins a run if there is work. Call this after each commit, and when the policy or the leader may have changed. */
-  update(committed?: FinishedWriteBatch): void {
+  update(committed?: CommitReadyWriteBatch): void {
     const [before, policy, { designChanges }] = [this.#pass, this.#policySelector.inForce(), this.#database];
     if (policy !== before?.policy || designChanges !== before?.designChanges)
       this.#pass = policy && this.#beginPass(policy, designChanges);
@@ -165,9 +165,9 @@ export class BackgroundConflictResolver extends BackgroundTask {
       for await (const entries of store.scan(unread, { keysOnly: true })) {
         for (const { key } of entries) {
           // Undefined when the document has changed since.
-          const change = store.get(keys.ofNumber(databaseKeyKinds.sequence, trailingNumberOfStoreKey(key)));
+          const change = store.get(keys.ofNumber(databaseKeyKinds.sequence, sequenceOrBucketOfStoreKey(key)));
           if (change !== undefined && !(await this.#visit(decodeChangesFeedRecord(change).id, pass))) return;
-          pass.lists.set(list, trailingNumberOfStoreKey(key));
+          pass.lists.set(list, sequenceOrBucketOfStoreKey(key));
         }
       }
     }
@@ -207,7 +207,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
 
   /** All sides together may be too much to read at once. */
   async #readInSlices(head: DocumentHead, rule: ConflictResolverName): Promise<Choices> {
-    const read = (revision: Revision) =>
+    const read = (revision: RevisionId) =>
       this.#database.preview((batch) => readRevisionBodyInBatch(batch, head, revision));
     const leaves = await runInTimeSlices(this.#tenant, readAllConflictSides(head, rule, read));
     return { head, choices: leaves.length > 1 ? [leaves] : [] };
@@ -216,7 +216,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
   /** A tiny merge is made within a batch, where no write can overtake it. */
   #tryInBatch(batch: WriteBatch, head: DocumentHead, rule: ConflictResolverName): Choices | undefined {
     const [begunMs, settings] = [performance.now(), this.#database.applySettings()];
-    const choices = readConflictSideSubsets(batch, head, rule);
+    const choices = readLeafSetsToTryMerging(batch, head, rule);
     const [leaves] = choices;
     if (leaves === undefined) return undefined;
     const result =

@@ -5,7 +5,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { type DigestFunction, formatRevisionId, generationOf, type Revision } from '../../document/graph/revision.ts';
+import { type DigestFunction, formatRevisionId, generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import {
   findRevisionGraphNode,
   indexOfRevision,
@@ -42,7 +42,7 @@ const writeIds = new FieldWriteIdAllocator(randomUUID());
 interface Grown {
   readonly head: DocumentHead | undefined;
   readonly graph: RevisionGraph;
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly record: RevisionBodyAndAttachments;
 }
 
@@ -51,7 +51,7 @@ export function documentHistoryInWriteBatch(
   head: DocumentHead,
   digest: DigestFunction,
 ): DocumentHistoryReader {
-  const contentOf = (revision: Revision) => readRevisionBodyInBatch(batch, head, revision);
+  const contentOf = (revision: RevisionId) => readRevisionBodyInBatch(batch, head, revision);
   return {
     graph: head.graph,
     digest,
@@ -86,15 +86,15 @@ export function fieldVersionsForIncomingRevision(
 export function findLeafAutoMergedFromRevision(
   batch: WriteBatch,
   { graph, id }: DocumentHead,
-  base: Revision,
+  base: RevisionId,
   digest: DigestFunction,
-): Revision | undefined {
+): RevisionId | undefined {
   if (!batch.keepsFieldVersions || !isInConflict(graph)) return undefined;
   return graph.leaves.slice(0, mergesInRowMax).find(({ deleted, revision: leaf }) => {
     const steps = generationOf(leaf) - generationOf(base);
     const fieldVersions =
       !deleted && steps > 0 && steps <= mergesInRowMax ? batch.fieldVersionsOf(id, leaf) : undefined;
-    let next: Revision | undefined = leaf;
+    let next: RevisionId | undefined = leaf;
     for (
       let left = steps;
       left > 0 && next && fieldVersions?.includes(writeIdOfRevision(next, digest)) === false;
@@ -121,7 +121,7 @@ export function hlcStampOfDeviceMerge(
   return undefined;
 }
 
-export function compactionKeepsFieldVersions(graph: RevisionGraph, revision: Revision): boolean {
+export function compactionKeepsFieldVersions(graph: RevisionGraph, revision: RevisionId): boolean {
   const index = indexOfRevision(graph.nodes, revision);
   return index >= 0 && (index < outlinesMax || isLeafRevision(graph, revision));
 }
@@ -130,7 +130,7 @@ export function compactionKeepsFieldVersions(graph: RevisionGraph, revision: Rev
 export function keepCompactedFieldVersions(
   batch: WriteBatch,
   head: DocumentHead,
-  revisions: readonly Revision[],
+  revisions: readonly RevisionId[],
   digest: DigestFunction,
 ): void {
   const history = documentHistoryInWriteBatch(batch, head, digest);
@@ -157,13 +157,13 @@ function withinBudget(
   if (!batch.keepsFieldVersions || head === undefined || generationOf(revision) === 1) return undefined;
   const stored = documentHistoryInWriteBatch(batch, head, digest);
   let cost = 0;
-  const contentOf = (each: Revision) => {
+  const contentOf = (each: RevisionId) => {
     if (cost > versioningCostMax) return undefined;
     const content = each === revision ? record : stored.contentOf(each);
     cost += content === undefined ? 0 : costOfVersioning(content);
     return cost > versioningCostMax ? undefined : content;
   };
-  const fieldVersionsOf = (each: Revision) => {
+  const fieldVersionsOf = (each: RevisionId) => {
     const fieldVersions = stored.fieldVersionsOf(each);
     cost += writeCostWeights.document + (fieldVersions?.length ?? 0) * writeCostWeights.versionedByte;
     return fieldVersions;

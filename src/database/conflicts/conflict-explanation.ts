@@ -4,7 +4,7 @@
  */
 
 import { findCommonAncestorRevision } from '../../document/graph/ancestors.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import { liveLeafRevisionsOf } from '../../document/synced-document.ts';
@@ -20,7 +20,7 @@ const sidesMax = 100;
 const comparedBytesMax = 16_000_000;
 
 export interface ConflictSideSummary {
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   /** The time and the author of the revision, if known. */
   readonly stamp: HlcStamp | undefined;
   /** False when its body is too long to be compared with the others. */
@@ -28,14 +28,14 @@ export interface ConflictSideSummary {
 }
 
 export interface ConflictSummary {
-  readonly winner: Revision;
+  readonly winner: RevisionId;
   /** The latest common ancestor of all sides; undefined when there is none, or when it is forgotten. */
-  readonly ancestor: { readonly revision: Revision; readonly isKept: boolean } | undefined;
+  readonly ancestor: { readonly revision: RevisionId; readonly isKept: boolean } | undefined;
   readonly sides: readonly ConflictSideSummary[];
   /** The number of all sides. */
   readonly count: number;
   /** The parents of the winner, if it is a merge. */
-  readonly mergedFrom: readonly Revision[];
+  readonly mergedFrom: readonly RevisionId[];
 }
 
 export type ConflictExplanation = ConflictSummary & ConflictDifferences;
@@ -55,7 +55,7 @@ export function explainConflict(context: DocumentReadContext, id: string): Confl
 }
 
 /** As {@link explainConflict}, for a response to a client: large sides are compared in a thread. */
-export async function explainConflictForClient(
+export async function explainConflictForResponse(
   context: DocumentReadContext,
   id: string,
   tenant: Tenant,

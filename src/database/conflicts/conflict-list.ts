@@ -13,14 +13,14 @@
  * deletion win. That list is never made anew, so that no stored document vanishes when its database is opened.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { isInConflict, type RevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import { formatFeedPosition, parseSinceToken } from '../../replication/feed-position.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { type DatabaseKeyBuilder, databaseKeyKinds, trailingNumberOfStoreKey } from '../../store/keys.ts';
-import type { DatabaseContext } from '../context.ts';
+import { type DatabaseKeyBuilder, databaseKeyKinds, sequenceOrBucketOfStoreKey } from '../../store/keys.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import { type DocumentHead, decodeChangesFeedRecord, decodeDocumentHead } from '../storage/records.ts';
 
 /** The number of sides that a row names, for documents with thousands of them. */
@@ -35,7 +35,7 @@ export interface ConflictListQuery {
 export interface ConflictListRow {
   readonly id: string;
   /** The live leaves, best first, so the winner is the first. At most a hundred. */
-  readonly sides: readonly Revision[];
+  readonly sides: readonly RevisionId[];
   /** The number of all live leaves. */
   readonly count: number;
 }
@@ -66,7 +66,7 @@ export function isExplicitDeletion({ deleted, revision }: RevisionGraphNode): bo
 export const conflictListEntryEmptyValue = new Uint8Array(0);
 
 export async function listConflicts(
-  context: DatabaseContext,
+  context: ServerDatabaseContext,
   { after, limit }: ConflictListQuery,
 ): Promise<ConflictListPage> {
   const { incarnation, keys, store } = context;
@@ -80,7 +80,7 @@ export async function listConflicts(
     for (const { key } of entries) {
       count += 1;
       if (count > limit) break;
-      last = trailingNumberOfStoreKey(key);
+      last = sequenceOrBucketOfStoreKey(key);
       const row = rowAt(context, last);
       if (row !== undefined) rows.push(row);
       await yieldIfTimeSliceOver(`database:${context.name}`);
@@ -91,7 +91,7 @@ export async function listConflicts(
 }
 
 /** Undefined when the document has changed since the scan began. It is then at a later place of the list, or resolved. */
-function rowAt({ keys, store }: DatabaseContext, sequence: number): ConflictListRow | undefined {
+function rowAt({ keys, store }: ServerDatabaseContext, sequence: number): ConflictListRow | undefined {
   const change = store.get(keys.ofNumber(databaseKeyKinds.sequence, sequence));
   if (change === undefined) return undefined;
   const { id } = decodeChangesFeedRecord(change);

@@ -7,7 +7,7 @@
 
 import type { ReplicationStrategyName } from '../../config/strategies.ts';
 import type { ConflictResolverName } from '../../document/merge/conflict-resolution.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 
 export interface ConflictResolutionPolicy {
@@ -41,13 +41,13 @@ const policies: Readonly<Record<ReplicationStrategyName, readonly ConflictResolu
   ],
 };
 
-export class ConflictPolicySelector {
-  readonly #context: DatabaseContext;
+export class ConflictPolicyChooser {
+  readonly #context: ServerDatabaseContext;
   readonly #database: Database;
   readonly #isSingleLeader: boolean;
   readonly #policies: readonly ConflictResolutionPolicy[];
 
-  constructor(context: DatabaseContext, database: Database) {
+  constructor(context: ServerDatabaseContext, database: Database) {
     this.#context = context;
     this.#database = database;
     this.#isSingleLeader = context.isLogged === true && context.isOfRegion !== true;

@@ -3,11 +3,11 @@
  * resolvers (in-batch and background). Replicas with the same leaves choose alike, and so make the same revision.
  */
 
-import { generationOf, type Revision, revisionGenerationMax } from '../../document/graph/revision.ts';
+import { generationOf, type RevisionId, revisionGenerationMax } from '../../document/graph/revision.ts';
 import type { RevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { parseHlcStampAuthor } from '../../document/hlc-stamp.ts';
 import type { ConflictResolverName, ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
-import { candidateSideSetsToMerge } from '../../document/text/text-ancestry.ts';
+import { leafSubsetsToTryMerging } from '../../document/text/text-ancestry.ts';
 import { assert } from '../../errors/errors.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
@@ -37,7 +37,7 @@ export function chooseLeavesToResolve(head: DocumentHead, rule: ConflictResolver
 export function* readAllConflictSides(
   head: DocumentHead,
   rule: ConflictResolverName,
-  read: (revision: Revision) => RevisionBodyRecord | undefined,
+  read: (revision: RevisionId) => RevisionBodyRecord | undefined,
 ): Generator<void, readonly ResolvableLeaf[]> {
   const leaves: ResolvableLeaf[] = [];
   let bytes = 0;
@@ -70,7 +70,7 @@ export function withLazyLeafRevisionBody(batch: WriteBatch, head: DocumentHead, 
  * Reads the best live leaves, as many as fit into one part, with the deletions beside them.
  * @returns the sets of these leaves that the rule should try, in order. Only texts have more than one
  */
-export function readConflictSideSubsets(
+export function readLeafSetsToTryMerging(
   batch: WriteBatch,
   head: DocumentHead,
   rule: ConflictResolverName,
@@ -86,7 +86,7 @@ export function readConflictSideSubsets(
     .map((leaf) => readLeafForConflictResolution(batch, head, leaf))
     .filter((leaf) => rule !== 'last-write-wins' || deletesDocument(leaf));
   if (live.length === 0 || live.length + deletions.length < 2 || live.some(isOfLastGeneration)) return [];
-  return (rule === 'text' ? candidateSideSetsToMerge(live) : [live]).map((choice) => [...choice, ...deletions]);
+  return (rule === 'text' ? leafSubsetsToTryMerging(live) : [live]).map((choice) => [...choice, ...deletions]);
 }
 
 export function readLeafForConflictResolution(

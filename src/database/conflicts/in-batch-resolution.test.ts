@@ -10,7 +10,7 @@ import {
   replicatedRevision,
   writeDocument,
 } from '../../../test/support/memory-database.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
@@ -23,7 +23,7 @@ import { applyReplicatedRevisions } from '../writing/apply-writes.ts';
 const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(32)) as [string, string, string, string];
 const at = (ms: number): HlcStamp => ({ ms, counter: 0, node: 'n9' });
 
-function conflictsOf(database: Database, id: string): readonly Revision[] {
+function conflictsOf(database: Database, id: string): readonly RevisionId[] {
   const outcome = database.read(id, { conflicts: true });
   return outcome.kind === 'found' ? (outcome.document.conflicts ?? []) : [];
 }

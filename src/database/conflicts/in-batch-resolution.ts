@@ -3,7 +3,7 @@
  * and the write paths call it. A conflict that costs too much for a batch is left to background-resolver.ts.
  */
 
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../../document/graph/revision.ts';
 import { isInConflict } from '../../document/graph/revision-graph.ts';
 import { exceedsJsonDepth } from '../../document/json/nesting.ts';
 import type { ConflictResolution, ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
@@ -12,7 +12,7 @@ import { planLeafMerge } from '../../document/merge/merge-leaves.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import type { EditOutcome } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
-import type { WriteApplySettings } from '../writing/apply-writes.ts';
+import type { RevisionWriteSettings } from '../writing/apply-writes.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import { takeUntilBatchFull, writeBatchCostMax, writeCostWeights } from '../writing/write-batch-cost.ts';
 import { documentHistoryInWriteBatch } from './batch-field-versions.ts';
@@ -33,7 +33,7 @@ const [plainDepthMax, deepFactor] = [8, 32];
  */
 export function withDeferredSiblingResolution<Result>(
   batch: WriteBatch,
-  settings: WriteApplySettings,
+  settings: RevisionWriteSettings,
   work: () => Result,
 ): Result {
   const { leaderless } = batch;
@@ -61,7 +61,7 @@ export function takeRevisionsUntilWriteBatchFull<Item>(
 }
 
 /** Adds the merge that the rule makes of a document's leaves, if any. Readers see it like any other change. */
-export function resolveSiblingsInBatch(batch: WriteBatch, id: string, settings: WriteApplySettings): void {
+export function resolveSiblingsInBatch(batch: WriteBatch, id: string, settings: RevisionWriteSettings): void {
   const { leaderless, policy } = batch;
   if (policy?.inWrite !== 'all' || leaderless?.defersResolution(id) === true) return;
   const head = batch.head(id);
@@ -75,7 +75,7 @@ export function resolveSiblingsInBatch(batch: WriteBatch, id: string, settings: 
  * Merges the sides that a leader has just joined, before anybody can read them. A side that wins unmerged hides the last write of
  * this node, whose author would then write again without having seen it. The background does all that is left.
  */
-export function mergeReplicatedConflict(batch: WriteBatch, id: string, settings: WriteApplySettings): void {
+export function mergeReplicatedConflict(batch: WriteBatch, id: string, settings: RevisionWriteSettings): void {
   const [head, policy] = [batch.head(id), batch.policy];
   if (policy === undefined || head === undefined || !isInConflict(head.graph)) return;
   const resolution = readUnlessDamaged(() => resolveInBatch(batch, head, policy, settings.digest));
@@ -104,14 +104,14 @@ function resolveInBatch(
   const costLeft = finishingCostMax - batch.cost;
   const stored = documentHistoryInWriteBatch(batch, head, digest);
   let cost = costOfMerge(leaves, costLeft);
-  const contentOf = (revision: Revision) => {
+  const contentOf = (revision: RevisionId) => {
     const leaf = leaves.find((each) => each.revision === revision);
     if (leaf !== undefined || cost > costLeft) return leaf;
     const ancestor = stored.contentOf(revision);
     cost += writeCostWeights.document + (ancestor ? costOfMerge([ancestor], costLeft) * leaves.length : 0);
     return cost > costLeft ? undefined : ancestor;
   };
-  const fieldVersionsOf = (revision: Revision) => {
+  const fieldVersionsOf = (revision: RevisionId) => {
     const fieldVersions = cost > costLeft ? undefined : stored.fieldVersionsOf(revision);
     cost += writeCostWeights.document + (fieldVersions?.length ?? 0) * writeCostWeights.versionedByte;
     return fieldVersions;

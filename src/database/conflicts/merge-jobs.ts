@@ -4,12 +4,12 @@
  */
 
 import { attachCrdtState } from '../../document/text/shared-text.ts';
-import { splitYjsUpdates } from '../../document/text/split-updates.ts';
+import { fragmentYjsUpdates } from '../../document/text/split-updates.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import {
-  buildLiveDocumentBody,
+  buildBodyWithEditorText,
   computeEditorReconnectRepairs,
-  computeYjsEditsAddingTextVersion,
+  computeYjsEditsForHistoryEntry,
   computeYjsEditsFromStoredLeaves,
   storedBodyIncludesLiveEdits,
 } from '../text/live-document-jobs.ts';
@@ -18,7 +18,7 @@ import { formatConflictDifferences } from './conflict-differences.ts';
 import { mergeConflictSides } from './merge-sides.ts';
 
 /** An edit of a text, and the body that it replaces. */
-export interface TextEditJobInput {
+export interface AttachCrdtStateInput {
   readonly edited: Uint8Array;
   readonly before: Uint8Array | undefined;
   readonly always: boolean;
@@ -26,16 +26,16 @@ export interface TextEditJobInput {
 }
 
 const jobs = {
-  splitYjsUpdates,
+  splitYjsUpdates: fragmentYjsUpdates,
   computeReconnectRepairEdits: computeEditorReconnectRepairs,
-  computeHistoryVersionEdits: computeYjsEditsAddingTextVersion,
+  computeHistoryVersionEdits: computeYjsEditsForHistoryEntry,
   bodyIncludesLiveEdits: storedBodyIncludesLiveEdits,
-  buildLiveDocumentBody,
+  buildLiveDocumentBody: buildBodyWithEditorText,
   computeEditsFromStorage: computeYjsEditsFromStoredLeaves,
   renderTextHistory,
   mergeConflictSides,
   formatConflictDifferences,
-  attachCrdtState: ({ always, before, edited, writer }: TextEditJobInput) =>
+  attachCrdtState: ({ always, before, edited, writer }: AttachCrdtStateInput) =>
     attachCrdtState(edited, before, { always, writer, digest: sha256Digest128 }),
 };
 
@@ -43,11 +43,14 @@ export type MergeJobName = keyof typeof jobs;
 export type MergeJobInput<Name extends MergeJobName> = Parameters<(typeof jobs)[Name]>[0];
 export type MergeJobResult<Name extends MergeJobName> = ReturnType<(typeof jobs)[Name]>;
 
-export interface MergeJob<Name extends MergeJobName = MergeJobName> {
+export interface MergeJobInvocation<Name extends MergeJobName = MergeJobName> {
   readonly name: Name;
   readonly input: MergeJobInput<Name>;
 }
 
-export function executeMergeJob<Name extends MergeJobName>({ input, name }: MergeJob<Name>): MergeJobResult<Name> {
+export function executeMergeJob<Name extends MergeJobName>({
+  input,
+  name,
+}: MergeJobInvocation<Name>): MergeJobResult<Name> {
   return jobs[name](input as never) as MergeJobResult<Name>;
 }

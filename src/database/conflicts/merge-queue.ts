@@ -14,8 +14,8 @@ import { ThreadEndedError, WorkerThread } from '../../runtime/thread.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import {
   executeMergeJob,
-  type MergeJob,
   type MergeJobInput,
+  type MergeJobInvocation,
   type MergeJobName,
   type MergeJobResult,
 } from './merge-jobs.ts';
@@ -39,7 +39,7 @@ export interface MergeJobRequest<Name extends MergeJobName> {
 class Lane {
   /** One job at a time, so that the end of the thread hits no other one. */
   readonly queue = new FairThreadQueue(1);
-  #thread: WorkerThread<MergeJob> | undefined;
+  #thread: WorkerThread<MergeJobInvocation> | undefined;
   #idleTimer: NodeJS.Timeout | undefined;
 
   run<Name extends MergeJobName>(request: MergeJobRequest<Name>, signal: AbortSignal): Promise<MergeJobResult<Name>> {

@@ -5,7 +5,7 @@
  */
 
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import type { ConflictResolution, ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
 import type { RevisionBodyAndAttachments } from '../../document/merge/field-versions.ts';
 import { planLeafMerge } from '../../document/merge/merge-leaves.ts';
@@ -13,7 +13,7 @@ import {
   type DocumentHistoryReader,
   pathToAncestorWithFieldVersions,
 } from '../../document/merge/traced-field-versions.ts';
-import { mergeRuleByName } from '../../document/text/text-merge-rule.ts';
+import { mergeRuleOfResolver } from '../../document/text/text-merge-rule.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 
 /** The sides and their ancestors are in memory together. */
@@ -28,7 +28,7 @@ export interface ConflictMergeRequest {
   readonly rule: 'merge' | 'text';
   readonly leaves: readonly ResolvableLeaf[];
   /** The ancestors whose contents the merge has asked for. */
-  readonly needed: readonly Revision[];
+  readonly needed: readonly RevisionId[];
   readonly joinsAllSides?: boolean;
 }
 
@@ -36,8 +36,8 @@ export interface ConflictMergeInput extends Omit<ConflictMergeRequest, 'needed'>
   /** Bytes pass to a thread much faster than the objects of a long history. */
   readonly graph: Uint8Array;
   /** Undefined for an ancestor that is not stored. */
-  readonly ancestors: ReadonlyMap<Revision, RevisionBodyAndAttachments | undefined>;
-  readonly fieldVersions: ReadonlyMap<Revision, string>;
+  readonly ancestors: ReadonlyMap<RevisionId, RevisionBodyAndAttachments | undefined>;
+  readonly fieldVersions: ReadonlyMap<RevisionId, string>;
   /** The size of the contents and field versions, and of the walks through the history. */
   readonly bytes: number;
   readonly steps: number;
@@ -45,7 +45,7 @@ export interface ConflictMergeInput extends Omit<ConflictMergeRequest, 'needed'>
 
 export interface MergeNeedsAncestorsResult {
   readonly kind: 'needs';
-  readonly revisions: readonly Revision[];
+  readonly revisions: readonly RevisionId[];
 }
 
 /** Undefined when the contents are too large to be held together. */
@@ -55,11 +55,11 @@ export function buildConflictMergeInput(
 ): ConflictMergeInput | undefined {
   const { graph } = history;
   const { leaves } = request;
-  const ancestors = new Map<Revision, RevisionBodyAndAttachments | undefined>();
-  const fieldVersions = new Map<Revision, string>();
-  const read = new Set<Revision>();
+  const ancestors = new Map<RevisionId, RevisionBodyAndAttachments | undefined>();
+  const fieldVersions = new Map<RevisionId, string>();
+  const read = new Set<RevisionId>();
   let bytes = leaves.reduce((sum, leaf) => sum + revisionContentBytes(leaf), 0);
-  const fieldVersionsOf = (revision: Revision) => {
+  const fieldVersionsOf = (revision: RevisionId) => {
     const text = read.has(revision) || read.size > versionReadsMax ? undefined : history.fieldVersionsOf(revision);
     read.add(revision);
     if (text !== undefined) fieldVersions.set(revision, text);
@@ -94,7 +94,7 @@ export function mergeConflictSides({
   ...sides
 }: ConflictMergeInput): ConflictResolution | MergeNeedsAncestorsResult {
   const contents = new Map([...ancestors, ...sides.leaves.map((leaf) => [leaf.revision, leaf] as const)]);
-  const missing = new Set<Revision>();
+  const missing = new Set<RevisionId>();
   const history: DocumentHistoryReader = {
     graph: decodeRevisionGraph(graph),
     digest: sha256Digest128,
@@ -104,6 +104,6 @@ export function mergeConflictSides({
       return contents.get(revision);
     },
   };
-  const merge = planLeafMerge({ ...sides, rule: mergeRuleByName(rule), history });
+  const merge = planLeafMerge({ ...sides, rule: mergeRuleOfResolver(rule), history });
   return missing.size > 0 ? { kind: 'needs', revisions: [...missing] } : merge();
 }

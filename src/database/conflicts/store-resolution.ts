@@ -3,12 +3,12 @@
  * in-batch-resolution.ts and background-resolver.ts call it.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { addRevision, findRevisionGraphNode, isLeafRevision } from '../../document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
-import type { ConflictResolution, MergeRevision } from '../../document/merge/conflict-resolution.ts';
+import type { ConflictResolution, MultiParentRevision } from '../../document/merge/conflict-resolution.ts';
 import type { DocumentHead } from '../storage/records.ts';
-import type { WriteApplySettings } from '../writing/apply-writes.ts';
+import type { RevisionWriteSettings } from '../writing/apply-writes.ts';
 import { storeNewRevision } from '../writing/store-revision.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import { takeUntilBatchFull } from '../writing/write-batch-cost.ts';
@@ -20,7 +20,7 @@ export function storeConflictResolution(
   batch: WriteBatch,
   id: string,
   result: ConflictResolution,
-  settings: WriteApplySettings,
+  settings: RevisionWriteSettings,
 ): boolean {
   if (result.kind === 'ended') {
     // The document stays on the list of conflicts with the leaves that do not fit into this batch.
@@ -37,7 +37,12 @@ export function storeConflictResolution(
   return true;
 }
 
-function addResolvingRevision(batch: WriteBatch, id: string, made: MergeRevision, settings: WriteApplySettings): void {
+function addResolvingRevision(
+  batch: WriteBatch,
+  id: string,
+  made: MultiParentRevision,
+  settings: RevisionWriteSettings,
+): void {
   const { attachments, body, deleted, marks: fieldVersions, parents, revision, stamp } = made;
   const head = batch.head(id)!;
   const { graph } = addRevision(head.graph, { revision, parents, deleted, stored: true });
@@ -56,7 +61,7 @@ export function isStaleMergeWorthStoring({ graph }: DocumentHead, resolution: Co
   // A merge may take two steps on one side.
   if (further.some((step) => step.parents[0] !== revision)) return false;
   const parents = [...first.parents, ...further.flatMap((step) => step.parents.slice(1))];
-  const isKnown = (each: Revision) => findRevisionGraphNode(graph, each) !== undefined;
+  const isKnown = (each: RevisionId) => findRevisionGraphNode(graph, each) !== undefined;
   return (
     !isKnown(revision) && parents.every(isKnown) && parents.filter((each) => isLeafRevision(graph, each)).length > 1
   );

@@ -9,12 +9,12 @@ import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
 import { decodeDocumentHeadSummary, decodeJsonRecord } from '../storage/records.ts';
 import type { DatabaseCounters } from '../writing/write-batch.ts';
 
-export function maySequenceBeVisible({ keys, store }: DatabaseStoreAndKeyBuilder, place: number): boolean {
+export function mayReadersSeeSequence({ keys, store }: DatabaseStoreAndKeyBuilder, place: number): boolean {
   const isCounted = (record: Uint8Array) => decodeJsonRecord<DatabaseCounters>(record).lastSequence >= place;
   return mayHold(store, keys.single(databaseKeyKinds.counters), isCounted);
 }
 
-export function mayDocumentChangeBeVisible(
+export function mayReadersSeeDocumentChange(
   { keys, store }: DatabaseStoreAndKeyBuilder,
   id: string,
   after: number,

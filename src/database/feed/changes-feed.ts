@@ -7,7 +7,7 @@
  * ends shows the document as it was.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import { failure } from '../../errors/errors.ts';
 import type { FeedChapter } from '../../replication/feed-chapters.ts';
@@ -20,7 +20,7 @@ import {
 } from '../../replication/feed-position.ts';
 import { queueForNextTimeSlice, type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
-import { databaseKeyKinds, trailingNumberOfStoreKey } from '../../store/keys.ts';
+import { databaseKeyKinds, sequenceOrBucketOfStoreKey } from '../../store/keys.ts';
 import type { StoreEntry } from '../../store/store.ts';
 import type { ChangeRow, ChangesBatch, ChangesFilter, ChangesQuery, DocumentRevision } from '../model.ts';
 import {
@@ -32,7 +32,7 @@ import {
 } from '../reading/reads.ts';
 import { type ChangesFeedRecord, decodeChangesFeedRecord } from '../storage/records.ts';
 import { sequencesPerChangeCountBucket } from '../writing/write-batch.ts';
-import { mergeFeedPositions, type PeerFeedPositionTracker } from './peer-feed-positions.ts';
+import { mergeFeedPositions, type PeerFeedSequenceMapper } from './peer-feed-positions.ts';
 
 /** A batch with this many bytes of documents is passed on, because a slow reader keeps it in memory for long. */
 const batchBytesMax = 65_536;
@@ -53,7 +53,7 @@ export interface ChangesFeedContext extends DatabaseScanContext {
   readonly positionAt: (place: number) => FeedPosition;
   readonly buckets: ReadonlyMap<number, number>;
   /** Absent in a single-leader database, whose replicas count alike. */
-  readonly otherFeeds: PeerFeedPositionTracker | undefined;
+  readonly otherFeeds: PeerFeedSequenceMapper | undefined;
   readonly commits: Pick<CommitNotifier, 'throwIfEnded' | 'next'>;
 }
 
@@ -124,7 +124,7 @@ async function release(chunks: Chunks): Promise<void> {
 interface Candidate {
   readonly place: number;
   readonly record: ChangesFeedRecord;
-  readonly revisions: readonly Revision[];
+  readonly revisions: readonly RevisionId[];
 }
 
 class FeedReader {
@@ -218,7 +218,7 @@ class FeedReader {
     let rows: ChangeRow[] = [];
     let bytes = 0;
     for (const { key, value } of entries) {
-      const place = trailingNumberOfStoreKey(key);
+      const place = sequenceOrBucketOfStoreKey(key);
       const pause = tenant === undefined ? undefined : yieldIfTimeSliceOver(tenant);
       if (pause !== undefined) await pause;
       const record = decodeChangesFeedRecord(value);
@@ -250,7 +250,7 @@ class FeedReader {
         const record = decodeChangesFeedRecord(value);
         const leaves = this.#leafDocuments(record);
         candidates.push({
-          place: trailingNumberOfStoreKey(key),
+          place: sequenceOrBucketOfStoreKey(key),
           record,
           revisions: leaves.map(({ revision }) => revision),
         });
@@ -311,12 +311,12 @@ class FeedReader {
     return { sequence, id, deleted, revisions, document };
   }
 
-  #document(id: string, winner: Revision): DocumentRevision | undefined {
+  #document(id: string, winner: RevisionId): DocumentRevision | undefined {
     const { conflicts = false, live } = this.#query;
     return readRevisionListedInFeed(this.#context, id, winner, { conflicts, skipsReplaced: live === true });
   }
 
-  #leaves(record: ChangesFeedRecord): readonly Revision[] {
+  #leaves(record: ChangesFeedRecord): readonly RevisionId[] {
     if (record.leaves !== undefined) return record.leaves;
     const head = readDocumentHead(this.#context, record.id);
     if (head === undefined) return [record.winner];
@@ -333,7 +333,7 @@ class FeedReader {
 /** Makes the tokens for one reader. The part about other replicas' feeds rarely changes, so it is built only when it does. */
 class SequenceTokenFormatter {
   readonly #positionAt: ChangesFeedContext['positionAt'];
-  readonly #otherFeeds: PeerFeedPositionTracker | undefined;
+  readonly #otherFeeds: PeerFeedSequenceMapper | undefined;
   readonly #start: ChangesFeedStart;
   /** The text after the own place. It is valid from place `#from` up to, but not including, `#to`. */
   #suffix = '';
@@ -355,7 +355,7 @@ class SequenceTokenFormatter {
     return `${formatFeedPosition(this.#positionAt(place))}${this.#suffix}`;
   }
 
-  #rebuildSuffix(feeds: PeerFeedPositionTracker, place: number): void {
+  #rebuildSuffix(feeds: PeerFeedSequenceMapper, place: number): void {
     const others = mergeFeedPositions(feeds.seenAt(place), this.#start.others);
     this.#suffix = others.map((other) => `~${formatFeedPosition(other)}`).join('');
     this.#from = place;
@@ -418,7 +418,7 @@ async function scanBuckets(context: DatabaseScanContext): Promise<Map<number, nu
     areLost = true;
   };
   for await (const entries of store.scan(keys.range(databaseKeyKinds.bucket), { onLost })) {
-    for (const { key, value } of entries) buckets.set(trailingNumberOfStoreKey(key), countIn(value));
+    for (const { key, value } of entries) buckets.set(sequenceOrBucketOfStoreKey(key), countIn(value));
   }
   return areLost ? countBuckets(context) : buckets;
 }
@@ -427,7 +427,7 @@ async function countBuckets({ keys, store }: DatabaseScanContext): Promise<Map<n
   const buckets = new Map<number, number>();
   for await (const entries of store.scan(keys.range(databaseKeyKinds.sequence), { keysOnly: true })) {
     for (const { key } of entries) {
-      const bucket = Math.floor(trailingNumberOfStoreKey(key) / sequencesPerChangeCountBucket);
+      const bucket = Math.floor(sequenceOrBucketOfStoreKey(key) / sequencesPerChangeCountBucket);
       buckets.set(bucket, (buckets.get(bucket) ?? 0) + 1);
     }
   }

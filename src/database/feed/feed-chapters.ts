@@ -13,7 +13,7 @@ import { appendFeedChapter, type FeedChapter, feedChapterAt } from '../../replic
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from '../storage/records.ts';
 
 /** A chapter that begins once its operation is durable. */
@@ -28,14 +28,14 @@ type DatedChapter = FeedChapter & { readonly ms?: number };
 const none: readonly FeedChapter[] = [];
 
 export class ReplicaFeedChapters {
-  readonly #context: DatabaseContext;
+  readonly #context: ServerDatabaseContext;
   readonly #openedMs: number;
   #all: readonly DatedChapter[];
   /** With the next chapter, whose first changes can be read a moment before it begins. */
   #coming: readonly DatedChapter[] | undefined;
   #isBegun = false;
 
-  constructor(context: DatabaseContext) {
+  constructor(context: ServerDatabaseContext) {
     this.#context = context;
     this.#openedMs = context.clock.now();
     this.#all = this.#read();

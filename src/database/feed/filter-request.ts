@@ -5,10 +5,10 @@
 
 import { toCouchUserContext } from '../admission/write-validator.ts';
 import type { Database } from '../database.ts';
-import type { WriteAuthor } from '../model.ts';
+import type { WriteUserContext } from '../model.ts';
 
-export interface ChangesHttpRequest {
-  readonly author: WriteAuthor;
+export interface ChangesFilterRequest {
+  readonly author: WriteUserContext;
   readonly method: string;
   readonly path: readonly string[];
   /** The path and the query as they are on the request line, still encoded. */
@@ -23,7 +23,7 @@ export interface ChangesHttpRequest {
 /** Parameters whose JSON is parsed for the functions. The others stay text. */
 const jsonParameters: ReadonlySet<string> = new Set(['key', 'startkey', 'endkey']);
 
-export async function buildFilterFunctionRequest(database: Database, request: ChangesHttpRequest): Promise<object> {
+export async function buildFilterFunctionRequest(database: Database, request: ChangesFilterRequest): Promise<object> {
   const { author, body = 'undefined', headers, method, path, peer, query, rawPath } = request;
   const info = await database.info();
   return {

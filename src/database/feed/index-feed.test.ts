@@ -8,7 +8,7 @@ import {
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { Database } from '../database.ts';
-import type { IndexUpdateFeed } from './index-feed.ts';
+import type { IndexerChangesFeed } from './index-feed.ts';
 
 /** A store that runs a function between a scan and the reading of its first chunk. */
 function interruptibleStore(): { readonly store: MemoryStore; during: (() => Promise<unknown>) | undefined } {
@@ -36,7 +36,7 @@ function interruptibleStore(): { readonly store: MemoryStore; during: (() => Pro
   return interruption;
 }
 
-async function contents(feed: IndexUpdateFeed): Promise<Readonly<Record<string, string | undefined>>> {
+async function contents(feed: IndexerChangesFeed): Promise<Readonly<Record<string, string | undefined>>> {
   const found: Record<string, string | undefined> = {};
   for await (const { document, id } of feed.changes) found[id] = document && Buffer.from(document.body).toString();
   return found;

@@ -10,8 +10,8 @@
  * 2. The feed names only places that the database has counted, so the next feed can continue from there.
  */
 
-import { type FeedChapter, feedChapterAt, isPositionInFeed } from '../../replication/feed-chapters.ts';
-import { databaseKeyKinds, trailingNumberOfStoreKey } from '../../store/keys.ts';
+import { type FeedChapter, feedChapterAt, isPositionInFeedChapters } from '../../replication/feed-chapters.ts';
+import { databaseKeyKinds, sequenceOrBucketOfStoreKey } from '../../store/keys.ts';
 import type { DocumentRevision } from '../model.ts';
 import {
   closeUnreadStoreScan,
@@ -20,9 +20,9 @@ import {
   readRevisionListedInFeed,
 } from '../reading/reads.ts';
 import { type ChangesFeedRecord, decodeChangesFeedRecord } from '../storage/records.ts';
-import { purgedDocumentIdsSince, readRemovedDocumentsRecord } from './removed-documents.ts';
+import { purgedDocumentIdsSince, readPurgedDocumentsRecord } from './removed-documents.ts';
 
-export interface IndexFeedPosition {
+export interface IndexerFeedPosition {
   readonly place: number;
   /** The chapter of the feed to which the place belongs: see replication/feed-chapters.ts. */
   readonly chapter?: string | undefined;
@@ -30,70 +30,70 @@ export interface IndexFeedPosition {
   readonly purged: number;
 }
 
-export interface IndexFeedChange {
+export interface IndexerFeedChange {
   readonly id: string;
   /** Undefined when the document is deleted or purged. */
   readonly document: DocumentRevision | undefined;
   /** The place of the index after this change and all before it. */
-  readonly through: IndexFeedPosition;
+  readonly through: IndexerFeedPosition;
 }
 
-export interface IndexUpdateFeed {
+export interface IndexerChangesFeed {
   /** Whether the index must be emptied first, because the changes that it missed are no longer known. */
   readonly isAnew: boolean;
   readonly from: number;
   /** The place of the index after the last change. */
-  readonly end: IndexFeedPosition;
+  readonly end: IndexerFeedPosition;
   /** Must be read, because it holds a snapshot. */
-  readonly changes: AsyncIterable<IndexFeedChange>;
+  readonly changes: AsyncIterable<IndexerFeedChange>;
 }
 
-export interface IndexUpdateFeedContext extends DatabaseScanContext {
+export interface IndexerChangesFeedContext extends DatabaseScanContext {
   readonly chapters: readonly FeedChapter[];
   /** The place of the newest counted change. */
   readonly place: number;
 }
 
-export function latestIndexFeedPosition(context: IndexUpdateFeedContext): IndexFeedPosition {
-  return positionAt(context, context.place, readRemovedDocumentsRecord(context).purged);
+export function latestIndexerFeedPosition(context: IndexerChangesFeedContext): IndexerFeedPosition {
+  return positionAt(context, context.place, readPurgedDocumentsRecord(context).purged);
 }
 
-function positionAt({ chapters }: IndexUpdateFeedContext, place: number, purged: number): IndexFeedPosition {
+function positionAt({ chapters }: IndexerChangesFeedContext, place: number, purged: number): IndexerFeedPosition {
   return { place, purged, chapter: feedChapterAt(chapters, place) };
 }
 
 /** Whether an index at one place has everything up to another place of the same feed. */
-export function hasIndexReachedPosition(index: IndexFeedPosition | undefined, wanted: IndexFeedPosition): boolean {
+export function hasIndexReachedPosition(index: IndexerFeedPosition | undefined, wanted: IndexerFeedPosition): boolean {
   return index !== undefined && index.place >= wanted.place && index.purged >= wanted.purged;
 }
 
 /** @param seen the place of the index; undefined when it is empty */
-export function openIndexUpdateFeed(
-  context: IndexUpdateFeedContext,
-  seen: IndexFeedPosition | undefined,
-): IndexUpdateFeed {
+export function openIndexerChangesFeed(
+  context: IndexerChangesFeedContext,
+  seen: IndexerFeedPosition | undefined,
+): IndexerChangesFeed {
   const { chapters, keys, place, store } = context;
-  const removed = readRemovedDocumentsRecord(context);
-  const isOfThisFeed = seen !== undefined && isPositionInFeed(chapters, seen, place);
+  const removed = readPurgedDocumentsRecord(context);
+  const isOfThisFeed = seen !== undefined && isPositionInFeedChapters(chapters, seen, place);
   const missed = isOfThisFeed ? purgedDocumentIdsSince(removed, seen) : undefined;
   const isAnew = seen !== undefined && missed === undefined;
   const from = seen === undefined || isAnew ? 0 : seen.place;
   // The range has no upper limit, because a document that has just changed may be behind the last counted place.
   const { to } = keys.range(databaseKeyKinds.sequence);
   const entries = store.scan({ from: keys.ofNumber(databaseKeyKinds.sequence, from + 1), to });
-  if (from > 0 && readRemovedDocumentsRecord(context).forgottenPlace > from) {
+  if (from > 0 && readPurgedDocumentsRecord(context).forgottenPlace > from) {
     // A deletion was forgotten right before the scan, so the scan lacks it.
     void closeUnreadStoreScan(entries);
-    return openIndexUpdateFeed(context, seen);
+    return openIndexerChangesFeed(context, seen);
   }
   const through = (at: number) => positionAt(context, at, removed.purged);
-  async function* changes(): AsyncGenerator<IndexFeedChange> {
+  async function* changes(): AsyncGenerator<IndexerFeedChange> {
     // A purged document that was written again exists now, and comes again at its new place.
     for (const id of new Set(missed)) yield { id, document: documentNow(context, id), through: through(from) };
     for await (const chunk of entries) {
       for (const { key, value } of chunk) {
         const record = decodeChangesFeedRecord(value);
-        const at = Math.min(trailingNumberOfStoreKey(key), place);
+        const at = Math.min(sequenceOrBucketOfStoreKey(key), place);
         yield { id: record.id, document: documentOf(context, record), through: through(at) };
       }
     }

@@ -15,7 +15,7 @@ import {
   appendFeedChapter,
   type FeedChapter,
   feedChapterAt,
-  isPositionInFeed,
+  isPositionInFeedChapters,
 } from '../../replication/feed-chapters.ts';
 import type { FeedPosition } from '../../replication/feed-position.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
@@ -54,6 +54,6 @@ export class LeaderTermFeedChapters {
   /** Whether the feed has given this place to another change than the one that its reader saw. */
   hasRewritten({ logChapter: chapter, place }: FeedPosition): boolean {
     if (chapter === undefined || this.at(place) === undefined) return false;
-    return !isPositionInFeed(this.#all, { chapter, place }, place);
+    return !isPositionInFeedChapters(this.#all, { chapter, place }, place);
   }
 }

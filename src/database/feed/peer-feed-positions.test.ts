@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { mergeFeedPositions, PeerFeedPositionTracker } from './peer-feed-positions.ts';
+import { mergeFeedPositions, PeerFeedSequenceMapper } from './peer-feed-positions.ts';
 
 const [n2, n3] = ['88aa'.repeat(4), 'c3d0'.repeat(4)] as const;
 
 test('a reader has seen of another feed what was here when it was at its place', () => {
-  const feeds = new PeerFeedPositionTracker();
+  const feeds = new PeerFeedSequenceMapper();
   feeds.record(5, { incarnation: n2, place: 3 });
   feeds.record(9, { incarnation: n2, place: 8 });
   feeds.record(9, { incarnation: n3, place: 2 });
@@ -18,7 +18,7 @@ test('a reader has seen of another feed what was here when it was at its place',
 });
 
 test('a place of a feed that was put back is not the same place of its earlier run', () => {
-  const feeds = new PeerFeedPositionTracker();
+  const feeds = new PeerFeedSequenceMapper();
   const at = (place: number, chapter: string) => ({ incarnation: n2, place, chapter });
   feeds.record(5, at(8, 'a1'));
   feeds.record(6, at(7, 'b7'));
@@ -28,7 +28,7 @@ test('a place of a feed that was put back is not the same place of its earlier r
 });
 
 test('mappings of one place and mappings that say less than earlier ones are not kept', () => {
-  const feeds = new PeerFeedPositionTracker();
+  const feeds = new PeerFeedSequenceMapper();
   feeds.record(5, { incarnation: n2, place: 3 });
   feeds.record(5, { incarnation: n2, place: 6 });
   feeds.record(7, { incarnation: n2, place: 4 });
@@ -36,7 +36,7 @@ test('mappings of one place and mappings that say less than earlier ones are not
 });
 
 test('ten thousand mappings take little memory, and claim no more than was recorded', () => {
-  const feeds = new PeerFeedPositionTracker();
+  const feeds = new PeerFeedSequenceMapper();
   for (let place = 1; place <= 10_000; place += 1) feeds.record(place * 2, { incarnation: n2, place });
   for (let here = 1_000; here <= 20_000; here += 999) {
     const [seen] = feeds.seenAt(here);

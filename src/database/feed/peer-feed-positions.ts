@@ -39,7 +39,7 @@ interface Mappings {
   readonly distance: number;
 }
 
-export class PeerFeedPositionTracker {
+export class PeerFeedSequenceMapper {
   /** By incarnation. Both places grow from one mapping to the next. */
   readonly #mappings = new Map<string, Mappings>();
   /** The furthest place of each chapter, the latest first. A feed that was put back gives lower places, which make no mapping. */

@@ -14,7 +14,7 @@ import { type DocumentHead, decodeJsonRecord } from '../storage/records.ts';
 const idsMax = 1_000;
 const beyondAll = 1_000_000_000_000;
 
-export interface RemovedDocumentsRecord {
+export interface PurgedDocumentsRecord {
   /** The number of documents that were purged so far. */
   readonly purged: number;
   /** The ids of the last purged documents, oldest first. */
@@ -23,7 +23,7 @@ export interface RemovedDocumentsRecord {
   readonly forgottenPlace: number;
 }
 
-export function readRemovedDocumentsRecord({ keys, store }: DatabaseStoreAndKeyBuilder): RemovedDocumentsRecord {
+export function readPurgedDocumentsRecord({ keys, store }: DatabaseStoreAndKeyBuilder): PurgedDocumentsRecord {
   try {
     const record = store.get(keys.single(databaseKeyKinds.vanished));
     if (record === undefined) return { purged: 0, ids: [], forgottenPlace: 0 };
@@ -35,10 +35,13 @@ export function readRemovedDocumentsRecord({ keys, store }: DatabaseStoreAndKeyB
   }
 }
 
-export function appendRemovedDocuments(before: RemovedDocumentsRecord, documents: readonly DocumentHead[]): Uint8Array {
+export function appendToPurgedDocsRecord(
+  before: PurgedDocumentsRecord,
+  documents: readonly DocumentHead[],
+): Uint8Array {
   const purged = documents.filter(({ deleted }) => !deleted).map(({ id }) => id);
   const forgotten = documents.filter(({ deleted }) => deleted).map(({ sequence }) => sequence);
-  const now: RemovedDocumentsRecord = {
+  const now: PurgedDocumentsRecord = {
     purged: before.purged + purged.length,
     ids: [...before.ids, ...purged].slice(-idsMax),
     forgottenPlace: forgotten.reduce((highest, place) => Math.max(highest, place), before.forgottenPlace),
@@ -52,7 +55,7 @@ export function appendRemovedDocuments(before: RemovedDocumentsRecord, documents
  * @returns undefined when the index has missed a change that is no longer known
  */
 export function purgedDocumentIdsSince(
-  { forgottenPlace, ids, purged }: RemovedDocumentsRecord,
+  { forgottenPlace, ids, purged }: PurgedDocumentsRecord,
   seen: { readonly purged: number; readonly place: number },
 ): readonly string[] | undefined {
   const missed = purged - seen.purged;

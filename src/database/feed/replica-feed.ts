@@ -5,7 +5,7 @@
  */
 
 import type { DeviceReplicaVisit } from '../../replication/device-visits.ts';
-import { type FeedChapter, feedChapterAt, isPositionInFeed } from '../../replication/feed-chapters.ts';
+import { type FeedChapter, feedChapterAt, isPositionInFeedChapters } from '../../replication/feed-chapters.ts';
 import {
   type FeedPosition,
   feedPositionsInToken,
@@ -20,11 +20,11 @@ import {
 } from '../../replication/pre-switch-feeds.ts';
 import type { SessionFeedPosition } from '../../replication/session-positions.ts';
 import type { StoreCommitOptions, StoreOperation } from '../../store/store.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { ChangesBatch, ChangesQuery } from '../model.ts';
-import type { FinishedWriteBatch } from '../writing/write-batch.ts';
-import { mayDocumentChangeBeVisible, maySequenceBeVisible } from './change-visibility.ts';
+import type { CommitReadyWriteBatch } from '../writing/write-batch.ts';
+import { mayReadersSeeDocumentChange, mayReadersSeeSequence } from './change-visibility.ts';
 import {
   type ChangesFeedContext,
   CommitNotifier,
@@ -36,25 +36,25 @@ import {
 import { ReplicaFeedChapters } from './feed-chapters.ts';
 import {
   hasIndexReachedPosition,
-  type IndexFeedPosition,
-  type IndexUpdateFeed,
-  latestIndexFeedPosition,
-  openIndexUpdateFeed,
+  type IndexerChangesFeed,
+  type IndexerFeedPosition,
+  latestIndexerFeedPosition,
+  openIndexerChangesFeed,
 } from './index-feed.ts';
 import { LeaderTermFeedChapters } from './log-chapters.ts';
-import { PeerFeedPositionTracker } from './peer-feed-positions.ts';
+import { PeerFeedSequenceMapper } from './peer-feed-positions.ts';
 import { type PreSwitchFeedHistory, readPreSwitchFeedHistory } from './pre-switch-history.ts';
-import { readRemovedDocumentsRecord } from './removed-documents.ts';
+import { readPurgedDocumentsRecord } from './removed-documents.ts';
 
 export class ReplicaChangesFeed {
   /** The pending index: the number of changes in each span of sequences. */
   readonly buckets: Map<number, number>;
-  readonly #context: DatabaseContext;
+  readonly #context: ServerDatabaseContext;
   readonly #database: Database;
   readonly #incarnation: string;
   readonly #commits = new CommitNotifier();
   /** Absent in a database that a log writes, whose replicas count alike. */
-  readonly #peerFeeds: PeerFeedPositionTracker | undefined;
+  readonly #peerFeeds: PeerFeedSequenceMapper | undefined;
   readonly #chapters: ReplicaFeedChapters;
   #cachedPreSwitchHistory: PreSwitchFeedHistory | undefined;
   #cachedLogChapters: LeaderTermFeedChapters | undefined;
@@ -62,18 +62,18 @@ export class ReplicaChangesFeed {
   #copied: Map<string, FeedPosition & { readonly entry: number }> | undefined;
   #inFlight: InFlightCommit | undefined;
 
-  constructor(context: DatabaseContext, database: Database, buckets: Map<number, number>) {
+  constructor(context: ServerDatabaseContext, database: Database, buckets: Map<number, number>) {
     this.buckets = buckets;
     this.#context = context;
     this.#database = database;
     this.#incarnation = context.incarnation;
-    this.#peerFeeds = context.isLogged === true ? undefined : new PeerFeedPositionTracker();
+    this.#peerFeeds = context.isLogged === true ? undefined : new PeerFeedSequenceMapper();
     this.#chapters = new ReplicaFeedChapters(context);
   }
 
   /** Makes a batch durable, and then tells the readers. @param adopt lets the database count the batch before any reader looks */
   async commit(
-    batch: FinishedWriteBatch,
+    batch: CommitReadyWriteBatch,
     options: StoreCommitOptions,
     adopt: (stored: readonly StoreOperation[]) => void,
   ) {
@@ -144,7 +144,7 @@ export class ReplicaChangesFeed {
   hasForgottenAfter(sequence: string): boolean {
     const [position] = feedPositionsInToken(parseSinceToken(sequence));
     const place = position && translatePreSwitchFeedPosition(this.#preSwitchHistory.feeds, position);
-    return place !== undefined && place < readRemovedDocumentsRecord(this.#context).forgottenPlace;
+    return place !== undefined && place < readPurgedDocumentsRecord(this.#context).forgottenPlace;
   }
 
   /** Leaves out the places that were given again, and adds those here at which the readers of former feeds go on. */
@@ -226,7 +226,8 @@ export class ReplicaChangesFeed {
       return true;
     if (chapter !== undefined) {
       const position = { incarnation: feed, place: through, chapter };
-      if (feed === this.#incarnation) return isPositionInFeed(this.#chapters.all, position, this.#database.place);
+      if (feed === this.#incarnation)
+        return isPositionInFeedChapters(this.#chapters.all, position, this.#database.place);
       const copied = this.#copied?.get(feed);
       return this.#peerFeeds?.includes(position) ?? (copied?.chapter === chapter && through <= copied.place);
     }
@@ -243,38 +244,39 @@ export class ReplicaChangesFeed {
   }
 
   #uncounted(): InFlightCommit | undefined {
-    return this.#inFlight && maySequenceBeVisible(this.#context, this.#inFlight.place) ? this.#inFlight : undefined;
+    return this.#inFlight && mayReadersSeeSequence(this.#context, this.#inFlight.place) ? this.#inFlight : undefined;
   }
 
   mayHaveChangedSince(id: string, place: number): boolean {
     return (
-      (this.#inFlight?.place ?? this.#database.place) > place && mayDocumentChangeBeVisible(this.#context, id, place)
+      (this.#inFlight?.place ?? this.#database.place) > place && mayReadersSeeDocumentChange(this.#context, id, place)
     );
   }
 
   /** The place of an index that lacks nothing. */
-  indexedNow(): IndexFeedPosition {
+  indexedNow(): IndexerFeedPosition {
     this.#database.mustExist();
-    return latestIndexFeedPosition(this.#indexFeedContext());
+    return latestIndexerFeedPosition(this.#indexFeedContext());
   }
 
   /** Whether an index at this place lacks nothing. */
-  hasAll(indexed: IndexFeedPosition | undefined): boolean {
+  hasAll(indexed: IndexerFeedPosition | undefined): boolean {
     const seen = indexed && this.#inPresentFeed(indexed);
     const context = this.#indexFeedContext();
-    const isOfFeed = seen !== undefined && isPositionInFeed(context.chapters, seen, context.place);
-    return isOfFeed && hasIndexReachedPosition(seen, latestIndexFeedPosition(context));
+    const isOfFeed = seen !== undefined && isPositionInFeedChapters(context.chapters, seen, context.place);
+    return isOfFeed && hasIndexReachedPosition(seen, latestIndexerFeedPosition(context));
   }
 
   /** The changes that an index lacks. @param seen the place of the index; undefined when it is empty */
-  indexFeed(seen: IndexFeedPosition | undefined): IndexUpdateFeed {
+  indexFeed(seen: IndexerFeedPosition | undefined): IndexerChangesFeed {
     this.#database.mustExist();
-    return openIndexUpdateFeed(this.#indexFeedContext(), seen && this.#inPresentFeed(seen));
+    return openIndexerChangesFeed(this.#indexFeedContext(), seen && this.#inPresentFeed(seen));
   }
 
   /** An index may have been updated last in a chapter of a former base. */
-  #inPresentFeed(seen: IndexFeedPosition): IndexFeedPosition {
-    const isOfBase = ({ chapters, end }: PreSwitchFeed) => end !== undefined && isPositionInFeed(chapters, seen, end);
+  #inPresentFeed(seen: IndexerFeedPosition): IndexerFeedPosition {
+    const isOfBase = ({ chapters, end }: PreSwitchFeed) =>
+      end !== undefined && isPositionInFeedChapters(chapters, seen, end);
     return this.#preSwitchHistory.feeds.some(isOfBase) ? { ...seen, chapter: undefined } : seen;
   }
 

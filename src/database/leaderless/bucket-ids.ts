@@ -18,7 +18,7 @@ import { type DatabaseKeyBuilder, databaseKeyKinds, parseLegacyMerkleBucketIdKey
 import type { StoreEntry, StoreOperation } from '../../store/store.ts';
 import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
 
-export interface MerkleBucketDocumentId {
+export interface MerkleBucketAndDocumentId {
   readonly bucket: number;
   readonly id: string;
 }
@@ -135,7 +135,7 @@ function bucketAt(bytes: Uint8Array, at: number): number {
 
 interface SpanRecords {
   readonly keys: readonly Uint8Array[];
-  readonly ids: readonly MerkleBucketDocumentId[];
+  readonly ids: readonly MerkleBucketAndDocumentId[];
 }
 
 /** All records of ids, one span after the other. */
@@ -143,7 +143,7 @@ export async function* scanMerkleBucketDocIdRecords({
   keys,
   store,
 }: DatabaseStoreAndKeyBuilder): AsyncGenerator<SpanRecords> {
-  let [first, found, ids]: [number, Uint8Array[], MerkleBucketDocumentId[]] = [0, [], []];
+  let [first, found, ids]: [number, Uint8Array[], MerkleBucketAndDocumentId[]] = [0, [], []];
   for await (const entries of store.scan(keys.range(databaseKeyKinds.bucketIds))) {
     for (const entry of entries) {
       for (const bucketed of bucketedIdsIn(entry)) {
@@ -179,7 +179,7 @@ export function compactMerkleBucketDocIdRecords(
 }
 
 /** `headerBytes` empty bytes, then for each id: u16 bucket · length of the id in groups of seven bits, low first · id */
-export function encodeMerkleBucketDocIds(ids: readonly MerkleBucketDocumentId[], headerBytes: number): Buffer {
+export function encodeMerkleBucketDocIds(ids: readonly MerkleBucketAndDocumentId[], headerBytes: number): Buffer {
   let bytesMax = headerBytes;
   for (const { id } of ids) bytesMax += 6 + 3 * id.length;
   const bytes = Buffer.allocUnsafe(bytesMax);
@@ -213,8 +213,12 @@ function writeText(bytes: Buffer, start: number, id: string): number {
 }
 
 /** Decodes ids that {@link encodeMerkleBucketDocIds} wrote from `start` on; with `wanted`, only those of this bucket. */
-export function decodeMerkleBucketDocIds(bytes: Uint8Array, start: number, wanted?: number): MerkleBucketDocumentId[] {
-  const ids: MerkleBucketDocumentId[] = [];
+export function decodeMerkleBucketDocIds(
+  bytes: Uint8Array,
+  start: number,
+  wanted?: number,
+): MerkleBucketAndDocumentId[] {
+  const ids: MerkleBucketAndDocumentId[] = [];
   for (let at = start, end = 0; at < bytes.length; at = end) {
     const bucket = bucketAt(bytes, at);
     const { idStart, idEnd } = rangeOfId(bytes, at);
@@ -244,7 +248,7 @@ function rangeOfId(bytes: Uint8Array, start: number): { readonly idStart: number
   return { idStart: at + 1, idEnd: at + 1 + length };
 }
 
-function bucketedIdsIn({ key, value }: StoreEntry, wanted?: number): readonly MerkleBucketDocumentId[] {
+function bucketedIdsIn({ key, value }: StoreEntry, wanted?: number): readonly MerkleBucketAndDocumentId[] {
   const legacy = parseLegacyMerkleBucketIdKey(key);
   if (legacy === undefined) return decodeMerkleBucketDocIds(value, 0, wanted);
   return wanted === undefined || legacy.bucket === wanted ? [legacy] : [];

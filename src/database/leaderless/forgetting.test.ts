@@ -10,7 +10,7 @@ import {
   writeDocument,
   writtenRevisionOf,
 } from '../../../test/support/memory-database.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
@@ -37,12 +37,12 @@ async function gravesIn(database: Database, id: string) {
 }
 
 /** Writes a document and deletes it. Returns its two revisions, the live one first. */
-async function died(database: Database, id: string): Promise<readonly [Revision, Revision]> {
+async function died(database: Database, id: string): Promise<readonly [RevisionId, RevisionId]> {
   const live = await writeDocument(database, id, { was: 'alive' });
   return [live, writtenRevisionOf((await database.edit([documentEdit(id, {}, live, true)]))[0])];
 }
 
-async function forget(database: Database, id: string, ...leaves: readonly Revision[]): Promise<string[]> {
+async function forget(database: Database, id: string, ...leaves: readonly RevisionId[]): Promise<string[]> {
   return partOf(database).forgetTombstones(new Map([[id, leaves]]));
 }
 
@@ -82,7 +82,7 @@ describe('a tombstone that is forgotten', () => {
     await writeDocument(database, 'y', {});
     expect(await forget(database, 'y', live)).toEqual([]);
     expect(await forget(database, 'unknown', live)).toEqual([]);
-    expect(await forget(database, 'x', tombstone, `2-${b}` as Revision)).toEqual(['x']);
+    expect(await forget(database, 'x', tombstone, `2-${b}` as RevisionId)).toEqual(['x']);
     expect(await gravesIn(database, 'x')).toMatchObject([{ leaves: expect.arrayContaining([`2-${b}`]) }]);
   });
 });
@@ -95,7 +95,7 @@ describe('how old a deletion is', () => {
     const [, tombstone] = await died(database, 'x');
     await database.insert([replicatedRevision('x', 1, [b], {}, true)]);
     expect((await partOf(database).tombstones(query)).dead).toMatchObject([{ deletedAtMs: undefined }]);
-    await forget(database, 'x', tombstone, `1-${b}` as Revision);
+    await forget(database, 'x', tombstone, `1-${b}` as RevisionId);
     const anew = await writeDocument(database, 'x', { anew: true });
     await database.edit([documentEdit('x', {}, anew, true)]);
     const { dead } = await partOf(database).tombstones(query);
@@ -174,7 +174,7 @@ describe('a document that was written anew on its grave', () => {
   async function writtenAnew() {
     const database = await openLeaderlessDatabase();
     const away = await openLeaderlessDatabase();
-    let last: Revision | undefined;
+    let last: RevisionId | undefined;
     for (let edits = 0; edits < 4; edits += 1) {
       last = await writeDocument(database, 'x', { edits }, last);
       if (edits === 2) await away.insert(toldBy(database, 'x'));

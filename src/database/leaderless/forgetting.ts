@@ -4,7 +4,7 @@
  * and the repair of disk damage call it. The rules for late revisions are in leaderless/core/graves.ts.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import {
   buildRevisionGraph,
   emptyRevisionGraph,
@@ -55,7 +55,7 @@ export function restoreTombstonesFromGrave(batch: WriteBatch, id: string): Docum
 }
 
 /** Forgets a document if all its leaves are tombstones among these. Returns whether it did. */
-export function forgetDeletedDocument(batch: WriteBatch, id: string, leaves: readonly Revision[]): boolean {
+export function forgetDeletedDocument(batch: WriteBatch, id: string, leaves: readonly RevisionId[]): boolean {
   const head = batch.head(id);
   if (head === undefined) return false;
   const isKnownDead = head.graph.leaves.every(({ deleted, revision }) => deleted && leaves.includes(revision));

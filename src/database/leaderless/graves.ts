@@ -8,12 +8,12 @@
  */
 
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { revisionGraphFromTombstones } from '../../leaderless/core/graves.ts';
 import { hashDocumentId } from '../../leaderless/core/merkle-buckets.ts';
 import type { StoreOperation } from '../../store/store.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import { asBuffer } from '../storage/records.ts';
 
 /** An encoded graph begins with its version, which is lower than any digit that a revision can begin with. */
@@ -23,10 +23,10 @@ const versionMax = 0x2f;
 export function decodeGraveRecord(bytes: Uint8Array): RevisionGraph {
   if (bytes[0]! <= versionMax) return decodeRevisionGraph(bytes);
   const text = asBuffer(bytes).toString('latin1');
-  return revisionGraphFromTombstones(text.split(',') as Revision[]);
+  return revisionGraphFromTombstones(text.split(',') as RevisionId[]);
 }
 
-type GravesContext = Pick<DatabaseContext, 'digest' | 'keys' | 'store'>;
+type GravesContext = Pick<ServerDatabaseContext, 'digest' | 'keys' | 'store'>;
 
 interface GraveChange {
   readonly committed: RevisionGraph | undefined;

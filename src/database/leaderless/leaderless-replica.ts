@@ -4,18 +4,18 @@
  * endpoint use it as `database.leaderless`.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { assert, failure } from '../../errors/errors.ts';
 import type { DeletedDocumentGrave } from '../../leaderless/core/graves.ts';
 import { hashDocumentId } from '../../leaderless/core/merkle-buckets.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { EditOutcome } from '../model.ts';
 import type { DocumentReadContext } from '../reading/reads.ts';
-import { applyQuarantinedRevision } from '../writing/apply-writes.ts';
+import { acceptQuarantinedRevival } from '../writing/apply-writes.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import { processInWriteBatches, takeUntilBatchFull } from '../writing/write-batch-cost.ts';
 import { applyPeerGrave, forgetDeletedDocument } from './forgetting.ts';
@@ -26,10 +26,10 @@ import {
   type LeaderlessWriteBatchContext,
 } from './leaderless-write-batch.ts';
 import type { MerkleTree } from './merkle-tree.ts';
-import { decodeQuarantinedRevision, listQuarantinedRevisions, type QuarantinedRevision } from './quarantine.ts';
+import { decodeQuarantinedRevival, listQuarantinedRevivals, type QuarantinedRevival } from './quarantine.ts';
 import { scanTombstones, type TombstoneScanQuery, type TombstoneScanResult } from './tombstones.ts';
 
-export type QuarantinedRevisionKey = Pick<QuarantinedRevision, 'id' | 'revision'>;
+export type QuarantinedRevivalKey = Pick<QuarantinedRevival, 'id' | 'revision'>;
 
 export const merkleTreeNotReadyMessage = 'The Merkle tree of the replica is still being built.';
 
@@ -42,12 +42,12 @@ const documentsPerTask = 250;
 export class LeaderlessReplicaState {
   readonly tree: MerkleTree;
   /** Reads the committed state; for full-revisions.ts and overlay-reads.ts. */
-  readonly committed: DatabaseContext;
+  readonly committed: ServerDatabaseContext;
   readonly #database: Database;
   readonly #batchContext: LeaderlessWriteBatchContext;
 
   constructor(
-    context: DatabaseContext,
+    context: ServerDatabaseContext,
     resolver: LeaderlessWriteBatchContext['resolver'],
     tree: MerkleTree,
     database: Database,
@@ -105,8 +105,8 @@ export class LeaderlessReplicaState {
    * stays the same. The caller must know that every replica has these tombstones. Returns the ids of the forgotten
    * documents.
    */
-  async forgetTombstones(dead: ReadonlyMap<string, readonly Revision[]>): Promise<string[]> {
-    const forget = (batch: WriteBatch, [id, leaves]: readonly [string, readonly Revision[]]) =>
+  async forgetTombstones(dead: ReadonlyMap<string, readonly RevisionId[]>): Promise<string[]> {
+    const forget = (batch: WriteBatch, [id, leaves]: readonly [string, readonly RevisionId[]]) =>
       forgetDeletedDocument(batch, id, leaves) ? [id] : [];
     return (await this.#inTasks([...dead], forget)).flat();
   }
@@ -124,29 +124,29 @@ export class LeaderlessReplicaState {
   }
 
   /** Revisions in quarantine, in the order of ids and revisions; after `start` if it is given. */
-  quarantine(limit: number, start?: QuarantinedRevisionKey): Promise<QuarantinedRevision[]> {
-    return listQuarantinedRevisions(this.committed, limit, start);
+  quarantine(limit: number, start?: QuarantinedRevivalKey): Promise<QuarantinedRevival[]> {
+    return listQuarantinedRevivals(this.committed, limit, start);
   }
 
-  quarantined({ id, revision }: QuarantinedRevisionKey): QuarantinedRevision | undefined {
+  quarantined({ id, revision }: QuarantinedRevivalKey): QuarantinedRevival | undefined {
     const { keys, store } = this.committed;
     const key = keys.quarantined(id, revision);
     const record = store.get(key);
-    return record && decodeQuarantinedRevision(key, record);
+    return record && decodeQuarantinedRevival(key, record);
   }
 
   /**
    * Accepts revisions from quarantine. Each joins its document, merged with the tombstones that it was not made from. An
    * outcome names the resulting revision, or is `not_found`.
    */
-  acceptQuarantined(revisions: readonly QuarantinedRevisionKey[]): Promise<EditOutcome[]> {
+  acceptQuarantined(revisions: readonly QuarantinedRevivalKey[]): Promise<EditOutcome[]> {
     return this.#inTasks(revisions, (batch, named) =>
-      applyQuarantinedRevision(batch, named, this.#database.applySettings()),
+      acceptQuarantinedRevival(batch, named, this.#database.applySettings()),
     );
   }
 
   /** Deletes revisions from quarantine. False for those that were not there. */
-  discardQuarantined(revisions: readonly QuarantinedRevisionKey[]): Promise<boolean[]> {
+  discardQuarantined(revisions: readonly QuarantinedRevivalKey[]): Promise<boolean[]> {
     return this.#inTasks(revisions, (batch, { id, revision }) => !!batch.leaderless?.quarantine.remove(id, revision));
   }
 

@@ -4,7 +4,7 @@
  * all of it atomically with the documents.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import {
   compareHlcTimes,
@@ -16,15 +16,15 @@ import {
 } from '../../document/hlc-stamp.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
 import type { StoreOperation } from '../../store/store.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import type { LeaderlessCounterCorrection } from '../repair/recount.ts';
 import type { DocumentHead } from '../storage/records.ts';
 import type { DatabaseCounters } from '../writing/write-batch.ts';
 import { WriteBatchGraves } from './graves.ts';
 import {
+  type MerkleBatchResult,
   type MerkleTree,
   MerkleTreeBatchUpdate,
-  type MerkleTreeChange,
   type UnfoldedMerkleDeltaRange,
 } from './merkle-tree.ts';
 import { WriteBatchQuarantine } from './quarantine.ts';
@@ -60,7 +60,7 @@ export function countersAfterStrategySwitch(counters: DatabaseCounters, isLeader
   return { ...counters, leaderless: { ...own, seen: laterHlcTime(own.seen, seen) } };
 }
 
-export interface LeaderlessWriteBatchContext extends Pick<DatabaseContext, 'digest' | 'keys' | 'node' | 'store'> {
+export interface LeaderlessWriteBatchContext extends Pick<ServerDatabaseContext, 'digest' | 'keys' | 'node' | 'store'> {
   readonly tree: MerkleTree;
   readonly nowMs: () => number;
   readonly resolver: () => LeaderlessSettings['resolver'];
@@ -69,7 +69,7 @@ export interface LeaderlessWriteBatchContext extends Pick<DatabaseContext, 'dige
 export interface LeaderlessWriteBatchResult {
   readonly counters: LeaderlessDatabaseCounters;
   /** The changes for {@link MerkleTree.adopt}. */
-  readonly sums: MerkleTreeChange;
+  readonly sums: MerkleBatchResult;
   /** Whether the clock or the number of strays has changed. The batch must then be stored even if nothing else changes. */
   readonly mustBeStored: boolean;
 }
@@ -206,6 +206,6 @@ export class LeaderlessWriteBatch {
   }
 }
 
-function leavesOf(graph: RevisionGraph | undefined): readonly Revision[] | undefined {
+function leavesOf(graph: RevisionGraph | undefined): readonly RevisionId[] | undefined {
   return graph?.leaves.map((leaf) => leaf.revision);
 }

@@ -13,7 +13,7 @@
  * The levels above are computed from the sums when they are compared. bucket-ids.ts lists the documents of a bucket.
  */
 
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../../document/graph/revision.ts';
 import { revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import { failure } from '../../errors/errors.ts';
 import type { MerkleBucketEntry } from '../../leaderless/core/bucket-entries.ts';
@@ -33,7 +33,7 @@ import {
   type DatabaseKeyBuilder,
   databaseKeyKinds,
   idDigestOfGraveKey,
-  trailingNumberOfStoreKey,
+  sequenceOrBucketOfStoreKey,
 } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
 import { type DatabaseScanContext, readDocumentHeadRecord } from '../reading/reads.ts';
@@ -41,8 +41,8 @@ import { decodeDocumentHead } from '../storage/records.ts';
 import {
   type EncodedMerkleBucketDocIds,
   encodeMerkleBucketDocIds,
+  type MerkleBucketAndDocumentId,
   MerkleBucketDocIdIndex,
-  type MerkleBucketDocumentId,
   pendingMerkleBucketDocIdsMax,
   sliceEncodedMerkleBucketDocIds,
   writeMerkleBucketDocIdRecords,
@@ -121,7 +121,7 @@ export class MerkleTree {
   }
 
   /** Includes derived tombstones. They tell a replica that lacks a merge which branches it ended. */
-  #treeLeavesOf(id: string, record: Uint8Array): readonly Revision[] {
+  #treeLeavesOf(id: string, record: Uint8Array): readonly RevisionId[] {
     const { graph } = decodeDocumentHead(id, record);
     return revisionTreeLeavesOf(graph, this.#context.digest).map((leaf) => leaf.revision);
   }
@@ -150,7 +150,7 @@ export class MerkleTree {
   }
 
   /** Takes over the changes of a batch that is durable now. */
-  adopt({ areIdsFlushed, addedIds, isFolded, slots, sums }: MerkleTreeChange): void {
+  adopt({ areIdsFlushed, addedIds, isFolded, slots, sums }: MerkleBatchResult): void {
     if (slots.size === 0) return;
     this.#ids.adopt(addedIds, areIdsFlushed);
     if (isFolded) {
@@ -206,7 +206,7 @@ class OpenedSums {
     const onLost = () => {};
     for await (const entries of store.scan(keys.range(databaseKeyKinds.merklePart), { onLost })) {
       for (const { key, value } of entries) {
-        const first = trailingNumberOfStoreKey(key) * partBuckets;
+        const first = sequenceOrBucketOfStoreKey(key) * partBuckets;
         for (let index = 0; index < partBuckets; index++) this.#readSum(first + index, value, index * merkleSumBytes);
       }
     }
@@ -242,7 +242,7 @@ class OpenedSums {
   }
 }
 
-export interface MerkleTreeChange {
+export interface MerkleBatchResult {
   /** Bucket → the index of its new sum in `sums`. */
   readonly slots: ReadonlyMap<number, number>;
   readonly sums: MerkleSumArray;
@@ -263,7 +263,7 @@ export class MerkleTreeBatchUpdate {
   readonly #tree: MerkleTree;
   readonly #digest: DigestFunction;
   readonly #slots = new Map<number, number>();
-  readonly #addedIds: MerkleBucketDocumentId[] = [];
+  readonly #addedIds: MerkleBucketAndDocumentId[] = [];
   /** Allocated on first use, because most batches only find out what a write would do. */
   #sums = noSums;
   #capacity = 0;
@@ -274,7 +274,7 @@ export class MerkleTreeBatchUpdate {
   }
 
   /** Replaces the contribution of an id's old leaves by that of its new ones. Undefined: there were or are none. */
-  replace(idDigest: string, before: readonly Revision[] | undefined, now: readonly Revision[] | undefined): void {
+  replace(idDigest: string, before: readonly RevisionId[] | undefined, now: readonly RevisionId[] | undefined): void {
     if (before === undefined && now === undefined) return;
     const slot = this.#slotOf(merkleBucketOf(idDigest));
     if (before !== undefined) this.#sums.subtract(slot, documentMerkleHash(idDigest, before, this.#digest));
@@ -303,7 +303,7 @@ export class MerkleTreeBatchUpdate {
     keys: DatabaseKeyBuilder,
     { first, next }: UnfoldedMerkleDeltaRange,
     operations: StoreOperation[],
-  ): { readonly change: MerkleTreeChange; readonly deltas: UnfoldedMerkleDeltaRange } {
+  ): { readonly change: MerkleBatchResult; readonly deltas: UnfoldedMerkleDeltaRange } {
     const [slots, sums, count] = [this.#slots, this.#sums, this.#addedIds.length];
     if (slots.size === 0) {
       const change = { slots, sums, isFolded: false, addedIds: noIds, areIdsFlushed: false };

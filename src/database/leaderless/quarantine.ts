@@ -9,7 +9,7 @@
  */
 
 import type { AttachmentStub } from '../../document/document.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { databaseKeyKinds, parseRevisionKey, successorKey } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
 import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
@@ -22,15 +22,15 @@ const QUARANTINE_BYTES_MAX = 67_108_864;
 
 type KeptFields = 'id' | 'revision' | 'path' | 'deleted' | 'body' | 'parents' | 'stamp' | 'marks';
 
-export interface QuarantinedRevision extends Pick<ReplicatedRevision, KeptFields> {
+export interface QuarantinedRevival extends Pick<ReplicatedRevision, KeptFields> {
   readonly attachments: readonly AttachmentStub[];
   /** The wall-clock time of its arrival, in milliseconds. */
   readonly sinceMs: number;
 }
 
-type Header = Omit<QuarantinedRevision, 'id' | 'revision' | 'body'>;
+type Header = Omit<QuarantinedRevival, 'id' | 'revision' | 'body'>;
 
-function encodeQuarantinedRevision({ id, revision, body, ...header }: QuarantinedRevision): Uint8Array {
+function encodeQuarantinedRevision({ id, revision, body, ...header }: QuarantinedRevival): Uint8Array {
   const text = Buffer.from(JSON.stringify(header satisfies Header));
   const bytes = Buffer.allocUnsafe(4 + text.length + body.length);
   bytes.writeUInt32BE(text.length);
@@ -39,24 +39,24 @@ function encodeQuarantinedRevision({ id, revision, body, ...header }: Quarantine
   return bytes;
 }
 
-export function decodeQuarantinedRevision(key: Uint8Array, record: Uint8Array): QuarantinedRevision {
+export function decodeQuarantinedRevival(key: Uint8Array, record: Uint8Array): QuarantinedRevival {
   const bytes = asBuffer(record);
   const end = 4 + bytes.readUInt32BE();
   const { id, revision } = parseRevisionKey(key);
   const header = JSON.parse(bytes.toString('utf8', 4, end)) as Header;
-  return { id, revision: revision as Revision, ...header, body: bytes.subarray(end) };
+  return { id, revision: revision as RevisionId, ...header, body: bytes.subarray(end) };
 }
 
 /** At most `limit` revisions, in the order of ids and revisions; after `start` if it is given. */
-export async function listQuarantinedRevisions(
+export async function listQuarantinedRevivals(
   { keys, store }: DatabaseStoreAndKeyBuilder,
   limit: number,
   start?: { readonly id: string; readonly revision: string },
-): Promise<QuarantinedRevision[]> {
+): Promise<QuarantinedRevival[]> {
   const from = start && successorKey(keys.quarantined(start.id, start.revision));
-  const listed: QuarantinedRevision[] = [];
+  const listed: QuarantinedRevival[] = [];
   for await (const entries of store.scan(keys.range(databaseKeyKinds.quarantine, from), { limit })) {
-    for (const { key, value } of entries) listed.push(decodeQuarantinedRevision(key, value));
+    for (const { key, value } of entries) listed.push(decodeQuarantinedRevival(key, value));
   }
   return listed;
 }
@@ -92,13 +92,13 @@ export class WriteBatchQuarantine {
     this.#bytes += bytes;
   }
 
-  get(id: string, revision: string): QuarantinedRevision | undefined {
+  get(id: string, revision: string): QuarantinedRevival | undefined {
     const { key, record } = this.#change(id, revision);
-    return record === undefined ? undefined : decodeQuarantinedRevision(key, record);
+    return record === undefined ? undefined : decodeQuarantinedRevival(key, record);
   }
 
   /** Adds a revision unless it is there already. False when the quarantine is full. */
-  add(revision: QuarantinedRevision): boolean {
+  add(revision: QuarantinedRevival): boolean {
     const change = this.#change(revision.id, revision.revision);
     if (change.record !== undefined) return true;
     const record = encodeQuarantinedRevision(revision);

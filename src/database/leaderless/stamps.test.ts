@@ -7,7 +7,7 @@ import {
   replicatedRevision,
   writeDocument,
 } from '../../../test/support/memory-database.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { compareHlcStamps, type HlcStamp } from '../../document/hlc-stamp.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
@@ -18,7 +18,7 @@ const b = 'b'.repeat(32);
 const c = 'c'.repeat(32);
 
 function stampOf(database: Database, id: string, revision?: string): HlcStamp | undefined {
-  const outcome = database.read(id, revision === undefined ? {} : { revision: revision as Revision });
+  const outcome = database.read(id, revision === undefined ? {} : { revision: revision as RevisionId });
   return outcome.kind === 'found' ? outcome.document.stamp : undefined;
 }
 
@@ -104,7 +104,7 @@ describe('the stamps of a leaderless database', () => {
 });
 
 describe('a merge that arrives', () => {
-  const parents = [`1-${b}`, `1-${a}`] as Revision[];
+  const parents = [`1-${b}`, `1-${a}`] as RevisionId[];
   const merge = { ...replicatedRevision('x', 2, [c, b], { merged: true }), parents };
 
   it('ends all branches it was made from, whichever comes first', async () => {
@@ -155,7 +155,7 @@ describe('a merge that arrives', () => {
       [`1-${a}`, `1-${b}`],
       [`1-${b}`, `2-${a}`],
       [`1-${b}`, 'x'],
-    ] as unknown as Revision[][];
+    ] as unknown as RevisionId[][];
     for (const parentsOf of wrong) {
       expect(await database.insert([{ ...merge, parents: parentsOf }])).toMatchObject([{ error: { status: 400 } }]);
     }

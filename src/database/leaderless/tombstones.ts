@@ -3,10 +3,10 @@
  * deletion. The tombstone collector of anti-entropy then decides which of them may be garbage-collected.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { parseHlcStampAuthor } from '../../document/hlc-stamp.ts';
-import { databaseKeyKinds, trailingNumberOfStoreKey } from '../../store/keys.ts';
+import { databaseKeyKinds, sequenceOrBucketOfStoreKey } from '../../store/keys.ts';
 import { readLeafRevisionsWithHistory } from '../reading/full-revisions.ts';
 import type { DatabaseScanContext, DocumentReadContext } from '../reading/reads.ts';
 import { decodeChangesFeedRecord } from '../storage/records.ts';
@@ -15,7 +15,7 @@ export interface TombstonedDocument {
   readonly id: string;
   /** The document's place in the changes feed. */
   readonly sequence: number;
-  readonly leaves: readonly Revision[];
+  readonly leaves: readonly RevisionId[];
   /** The wall-clock time of the last deletion, in milliseconds; undefined when a client brought it without a time. */
   readonly deletedAtMs: number | undefined;
 }
@@ -46,7 +46,7 @@ export async function scanTombstones(
   for await (const entries of store.scan(range, { limit })) {
     for (const { key, value } of entries) {
       examined += 1;
-      last = trailingNumberOfStoreKey(key);
+      last = sequenceOrBucketOfStoreKey(key);
       const { deleted, id } = decodeChangesFeedRecord(value);
       if (deleted) dead.push(readTombstonedDocument(context, id, last));
     }

@@ -2,7 +2,7 @@
  * Reads the rows of `_all_docs` for `Database`: documents in the byte order of their ids, in chunks from one snapshot.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { damagedValueError, isDamagedDataError } from '../../store/damaged-values.ts';
 import { type DatabaseKeyBuilder, databaseKeyKinds, documentIdOfKey, successorKey } from '../../store/keys.ts';
 import type { StoreEntry, StoreKeyRange } from '../../store/store.ts';
@@ -16,7 +16,7 @@ import {
 } from './reads.ts';
 
 /** Stands for a head that the disk lost. */
-const unknownHead = { winner: '' as Revision, deleted: false };
+const unknownHead = { winner: '' as RevisionId, deleted: false };
 
 type IdRange = Pick<AllDocumentsQuery, 'startKey' | 'endKey' | 'inclusiveEnd' | 'descending'>;
 
@@ -105,7 +105,7 @@ export function documentIdKeyRange(keys: DatabaseKeyBuilder, kind: 0x68 | 0x6c, 
 
 function row(
   context: DatabaseScanContext,
-  { id, winner: revision }: { readonly id: string; readonly winner: Revision },
+  { id, winner: revision }: { readonly id: string; readonly winner: RevisionId },
   record: Uint8Array,
   options: { readonly includeDocuments?: boolean; readonly conflicts?: boolean },
 ): AllDocumentsRow {

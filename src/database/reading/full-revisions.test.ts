@@ -5,7 +5,7 @@ import {
   readBodyValue,
   replicatedRevision,
 } from '../../../test/support/memory-database.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { Database } from '../database.ts';
 import { applyDocumentEdit, applyReplicatedRevisions } from '../writing/apply-writes.ts';
@@ -18,7 +18,7 @@ const ours = replicatedRevision('x', 2, [here, root], { by: 'us' });
 const theirs = replicatedRevision('x', 2, [there, root], { by: 'them' });
 const merged = {
   ...replicatedRevision('x', 3, [merge, here, root], { by: 'both' }),
-  parents: [`2-${here}`, `2-${there}`] as Revision[],
+  parents: [`2-${here}`, `2-${there}`] as RevisionId[],
 };
 
 /** The revisions of an edit, in the form for the other replicas. */

@@ -9,7 +9,7 @@ import {
   type DigestFunction,
   formatRevisionId,
   generationOf,
-  type Revision,
+  type RevisionId,
   revisionDigestOf,
 } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
@@ -45,7 +45,7 @@ export interface RevisionWithHistory extends ReplicatedRevision {
  * The leaves in no particular order; none when the document never existed. Derived tombstones may be left out, because
  * they follow from the other leaves.
  */
-export function readLeafRevisionIds(context: DocumentReadContext, id: string): readonly Revision[] {
+export function readLeafRevisionIds(context: DocumentReadContext, id: string): readonly RevisionId[] {
   const record = readDocumentHeadRecord(context, id);
   if (record === undefined) return [];
   const sole = decodeSoleLeafRevision(record);
@@ -54,7 +54,7 @@ export function readLeafRevisionIds(context: DocumentReadContext, id: string): r
 }
 
 /** The leaves that {@link readLeafRevisionsWithHistory} gives for `all`. */
-export function readLeafIdsWithDerivedTombstones(context: DocumentReadContext, id: string): readonly Revision[] {
+export function readLeafIdsWithDerivedTombstones(context: DocumentReadContext, id: string): readonly RevisionId[] {
   const head = readDocumentHead(context, id);
   return head === undefined ? [] : revisionTreeLeavesOf(head.graph, context.digest).map(({ revision }) => revision);
 }
@@ -82,7 +82,7 @@ export function readLeafRevisionsWithHistory(
 export function readBatchRevisionsWithHistory(
   batch: WriteBatch,
   id: string,
-  revision: Revision,
+  revision: RevisionId,
   digest: DigestFunction,
 ): readonly RevisionWithHistory[] {
   const head = batch.head(id);
@@ -113,7 +113,7 @@ function mergedBranchTombstones(
   digest: DigestFunction,
 ): RevisionWithHistory[] {
   const treeParents = new Set(graph.nodes.map(({ parents }) => parents[0]));
-  const tombstones = new Map<Revision, RevisionWithHistory>();
+  const tombstones = new Map<RevisionId, RevisionWithHistory>();
   const paths = [made.path];
   for (const { start, ids } of paths) {
     const merged = ids.slice(1, recentNodes).flatMap((each, back) => {
@@ -132,7 +132,7 @@ function mergedBranchTombstones(
 function branchTombstone(
   graph: RevisionGraph,
   id: string,
-  parent: Revision,
+  parent: RevisionId,
   digest: DigestFunction,
 ): RevisionWithHistory {
   const revision = derivedTombstoneIdOf(parent, digest);
@@ -154,7 +154,7 @@ const emptyBody = new TextEncoder().encode('{}');
 function readFullRevisionInBatch(
   batch: WriteBatch,
   head: DocumentHead,
-  revision: Revision,
+  revision: RevisionId,
 ): RevisionWithHistory | undefined {
   const node = findRevisionGraphNode(head.graph, revision);
   const record = node && readRevisionBodyInBatch(batch, head, revision);

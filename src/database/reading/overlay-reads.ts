@@ -3,10 +3,10 @@
  * read (quorum-reads.ts) uses it when other replicas returned revisions that this one lacks.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { assert } from '../../errors/errors.ts';
 import { revisionGraphFromTombstones } from '../../leaderless/core/graves.ts';
-import type { PausableWork } from '../../leaderless/core/pausable-work.ts';
+import type { PausableComputation } from '../../leaderless/core/pausable-work.ts';
 import { storeKeyToString } from '../../store/keys.ts';
 import { fullValueOfStorePut } from '../../store/large-values.ts';
 import { resolveSiblingsInBatch } from '../conflicts/in-batch-resolution.ts';
@@ -35,7 +35,7 @@ export interface DocumentReader {
 interface PeerGrave {
   readonly id: string;
   /** The tombstones of the grave; empty when no replica has forgotten the document. */
-  readonly grave: readonly Revision[];
+  readonly grave: readonly RevisionId[];
 }
 
 /**
@@ -46,7 +46,7 @@ export function* createOverlayDocumentReader(
   database: Database,
   revisions: readonly ReplicatedRevision[],
   forgotten: PeerGrave,
-): PausableWork<DocumentReader | 'changed'> {
+): PausableComputation<DocumentReader | 'changed'> {
   const committed = leaderlessReadContextOf(database);
   const storedHead = () => readDocumentHeadRecord(committed, forgotten.id) ?? new Uint8Array(0);
   const before = Buffer.from(storedHead());
@@ -64,7 +64,7 @@ export function createDocumentReaderFromLeaves(
   database: Database,
   id: string,
   leaves: readonly ReplicatedRevision[],
-): PausableWork<DocumentReader> {
+): PausableComputation<DocumentReader> {
   return buildReader(database, leaves, (batch) => batch.setHead(id, undefined));
 }
 
@@ -73,7 +73,7 @@ function* buildReader(
   database: Database,
   revisions: readonly ReplicatedRevision[],
   prepare: (batch: WriteBatch) => void,
-): PausableWork<DocumentReader> {
+): PausableComputation<DocumentReader> {
   const batch = database.preview((begun) => begun);
   const settings = database.applySettings();
   assert(batch.leaderless !== undefined, 'only leaderless databases join the answers of replicas');

@@ -3,8 +3,8 @@
  * GET, `open_revs` and `_revs_diff`. Reads are synchronous, and each result shows one moment of the committed state.
  */
 
-import { oldBranchCutoffGeneration } from '../../document/graph/old-branches.ts';
-import { type DigestFunction, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
+import { branchCutoffForRevisionLimit } from '../../document/graph/old-branches.ts';
+import { type DigestFunction, generationOf, parseRevision, type RevisionId } from '../../document/graph/revision.ts';
 import {
   emptyRevisionGraph,
   findRevisionGraphNode,
@@ -103,7 +103,7 @@ export function decodeWinningRevision(record: Uint8Array, id: string): DocumentR
 export function readRevisionListedInFeed(
   context: DocumentReadContext,
   id: string,
-  revision: Revision,
+  revision: RevisionId,
   { conflicts, skipsReplaced }: { readonly conflicts: boolean; readonly skipsReplaced?: boolean },
 ): DocumentRevision | undefined {
   const record = readDocumentHeadRecord(context, id);
@@ -129,7 +129,7 @@ export interface OpenRevisionsOptions {
   readonly latest?: boolean;
   readonly path?: boolean;
   /** The path ends at the first of these revisions, whose own ancestry the reader gets with another leaf. */
-  readonly pathUntil?: ReadonlySet<Revision> | undefined;
+  readonly pathUntil?: ReadonlySet<RevisionId> | undefined;
   /**
    * Keeps the last head between calls, for a caller that asks for many revisions of one document. The caller must drop it
    * whenever other work has run.
@@ -201,16 +201,16 @@ export function readDocumentHead(context: RecordSource, id: string): DocumentHea
 export function fieldVersionsOfRevision(
   context: DocumentReadContext,
   id: string,
-  revision: Revision,
+  revision: RevisionId,
 ): string | undefined {
   return context.keepsFieldVersions?.() === true && generationOf(revision) > 1
     ? readFieldVersionsRecord(context, id, revision)
     : undefined;
 }
 
-export function branchCutoffGenerationOf(context: DocumentReadContext, graph: RevisionGraph): number {
+export function configuredBranchCutoffOf(context: DocumentReadContext, graph: RevisionGraph): number {
   const limit = context.branchesLimit?.();
-  return limit === undefined ? 0 : oldBranchCutoffGeneration(graph, limit);
+  return limit === undefined ? 0 : branchCutoffForRevisionLimit(graph, limit);
 }
 
 /** The revisions in all branches of a document. A document that the disk lost has none. */
@@ -236,7 +236,7 @@ export function computeRevsDiff(
     const record = readUnlessDamaged(() => readDocumentHeadRecord(context, id));
     if (record === undefined) {
       const grave = graveOf(id) ?? emptyRevisionGraph;
-      const buried = revisionsMissingFromGraph(grave, revisions as readonly Revision[], context.digest);
+      const buried = revisionsMissingFromGraph(grave, revisions as readonly RevisionId[], context.digest);
       // A forgotten document has no attachments left, so a stub cannot refer to them.
       if (buried.missing.length > 0) differences.set(id, { ...buried, possibleAncestors: [] });
       continue;
@@ -244,7 +244,7 @@ export function computeRevsDiff(
     // In most cases the winner is requested, which needs no graph.
     if (revisions.length === 1 && decodeDocumentHeadSummary(record).winner === revisions[0]) continue;
     const known = decodeDocumentHead(id, record).graph;
-    const requested = withoutOldTombstones(context, known, revisions as readonly Revision[]);
+    const requested = withoutOldTombstones(context, known, revisions as readonly RevisionId[]);
     const difference = revisionsMissingFromGraph(known, requested, context.digest);
     const tombstones = includesUnknownTombstones ? tombstonesMissingAncestry(known, requested, context.digest) : [];
     if (difference.missing.length + tombstones.length > 0)
@@ -260,9 +260,9 @@ export function computeRevsDiff(
 function withoutOldTombstones(
   context: DocumentReadContext,
   graph: RevisionGraph,
-  revisions: readonly Revision[],
-): readonly Revision[] {
-  const cutoff = branchCutoffGenerationOf(context, graph);
+  revisions: readonly RevisionId[],
+): readonly RevisionId[] {
+  const cutoff = configuredBranchCutoffOf(context, graph);
   if (cutoff === 0) return revisions;
   const oldestSide = graph.leaves.findLast(({ deleted }) => !deleted) ?? graph.leaves[0]!;
   const through = Math.min(cutoff + 1, generationOf(oldestSide.revision));
@@ -288,7 +288,7 @@ export function readOpenRevsEntryFromHead(
 export function readRevisionBody(
   context: DocumentReadContext,
   head: DocumentHead,
-  revision: Revision,
+  revision: RevisionId,
 ): RevisionBodyRecord | undefined {
   if (revision === head.winner) return head;
   if (findRevisionGraphNode(head.graph, revision)?.stored !== true) return undefined;
@@ -296,7 +296,11 @@ export function readRevisionBody(
   return record && decodeRevisionBody(record);
 }
 
-function bodyOf(context: DocumentReadContext, head: DocumentHead, revision: Revision): RevisionBodyRecord | undefined {
+function bodyOf(
+  context: DocumentReadContext,
+  head: DocumentHead,
+  revision: RevisionId,
+): RevisionBodyRecord | undefined {
   if (revision === head.winner || findRevisionGraphNode(head.graph, revision))
     return readRevisionBody(context, head, revision);
   // A derived tombstone leaves the tree when its branch goes on, but a replicator may have listed it before.
@@ -306,10 +310,10 @@ function bodyOf(context: DocumentReadContext, head: DocumentHead, revision: Revi
 function toDocumentRevision(
   context: DocumentReadContext,
   head: DocumentHead,
-  revision: Revision,
+  revision: RevisionId,
   { attachments, body, stamp }: RevisionBodyRecord,
   options: DocumentReadOptions,
-  pathUntil?: ReadonlySet<Revision>,
+  pathUntil?: ReadonlySet<RevisionId>,
 ): DocumentRevision {
   const { graph, id } = head;
   const node = findRevisionGraphNode(graph, revision);
@@ -339,8 +343,8 @@ function toDocumentRevision(
 function treePath(
   context: DocumentReadContext,
   graph: RevisionGraph,
-  revision: Revision,
-  until?: ReadonlySet<Revision>,
+  revision: RevisionId,
+  until?: ReadonlySet<RevisionId>,
 ) {
   const isInGraph = findRevisionGraphNode(graph, revision) !== undefined;
   const parent = isInGraph ? undefined : parentOfDerivedTombstone(graph, revision, context.digest);
@@ -356,7 +360,7 @@ function losingLeavesOf(context: DocumentReadContext, head: DocumentHead) {
 function revisionsInfo(graph: RevisionGraph, start: number, ids: readonly string[]): RevisionInfo[] {
   let nodeIndex = -1;
   return ids.map((id, index) => {
-    const revision = `${start - index}-${id}` as Revision;
+    const revision = `${start - index}-${id}` as RevisionId;
     nodeIndex = indexOfRevision(graph.nodes, revision, nodeIndex + 1);
     const node = graph.nodes[nodeIndex];
     if (node?.deleted === true) return { revision, status: 'deleted' };

@@ -1,6 +1,6 @@
 /** Reads a document's revision graph with parents, authors and times, for the HTTP endpoint that shows its history. */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { isLeafRevision, type RevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import { type DocumentReadContext, readDocumentHead, readRevisionBody } from './reads.ts';
@@ -9,7 +9,7 @@ import { type DocumentReadContext, readDocumentHead, readRevisionBody } from './
 const readBytesMax = 16_000_000;
 
 export interface DocumentRevisionHistory {
-  readonly winner: Revision;
+  readonly winner: RevisionId;
   /** The number of all revisions in the graph. */
   readonly count: number;
   /** Each stands before its parents. */

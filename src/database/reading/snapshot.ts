@@ -6,7 +6,7 @@
  * compaction is held back, so no leaf is forgotten.
  */
 
-import { formatRevisionId, type Revision } from '../../document/graph/revision.ts';
+import { formatRevisionId, type RevisionId } from '../../document/graph/revision.ts';
 import { revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import type { TercetError } from '../../errors/errors.ts';
 import { damagedValueError, isDamagedDataError } from '../../store/damaged-values.ts';
@@ -77,7 +77,7 @@ function* leavesOf(context: DatabaseScanContext, head: DocumentHead): Generator<
   const { graph, id } = head;
   const leaves = revisionTreeLeavesOf(graph, context.digest);
   /** A document may have a thousand merged branches, so the path of each ends where it meets an earlier one. */
-  const emitted = new Set<Revision>();
+  const emitted = new Set<RevisionId>();
   const wanted = (areDerived: boolean) =>
     leaves.filter(({ derivedFrom }) => (derivedFrom !== undefined) === areDerived).map(({ revision }) => revision);
   for (const areDerived of leaves.length > graph.leaves.length ? [false, true] : [false]) {

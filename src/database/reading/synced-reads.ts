@@ -3,11 +3,11 @@
  * HTTP sync endpoint calls it through `Database`.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { parseHlcStampAuthor } from '../../document/hlc-stamp.ts';
 import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../document/synced-document.ts';
 import {
-  branchCutoffGenerationOf,
+  configuredBranchCutoffOf,
   type DocumentReadContext,
   fieldVersionsOfRevision,
   readDocumentHead,
@@ -23,7 +23,7 @@ export function readDocumentForDeviceSync(
 ): SyncedDocument {
   const head = readDocumentHead(context, id);
   if (head === undefined) return removedSyncedDocument(id);
-  const versionOf = (rev: Revision) => {
+  const versionOf = (rev: RevisionId) => {
     const record = readRevisionBody(context, head, rev);
     if (record === undefined) return undefined;
     const { attachments, body, stamp } = record;
@@ -38,5 +38,5 @@ export function readDocumentForDeviceSync(
       marks: fieldVersionsOfRevision(context, id, rev),
     };
   };
-  return buildSyncedDocument(id, head.graph, versionOf, generations, branchCutoffGenerationOf(context, head.graph));
+  return buildSyncedDocument(id, head.graph, versionOf, generations, configuredBranchCutoffOf(context, head.graph));
 }

@@ -2,14 +2,14 @@
 
 import { expect, test } from 'vitest';
 import { replicatedRevision } from '../../../test/support/memory-database.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { decideDocumentRepair } from './document-repair.ts';
 import type { DamagedDocument, PeerDocumentCopies } from './replica-repairer.ts';
 
 const [a, b, c] = ['aa', 'bb', 'cc'].map((text) => text.repeat(16)) as [string, string, string];
 
 function damaged(leaves: readonly string[] | undefined, isEntirelyLost = true): DamagedDocument {
-  return { id: 'one', leaves: leaves as readonly Revision[] | undefined, isEntirelyLost, isGivenUp: false };
+  return { id: 'one', leaves: leaves as readonly RevisionId[] | undefined, isEntirelyLost, isGivenUp: false };
 }
 
 function copies(more: Partial<PeerDocumentCopies> = {}): PeerDocumentCopies {
@@ -45,7 +45,7 @@ test('a lost leaf beside readable ones is given up where no copy has it', () => 
 });
 
 test('a document that the others have forgotten as deleted is forgotten', () => {
-  const forgotten = new Map([['one', [`3-${c}` as Revision]]]);
+  const forgotten = new Map([['one', [`3-${c}` as RevisionId]]]);
   expect(decideDocumentRepair(damaged([`2-${b}`]), copies({ forgotten })).kind).toBe('forget');
   expect(decideDocumentRepair(damaged([`2-${b}`]), copies({ forgotten, silent })).kind).toBe('wait');
 });

@@ -5,9 +5,9 @@
  */
 
 import { earliestHlcTime } from '../../document/hlc-stamp.ts';
-import { databaseKeyKinds, trailingNumberOfMerkleBucketIdsKey, trailingNumberOfStoreKey } from '../../store/keys.ts';
+import { databaseKeyKinds, deltaNumberOfMerkleBucketIdsKey, sequenceOrBucketOfStoreKey } from '../../store/keys.ts';
 import type { StoreKeyRange } from '../../store/store.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import type { LeaderlessDatabaseCounters } from '../leaderless/leaderless-write-batch.ts';
 import { type DatabaseCounters, emptyDatabaseCounters } from '../writing/write-batch.ts';
 
@@ -17,7 +17,7 @@ import { type DatabaseCounters, emptyDatabaseCounters } from '../writing/write-b
  */
 const purgesMax = 1_000_000;
 
-export async function rebuildDatabaseCounters(context: DatabaseContext): Promise<DatabaseCounters> {
+export async function rebuildDatabaseCounters(context: ServerDatabaseContext): Promise<DatabaseCounters> {
   const { keys } = context;
   const lastSequence = (await lastNumberIn(context, keys.range(databaseKeyKinds.sequence))) + purgesMax;
   const purgeSequence = await lastNumberIn(context, keys.range(databaseKeyKinds.purge));
@@ -25,18 +25,18 @@ export async function rebuildDatabaseCounters(context: DatabaseContext): Promise
   return { ...emptyDatabaseCounters, lastSequence, purgeSequence, leaderless };
 }
 
-async function rebuildLeaderlessCounters(context: DatabaseContext): Promise<LeaderlessDatabaseCounters> {
+async function rebuildLeaderlessCounters(context: ServerDatabaseContext): Promise<LeaderlessDatabaseCounters> {
   const { clock, keys, store } = context;
   let last = 0;
   let first = Number.POSITIVE_INFINITY;
   for await (const entries of store.scan(keys.range(databaseKeyKinds.merkleDelta), { keysOnly: true })) {
     for (const { key } of entries) {
-      first = Math.min(first, trailingNumberOfStoreKey(key));
-      last = Math.max(last, trailingNumberOfStoreKey(key));
+      first = Math.min(first, sequenceOrBucketOfStoreKey(key));
+      last = Math.max(last, sequenceOrBucketOfStoreKey(key));
     }
   }
   for await (const entries of store.scan(keys.range(databaseKeyKinds.bucketIds), { keysOnly: true })) {
-    for (const { key } of entries) last = Math.max(last, trailingNumberOfMerkleBucketIdsKey(key) ?? 0);
+    for (const { key } of entries) last = Math.max(last, deltaNumberOfMerkleBucketIdsKey(key) ?? 0);
   }
   const next = last + 1;
   return {
@@ -48,8 +48,8 @@ async function rebuildLeaderlessCounters(context: DatabaseContext): Promise<Lead
   };
 }
 
-async function lastNumberIn({ store }: DatabaseContext, range: StoreKeyRange): Promise<number> {
+async function lastNumberIn({ store }: ServerDatabaseContext, range: StoreKeyRange): Promise<number> {
   for await (const entries of store.scan(range, { keysOnly: true, reverse: true, limit: 1 }))
-    for (const { key } of entries) return trailingNumberOfStoreKey(key);
+    for (const { key } of entries) return sequenceOrBucketOfStoreKey(key);
   return 0;
 }

@@ -10,7 +10,7 @@
  *     counted 7 documents │ recorded 8 at that moment │ two are written meanwhile: 10 │ the batch makes it 9
  */
 
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../../document/graph/revision.ts';
 import { isInConflict } from '../../document/graph/revision-graph.ts';
 import {
   documentMerkleHash,
@@ -25,7 +25,7 @@ import {
   databaseKeyKinds,
   documentIdOfKey,
   idDigestOfGraveKey,
-  trailingNumberOfStoreKey,
+  sequenceOrBucketOfStoreKey,
 } from '../../store/keys.ts';
 import type { StoreEntry } from '../../store/store.ts';
 import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
@@ -72,7 +72,7 @@ export interface LeaderlessCounterCorrection {
 export interface DamagedDocumentHead {
   readonly id: string;
   /** The leaves according to the changes feed; undefined when that entry is lost too. */
-  readonly leaves: readonly Revision[] | undefined;
+  readonly leaves: readonly RevisionId[] | undefined;
   /** The bytes that the disk returns for the head. */
   readonly bytes: Uint8Array;
 }
@@ -136,7 +136,7 @@ class Recounter {
   /** Sequence → document, for conflicts whose entry in the list has not been read yet. */
   readonly #conflicts = new Map<number, string>();
   readonly #strayConflicts: Uint8Array[] = [];
-  readonly #leaves = new Map<string, readonly Revision[] | undefined>();
+  readonly #leaves = new Map<string, readonly RevisionId[] | undefined>();
   #lostIds: ReadonlySet<string> | undefined;
   #documents = 0;
   #openConflicts = 0;
@@ -151,7 +151,7 @@ class Recounter {
     this.#baseline = baseline;
     this.#sums = baseline.sums && new MerkleSumArray(merkleBucketCount);
     const changes = context.lostKeys.filter((key) => databaseKeyKindOf(key) === databaseKeyKinds.sequence);
-    this.#lostChanges = new Map(changes.map((key) => [trailingNumberOfStoreKey(key), key]));
+    this.#lostChanges = new Map(changes.map((key) => [sequenceOrBucketOfStoreKey(key), key]));
   }
 
   add(entry: StoreEntry): void {
@@ -160,7 +160,7 @@ class Recounter {
         return this.#addHead(documentIdOfKey(entry.key), entry.value);
       case databaseKeyKinds.conflict:
         // The scan reads heads before this list, so all conflicts are known here.
-        if (!this.#conflicts.delete(trailingNumberOfStoreKey(entry.key))) this.#strayConflicts.push(entry.key);
+        if (!this.#conflicts.delete(sequenceOrBucketOfStoreKey(entry.key))) this.#strayConflicts.push(entry.key);
         return;
       case databaseKeyKinds.sequence:
         return this.#addChange(entry);
@@ -227,9 +227,9 @@ class Recounter {
   /** The scan reads heads before changes, so all lost heads are known here. */
   #addChange({ key, value }: StoreEntry): void {
     this.#lostIds ??= new Set(documentIdsOfHeads(this.#baseline.lost));
-    if (this.#lostIds.size === 0) return this.#list(trailingNumberOfStoreKey(key));
+    if (this.#lostIds.size === 0) return this.#list(sequenceOrBucketOfStoreKey(key));
     const { id, leaves } = decodeChangesFeedRecord(value);
-    if (!this.#lostIds.has(id)) return this.#list(trailingNumberOfStoreKey(key));
+    if (!this.#lostIds.has(id)) return this.#list(sequenceOrBucketOfStoreKey(key));
     this.#leaves.set(id, leaves);
     this.#strayChanges.push(key);
   }
@@ -239,7 +239,7 @@ class Recounter {
     this.#buckets.set(bucket, (this.#buckets.get(bucket) ?? 0) + 1);
   }
 
-  #contribute(idDigest: string, leaves: readonly Revision[]): void {
+  #contribute(idDigest: string, leaves: readonly RevisionId[]): void {
     this.#sums?.add(merkleBucketOf(idDigest), documentMerkleHash(idDigest, leaves, this.#context.digest));
   }
 

@@ -10,7 +10,7 @@
  */
 
 import { flagRevisionBodiesCompacted } from '../../document/graph/graph-trimming.ts';
-import { deriveRevisionId, generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import { deriveRevisionId, generationOf, type RevisionId, revisionDigestOf } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode, isLeafRevision } from '../../document/graph/revision-graph.ts';
 import { revisionGraphFromTombstones } from '../../leaderless/core/graves.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
@@ -25,7 +25,7 @@ import {
   storeKeyToString,
 } from '../../store/keys.ts';
 import type { StoreEntry } from '../../store/store.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import { applyPeerGrave } from '../leaderless/forgetting.ts';
 import type { ReplicatedRevision } from '../model.ts';
@@ -51,10 +51,10 @@ import {
 export interface DamagedDocument {
   readonly id: string;
   /** The leaves that cannot be read here; undefined when they are unknown. */
-  readonly leaves: readonly Revision[] | undefined;
+  readonly leaves: readonly RevisionId[] | undefined;
   /** Whether the whole document is lost. Otherwise some leaves are, or contents of attachments. */
   readonly isEntirelyLost: boolean;
-  /** Whether no replica has the lost parts; see {@link ReplicaRepairer.giveUp}. */
+  /** Whether no replica has the lost parts; see {@link DiskDamageRepairer.giveUp}. */
   readonly isGivenUp: boolean;
 }
 
@@ -67,7 +67,7 @@ export interface PeerDocumentCopies {
   /** The revisions of each document. The contents of their attachments are stored here already. */
   readonly revisions: ReadonlyMap<string, readonly ReplicatedRevision[]>;
   /** Documents that every replica has forgotten as deleted, with their tombstones. */
-  readonly forgotten: ReadonlyMap<string, readonly Revision[]>;
+  readonly forgotten: ReadonlyMap<string, readonly RevisionId[]>;
   /** The nodes that did not answer. */
   readonly silent: readonly string[];
 }
@@ -86,9 +86,9 @@ export const emptyRepairCopyFetcher: RepairCopyFetcher = async () => ({
 });
 
 /** The leaves that no copy had: those that were readable here, and those that are lost. */
-export interface RevisionSalvageResult {
-  readonly salvaged: readonly Revision[];
-  readonly missing: readonly Revision[];
+export interface DamagedLeafSalvageResult {
+  readonly salvaged: readonly RevisionId[];
+  readonly missing: readonly RevisionId[];
 }
 
 interface DamagedDocumentEntry extends DamagedDocumentState, DamagedDocument {
@@ -126,8 +126,8 @@ const listedTogether = 250;
 /** The length of `{}`. */
 const emptyBytes = 2;
 
-export class ReplicaRepairer {
-  readonly #context: DatabaseContext;
+export class DiskDamageRepairer {
+  readonly #context: ServerDatabaseContext;
   readonly #database: Database;
   readonly #lost = new Map<string, DamagedDocumentEntry>();
   #recounting: Promise<unknown> = Promise.resolve();
@@ -138,7 +138,7 @@ export class ReplicaRepairer {
   /** Document → the lost blobs that it names. */
   #lostBlobsByDocument: ReadonlyMap<string, readonly string[]> = new Map();
 
-  constructor(context: DatabaseContext, database: Database) {
+  constructor(context: ServerDatabaseContext, database: Database) {
     this.#context = context;
     this.#database = database;
   }
@@ -194,7 +194,7 @@ export class ReplicaRepairer {
   }
 
   /** Replaces the lost parts of a document by copies. The contents of attachments must be stored here already. */
-  async mend(id: string, copies: readonly ReplicatedRevision[]): Promise<RevisionSalvageResult> {
+  async mend(id: string, copies: readonly ReplicatedRevision[]): Promise<DamagedLeafSalvageResult> {
     const lost = this.#lost.get(id);
     if (lost === undefined) return { salvaged: [], missing: [] };
     const known = revisionIdsWithAncestors(copies);
@@ -220,7 +220,7 @@ export class ReplicaRepairer {
   }
 
   /** Records that a lost document is deleted and forgotten. */
-  async forget(id: string, tombstones: readonly Revision[]): Promise<void> {
+  async forget(id: string, tombstones: readonly RevisionId[]): Promise<void> {
     await this.#database.submit((batch) => {
       batch.replaceLost(id);
       if (batch.leaderless === undefined) return;
@@ -318,14 +318,14 @@ export class ReplicaRepairer {
 
   async #recordLostHead({ bytes, id, leaves }: DamagedDocumentHead): Promise<void> {
     const { keys, store } = this.#context;
-    const bodies: Revision[] = [];
+    const bodies: RevisionId[] = [];
     const salvaged = [...this.#salvagedWinner(id, bytes)];
     const scan = store.scan(keys.bodiesOf(id), {
-      onLost: ({ key }) => bodies.push(parseRevisionKey(key).revision as Revision),
+      onLost: ({ key }) => bodies.push(parseRevisionKey(key).revision as RevisionId),
     });
     for await (const entries of scan) {
       for (const { key, value } of entries) {
-        const revision = parseRevisionKey(key).revision as Revision;
+        const revision = parseRevisionKey(key).revision as RevisionId;
         bodies.push(revision);
         // Other bodies may belong to revisions that were replaced.
         if (leaves?.includes(revision) === true)
@@ -367,10 +367,10 @@ export class ReplicaRepairer {
   }
 
   /** Leaves whose body is lost although the head is readable, by document. */
-  async #lostLeaves(lostKeys: readonly Uint8Array[]): Promise<ReadonlyMap<string, readonly Revision[]>> {
-    const found = new Map<string, Revision[]>();
+  async #lostLeaves(lostKeys: readonly Uint8Array[]): Promise<ReadonlyMap<string, readonly RevisionId[]>> {
+    const found = new Map<string, RevisionId[]>();
     for (const key of keysOfKind(lostKeys, databaseKeyKinds.body)) {
-      const { id, revision } = parseRevisionKey(key) as { readonly id: string; readonly revision: Revision };
+      const { id, revision } = parseRevisionKey(key) as { readonly id: string; readonly revision: RevisionId };
       if (!this.#isReadable(id)) continue;
       const isLeafStill = this.#lost.get(id)?.leaves?.includes(revision) === true;
       if (isLeafStill || (await this.#needsBody(id, revision))) found.set(id, [...(found.get(id) ?? []), revision]);
@@ -379,7 +379,7 @@ export class ReplicaRepairer {
   }
 
   /** Whether the revision is a leaf that needs its body. Otherwise the body is flagged as forgotten, as by a compaction. */
-  #needsBody(id: string, revision: Revision): Promise<boolean> {
+  #needsBody(id: string, revision: RevisionId): Promise<boolean> {
     return this.#database.submit((batch) => {
       const head = batch.head(id);
       if (head !== undefined && head.winner !== revision && isLeafRevision(head.graph, revision)) return true;

@@ -15,7 +15,7 @@ import { databaseNotFoundError, failure, type TercetError } from '../../errors/e
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { blobDigestOfKey, chunkSetIdOfKey, databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import type { BlobReference } from '../model.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from './records.ts';
 
@@ -53,7 +53,8 @@ export interface BlobQuotaReservation {
   end(bytes: number, outcome: { readonly isKept: boolean }): void;
 }
 
-export interface BlobStoreContext extends Pick<DatabaseContext, 'clock' | 'isLogged' | 'keys' | 'random' | 'store'> {
+export interface BlobStoreContext
+  extends Pick<ServerDatabaseContext, 'clock' | 'isLogged' | 'keys' | 'random' | 'store'> {
   /** Called with the bytes of each content that has arrived. */
   readonly onStored?: (bytes: number) => void;
 }

@@ -14,17 +14,17 @@
  *     z          compactions 2        this replica was away, or was killed during the third: it compacts when it is opened
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKindOf, databaseKeyKinds, documentIdOfKey, parseRevisionKey } from '../../store/keys.ts';
 import type { StoreEntry } from '../../store/store.ts';
 import { compactionKeepsFieldVersions } from '../conflicts/batch-field-versions.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import { compactMerkleBucketDocIdRecords, scanMerkleBucketDocIdRecords } from '../leaderless/bucket-ids.ts';
-import { decodeQuarantinedRevision } from '../leaderless/quarantine.ts';
+import { decodeQuarantinedRevival } from '../leaderless/quarantine.ts';
 import { type DatabaseScanContext, readDocumentHeadRecord } from '../reading/reads.ts';
 import type { DatabaseSettings } from '../settings.ts';
-import { compactDocument, type WriteApplySettings } from '../writing/apply-writes.ts';
+import { compactDocument, type RevisionWriteSettings } from '../writing/apply-writes.ts';
 import type { DatabaseBatchWriter } from '../writing/batch-writer.ts';
 import type { DatabaseCounters, WriteBatch } from '../writing/write-batch.ts';
 import { processInWriteBatches, takeUntilBatchFull } from '../writing/write-batch-cost.ts';
@@ -57,8 +57,8 @@ export function isRequestedCompactionPending(
   return compactions !== done?.compactions;
 }
 
-interface CompactionContext extends DatabaseContext {
-  readonly settings: () => WriteApplySettings & DatabaseSettings;
+interface CompactionContext extends ServerDatabaseContext {
+  readonly settings: () => RevisionWriteSettings & DatabaseSettings;
   readonly writer: DatabaseBatchWriter;
   readonly blobs: AttachmentBlobStore;
   /** Returns true after the database was deleted or closed. Compaction then stops where it is. */
@@ -156,7 +156,7 @@ async function compactDocuments(context: CompactionContext, ids: ReadonlySet<str
 /** Deletes the field versions of old and removed revisions, and all of them under a rule that needs none. */
 async function forgetStrayFieldVersions({ keys, stopped, store, writer }: CompactionContext): Promise<void> {
   const forget = (batch: WriteBatch, { key }: StoreEntry) => {
-    const { id, revision } = parseRevisionKey(key) as { readonly id: string; readonly revision: Revision };
+    const { id, revision } = parseRevisionKey(key) as { readonly id: string; readonly revision: RevisionId };
     const head = batch.keepsFieldVersions ? batch.head(id) : undefined;
     if (head === undefined || !compactionKeepsFieldVersions(head.graph, revision))
       batch.setFieldVersions(id, revision, undefined);
@@ -193,14 +193,14 @@ async function namedBlobs({ keys, store }: CompactionContext): Promise<ReadonlyS
   const heads = keys.range(databaseKeyKinds.head);
   const both = { from: keys.range(databaseKeyKinds.body).from, to: heads.to };
   for await (const entries of store.scan(both)) {
-    for (const entry of entries) for (const { blob } of attachmentStubsOfStoreEntry(entry)) named.add(blob);
+    for (const entry of entries) for (const { blob } of attachmentStubsOfKeyValuePair(entry)) named.add(blob);
   }
   return named;
 }
 
-export function attachmentStubsOfStoreEntry({ key, value }: StoreEntry): RevisionBodyRecord['attachments'] {
+export function attachmentStubsOfKeyValuePair({ key, value }: StoreEntry): RevisionBodyRecord['attachments'] {
   const kind = databaseKeyKindOf(key);
   if (kind === databaseKeyKinds.body) return decodeRevisionBody(value).attachments;
   if (kind === databaseKeyKinds.head) return decodeWinnerBody(value).attachments;
-  return kind === databaseKeyKinds.quarantine ? decodeQuarantinedRevision(key, value).attachments : [];
+  return kind === databaseKeyKinds.quarantine ? decodeQuarantinedRevival(key, value).attachments : [];
 }

@@ -3,7 +3,7 @@
  * the HTTP endpoints read them for `_purged_infos` and for devices that sync.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { type DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
 import type { DatabaseScanContext } from '../reading/reads.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
@@ -11,7 +11,7 @@ import { decodeJsonRecord, putJsonRecordOperation } from './records.ts';
 
 export interface PurgeRecord {
   readonly id: string;
-  readonly revisions: readonly Revision[];
+  readonly revisions: readonly RevisionId[];
 }
 
 /** @param limit the number of records that are kept */

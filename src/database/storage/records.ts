@@ -14,7 +14,7 @@
 import type { AttachmentStub } from '../../document/document.ts';
 import { countEncodedRevisions } from '../../document/graph/graph-codec.ts';
 import { LargeRevisionGraphCache } from '../../document/graph/large-graph-cache.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import { readUint48BE, writeUint48BE } from '../../store/keys.ts';
@@ -38,7 +38,7 @@ export interface DocumentHead extends RevisionBodyRecord {
   /** 0 for a head that is not stored yet. */
   readonly sequence: number;
   readonly graph: RevisionGraph;
-  readonly winner: Revision;
+  readonly winner: RevisionId;
   readonly deleted: boolean;
 }
 
@@ -57,8 +57,8 @@ export interface ChangesFeedRecord {
   readonly id: string;
   readonly deleted: boolean;
   /** The winner first; undefined when there are more than {@link changeRecordLeavesMax}. */
-  readonly leaves: readonly Revision[] | undefined;
-  readonly winner: Revision;
+  readonly leaves: readonly RevisionId[] | undefined;
+  readonly winner: RevisionId;
 }
 
 const largeGraphs = new LargeRevisionGraphCache();
@@ -109,7 +109,7 @@ export function decodeDocumentHeadSummary(record: Uint8Array): DocumentHeadSumma
   const bytes = asBuffer(record);
   if (bytes[0] !== FORMAT) throw new Error(`a document's head has the unknown format ${bytes[0]}`);
   return {
-    winner: bytes.toString('latin1', HEAD_FIXED_BYTES, HEAD_FIXED_BYTES + bytes[8]!) as Revision,
+    winner: bytes.toString('latin1', HEAD_FIXED_BYTES, HEAD_FIXED_BYTES + bytes[8]!) as RevisionId,
     deleted: (bytes[1]! & DELETED) !== 0,
     sequence: readUint48BE(bytes, 2),
   };
@@ -121,7 +121,7 @@ export function decodeRevisionCount(record: Uint8Array): number {
 }
 
 /** The only leaf of a document. Undefined when it has several, or when an earlier build wrote the head. */
-export function decodeSoleLeafRevision(record: Uint8Array): Revision | undefined {
+export function decodeSoleLeafRevision(record: Uint8Array): RevisionId | undefined {
   return (record[1]! & SOLE_LEAF) === 0 ? undefined : decodeDocumentHeadSummary(record).winner;
 }
 
@@ -162,7 +162,7 @@ export function decodeRevisionBody(record: Uint8Array): RevisionBodyRecord {
 export function encodeChangesFeedRecord(
   id: string,
   deleted: boolean,
-  leaves: readonly Revision[] | { readonly winner: Revision },
+  leaves: readonly RevisionId[] | { readonly winner: RevisionId },
 ): Uint8Array {
   const leftOut = 'winner' in leaves;
   const kept = leftOut ? [leaves.winner] : leaves;
@@ -184,11 +184,11 @@ export function encodeChangesFeedRecord(
 
 export function decodeChangesFeedRecord(record: Uint8Array): ChangesFeedRecord {
   const bytes = asBuffer(record);
-  const leaves: Revision[] = [];
+  const leaves: RevisionId[] = [];
   let at = 3;
   for (let left = bytes.readUInt16BE(1); left > 0; left--) {
     const end = at + 1 + bytes[at]!;
-    leaves.push(bytes.toString('latin1', at + 1, end) as Revision);
+    leaves.push(bytes.toString('latin1', at + 1, end) as RevisionId);
     at = end;
   }
   const flags = bytes[0]!;

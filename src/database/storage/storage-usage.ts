@@ -2,9 +2,9 @@
 
 import { blobDigestOfKey, databaseKeyKindOf, databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import { storedBlobBytes } from './blobs.ts';
-import { attachmentStubsOfStoreEntry } from './compaction.ts';
+import { attachmentStubsOfKeyValuePair } from './compaction.ts';
 
 export interface DatabaseStorageUsage {
   /** Everything but the attachment contents that no revision names. */
@@ -24,7 +24,7 @@ export function bytesWrittenByOperations(operations: readonly StoreOperation[]):
 
 /** Reads one snapshot, which is taken at the call. @param held contents that count as named */
 export async function measureStorageUsage(
-  { keys, range, store }: Pick<DatabaseContext, 'keys' | 'range' | 'store'>,
+  { keys, range, store }: Pick<ServerDatabaseContext, 'keys' | 'range' | 'store'>,
   held: ReadonlySet<string>,
 ): Promise<DatabaseStorageUsage> {
   const unnamed = new Map<string, number>();
@@ -40,7 +40,7 @@ export async function measureStorageUsage(
       if (kind === databaseKeyKinds.local) local += bytes;
       else if (kind === databaseKeyKinds.blob && !held.has(blobDigestOfKey(key)))
         unnamed.set(blobDigestOfKey(key), bytes);
-      else if (unnamed.size > 0) for (const { blob } of attachmentStubsOfStoreEntry(entry)) unnamed.delete(blob);
+      else if (unnamed.size > 0) for (const { blob } of attachmentStubsOfKeyValuePair(entry)) unnamed.delete(blob);
     }
   }
   const unnamedBytes = [...unnamed.values()].reduce((sum, bytes) => sum + bytes, 0);

@@ -6,7 +6,7 @@ import {
   replicatedRevision,
   writeDocument,
 } from '../../../test/support/memory-database.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { databaseKeyKindOf, databaseKeyKinds } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
@@ -16,7 +16,7 @@ const versioned = (...digests: string[]) => ({
   marks: `["${digests[0]}"]`,
 });
 const fieldVersionsOf = (database: Database, revision: string) =>
-  database.preview((batch) => batch.fieldVersionsOf('tea', revision as Revision));
+  database.preview((batch) => batch.fieldVersionsOf('tea', revision as RevisionId));
 
 async function merging(): Promise<Database> {
   const database = await openTestDatabase();
@@ -70,8 +70,8 @@ describe('stored field versions', () => {
     const database = await merging();
     await database.insert([versioned('b', 'a')]);
     await database.submit((batch) => {
-      batch.setFieldVersions('tea', '2-gone' as Revision, '[]');
-      batch.setFieldVersions('gone', '2-b' as Revision, '[]');
+      batch.setFieldVersions('tea', '2-gone' as RevisionId, '[]');
+      batch.setFieldVersions('gone', '2-b' as RevisionId, '[]');
     });
     await compact(database);
     expect(await countFieldVersions(database)).toBe(1);
@@ -94,7 +94,7 @@ describe('stored field versions', () => {
       kinds.push(...operations.map(({ key }) => databaseKeyKindOf(key)));
       return commit(operations, options);
     };
-    let base: Revision | undefined;
+    let base: RevisionId | undefined;
     for (let cups = 0; cups < 5; cups++) base = await writeDocument(database, 'tea', { cups }, base);
     database.readOpenRevisions('tea', 'all', { path: true });
     database.readSynced('tea');

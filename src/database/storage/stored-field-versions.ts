@@ -7,7 +7,7 @@
  * that the disk lost counts as absent, and a compaction deletes records that were left behind.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import type { DocumentReadContext } from '../reading/reads.ts';
 
@@ -16,7 +16,7 @@ const decoder = new TextDecoder();
 export function readFieldVersionsRecord(
   { keys, store }: Pick<DocumentReadContext, 'keys' | 'store'>,
   id: string,
-  revision: Revision,
+  revision: RevisionId,
 ): string | undefined {
   const record = readUnlessDamaged(() => store.get(keys.fieldVersions(id, revision)));
   return record && decoder.decode(record);

@@ -8,7 +8,7 @@
 
 import { mayNeedCrdtState } from '../../document/text/shared-text.ts';
 import type { TercetError } from '../../errors/errors.ts';
-import { executeMergeJob, type TextEditJobInput } from '../conflicts/merge-jobs.ts';
+import { type AttachCrdtStateInput, executeMergeJob } from '../conflicts/merge-jobs.ts';
 import {
   isMergeBudgetError,
   mainThreadMergeJobWeightMax,
@@ -17,7 +17,7 @@ import {
 } from '../conflicts/merge-queue.ts';
 import type { DocumentEdit } from '../model.ts';
 import { asBuffer } from '../storage/records.ts';
-import { writeValidationPendingError } from '../writing/validation-pending.ts';
+import { retryAfterValidationError } from '../writing/validation-pending.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 
 /** The weight of the texts that each batch has worked on. */
@@ -34,7 +34,7 @@ export class CrdtStatePreparer {
   readonly #database: string;
   /** By the id of the document, the body of the edit, and then everything else that the state depends on. */
   #made: Map<string, Map<Uint8Array, Map<string, BodyOrError>>> | undefined;
-  readonly #wanted: { readonly id: string; readonly key: string; readonly edit: TextEditJobInput }[] = [];
+  readonly #wanted: { readonly id: string; readonly key: string; readonly edit: AttachCrdtStateInput }[] = [];
   #wantedBytes = 0;
 
   constructor(database: string) {
@@ -47,18 +47,18 @@ export class CrdtStatePreparer {
   }
 
   /** The body with its state, or the error with which the edit leaves the batch. */
-  bodyOf(batch: WriteBatch, { base, id }: Pick<DocumentEdit, 'base' | 'id'>, edit: TextEditJobInput): BodyOrError {
+  bodyOf(batch: WriteBatch, { base, id }: Pick<DocumentEdit, 'base' | 'id'>, edit: AttachCrdtStateInput): BodyOrError {
     const key = `${base} ${edit.before !== undefined} ${edit.writer}`;
     const made = this.#made?.get(id)?.get(edit.edited)?.get(key);
     if (made !== undefined) return made;
     // The texts of a request are written in their order.
-    const inline = this.areWanted ? undefined : tryAttachCrdtStateInline(batch, edit);
+    const inline = this.areWanted ? undefined : tryAddCrdtStateOnMainThread(batch, edit);
     if (inline !== undefined) return inline;
     if (this.#wantedBytes < waitingBytesMax) {
       this.#wanted.push({ id, key, edit });
       this.#wantedBytes += edit.before?.length ?? 0;
     }
-    return writeValidationPendingError;
+    return retryAfterValidationError;
   }
 
   /** Makes the states of the edits that were sent back. @param left the documents that are not written yet */
@@ -75,7 +75,7 @@ export class CrdtStatePreparer {
     }
   }
 
-  async #make(edit: TextEditJobInput): Promise<BodyOrError> {
+  async #make(edit: AttachCrdtStateInput): Promise<BodyOrError> {
     try {
       const tenant = `database:${this.#database}` as const;
       const read = () => ({ input: edit, weight: weightOf(edit) });
@@ -89,7 +89,7 @@ export class CrdtStatePreparer {
 }
 
 /** Undefined when the batch cannot afford the state. */
-export function tryAttachCrdtStateInline(batch: WriteBatch, edit: TextEditJobInput): Uint8Array | undefined {
+export function tryAddCrdtStateOnMainThread(batch: WriteBatch, edit: AttachCrdtStateInput): Uint8Array | undefined {
   const weight = (spent.get(batch) ?? 0) + weightOf(edit);
   if (weight > mainThreadMergeJobWeightMax) return undefined;
   spent.set(batch, weight);
@@ -108,11 +108,11 @@ export function* attachCrdtPreparerToEdits(
   }
 }
 
-export function editMayNeedCrdtState({ always, before, edited }: TextEditJobInput): boolean {
+export function editMayNeedCrdtState({ always, before, edited }: AttachCrdtStateInput): boolean {
   return mayNeedCrdtState(edited, before, always, (body, name) => asBuffer(body).includes(name as Buffer));
 }
 
 /** One comparison of texts takes half as long as a merge. */
-function weightOf({ before, edited }: TextEditJobInput): number {
+function weightOf({ before, edited }: AttachCrdtStateInput): number {
   return ((edited.length + (before?.length ?? 0)) * textMergeWeightPerByte) / 2;
 }

@@ -21,7 +21,7 @@ import {
 } from 'yjs';
 import { findCommonAncestorRevision } from '../../document/graph/ancestors.ts';
 import { decodeRevisionGraph } from '../../document/graph/graph-codec.ts';
-import { generationOf, type Revision } from '../../document/graph/revision.ts';
+import { generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import { emptyRevisionGraph, findRevisionGraphNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import {
   isDerivedTombstone,
@@ -44,18 +44,18 @@ import {
   yjsDocHasAllEditsOf,
   yjsDocOfRevision,
 } from '../../document/text/shared-text.ts';
-import { type SplitYjsUpdate, splitYjsUpdates } from '../../document/text/split-updates.ts';
-import { revertStaleInferredEdits } from '../../document/text/stale-inferred-edits.ts';
+import { fragmentYjsUpdates, type YjsUpdateFragments } from '../../document/text/split-updates.ts';
+import { revertStaleInferredTextEdits } from '../../document/text/stale-inferred-edits.ts';
 import { findTextMergeAncestry } from '../../document/text/text-ancestry.ts';
 import { omitTextFields, tryMergeSharedTexts } from '../../document/text/text-merge.ts';
 import {
-  inferredEditKeysOf,
-  inferredEditsSentToEditorsSince,
-  recordInferredEdit,
-  recordInferredEditSentToEditors,
-  recordTextSourceRevisions,
-  retainTextSourceRevisions,
-  textSourceRevisionsOf,
+  broadcastInferredTextEditsSince,
+  inferredTextEditKeysOf,
+  listRevisionsMergedIntoText,
+  pruneRevisionsMergedIntoText,
+  recordBroadcastInferredTextEdit,
+  recordInferredTextEdit,
+  recordRevisionsMergedIntoText,
 } from '../../document/text/text-provenance.ts';
 import { addTextHistoryVersion } from '../../document/text/text-versions.ts';
 import { intersectYjsSnapshots, subtractYjsSnapshot, unionYjsSnapshots } from '../../document/text/yjs-snapshots.ts';
@@ -64,36 +64,36 @@ import { sha256Digest128 as digest } from '../../runtime/digest.ts';
 import type { MergeNeedsAncestorsResult } from '../conflicts/merge-sides.ts';
 import type { RevisionBodyRecord } from '../storage/records.ts';
 
-export interface LiveDocumentLoadInput {
+export interface LiveDocumentCatchUpInput {
   /** All edits of the live document. */
   readonly liveState: Uint8Array;
   /** The leaves that the live document has taken in, and the snapshot of the edits that stand for them. */
-  readonly loadedLeaves: readonly Revision[];
+  readonly loadedLeaves: readonly RevisionId[];
   readonly loadedSnapshot: Uint8Array | undefined;
   /** The last revision that the live document has shown alone. Its editors are on that side of a conflict. */
-  readonly own: Revision | undefined;
+  readonly own: RevisionId | undefined;
   /** Undefined for a document that was never written. */
   readonly graph: Uint8Array | undefined;
   /** The leaves, and the ancestors that were asked for; undefined for one that is not stored. */
-  readonly records: ReadonlyMap<Revision, RevisionBodyRecord | undefined>;
+  readonly records: ReadonlyMap<RevisionId, RevisionBodyRecord | undefined>;
   readonly isLastWriteWins: boolean;
 }
 
-export interface LiveDocumentLoadResult {
+export interface LiveDocumentCatchUpResult {
   readonly kind: 'edits';
   /** The edits that the live document lacks. Undefined when their values are nested too deeply. */
-  readonly edits: SplitYjsUpdate | undefined;
+  readonly edits: YjsUpdateFragments | undefined;
   /** The snapshot of the edits that stand for the document. */
   readonly state: Uint8Array;
   /** The leaves that are not deleted, the winner first. */
-  readonly sides: readonly Revision[];
+  readonly sides: readonly RevisionId[];
   /** The leaves whose text the live document has with these edits. */
-  readonly visibleLeaves: readonly Revision[];
+  readonly visibleLeaves: readonly RevisionId[];
 }
 
 export function computeYjsEditsFromStoredLeaves(
-  input: LiveDocumentLoadInput,
-): LiveDocumentLoadResult | MergeNeedsAncestorsResult {
+  input: LiveDocumentCatchUpInput,
+): LiveDocumentCatchUpResult | MergeNeedsAncestorsResult {
   try {
     return new StoredEditsReader(input).edits();
   } catch (error) {
@@ -104,27 +104,27 @@ export function computeYjsEditsFromStoredLeaves(
 
 /** Ends a reading that has come to an ancestor whose content it was not given. */
 class MissingAncestorError extends Error {
-  readonly revision: Revision;
+  readonly revision: RevisionId;
 
-  constructor(revision: Revision) {
+  constructor(revision: RevisionId) {
     super(`the content of ${revision} was not given`);
     this.revision = revision;
   }
 }
 
 class StoredEditsReader {
-  readonly #input: LiveDocumentLoadInput;
+  readonly #input: LiveDocumentCatchUpInput;
   readonly #graph: RevisionGraph;
   readonly #state: Snapshot | undefined;
   #openedLiveDoc: Doc | undefined;
 
-  constructor(input: LiveDocumentLoadInput) {
+  constructor(input: LiveDocumentCatchUpInput) {
     this.#input = input;
     this.#graph = input.graph === undefined ? emptyRevisionGraph : decodeRevisionGraph(input.graph);
     this.#state = input.loadedSnapshot && decodeSnapshot(input.loadedSnapshot);
   }
 
-  edits(): LiveDocumentLoadResult {
+  edits(): LiveDocumentCatchUpResult {
     const sides = this.#stored(this.#graph.leaves.filter(({ deleted }) => !deleted));
     const merged = sides.length > 1 ? this.#merged(sides) : undefined;
     const isApart = sides.length > 1 && merged === undefined;
@@ -136,7 +136,7 @@ class StoredEditsReader {
     if (!yjsDocHasAllEditsOf(this.#liveDoc, stored)) normalizeLineEndings(stored);
     return {
       kind: 'edits',
-      edits: splitYjsUpdates([encodeStateAsUpdate(stored, encodeStateVector(this.#liveDoc))]),
+      edits: fragmentYjsUpdates([encodeStateAsUpdate(stored, encodeStateVector(this.#liveDoc))]),
       state: encodeSnapshot(snapshot(stored)),
       sides: sides.map(({ revision }) => revision),
       visibleLeaves: leaves.map(({ revision }) => revision),
@@ -158,16 +158,16 @@ class StoredEditsReader {
     const former = state !== undefined && this.#isContinuedBy(leaves) ? cloneYjsDoc(this.#liveDoc, state) : undefined;
     const origins = former === undefined ? states : [former, ...states];
     const known = unionYjsSnapshots(origins.map((each) => snapshot(each)));
-    const inferredEdits = new Set(origins.flatMap((each) => [...inferredEditKeysOf(each)]));
+    const inferredEdits = new Set(origins.flatMap((each) => [...inferredTextEditKeysOf(each)]));
     const stored = former === undefined ? text : reconcileEditorText(former, { text, states }, digest);
     const edits = subtractYjsSnapshot(snapshot(stored), known);
     // A merge has recorded its own inferred edit.
-    recordInferredEdit(stored, merged === undefined ? known : unionYjsSnapshots([known, snapshot(merged)]), digest);
-    const newKeys = [...inferredEditKeysOf(stored)].filter((key) => !inferredEdits.has(key)).sort();
+    recordInferredTextEdit(stored, merged === undefined ? known : unionYjsSnapshots([known, snapshot(merged)]), digest);
+    const newKeys = [...inferredTextEditKeysOf(stored)].filter((key) => !inferredEdits.has(key)).sort();
     if (edits !== undefined && newKeys.length > 0)
-      recordInferredEditSentToEditors(stored, { edits, revisions }, newKeys, digest);
-    if (isApart) retainTextSourceRevisions(stored, [...revisions, ...textSourceRevisionsOf(text)]);
-    recordTextSourceRevisions(stored, textSourceRevisionsOf(text), digest);
+      recordBroadcastInferredTextEdit(stored, { edits, revisions }, newKeys, digest);
+    if (isApart) pruneRevisionsMergedIntoText(stored, [...revisions, ...listRevisionsMergedIntoText(text)]);
+    recordRevisionsMergedIntoText(stored, listRevisionsMergedIntoText(text), digest);
     return stored;
   }
 
@@ -175,7 +175,7 @@ class StoredEditsReader {
   #relayedText(leaves: readonly RevisionWithJsonBody[]): Doc | undefined {
     const state = this.#state;
     if (state === undefined) return undefined;
-    const relayed = inferredEditsSentToEditorsSince(this.#liveDoc, state).flatMap(({ revisions }) => revisions);
+    const relayed = broadcastInferredTextEditsSince(this.#liveDoc, state).flatMap(({ revisions }) => revisions);
     const newLeaves = leaves.filter(({ revision }) => !this.#input.loadedLeaves.includes(revision));
     const isRelayed = ({ body, revision }: RevisionWithJsonBody) =>
       relayed.includes(revision) &&
@@ -197,7 +197,7 @@ class StoredEditsReader {
   /** The text of a conflict. Undefined where the rule `text` gives up. */
   #merged(sides: readonly RevisionWithJsonBody[]): Doc | undefined {
     const live = sides.map(({ revision }) => revision);
-    const bodyOf = (revision: Revision) => this.#read(revision)?.body;
+    const bodyOf = (revision: RevisionId) => this.#read(revision)?.body;
     const bodies = sides.map(({ body }) => body);
     return tryMergeSharedTexts(bodies, findTextMergeAncestry(this.#graph, live, bodyOf), live, digest);
   }
@@ -205,7 +205,7 @@ class StoredEditsReader {
   /** The text of one side, or of tombstones. Every revision is an edit of its own, so it enters the live document once. */
   #united(leaves: readonly RevisionWithJsonBody[]): Doc {
     const all = createEmptyYjsDoc();
-    const sources = { digest, parentOf: (revision: Revision) => this.#parentOf(revision) };
+    const sources = { digest, parentOf: (revision: RevisionId) => this.#parentOf(revision) };
     for (const leaf of leaves) mergeYjsDocInto(all, yjsDocOfRevision(leaf, sources));
     return all;
   }
@@ -227,18 +227,18 @@ class StoredEditsReader {
     );
   }
 
-  #parentOf(revision: Revision): RevisionWithJsonBody | undefined {
+  #parentOf(revision: RevisionId): RevisionWithJsonBody | undefined {
     const parent =
       findRevisionGraphNode(this.#graph, revision)?.parents[0] ??
       parentOfDerivedTombstone(this.#graph, revision, digest);
     return parent && this.#read(parent);
   }
 
-  #stored(all: readonly { readonly revision: Revision }[]): readonly RevisionWithJsonBody[] {
+  #stored(all: readonly { readonly revision: RevisionId }[]): readonly RevisionWithJsonBody[] {
     return all.flatMap(({ revision }) => this.#read(revision) ?? []);
   }
 
-  #read(revision: Revision): RevisionWithJsonBody | undefined {
+  #read(revision: RevisionId): RevisionWithJsonBody | undefined {
     const { records } = this.#input;
     const node = findRevisionGraphNode(this.#graph, revision);
     if (node?.stored === true && !records.has(revision)) throw new MissingAncestorError(revision);
@@ -268,13 +268,13 @@ export function computeEditorReconnectRepairs({
   known,
   liveState,
   ...input
-}: ReconnectInput): SplitYjsUpdate {
+}: ReconnectInput): YjsUpdateFragments {
   const [before, sentSnapshot] = [decodeSnapshot(input.before), decodeSnapshot(input.sentSnapshot)];
   const theirs = createSnapshot(sentSnapshot.ds, decodeStateVector(known));
   // The person may have typed since the editor told its state.
   const editor = unionYjsSnapshots([theirs, sentSnapshot]);
   return editsOf(cloneYjsDoc(openYjsDoc(liveState), decodeSnapshot(after)), (doc) => {
-    if (!isOutdated || !revertStaleInferredEdits(doc, before, editor, digest))
+    if (!isOutdated || !revertStaleInferredTextEdits(doc, before, editor, digest))
       repairTextMergeSeams(doc, [before, intersectYjsSnapshots(editor, snapshot(doc))], digest);
   });
 }
@@ -288,18 +288,24 @@ interface NewVersion {
   readonly names: ReadonlyMap<number, string>;
 }
 
-export function computeYjsEditsAddingTextVersion({ by, client, names, liveState, timeMs }: NewVersion): SplitYjsUpdate {
+export function computeYjsEditsForHistoryEntry({
+  by,
+  client,
+  names,
+  liveState,
+  timeMs,
+}: NewVersion): YjsUpdateFragments {
   return editsOf(openYjsDoc(liveState), (doc) => {
     doc.clientID = client;
     addTextHistoryVersion(doc, { by, timeMs, nameOf: (author) => names.get(author) });
   });
 }
 
-function editsOf(doc: Doc, change: (doc: Doc) => void): SplitYjsUpdate {
+function editsOf(doc: Doc, change: (doc: Doc) => void): YjsUpdateFragments {
   const updates: Uint8Array[] = [];
   doc.on('update', (update: Uint8Array) => updates.push(update));
   change(doc);
-  const steps = splitYjsUpdates(updates);
+  const steps = fragmentYjsUpdates(updates);
   assert(steps !== undefined, 'Yjs can read the edits that it has written');
   return steps;
 }
@@ -313,7 +319,7 @@ export function storedBodyIncludesLiveEdits({
 }
 
 /** The first side with the text of the live document, and whether there are several sides, which differ in their texts alone. */
-export function buildLiveDocumentBody({
+export function buildBodyWithEditorText({
   sides,
   text,
 }: Readonly<{ sides: readonly RevisionBodyRecord[]; text: JsonObject }>) {

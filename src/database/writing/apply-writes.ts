@@ -13,7 +13,7 @@ import {
   purgeLeafRevisions,
   stemRevisionGraph,
 } from '../../document/graph/graph-trimming.ts';
-import { deriveRevisionId, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
+import { deriveRevisionId, generationOf, parseRevision, type RevisionId } from '../../document/graph/revision.ts';
 import {
   addRevision,
   emptyRevisionGraph,
@@ -25,7 +25,7 @@ import { addRevisionPath } from '../../document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { type HlcStamp, hlcStampOfDeviceEdit, isValidHlcStamp, mergeHlcStamps } from '../../document/hlc-stamp.ts';
 import { assert, failure, TercetError } from '../../errors/errors.ts';
-import { decideApplyOrQuarantine } from '../../leaderless/core/graves.ts';
+import { decideRevisionQuarantine } from '../../leaderless/core/graves.ts';
 import { isDamagedDataError, readUnlessDamaged } from '../../store/damaged-values.ts';
 import { checkAttachmentCountLimit, checkRevisionGraphLimits } from '../admission/document-limits.ts';
 import {
@@ -37,24 +37,24 @@ import {
 } from '../conflicts/batch-field-versions.ts';
 import { resolveSiblingsInBatch, withDeferredSiblingResolution } from '../conflicts/in-batch-resolution.ts';
 import { documentHeadFromGrave, restoreTombstonesFromGrave } from '../leaderless/forgetting.ts';
-import type { QuarantinedRevision } from '../leaderless/quarantine.ts';
+import type { QuarantinedRevival } from '../leaderless/quarantine.ts';
 import type { DocumentEdit, EditOutcome, KeepAttachmentEdit, ReplicatedRevision } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import {
   buildRevisionFromEdit,
-  type DocumentEditSettings,
-  type EditedRevisionOutcome,
   findIdempotentEditOutcome,
   missingAttachmentStubError,
+  type RevisionCreationSettings,
+  type RevisionFromEditResult,
   readRevisionBodyInBatch,
   resolveAttachmentStubs,
 } from './edited-revision.ts';
 import { deleteRemovedRevisionBodies, storeNewRevision, storeWinnerInDocumentHead } from './store-revision.ts';
-import { writeValidationPendingOutcome } from './validation-pending.ts';
+import { retryAfterValidationOutcome } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
 import { writeCostOfDocument, writeCostWeights } from './write-batch-cost.ts';
 
-export interface WriteApplySettings extends DocumentEditSettings {
+export interface RevisionWriteSettings extends RevisionCreationSettings {
   readonly revisionsLimit: number;
   /** What an entry of a log says in place of WriteBatch.forgetsBranches. */
   readonly forgetsBranches?: boolean;
@@ -65,14 +65,14 @@ export interface WriteApplySettings extends DocumentEditSettings {
 interface ValidEdit {
   readonly kind: 'valid';
   readonly head: DocumentHead | undefined;
-  readonly made: Extract<EditedRevisionOutcome, { readonly kind: 'made' }>;
+  readonly made: Extract<RevisionFromEditResult, { readonly kind: 'made' }>;
 }
 
 /** The outcome of an edit, as far as it is certain before anything is written. */
 export function prepareDocumentEdit(
   batch: WriteBatch,
   edit: DocumentEdit,
-  settings: WriteApplySettings,
+  settings: RevisionWriteSettings,
 ): EditOutcome | ValidEdit {
   batch.spend(writeCostOfDocument(edit));
   if (isLocal(edit.id)) return failed(edit.id, localIsNoDocument());
@@ -91,10 +91,10 @@ export function prepareDocumentEdit(
   return made.kind === 'failed' ? failed(edit.id, made.error) : { kind: 'valid', head, made };
 }
 
-export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, settings: WriteApplySettings): EditOutcome {
+export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, settings: RevisionWriteSettings): EditOutcome {
   const prepared = prepareDocumentEdit(batch, edit, settings);
   if (prepared.kind !== 'valid') return prepared;
-  if (!batch.isValidated(edit)) return writeValidationPendingOutcome(edit.id);
+  if (!batch.isValidated(edit)) return retryAfterValidationOutcome(edit.id);
   const { head, made } = prepared;
   const { body, parents, revision, stubs } = made;
   const grown = addRevision(head?.graph ?? emptyRevisionGraph, {
@@ -122,7 +122,12 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
 }
 
 /** A deletion that is made under another rule says nothing of its meaning. So a later change of the rule deletes no document. */
-function deleterOf(batch: WriteBatch, { user }: DocumentEdit, { leaves }: RevisionGraph, settings: WriteApplySettings) {
+function deleterOf(
+  batch: WriteBatch,
+  { user }: DocumentEdit,
+  { leaves }: RevisionGraph,
+  settings: RevisionWriteSettings,
+) {
   if ((batch.leaderless ?? settings).resolver !== 'last-write-wins') return { user };
   return { user, deletes: leaves[0]!.deleted ? 'document' : 'side' } as const;
 }
@@ -131,7 +136,7 @@ function deleterOf(batch: WriteBatch, { user }: DocumentEdit, { leaves }: Revisi
 export function applyDocumentEdits(
   batch: WriteBatch,
   edits: Iterable<DocumentEdit>,
-  settings: WriteApplySettings,
+  settings: RevisionWriteSettings,
 ): EditOutcome[] {
   return Array.from(edits, (edit) => applyDocumentEdit(batch, edit, settings));
 }
@@ -140,7 +145,7 @@ export function applyDocumentEdits(
 export function applyReplicatedRevision(
   batch: WriteBatch,
   arrival: ReplicatedRevision,
-  settings: WriteApplySettings,
+  settings: RevisionWriteSettings,
 ): EditOutcome {
   const { id, revision } = arrival;
   batch.spend(costOfArrival(arrival));
@@ -166,7 +171,7 @@ export function applyReplicatedRevision(
   const attachments = resolveAttachmentStubs(batch, arrival.attachments, generationOf(revision), find);
   if (attachments.kind === 'missing') return failed(id, missingAttachmentStubError(attachments.stub));
   // This check comes second: no function can validate a revision that lacks an attachment, so it would stay pending for ever.
-  if (!batch.isValidated(arrival)) return writeValidationPendingOutcome(id);
+  if (!batch.isValidated(arrival)) return retryAfterValidationOutcome(id);
   const isBuried = head !== undefined && batch.head(id) === undefined;
   // Replicas that have not forgotten the document yet show merged branches with derived tombstones. A grave does not
   // need them.
@@ -176,7 +181,7 @@ export function applyReplicatedRevision(
     originStamp(batch, head, arrival) ??
     arrivalStamp(batch, arrival);
   const record = { attachments: attachments.stubs, body: arrival.body, stamp };
-  if (isBuried && decideApplyOrQuarantine(arrival, leavesOf(head)) === 'quarantine') {
+  if (isBuried && decideRevisionQuarantine(arrival, leavesOf(head)) === 'quarantine') {
     return failed(id, quarantine(batch, { ...arrival, ...record }));
   }
   const tooLong = joinIntoGraph(batch, head, arrival, record, settings);
@@ -235,7 +240,7 @@ function arrivalStamp(batch: WriteBatch, { from }: ReplicatedRevision): HlcStamp
 export function applyReplicatedRevisions(
   batch: WriteBatch,
   arrivals: Iterable<ReplicatedRevision>,
-  settings: WriteApplySettings,
+  settings: RevisionWriteSettings,
 ): EditOutcome[] {
   return withDeferredSiblingResolution(batch, settings, () =>
     Array.from(arrivals, (arrival) => applyReplicatedRevision(batch, arrival, settings)),
@@ -243,10 +248,10 @@ export function applyReplicatedRevisions(
 }
 
 /** Accepts a revision from quarantine: joins it, and merges it with the tombstone of the forgotten document. */
-export function applyQuarantinedRevision(
+export function acceptQuarantinedRevival(
   batch: WriteBatch,
   { id, revision }: Pick<ReplicatedRevision, 'id' | 'revision'>,
-  settings: WriteApplySettings,
+  settings: RevisionWriteSettings,
 ): EditOutcome {
   const kept = batch.leaderless?.quarantine.get(id, revision);
   if (batch.leaderless === undefined || kept === undefined) return failed(id, failure('not_found'));
@@ -278,8 +283,8 @@ export function applyQuarantinedRevision(
 export function purgeDocumentRevisions(
   batch: WriteBatch,
   id: string,
-  revisions: readonly Revision[],
-): readonly Revision[] {
+  revisions: readonly RevisionId[],
+): readonly RevisionId[] {
   if (batch.replaceLost(id)) {
     batch.setHead(id, undefined);
     return revisions;
@@ -296,7 +301,11 @@ export function purgeDocumentRevisions(
 }
 
 /** Forgets the bodies of revisions that are no longer leaves, and the ancestors beyond the limit. */
-export function compactDocument(batch: WriteBatch, id: string, { digest, revisionsLimit }: WriteApplySettings): void {
+export function compactDocument(
+  batch: WriteBatch,
+  id: string,
+  { digest, revisionsLimit }: RevisionWriteSettings,
+): void {
   const head = batch.head(id);
   if (head === undefined) return;
   const graph = stemRevisionGraph(
@@ -312,7 +321,7 @@ export function compactDocument(batch: WriteBatch, id: string, { digest, revisio
   if (graph !== head.graph) batch.keepSequence(id, { ...head, graph });
 }
 
-function baseOf(head: DocumentHead | undefined, edit: DocumentEdit): Revision | undefined | 'conflict' {
+function baseOf(head: DocumentHead | undefined, edit: DocumentEdit): RevisionId | undefined | 'conflict' {
   if (head === undefined) return edit.base === undefined ? undefined : 'conflict';
   if (edit.base === undefined) return head.deleted && !edit.deleted ? head.winner : 'conflict';
   return isLeafRevision(head.graph, edit.base) ? edit.base : 'conflict';
@@ -332,7 +341,7 @@ function joinIntoGraph(
   head: DocumentHead | undefined,
   arrival: Pick<ReplicatedRevision, 'id' | 'revision' | 'path' | 'deleted' | 'parents' | 'author' | 'marks'>,
   record: RevisionBodyRecord,
-  settings: WriteApplySettings,
+  settings: RevisionWriteSettings,
 ): TercetError | undefined {
   const { deleted, id, path, revision } = arrival;
   const before = head?.graph ?? emptyRevisionGraph;
@@ -389,7 +398,7 @@ function completeKnown(
   batch: WriteBatch,
   head: DocumentHead,
   arrival: ReplicatedRevision,
-  { digest }: WriteApplySettings,
+  { digest }: RevisionWriteSettings,
 ): TercetError | undefined {
   const { path, revision } = arrival;
   // A grave stores neither parents nor stamps.
@@ -448,7 +457,7 @@ function hasValidParentsAndStamp({ parents, path, revision, stamp }: ReplicatedR
 }
 
 /** Puts a revision that would revive a forgotten document into quarantine. Returns the error for the sender. */
-function quarantine(batch: WriteBatch, arrival: Omit<QuarantinedRevision, 'sinceMs'>): TercetError {
+function quarantine(batch: WriteBatch, arrival: Omit<QuarantinedRevival, 'sinceMs'>): TercetError {
   assert(batch.leaderless !== undefined, 'only leaderless databases have graves');
   const { attachments, body, deleted, id, marks: fieldVersions, parents, path, revision, stamp } = arrival;
   const sinceMs = batch.leaderless.nowMs();
@@ -469,7 +478,7 @@ function leaveQuarantine(batch: WriteBatch, { id, parents = [], path }: Replicat
   for (const parent of parents) waiting.remove(id, parent);
 }
 
-function leavesOf({ graph }: DocumentHead): readonly Revision[] {
+function leavesOf({ graph }: DocumentHead): readonly RevisionId[] {
   return graph.leaves.map((leaf) => leaf.revision);
 }
 
@@ -508,7 +517,7 @@ export function createAncestorAttachmentFinder(
 /** The revisions of a path that have their bodies here, newest first, and then the winner. */
 function* storedAncestors({ graph, winner }: DocumentHead, { ids, start }: ReplicatedRevision['path']) {
   for (const [back, id] of ids.entries()) {
-    const revision = `${start - back}-${id}` as Revision;
+    const revision = `${start - back}-${id}` as RevisionId;
     if (findRevisionGraphNode(graph, revision)?.stored === true) yield { revision, isOfAncestor: true };
   }
   yield { revision: winner, isOfAncestor: false };

@@ -9,7 +9,7 @@
 import { runAtEndOfTick } from '../../runtime/tick-end.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { StoreCommitOptions } from '../../store/store.ts';
-import type { FinishedWriteBatch, WriteBatch } from './write-batch.ts';
+import type { CommitReadyWriteBatch, WriteBatch } from './write-batch.ts';
 import { writeBatchCostMax } from './write-batch-cost.ts';
 
 /** A batch ends when it has this many bytes, so that no batch blocks the event loop or the disk for long. */
@@ -27,7 +27,7 @@ export interface BatchWriterContext {
   readonly tenant: () => Tenant;
   readonly begin: () => WriteBatch;
   /** Makes the batch durable and then visible. */
-  readonly commit: (result: FinishedWriteBatch, options: StoreCommitOptions) => Promise<void>;
+  readonly commit: (result: CommitReadyWriteBatch, options: StoreCommitOptions) => Promise<void>;
 }
 
 function isFull({ bytes, cost }: WriteBatch): boolean {

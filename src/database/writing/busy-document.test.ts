@@ -6,10 +6,10 @@ import {
   replicatedRevision,
   writeDocument,
 } from '../../../test/support/memory-database.ts';
-import { generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import { generationOf, type RevisionId, revisionDigestOf } from '../../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
-import { readLocalDocumentPart } from '../../leaderless/messages/local-replica-reads.ts';
+import { readReplicaLeafBatch } from '../../leaderless/messages/local-replica-reads.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
@@ -153,7 +153,7 @@ describe('a busy document', () => {
     const [from, to] = [await openLeaderlessDatabase(), await openLeaderlessDatabase()];
     const { revisions, sides } = busyHistory(100);
     await from.insert(revisions);
-    const told = readLocalDocumentPart(from, 'one', new Set<Revision>()).revisions;
+    const told = readReplicaLeafBatch(from, 'one', new Set<RevisionId>()).revisions;
     expect(told.flatMap(({ path }) => path.ids).length).toBeLessThan(2 * from.countRevisions('one'));
     await to.insert([...sides, ...told]);
     expect(to.readSynced('one').history).toBe(from.readSynced('one').history);

@@ -18,15 +18,15 @@ import {
   type DigestFunction,
   deriveRevisionId,
   generationOf,
-  type Revision,
+  type RevisionId,
   revisionGenerationMax,
 } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, KeepAttachmentEdit } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
-import { editMayNeedCrdtState, tryAttachCrdtStateInline } from '../text/crdt-state-preparer.ts';
-import { writeValidationPendingError } from './validation-pending.ts';
+import { editMayNeedCrdtState, tryAddCrdtStateOnMainThread } from '../text/crdt-state-preparer.ts';
+import { retryAfterValidationError } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
 
 /** A creation may have replaced a tombstone. At most this many tombstones with a child are tried as its base. */
@@ -34,20 +34,20 @@ const RESURRECTIONS_MAX = 16;
 
 interface EditWithBase {
   readonly edit: DocumentEdit;
-  readonly base: Revision | undefined;
+  readonly base: RevisionId | undefined;
 }
 
-export interface DocumentEditSettings {
+export interface RevisionCreationSettings {
   readonly digest: DigestFunction;
   readonly mergesText?: boolean | undefined;
   readonly resolver?: string | undefined;
 }
 
-export type EditedRevisionOutcome =
+export type RevisionFromEditResult =
   | {
       readonly kind: 'made';
-      readonly revision: Revision;
-      readonly parents: readonly Revision[];
+      readonly revision: RevisionId;
+      readonly parents: readonly RevisionId[];
       readonly stubs: readonly AttachmentStub[];
       /** The body of the edit. The state of a text that people edit together is kept in it. */
       readonly body: Uint8Array;
@@ -59,8 +59,8 @@ export function buildRevisionFromEdit(
   batch: WriteBatch,
   head: DocumentHead | undefined,
   { edit, base }: EditWithBase,
-  { digest, mergesText = false, resolver }: DocumentEditSettings,
-): EditedRevisionOutcome {
+  { digest, mergesText = false, resolver }: RevisionCreationSettings,
+): RevisionFromEditResult {
   const generation = base === undefined ? 1 : generationOf(base) + 1;
   if (generation > revisionGenerationMax) return { kind: 'failed', error: lastGenerationError() };
   const before = head !== undefined && base !== undefined ? readRevisionBodyInBatch(batch, head, base) : undefined;
@@ -81,8 +81,8 @@ export function buildRevisionFromEdit(
     deleted || !editMayNeedCrdtState(text)
       ? edit.body
       : (edit.states?.bodyOf(batch, { id: edit.id, base }, text) ??
-        tryAttachCrdtStateInline(batch, text) ??
-        writeValidationPendingError);
+        tryAddCrdtStateOnMainThread(batch, text) ??
+        retryAfterValidationError);
   if (body instanceof TercetError) return { kind: 'failed', error: body };
   const attachmentDigests = stubs.map((stub) => [stub.name, stub.blob] as const);
   const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
@@ -94,7 +94,7 @@ function stubFinder(
   batch: WriteBatch,
   head: DocumentHead | undefined,
   before: RevisionBodyRecord | undefined,
-  others: readonly Revision[],
+  others: readonly RevisionId[],
   generation: number,
 ): (wanted: KeepAttachmentEdit) => AttachmentStub | undefined {
   const own = new Map(before?.attachments.map((stub) => [stub.name, stub]));
@@ -121,14 +121,14 @@ export function findIdempotentEditOutcome(
   batch: WriteBatch,
   head: DocumentHead,
   edit: DocumentEdit,
-  settings: DocumentEditSettings,
+  settings: RevisionCreationSettings,
 ): EditOutcome | undefined {
   if (edit.idempotencyKey === undefined) return undefined;
   const { graph } = head;
   for (const base of edit.base === undefined ? basesOfCreation(head) : [edit.base]) {
     if (base !== undefined && findRevisionGraphNode(graph, base) === undefined) continue;
     const made = buildRevisionFromEdit(batch, head, { edit, base }, settings);
-    if (made.kind === 'failed' && made.error === writeValidationPendingError) return { ...made, id: edit.id };
+    if (made.kind === 'failed' && made.error === retryAfterValidationError) return { ...made, id: edit.id };
     if (made.kind === 'failed' || findRevisionGraphNode(graph, made.revision) === undefined) continue;
     const { revision } = made;
     // A lost leader made the revision, and other writes overtook it before it came back. It is in the history, but the
@@ -147,17 +147,17 @@ export function findIdempotentEditOutcome(
 
 /** The tombstone that keeps the content of an overtaken revision; see late-revision.ts. */
 export function overtakenRevisionTombstoneId(
-  revision: Revision,
+  revision: RevisionId,
   { attachments, body }: RevisionBodyRecord,
   digest: DigestFunction,
-): Revision {
+): RevisionId {
   const attachmentDigests = attachments.map(({ name, blob }) => [name, blob] as const);
   return deriveRevisionId({ parents: [revision], deleted: true, body, attachmentDigests }, digest);
 }
 
 /** The possible bases of a write without `_rev`: none, or a tombstone that has a child. */
-function basesOfCreation({ graph }: DocumentHead): readonly (Revision | undefined)[] {
-  const bases = new Set<Revision | undefined>([undefined]);
+function basesOfCreation({ graph }: DocumentHead): readonly (RevisionId | undefined)[] {
+  const bases = new Set<RevisionId | undefined>([undefined]);
   for (const { parents } of graph.nodes) {
     const [parent] = parents;
     if (parent !== undefined && findRevisionGraphNode(graph, parent)?.deleted === true) bases.add(parent);
@@ -170,7 +170,7 @@ function basesOfCreation({ graph }: DocumentHead): readonly (Revision | undefine
 export function readRevisionBodyInBatch(
   batch: WriteBatch,
   head: DocumentHead,
-  revision: Revision,
+  revision: RevisionId,
 ): RevisionBodyRecord | undefined {
   if (revision === head.winner) return head;
   return findRevisionGraphNode(head.graph, revision)?.stored === true ? batch.body(head.id, revision) : undefined;

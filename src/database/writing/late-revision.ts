@@ -15,7 +15,12 @@
  * changes nothing.
  */
 
-import { generationOf, type Revision, revisionDigestOf, revisionGenerationMax } from '../../document/graph/revision.ts';
+import {
+  generationOf,
+  type RevisionId,
+  revisionDigestOf,
+  revisionGenerationMax,
+} from '../../document/graph/revision.ts';
 import {
   emptyRevisionGraph,
   findRevisionGraphNode,
@@ -25,7 +30,7 @@ import {
 } from '../../document/graph/revision-graph.ts';
 import { assert } from '../../errors/errors.ts';
 import type { EditOutcome, ReplicatedRevision } from '../model.ts';
-import { applyReplicatedRevision, type WriteApplySettings } from './apply-writes.ts';
+import { applyReplicatedRevision, type RevisionWriteSettings } from './apply-writes.ts';
 import { overtakenRevisionTombstoneId, readRevisionBodyInBatch } from './edited-revision.ts';
 import type { WriteBatch } from './write-batch.ts';
 
@@ -41,7 +46,7 @@ export interface DeposedLeaderRevisionOutcome {
 export function applyDeposedLeaderRevision(
   batch: WriteBatch,
   arrival: ReplicatedRevision,
-  settings: WriteApplySettings,
+  settings: RevisionWriteSettings,
 ): DeposedLeaderRevisionOutcome {
   const before = batch.head(arrival.id)?.graph ?? emptyRevisionGraph;
   const outcome = applyReplicatedRevision(batch, arrival, settings);
@@ -55,7 +60,7 @@ export function applyDeposedLeaderRevision(
 }
 
 /** Whether a live revision is new and starts a branch, or displaces a winner from which it was not made. */
-function wasOvertaken(before: RevisionGraph, after: RevisionGraph, revision: Revision): boolean {
+function wasOvertaken(before: RevisionGraph, after: RevisionGraph, revision: RevisionId): boolean {
   const winner = winningLeafOf(before);
   if (winner === undefined || isLeafRevision(before, revision) || !isLeafRevision(after, revision)) return false;
   if (findRevisionGraphNode(after, revision)?.deleted !== false) return false;
@@ -66,7 +71,7 @@ function wasOvertaken(before: RevisionGraph, after: RevisionGraph, revision: Rev
 function tombstoneOn(
   batch: WriteBatch,
   arrival: ReplicatedRevision,
-  { digest }: WriteApplySettings,
+  { digest }: RevisionWriteSettings,
 ): ReplicatedRevision {
   const { id, revision, path, body } = arrival;
   const head = batch.head(id);

@@ -3,7 +3,7 @@
  * `Database` uses it unless a replication strategy supplies another path.
  */
 
-import { parseRevision, type Revision } from '../../document/graph/revision.ts';
+import { parseRevision, type RevisionId } from '../../document/graph/revision.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import {
@@ -22,14 +22,14 @@ import {
   applyDocumentEdits,
   applyReplicatedRevisions,
   purgeDocumentRevisions,
-  type WriteApplySettings,
+  type RevisionWriteSettings,
 } from './apply-writes.ts';
 import type { WriteBatch } from './write-batch.ts';
 import { processInWriteBatches, writeCostWeights } from './write-batch-cost.ts';
 import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from './write-path.ts';
 
 export interface WriteBatchStorageContext extends DatabaseStoreAndKeyBuilder {
-  readonly settings: () => WriteApplySettings & DatabaseSettings;
+  readonly settings: () => RevisionWriteSettings & DatabaseSettings;
 }
 
 export class LocalStoreWritePath implements DatabaseWritePath {
@@ -124,7 +124,7 @@ export function applyPurgeRequest(
   request: ReadonlyMap<string, readonly string[]>,
   context: WriteBatchStorageContext,
 ): PurgeOutcome {
-  const purged = new Map<string, readonly Revision[]>();
+  const purged = new Map<string, readonly RevisionId[]>();
   for (const [id, texts] of request) {
     const wanted = texts.map((text) => parseRevision(text)).filter((revision) => revision !== undefined);
     const revisions = purgeDocumentRevisions(batch, id, wanted);

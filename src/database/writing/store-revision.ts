@@ -6,11 +6,11 @@
 
 import { stemRevisionGraph } from '../../document/graph/graph-trimming.ts';
 import {
+  branchCutoffForRevisionLimit,
   forgetOldMergedBranches,
   keptBranchGenerationsMin,
-  oldBranchCutoffGeneration,
 } from '../../document/graph/old-branches.ts';
-import { generationOf, type Revision } from '../../document/graph/revision.ts';
+import { generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import {
   countRevisionsAboveGeneration,
   findRevisionGraphNode,
@@ -24,7 +24,7 @@ import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import type { WriteBatch } from './write-batch.ts';
 
 interface NewRevision {
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly record: RevisionBodyRecord;
   readonly fieldVersions?: string | undefined;
 }
@@ -62,13 +62,13 @@ export function storeNewRevision(
  * Old branches are forgotten once in a round of generations. So the end of an old side has time to reach other replicas,
  * and a document that nobody writes keeps all that it is told: replicas cannot send each other a branch for ever.
  */
-function roundOf(winner: Revision): number {
+function roundOf(winner: RevisionId): number {
   return Math.floor(generationOf(winner) / keptBranchGenerationsMin);
 }
 
 function forgetOldBranches(batch: WriteBatch, head: DocumentHead, revisionsLimit: number): void {
   const { id } = head;
-  const horizon = oldBranchCutoffGeneration(head.graph, revisionsLimit);
+  const horizon = branchCutoffForRevisionLimit(head.graph, revisionsLimit);
   const old = head.graph.nodes.slice(countRevisionsAboveGeneration(head.graph.nodes, horizon));
   if (old.length === 0) return;
   const graph = forgetOldMergedBranches(head.graph, horizon);

@@ -3,27 +3,27 @@
  * by which replication/transaction.ts decides between commit and conflict, and applies the edits.
  */
 
-import { generationOf, type Revision } from '../../document/graph/revision.ts';
+import { generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import { decideTransaction, type RetriedWriteStatus } from '../../replication/transaction.ts';
 import type { DocumentEdit } from '../model.ts';
 import type { DocumentHead } from '../storage/records.ts';
-import { applyDocumentEdits, type WriteApplySettings } from './apply-writes.ts';
+import { applyDocumentEdits, type RevisionWriteSettings } from './apply-writes.ts';
 import { buildRevisionFromEdit, findIdempotentEditOutcome } from './edited-revision.ts';
-import { isWriteValidationPending } from './validation-pending.ts';
+import { isRetryAfterValidation } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
 
 export interface MultiDocumentTransaction {
   /** The winners that the client has seen. Undefined: the document was absent or deleted. */
-  readonly reads: ReadonlyMap<string, Revision | undefined>;
+  readonly reads: ReadonlyMap<string, RevisionId | undefined>;
   /** Each is of another document, and none of a design document. Their idempotency keys cover the whole transaction. */
   readonly edits: readonly DocumentEdit[];
 }
 
 export type TransactionOutcome =
   /** The revisions are in the order of the edits. */
-  | { readonly kind: 'written' | 'repeated'; readonly revisions: readonly Revision[] }
+  | { readonly kind: 'written' | 'repeated'; readonly revisions: readonly RevisionId[] }
   | { readonly kind: 'failed'; readonly error: TercetError }
   /** The transaction is in order, but the functions that are in force have not passed all its edits. */
   | { readonly kind: 'validation_pending' };
@@ -32,7 +32,7 @@ export type TransactionOutcome =
 export function tryTransactionInBatch(
   batch: WriteBatch,
   { edits, reads }: MultiDocumentTransaction,
-  settings: WriteApplySettings,
+  settings: RevisionWriteSettings,
 ): TransactionOutcome {
   const traces = edits.map((edit) => retryStatusOf(batch, edit, settings));
   const current = (id: string) => batch.liveWinner(id);
@@ -52,17 +52,21 @@ export function tryTransactionInBatch(
   }
 }
 
-function applyAll(batch: WriteBatch, edits: readonly DocumentEdit[], settings: WriteApplySettings): TransactionOutcome {
-  const revisions: Revision[] = [];
+function applyAll(
+  batch: WriteBatch,
+  edits: readonly DocumentEdit[],
+  settings: RevisionWriteSettings,
+): TransactionOutcome {
+  const revisions: RevisionId[] = [];
   for (const outcome of applyDocumentEdits(batch, edits, settings)) {
     if (outcome.kind === 'written') revisions.push(outcome.revision);
     else if (outcome.error.code === 'conflict') return conflictAt(outcome.id);
-    else if (!isWriteValidationPending(outcome)) return outcome;
+    else if (!isRetryAfterValidation(outcome)) return outcome;
   }
   return revisions.length < edits.length ? { kind: 'validation_pending' } : { kind: 'written', revisions };
 }
 
-function retryStatusOf(batch: WriteBatch, edit: DocumentEdit, settings: WriteApplySettings): RetriedWriteStatus {
+function retryStatusOf(batch: WriteBatch, edit: DocumentEdit, settings: RevisionWriteSettings): RetriedWriteStatus {
   const head = batch.head(edit.id);
   if (head === undefined || edit.idempotencyKey === undefined) return 'not_made';
   if (findIdempotentEditOutcome(batch, head, edit, settings)?.kind === 'written') return 'made';
@@ -80,7 +84,11 @@ function isForgotten({ deleted, graph }: DocumentHead, { attachments, base }: Do
 }
 
 /** The revision of an edit that is known to be made. It follows from the edit, even if the history has been stemmed since. */
-function earlierRevision(batch: WriteBatch, edit: DocumentEdit, settings: WriteApplySettings): Revision | undefined {
+function earlierRevision(
+  batch: WriteBatch,
+  edit: DocumentEdit,
+  settings: RevisionWriteSettings,
+): RevisionId | undefined {
   const head = batch.head(edit.id);
   const { base } = edit;
   const found =

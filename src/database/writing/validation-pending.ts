@@ -6,15 +6,15 @@
 import { failure } from '../../errors/errors.ts';
 import type { EditOutcome } from '../model.ts';
 
-export const writeValidationPendingError = failure(
+export const retryAfterValidationError = failure(
   'service_unavailable',
   'The functions that decide on writes have changed meanwhile; try again.',
 );
 
-export function writeValidationPendingOutcome(id: string): EditOutcome {
-  return { kind: 'failed', id, error: writeValidationPendingError };
+export function retryAfterValidationOutcome(id: string): EditOutcome {
+  return { kind: 'failed', id, error: retryAfterValidationError };
 }
 
-export function isWriteValidationPending(outcome: EditOutcome): boolean {
-  return outcome.kind === 'failed' && outcome.error === writeValidationPendingError;
+export function isRetryAfterValidation(outcome: EditOutcome): boolean {
+  return outcome.kind === 'failed' && outcome.error === retryAfterValidationError;
 }

@@ -9,11 +9,11 @@ import {
 import { applyEntriesInBatches, openScriptedFollower, ScriptedRaftLog } from '../../../test/support/scripted-log.ts';
 import { limits } from '../../config/config.ts';
 import type { Database } from '../database.ts';
-import type { AttachmentEdit, EditOutcome, WriteAuthor } from '../model.ts';
+import type { AttachmentEdit, EditOutcome, WriteUserContext } from '../model.ts';
 import { WriteBatch } from './write-batch.ts';
 
-const user: WriteAuthor = { name: 'ulla', roles: [], isAdmin: false };
-const admin: WriteAuthor = { name: 'anna', roles: ['_admin'], isAdmin: true };
+const user: WriteUserContext = { name: 'ulla', roles: [], isAdmin: false };
+const admin: WriteUserContext = { name: 'anna', roles: ['_admin'], isAdmin: true };
 const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 } as const;
 
 function times<Item>(length: number, make: (at: number) => Item): Item[] {
@@ -21,7 +21,7 @@ function times<Item>(length: number, make: (at: number) => Item): Item[] {
 }
 
 /** A branch that shares no revision with a branch of another name. */
-function branch(id: string, name: string, length: number, author?: WriteAuthor) {
+function branch(id: string, name: string, length: number, author?: WriteUserContext) {
   return {
     ...replicatedRevision(
       id,

@@ -8,7 +8,7 @@
  * nothing of a batch before it is durable.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { isInConflict } from '../../document/graph/revision-graph.ts';
 import { mayExceedLeafCount, revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import {
@@ -24,10 +24,10 @@ import { isDamagedDataError } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, storeKeyToString } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
 import { conflictListEntryEmptyValue, conflictListKeyOf } from '../conflicts/conflict-list.ts';
-import type { ConflictPolicySelector, ConflictResolutionPolicy } from '../conflicts/conflict-policy.ts';
-import type { DatabaseContext } from '../context.ts';
+import type { ConflictPolicyChooser, ConflictResolutionPolicy } from '../conflicts/conflict-policy.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import { LeaderTermFeedChapters } from '../feed/log-chapters.ts';
-import { appendRemovedDocuments, readRemovedDocumentsRecord } from '../feed/removed-documents.ts';
+import { appendToPurgedDocsRecord, readPurgedDocumentsRecord } from '../feed/removed-documents.ts';
 import { WriteBatchGraves } from '../leaderless/graves.ts';
 import type {
   LeaderlessDatabaseCounters,
@@ -94,7 +94,7 @@ export const emptyDatabaseCounters: DatabaseCounters = {
   areConflictsListed: true,
 };
 
-export interface FinishedWriteBatch {
+export interface CommitReadyWriteBatch {
   readonly operations: readonly StoreOperation[];
   readonly counters: DatabaseCounters;
   /** The number of entries in each bucket that the batch changed. */
@@ -110,7 +110,7 @@ export interface FinishedWriteBatch {
   readonly hasListedConflict?: boolean | undefined;
 }
 
-export interface WriteBatchContext extends Pick<DatabaseContext, 'digest' | 'keys' | 'store'> {
+export interface WriteBatchContext extends Pick<ServerDatabaseContext, 'digest' | 'keys' | 'store'> {
   readonly counters: DatabaseCounters;
   readonly bucketCount: (bucket: number) => number;
   /** See AttachmentBlobStore.willBeNamed. */
@@ -124,13 +124,13 @@ export interface WriteBatchContext extends Pick<DatabaseContext, 'digest' | 'key
   readonly lost?: ReadonlyMap<string, DamagedDocumentState> | undefined;
   /** The functions of the committed design documents. Undefined when there are none. */
   readonly validation?: ValidationFunctions | undefined;
-  readonly policySelector?: ConflictPolicySelector;
+  readonly policySelector?: ConflictPolicyChooser;
 }
 
 /** A document that the disk damaged; see replica-repairer.ts. */
 export interface DamagedDocumentState {
   /** The revisions whose bodies have records of their own, when the head is lost. */
-  readonly bodies: readonly Revision[];
+  readonly bodies: readonly RevisionId[];
   /** Whether no replica has the document. A revision that is joined then replaces it. */
   readonly isGivenUp: boolean;
 }
@@ -216,7 +216,7 @@ export class WriteBatch {
   }
 
   /** The winner of a document that is not deleted. This is cheaper than {@link head}, because it needs no graph. */
-  liveWinner(id: string): Revision | undefined {
+  liveWinner(id: string): RevisionId | undefined {
     const isRead = this.#heads.has(id) || this.#committed.has(id);
     const record = isRead ? undefined : readDocumentHeadRecord(this.#context, id);
     const head = isRead ? this.head(id) : record && decodeDocumentHeadSummary(record);
@@ -311,7 +311,7 @@ export class WriteBatch {
   }
 
   /** The body of a stored revision that is not the winner. */
-  body(id: string, revision: Revision): RevisionBodyRecord | undefined {
+  body(id: string, revision: RevisionId): RevisionBodyRecord | undefined {
     const key = this.#context.keys.body(id, revision);
     const pending = this.#bodies.get(bodyName(id, revision));
     if (pending !== undefined) return pending.record;
@@ -321,7 +321,7 @@ export class WriteBatch {
     return body;
   }
 
-  setBody(id: string, revision: Revision, record: RevisionBodyRecord | undefined): void {
+  setBody(id: string, revision: RevisionId, record: RevisionBodyRecord | undefined): void {
     this.#mutations += 1;
     this.#bodies.set(bodyName(id, revision), { key: this.#context.keys.body(id, revision), record });
     this.#supersededBytes += record?.body.length ?? 0;
@@ -338,14 +338,14 @@ export class WriteBatch {
     return this.#context.forgetsBranches === true;
   }
 
-  fieldVersionsOf(id: string, revision: Revision): string | undefined {
+  fieldVersionsOf(id: string, revision: RevisionId): string | undefined {
     const pending = this.#fieldVersions?.get(bodyName(id, revision));
     const text = pending === undefined ? readFieldVersionsRecord(this.#context, id, revision) : pending.text;
     this.#cost += (text?.length ?? 0) * writeCostWeights.byte;
     return text;
   }
 
-  setFieldVersions(id: string, revision: Revision, text: string | undefined): void {
+  setFieldVersions(id: string, revision: RevisionId, text: string | undefined): void {
     this.#mutations += 1;
     if (text !== undefined && !this.keepsFieldVersions) this.#hasFieldVersions = true;
     this.#fieldVersions ??= new Map();
@@ -450,7 +450,7 @@ export class WriteBatch {
     return this.#purgeSequence;
   }
 
-  finish(): FinishedWriteBatch {
+  finish(): CommitReadyWriteBatch {
     const { keys } = this.#context;
     const operations = [...this.#operations];
     const counterUpdater = new CounterUpdater(this.#context.counters, this.#context.bucketCount);
@@ -534,9 +534,9 @@ export class WriteBatch {
       if (before !== undefined) documents.push(before);
     }
     if (documents.length === 0) return;
-    const before = readRemovedDocumentsRecord(this.#context);
+    const before = readPurgedDocumentsRecord(this.#context);
     const key = this.#context.keys.single(databaseKeyKinds.vanished);
-    operations.push({ kind: 'put', key, value: appendRemovedDocuments(before, documents) });
+    operations.push({ kind: 'put', key, value: appendToPurgedDocsRecord(before, documents) });
   }
 
   #finishHead(
@@ -619,7 +619,7 @@ export function isDesignDocId(id: string): boolean {
   return id.startsWith('_design/');
 }
 
-function bodyName(id: string, revision: Revision): string {
+function bodyName(id: string, revision: RevisionId): string {
   return `${revision} ${id}`;
 }
 

@@ -4,7 +4,7 @@
  * replicas. The database and all code above it work the same with each.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import type { QuorumOverrides } from '../../leaderless/core/presets.ts';
 import type { QuorumWriteAcks } from '../../leaderless/core/write-coordinator.ts';
 import type { StorageQuotaReservation } from '../admission/storage-quota.ts';
@@ -15,7 +15,7 @@ import type {
   EditOutcome,
   PurgeOutcome,
   ReplicatedRevision,
-  WriteAuthor,
+  WriteUserContext,
 } from '../model.ts';
 import type { DatabaseSettings } from '../settings.ts';
 import type { BlobContent } from '../storage/blobs.ts';
@@ -26,7 +26,7 @@ import type { WriteBatch } from './write-batch.ts';
 export interface DatabaseWriteOptions {
   readonly ack?: RequestedAckSettings | undefined;
   /** The author of a local document, whom the size of the database may limit. Edits name their own. */
-  readonly author?: WriteAuthor | undefined;
+  readonly author?: WriteUserContext | undefined;
   /** Whether that author may write nothing but local documents. */
   readonly isOfReader?: boolean | undefined;
   /** The reservation in which the contents of the request count. Undefined: they may have any size. */
@@ -41,7 +41,7 @@ export interface DatabaseWriteOptions {
    */
   readonly mayNotWait?: true | undefined;
   /** Called before the write resolves, if there is a receipt. */
-  readonly onReceipt?: ((receipt: WriteAckReceipt) => void) | undefined;
+  readonly onReceipt?: ((receipt: SingleLeaderAckReceipt) => void) | undefined;
   /**
    * Flags the inserted revisions as late (late-revision.ts). Called before the write resolves, for each revision that
    * was overtaken, with the tombstone that keeps its content.
@@ -61,8 +61,8 @@ export interface DatabaseWriteOptions {
 
 export interface OvertakenDeposedLeaderRevision {
   readonly id: string;
-  readonly revision: Revision;
-  readonly keptBy: Revision;
+  readonly revision: RevisionId;
+  readonly keptBy: RevisionId;
 }
 
 /** The numbers of replicas in total: see LeaderlessSettings. */
@@ -78,7 +78,7 @@ export interface QuorumWriteReceipt extends QuorumWriteAcks {
 
 export type RequestedAckSettings = { readonly [name in keyof AckSettings]: AckSettings[name] | undefined };
 
-export interface WriteAckReceipt {
+export interface SingleLeaderAckReceipt {
   /** False when the write is stored, but the policy was not met in time. */
   readonly met: boolean;
   readonly policy: string;

@@ -7,29 +7,29 @@
  * thousand devices need not send the same merge.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
-import type { MergeRevision } from '../../document/merge/conflict-resolution.ts';
+import type { MultiParentRevision } from '../../document/merge/conflict-resolution.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
+  deviceEntryLiveLeaves,
   findRevisionInDeviceEntry,
-  liveLeafVersionsOf,
 } from './document-entry.ts';
-import { addUnsentRevision, buildMergeHistory, decodeUtf8, toResolvableLeaf } from './edits.ts';
+import { addUnsentRevision, decodeUtf8, deviceHistoryReaderOf, toResolvableLeaf } from './edits.ts';
 
 export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
   const { digest, merger, rule } = context;
-  const sides = liveLeafVersionsOf(entry);
+  const sides = deviceEntryLiveLeaves(entry);
   const isConcerned = entry.isParty || sides.some(({ isOwn }) => isOwn);
   if (!rule || !merger || sides.length < 2 || !isConcerned) return entry;
-  const history = buildMergeHistory(entry, parseRevisionHistory(entry.history), digest);
-  const end = (before: DeviceDocumentEntry, side: Revision) => {
+  const history = deviceHistoryReaderOf(entry, parseRevisionHistory(entry.history), digest);
+  const end = (before: DeviceDocumentEntry, side: RevisionId) => {
     const tombstone = { parents: [side], deleted: true, body: '{}' };
     return addUnsentRevision(before, derivedTombstoneIdOf(side, digest), tombstone, context, {});
   };
-  const add = (before: DeviceDocumentEntry, { body, marks: fieldVersions, ...merge }: MergeRevision) => {
+  const add = (before: DeviceDocumentEntry, { body, marks: fieldVersions, ...merge }: MultiParentRevision) => {
     const parents = merge.parents.map((parent) => findRevisionInDeviceEntry(before, parent)!);
     const { ms, node, user } = parents[0]!;
     const more = { marks: fieldVersions, ms, node, user, isOwn: parents.some(({ isOwn }) => isOwn) };

@@ -10,8 +10,8 @@
 
 import { revisionWithAncestors } from '../../document/graph/ancestors.ts';
 import { purgeLeafRevisions, stemRevisionGraph } from '../../document/graph/graph-trimming.ts';
-import { forgetOldMergedBranches, oldBranchCutoffGeneration } from '../../document/graph/old-branches.ts';
-import { type DigestFunction, formatRevisionId, generationOf, type Revision } from '../../document/graph/revision.ts';
+import { branchCutoffForRevisionLimit, forgetOldMergedBranches } from '../../document/graph/old-branches.ts';
+import { type DigestFunction, formatRevisionId, generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import type { RevisionGraph, RevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { descendantLeavesOf, revisionPathOf } from '../../document/graph/revision-path.ts';
 import {
@@ -22,7 +22,7 @@ import {
   type SyncedDocument,
   type SyncedRevision,
 } from '../../document/synced-document.ts';
-import type { TextMergeRule } from '../../document/text/text-merge-rule.ts';
+import type { TextMergeFunctions } from '../../document/text/text-merge-rule.ts';
 import type { FieldMerger } from './field-merger.ts';
 
 export interface DeviceDocumentVersion extends SyncedRevision {
@@ -38,7 +38,7 @@ export interface DeviceDocumentVersion extends SyncedRevision {
 export interface RefusedDocumentVersion extends DeviceDocumentVersion {
   readonly deleted: boolean;
   /** The newest ancestor that a node has. */
-  readonly base: Revision | undefined;
+  readonly base: RevisionId | undefined;
   readonly error: string;
   readonly reason: string;
   /** An unsent revision has all of it, and takes its place once a node has answered. */
@@ -49,7 +49,7 @@ export interface RefusedDocumentVersion extends DeviceDocumentVersion {
 
 export interface DeviceDocumentEntry extends SyncedDocument {
   readonly versions: readonly DeviceDocumentVersion[];
-  readonly unsent?: readonly Revision[] | undefined;
+  readonly unsent?: readonly RevisionId[] | undefined;
   readonly refused?: readonly RefusedDocumentVersion[] | undefined;
   /** An edit of this device may be part of a conflict: no node has shown it in a document with a single side yet. */
   readonly isParty?: boolean | undefined;
@@ -66,7 +66,7 @@ export interface DeviceDocumentEntry extends SyncedDocument {
 /** The settings and the time of one write to the replica. */
 export interface DeviceWriteContext {
   readonly digest: DigestFunction;
-  readonly rule: 'merge' | TextMergeRule | undefined;
+  readonly rule: 'merge' | TextMergeFunctions | undefined;
   readonly user: string | undefined;
   readonly ms: number;
   /** Differs between all tabs and devices. */
@@ -95,7 +95,7 @@ export function findRevisionInDeviceEntry(
   return versions.find(({ rev }) => rev === revision);
 }
 
-export function liveLeafVersionsOf({ sides, versions }: DeviceDocumentEntry): readonly DeviceDocumentVersion[] {
+export function deviceEntryLiveLeaves({ sides, versions }: DeviceDocumentEntry): readonly DeviceDocumentVersion[] {
   return versions.slice(0, sides);
 }
 
@@ -104,9 +104,9 @@ export function findDescendantLeaf(
   entry: DeviceDocumentEntry,
   seen: string | undefined,
 ): DeviceDocumentVersion | undefined {
-  const sides = liveLeafVersionsOf(entry);
+  const sides = deviceEntryLiveLeaves(entry);
   const descendants =
-    sides.length > 1 && seen ? descendantLeavesOf(parseRevisionHistory(entry.history), seen as Revision) : [];
+    sides.length > 1 && seen ? descendantLeavesOf(parseRevisionHistory(entry.history), seen as RevisionId) : [];
   const following = sides.filter(({ rev }) => descendants.some(({ revision }) => revision === rev));
   const choice = following.length > 0 ? following : sides;
   return choice.find(({ isOwn }) => isOwn) ?? choice[0];
@@ -146,7 +146,7 @@ export function replaceDeviceEntryGraph(entry: DeviceDocumentEntry, grown: Revis
   const readable = purgeLeafRevisions(grown, unreadable);
   const horizon = [...own].reduce(
     (least, revision) => Math.min(least, generationOf(revision) - 2),
-    oldBranchCutoffGeneration(readable, branchesLimit),
+    branchCutoffForRevisionLimit(readable, branchesLimit),
   );
   const graph = stemRevisionGraph(
     horizon > 0 ? forgetOldMergedBranches(readable, horizon) : readable,
@@ -172,7 +172,10 @@ export function replaceDeviceEntryGraph(entry: DeviceDocumentEntry, grown: Revis
   };
 }
 
-export function requeueLostRevisions(entry: DeviceDocumentEntry, revisions: readonly Revision[]): DeviceDocumentEntry {
+export function requeueLostRevisions(
+  entry: DeviceDocumentEntry,
+  revisions: readonly RevisionId[],
+): DeviceDocumentEntry {
   return {
     ...entry,
     versions: entry.versions.map((version) =>
@@ -183,7 +186,11 @@ export function requeueLostRevisions(entry: DeviceDocumentEntry, revisions: read
 }
 
 /** The unsent revisions that no node is known to have had. The others are only sent again. */
-export function neverAcknowledgedRevisions({ history, unsent, versions }: DeviceDocumentEntry): Revision[] | undefined {
+export function neverAcknowledgedRevisions({
+  history,
+  unsent,
+  versions,
+}: DeviceDocumentEntry): RevisionId[] | undefined {
   if (!unsent) return undefined;
   const graph = parseRevisionHistory(history);
   const taken = versions

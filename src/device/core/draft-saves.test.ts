@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { portableDigest128 as digest } from '../../client/sha256.ts';
-import { type DeviceDocumentEntry, liveLeafVersionsOf } from './document-entry.ts';
-import { applyDraftSave } from './draft-saves.ts';
+import { type DeviceDocumentEntry, deviceEntryLiveLeaves } from './document-entry.ts';
+import { applyDraftSaveToDeviceEntry } from './draft-saves.ts';
 import { createTextMerger } from './text-merger.ts';
 
 it.each([
@@ -14,14 +14,18 @@ it.each([
   const [merger, rule] = createTextMerger('ann');
   const context = { digest, merger, rule, ms: 0, user: 'ann', writer: 'ann' };
   const empty: DeviceDocumentEntry = { id: 'a', history: '', sides: 0, versions: [] };
-  const first = applyDraftSave(empty, { id: 'a', rev: undefined, seen: '{}', wanted: '{"text":"tea ham"}' }, context);
-  const seen = liveLeafVersionsOf(first.entry)[0]!.body;
+  const first = applyDraftSaveToDeviceEntry(
+    empty,
+    { id: 'a', rev: undefined, seen: '{}', wanted: '{"text":"tea ham"}' },
+    context,
+  );
+  const seen = deviceEntryLiveLeaves(first.entry)[0]!.body;
   const write = (entry: DeviceDocumentEntry, text: string) =>
-    applyDraftSave(
+    applyDraftSaveToDeviceEntry(
       entry,
       { id: 'a', rev: first.rev, seen, wanted: JSON.stringify({ ...JSON.parse(seen), text }) },
       context,
     ).entry;
-  const sides = liveLeafVersionsOf(write(write(first.entry, arrived), typed));
+  const sides = deviceEntryLiveLeaves(write(write(first.entry, arrived), typed));
   expect(sides.map(({ body }) => JSON.parse(body).text)).toEqual([both]);
 });

@@ -9,7 +9,7 @@
  * typing without a network makes one revision.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { buildRevisionGraph, findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { parseStoredJson } from '../../document/json/stored-json.ts';
@@ -24,10 +24,10 @@ import {
 } from './document-entry.ts';
 import {
   applyDeviceEdit,
-  buildMergeHistory,
   canonicalDocumentBodyOf,
   type DeviceEdit,
   decodeUtf8,
+  deviceHistoryReaderOf,
   parentRevisionsForEdit,
   toResolvableLeaf,
 } from './edits.ts';
@@ -35,7 +35,7 @@ import {
 export interface DraftSave {
   readonly id: string;
   /** The revision and the body that the person saw. */
-  readonly rev: Revision | undefined;
+  readonly rev: RevisionId | undefined;
   readonly seen: string;
   readonly wanted: string;
   /** A save of a draft counts once, although another tab may repeat it. */
@@ -45,14 +45,18 @@ export interface DraftSave {
 interface Saved {
   readonly entry: DeviceDocumentEntry;
   /** The revision that has the changes, or an ancestor of it. */
-  readonly rev: Revision | undefined;
+  readonly rev: RevisionId | undefined;
   /** Whether it also has changes that the person has not seen. */
   readonly isMerged?: boolean;
 }
 
 const draftsMax = 8;
 
-export function applyDraftSave(before: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
+export function applyDraftSaveToDeviceEntry(
+  before: DeviceDocumentEntry,
+  saving: DraftSave,
+  context: DeviceWriteContext,
+): Saved {
   const { step } = saving;
   const { saves = [] } = before;
   const isRepeat = step && saves.some(([draft, number]) => draft === step[0] && number >= step[1]);
@@ -130,7 +134,7 @@ function mergedInto(
     rev: graph.nodes[at]!.revision,
     body: canonicalDocumentBodyOf(changedOf(body)),
   }));
-  const history = buildMergeHistory({ id: saving.id, history: '', sides: 2, versions }, graph, digest);
+  const history = deviceHistoryReaderOf({ id: saving.id, history: '', sides: 2, versions }, graph, digest);
   const merge = merger?.mergeLeaves({
     rule,
     history: { ...history, isSynthetic: true },

@@ -5,7 +5,7 @@ import {
   type DigestFunction,
   deriveRevisionId,
   normalizeRevisionParents,
-  type Revision,
+  type RevisionId,
 } from '../../document/graph/revision.ts';
 import {
   buildRevisionGraph,
@@ -28,18 +28,18 @@ import {
 } from './document-entry.ts';
 
 export interface DeviceEdit {
-  readonly parents: readonly Revision[];
+  readonly parents: readonly RevisionId[];
   readonly body: string;
   readonly deleted?: boolean | undefined;
   readonly attachments?: readonly AttachmentStub[] | undefined;
   readonly draft?: string | undefined;
   /** An earlier save of the draft, which it replaces. */
-  readonly replaces?: Revision | undefined;
+  readonly replaces?: RevisionId | undefined;
 }
 
 export interface DeviceEditResult {
   readonly entry: DeviceDocumentEntry;
-  readonly rev: Revision;
+  readonly rev: RevisionId;
 }
 
 /** As on a node that has the default limit. */
@@ -58,9 +58,9 @@ export function canonicalDocumentBodyOf(document: JsonObject): string {
 export function parentRevisionsForEdit(
   entry: DeviceDocumentEntry,
   base: string | undefined,
-): readonly Revision[] | undefined {
+): readonly RevisionId[] | undefined {
   const graph = parseRevisionHistory(entry.history);
-  if (base !== undefined) return isLeafRevision(graph, base as Revision) ? [base as Revision] : undefined;
+  if (base !== undefined) return isLeafRevision(graph, base as RevisionId) ? [base as RevisionId] : undefined;
   return entry.sides > 0 ? undefined : graph.leaves.slice(0, 1).map(({ revision }) => revision);
 }
 
@@ -87,7 +87,7 @@ export function applyDeviceEdit(
 /** Adds a revision that was made here. A merge brings its field versions, and the author of the side that it continues. */
 export function addUnsentRevision(
   entry: DeviceDocumentEntry,
-  rev: Revision,
+  rev: RevisionId,
   made: DeviceEdit,
   context: DeviceWriteContext,
   ofMerge?: Partial<DeviceDocumentVersion>,
@@ -100,7 +100,7 @@ export function addUnsentRevision(
   const graph = unionRevisionGraphs(before, buildRevisionGraph([node]));
   const endsAll = graph.leaves[0]!.deleted || undefined;
   const version: DeviceDocumentVersion = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll };
-  const history = buildMergeHistory({ ...entry, versions: [...entry.versions, version] }, graph, digest);
+  const history = deviceHistoryReaderOf({ ...entry, versions: [...entry.versions, version] }, graph, digest);
   const added = ofMerge ?? {
     marks: rule && context.merger?.fieldVersionsOf(history, rev, { ...context, replaces: made.replaces }),
   };
@@ -108,12 +108,12 @@ export function addUnsentRevision(
   return replaceDeviceEntryGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);
 }
 
-export function buildMergeHistory(
+export function deviceHistoryReaderOf(
   entry: DeviceDocumentEntry,
   graph: RevisionGraph,
   digest: DigestFunction,
 ): DocumentHistoryReader {
-  const contentOf = (revision: Revision) => {
+  const contentOf = (revision: RevisionId) => {
     const version = findRevisionInDeviceEntry(entry, revision);
     return version && toResolvableLeaf(version);
   };

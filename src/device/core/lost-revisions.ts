@@ -18,7 +18,7 @@
  * 2. A live leaf leaves an entry only for a descendant, into `refused`, or because the node has removed it on purpose.
  */
 
-import { generationOf, type Revision } from '../../document/graph/revision.ts';
+import { generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import { buildRevisionGraph, findRevisionGraphNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import {
@@ -45,10 +45,10 @@ export function reconcileLostRevisions(
 ): DeviceDocumentEntry {
   const [ours, theirs] = [parseRevisionHistory(entry.history), parseRevisionHistory(history || (known ?? ''))];
   const stemmed = theirs.nodes.length > 0 ? lastStemmedGeneration(theirs) : 0;
-  const lacks = (revision: Revision) => !findRevisionGraphNode(theirs, revision) && generationOf(revision) > stemmed;
-  const own: Revision[] = [];
+  const lacks = (revision: RevisionId) => !findRevisionGraphNode(theirs, revision) && generationOf(revision) > stemmed;
+  const own: RevisionId[] = [];
   const refused = [...(entry.refused ?? [])];
-  const isBehindLost = (rev: Revision) => entry.refused?.some(({ history }) => history?.split(' ').includes(rev));
+  const isBehindLost = (rev: RevisionId) => entry.refused?.some(({ history }) => history?.split(' ').includes(rev));
   for (const leaf of purged === 'yes' ? [] : ours.leaves) {
     const { deleted, revision: rev } = leaf;
     if (entry.unsent?.includes(rev) || !lacks(rev) || isBehindLost(rev)) continue;
@@ -57,7 +57,7 @@ export function reconcileLostRevisions(
     // A deletion matters only while the node shows the document.
     else if (!deleted || (sides > 0 && !looksLikeDerivedTombstone(rev))) {
       const history = encodeLeafHistory(ours, leaf);
-      const base = (history.split(' ').slice(1) as Revision[]).find((each) => !lacks(each));
+      const base = (history.split(' ').slice(1) as RevisionId[]).find((each) => !lacks(each));
       refused.push({ rev, body: '{}', ...version, deleted, base, history, ...loss });
     }
   }
@@ -67,8 +67,8 @@ export function reconcileLostRevisions(
 }
 
 /** A path names one parent of each ancestor, so a lost merge does not end its other sides at the node. */
-function pathsOf({ nodes }: RevisionGraph, own: ReadonlySet<Revision>, stemmed: number): RevisionGraph {
-  const needed = new Set<Revision | undefined>(own);
+function pathsOf({ nodes }: RevisionGraph, own: ReadonlySet<RevisionId>, stemmed: number): RevisionGraph {
+  const needed = new Set<RevisionId | undefined>(own);
   return buildRevisionGraph(
     nodes.flatMap((node) => {
       const { parents, revision } = node;

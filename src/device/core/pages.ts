@@ -8,11 +8,11 @@
  * its last one. A page that is half outdated, or small and the last one, moves its entries into the new page and goes.
  */
 
-import { removedSyncedDocument, type SyncResponseHeader } from '../../document/synced-document.ts';
+import { removedSyncedDocument, type SyncResponseFirstLine } from '../../document/synced-document.ts';
 import { type DeviceDocumentEntry, hasUnsentOrRefusedEdits } from './document-entry.ts';
 
 /** Every page stores this under `facts`, so entries and the position that they lead to are stored together. */
-export interface DeviceSyncMetadata extends Partial<Pick<SyncResponseHeader, 'instance' | 'isTimed' | 'rule'>> {
+export interface DeviceSyncMetadata extends Partial<Pick<SyncResponseFirstLine, 'instance' | 'isTimed' | 'rule'>> {
   readonly sequence: number;
   readonly position?: string | undefined;
   /** The first sync has ended. This key and the next one are part of the stored format. */
@@ -41,7 +41,7 @@ export interface DeviceReplicaChange {
   readonly isFresh?: boolean;
 }
 
-export interface DeviceStoragePageRewrite {
+export interface DevicePageWriteWithEntries {
   readonly added: readonly (readonly [DeviceStoragePage, readonly DeviceDocumentEntry[]])[];
   readonly removed: readonly number[];
 }
@@ -98,7 +98,7 @@ export class DeviceReplicaPageIndex {
   plan(
     { entries = [], facts: changedFacts, isFresh }: DeviceReplicaChange,
     newEpoch: string,
-  ): DeviceStoragePageRewrite {
+  ): DevicePageWriteWithEntries {
     const { last } = this;
     let { sequence } = this.facts;
     const written = new Map<string, DeviceDocumentEntry>(

@@ -6,22 +6,22 @@ import {
   type SyncCheckpointLine,
   type SyncedDocument,
   type SyncedDocumentRemovalInfo,
-  type SyncResponseHeader,
+  type SyncResponseFirstLine,
 } from '../../document/synced-document.ts';
 import {
   clearDeviceEntryRevisions,
   type DeviceDocumentEntry,
   type DeviceWriteContext,
+  deviceEntryLiveLeaves,
   flagDeviceEntryUnconfirmed,
   hasUnsentRevisions,
-  liveLeafVersionsOf,
   neverAcknowledgedRevisions,
 } from './document-entry.ts';
 import { reconcileLostRevisions } from './lost-revisions.ts';
 import type { DeviceReplicaChange, DeviceReplicaPageIndex, DeviceSyncMetadata } from './pages.ts';
 import { applyPulledDocument } from './pulled-documents.ts';
 
-export interface PulledDocumentBatch extends SyncResponseHeader, SyncCheckpointLine {
+export interface PulledDocumentBatch extends SyncResponseFirstLine, SyncCheckpointLine {
   readonly documents: readonly (SyncedDocument & SyncedDocumentRemovalInfo)[];
   /** So many of the first documents were asked for by their ids. */
   readonly asked: number;
@@ -94,7 +94,7 @@ function applyFeedDocument(
       return flagDeviceEntryUnconfirmed(entry);
   }
   const next = applyPulledDocument(entry, document, context);
-  const sidesOf = (each: DeviceDocumentEntry) => String(liveLeafVersionsOf(each).map(({ rev }) => rev));
+  const sidesOf = (each: DeviceDocumentEntry) => String(deviceEntryLiveLeaves(each).map(({ rev }) => rev));
   if (next.isStale || (!hasUnsentRevisions(next) && sidesOf(next) !== sidesOf(document)))
     return { ...next, isStale: true };
   return next.comparison === comparison ? next : { ...next, comparison };

@@ -6,7 +6,7 @@
 
 import { revisionWithAncestors } from '../../document/graph/ancestors.ts';
 import { purgeLeafRevisions } from '../../document/graph/graph-trimming.ts';
-import { generationOf, type Revision } from '../../document/graph/revision.ts';
+import { generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import {
   findRevisionGraphNode,
   isLeafRevision,
@@ -43,7 +43,7 @@ export function applyPulledDocument(
     theirs.nodes.some(({ parents }) => parents.some((parent) => !findRevisionGraphNode(joined, parent)));
   if (cut && (outOfReach.length > 0 || hasGap())) return { ...entry, isStale: true };
   // The log of a single-leader database takes a merge first, and the ends of its sides afterwards.
-  const isThere = (revision: Revision) =>
+  const isThere = (revision: RevisionId) =>
     findRevisionGraphNode(theirs, revision) &&
     !findRevisionGraphNode(joined, revision)?.parents.some((parent) => isLeafRevision(theirs, parent));
   const next = {
@@ -82,12 +82,12 @@ function joinedVersions(
 }
 
 /** Joins an entry of another replica on this device. Its unsent revisions stay unsent, unless they are known here. */
-export function mergeEntryFromOtherReplica(
+export function mergeDeviceDocumentEntries(
   entry: DeviceDocumentEntry,
   other: DeviceDocumentEntry,
 ): DeviceDocumentEntry {
   const ours = parseRevisionHistory(entry.history);
-  const isNew = (revision: Revision) =>
+  const isNew = (revision: RevisionId) =>
     !findRevisionGraphNode(ours, revision) && !entry.refused?.some(({ rev }) => rev === revision);
   const theirs = parseRevisionHistory(other.history);
   const next = {

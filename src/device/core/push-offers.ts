@@ -5,7 +5,7 @@
  */
 
 import type { RevisionPath } from '../../document/document.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import {
   buildRevisionGraph,
   findRevisionGraphNode,
@@ -32,7 +32,7 @@ export interface DocumentPushOfferRevision extends DeviceDocumentVersion, Revisi
 
 export interface DocumentPushOffer {
   readonly id: string;
-  readonly unsent: readonly Revision[];
+  readonly unsent: readonly RevisionId[];
   readonly revisions: readonly DocumentPushOfferRevision[];
 }
 
@@ -80,7 +80,7 @@ export function applyPushRefusal(
     const { deleted, revision } = leaf;
     const version = findRevisionInDeviceEntry(entry, revision);
     if (!version || !own.has(revision) || looksLikeDerivedTombstone(revision)) continue;
-    let base: Revision | undefined = revision;
+    let base: RevisionId | undefined = revision;
     while (base && own.has(base)) base = findRevisionGraphNode(graph, base)?.parents[0];
     refused.push({
       ...version,
@@ -108,7 +108,7 @@ export function discardUnsentRevisions(entry: DeviceDocumentEntry): DeviceDocume
 /** Offers revisions once more, because the node that took them may have failed before it passed them on. */
 export function requeuePushedRevisions(
   entry: DeviceDocumentEntry,
-  revisions: readonly Revision[],
+  revisions: readonly RevisionId[],
 ): DeviceDocumentEntry {
   return replaceDeviceEntryGraph(requeueLostRevisions(entry, revisions), parseRevisionHistory(entry.history));
 }

@@ -28,7 +28,7 @@ const foregroundLengthMax = 2_000_000;
 /** A browser has six connections to a host. */
 const backgroundRequestsMax = 2;
 
-export function unsentRevisionsKey({ id, unsent }: DeviceDocumentEntry | DocumentPushOffer): string {
+export function unsentEditsFingerprint({ id, unsent }: DeviceDocumentEntry | DocumentPushOffer): string {
   return `${unsent} ${id}`;
 }
 
@@ -53,7 +53,7 @@ export class PushOutbox {
     for (const { id, key, ...delay } of this.delays.values()) {
       const entry = fresh.get(id);
       if (!entry && !inFlight.has(id)) this.delays.delete(id);
-      if (!entry || unsentRevisionsKey(entry) !== key) continue;
+      if (!entry || unsentEditsFingerprint(entry) !== key) continue;
       fresh.delete(id);
       if (!delay.isSuspect && ms < this.restEndMs) continue;
       if (due.length < Math.min(rowsMax, delay.rowsMax)) {
@@ -80,7 +80,7 @@ export class PushOutbox {
         id,
         error,
         reason,
-        key: unsentRevisionsKey(offer),
+        key: unsentEditsFingerprint(offer),
         rowsMax,
         isSuspect: isWhole && offers.length > 1,
       });

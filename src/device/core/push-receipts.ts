@@ -4,7 +4,7 @@
  * stays with the node, a push leaves out their older ancestors.
  */
 
-import { type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import { type RevisionId, revisionDigestOf } from '../../document/graph/revision.ts';
 import type { DeviceReplicaChange, DeviceReplicaPageIndex } from './pages.ts';
 import { type DocumentPushOffer, requeuePushedRevisions } from './push-offers.ts';
 
@@ -15,7 +15,7 @@ const spareAncestors = 100;
 
 export class RecentlyAcknowledgedPushes {
   #node: string | undefined;
-  readonly #acknowledged = new Map<string, { readonly revisions: readonly Revision[]; readonly ms: number }>();
+  readonly #acknowledged = new Map<string, { readonly revisions: readonly RevisionId[]; readonly ms: number }>();
 
   add(offers: readonly DocumentPushOffer[], ms: number): void {
     const all = this.#acknowledged;

@@ -1,15 +1,15 @@
 /** Makes an edit that a node has refused or lost unsent again in the browser replica, for the device's `retry`. */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
 import { applyDeviceEdit } from './edits.ts';
-import { mergeEntryFromOtherReplica } from './pulled-documents.ts';
+import { mergeDeviceDocumentEntries } from './pulled-documents.ts';
 import { dismissRefusedEdit } from './push-offers.ts';
 
 export function retryRefusedEdit(
   entry: DeviceDocumentEntry,
-  rev: Revision,
+  rev: RevisionId,
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
   const refused = entry.refused?.find((each) => each.rev === rev);
@@ -18,7 +18,7 @@ export function retryRefusedEdit(
   const { base, history, ...version } = refused;
   // A lost revision keeps its id, so several devices can bring it back without a conflict.
   const again = history
-    ? mergeEntryFromOtherReplica(rest, {
+    ? mergeDeviceDocumentEntries(rest, {
         id: entry.id,
         history,
         sides: 0,

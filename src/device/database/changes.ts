@@ -1,9 +1,9 @@
 /** Serves an app's `changes()` call from the browser's offline replica: a changes feed with local checkpoints. */
 
 import type { Change, ChangesOptions } from '../../client/client-types.ts';
-import { checkCallOptions, feedOptionNames } from '../../client/options.ts';
+import { checkCallOptions, feedCallOptionNames } from '../../client/options.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
-import { liveLeafVersionsOf } from '../core/document-entry.ts';
+import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import { compileDeviceSelector } from './compiled-query.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
@@ -13,7 +13,7 @@ export async function* followDeviceChanges<Body>(
   database: OpenedDeviceDatabase<Body>,
   options: ChangesOptions,
 ): AsyncIterable<Change<Body>> {
-  checkCallOptions(options, feedOptionNames);
+  checkCallOptions(options, feedCallOptionNames);
   const { checkpoint, includeDocuments, live, selector, signal } = options;
   const matches = await compileDeviceSelector(selector);
   const replica = await database.loaded();
@@ -29,7 +29,7 @@ export async function* followDeviceChanges<Body>(
     for (const entry of entries.sort((a, b) => a.sequence! - b.sequence!)) {
       if (left <= 0 || signal?.aborted) return;
       const { id } = entry;
-      const [winner] = liveLeafVersionsOf(entry);
+      const [winner] = deviceEntryLiveLeaves(entry);
       const document = winner && database.documentOf(id, winner);
       const rev = winner?.rev ?? parseRevisionHistory(entry.history).leaves[0]?.revision;
       const doc = document ?? ({ _id: id, _rev: rev, _deleted: true } as unknown as NonNullable<typeof document>);

@@ -4,7 +4,7 @@ import type { Call, Conflict } from '../../client/client-types.ts';
 import { formatFieldPath } from '../../document/json/field-paths.ts';
 import { diffDocumentFields, type FieldValueOrMissing } from '../../document/merge/field-differences.ts';
 import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
-import { type DeviceDocumentEntry, findRevisionInDeviceEntry, liveLeafVersionsOf } from '../core/document-entry.ts';
+import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
 
@@ -24,7 +24,7 @@ export async function* followDeviceConflicts<Body>(
 
 function conflictOf<Body>(database: OpenedDeviceDatabase<Body>, entry: DeviceDocumentEntry): Conflict<Body> {
   const { id } = entry;
-  const sides = liveLeafVersionsOf(entry);
+  const sides = deviceEntryLiveLeaves(entry);
   const base = findRevisionInDeviceEntry(entry, conflictAncestorOf(parseRevisionHistory(entry.history))[0]);
   const toPublicValue = ({ kind, ...field }: FieldValueOrMissing) => field;
   return {

@@ -2,9 +2,9 @@
 
 import { hasHttpStatus, invalidCallError, isTransientError } from '../../client/client-errors.ts';
 import type { Call } from '../../client/client-types.ts';
-import { checkCallOptions, checkOptionNames } from '../../client/options.ts';
+import { checkCallOptions, refuseMisplacedOptions } from '../../client/options.ts';
 import { abortableSleep } from '../../client/waiting.ts';
-import { parseRevision, type Revision } from '../../document/graph/revision.ts';
+import { parseRevision, type RevisionId } from '../../document/graph/revision.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
 import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
 import { discardUnsentRevisions, dismissRefusedEdit } from '../core/push-offers.ts';
@@ -110,7 +110,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenedDevice
     },
 
     async adopt(revisions, options) {
-      checkOptionNames(options, 'unsent');
+      refuseMisplacedOptions(options, 'unsent');
       const store = database.writer();
       const code = await database.onDemand();
       await store((replica) => code.adopt(replica, revisions, options?.unsent ?? true));
@@ -127,7 +127,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenedDevice
       if (seen._rev !== undefined && !parseRevision(seen._rev)) throw invalidCallError('Invalid rev format');
       const saving = {
         id,
-        rev: seen._rev as Revision,
+        rev: seen._rev as RevisionId,
         seen: validateAndSerializeDocument(seen),
         wanted: validateAndSerializeDocument({ ...seen, ...fields }),
       };
@@ -149,7 +149,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenedDevice
       const store = database.writer();
       const code = await database.onDemand();
       await store((replica) =>
-        replica.changeEntry(id, (entry, context) => ({ entry: code.retry(entry, rev as Revision, context) })),
+        replica.changeEntry(id, (entry, context) => ({ entry: code.retry(entry, rev as RevisionId, context) })),
       );
     },
 

@@ -7,7 +7,7 @@ import { DocumentWriteQueue } from '../../client/document-write-queue.ts';
 import { idAndRevisionOf } from '../../client/id-and-revision.ts';
 import { randomHex } from '../../client/random-ids.ts';
 import { attachmentUrlPath } from '../../client/url-paths.ts';
-import { findRevisionInDeviceEntry, liveLeafVersionsOf } from '../core/document-entry.ts';
+import { deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import {
@@ -52,7 +52,7 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenedD
     checkDeviceDocumentId(id);
     checkDeviceCallOptions(options, 'rev conflicts');
     const entry = await entryOf(id);
-    const [winner, ...others] = liveLeafVersionsOf(entry);
+    const [winner, ...others] = deviceEntryLiveLeaves(entry);
     const version = options.rev ? findRevisionInDeviceEntry(entry, options.rev) : winner;
     const conflicts = options.conflicts && others.length > 0 && { _conflicts: others.map(({ rev }) => rev) };
     return version && { ...database.documentOf(id, version), ...conflicts };
@@ -161,7 +161,7 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenedD
     async attachment(id, name, options = {}) {
       checkDeviceCallOptions(options, 'range onProgress');
       attachmentUrlPath(id, name);
-      const stub = liveLeafVersionsOf(await entryOf(id))[0]?.attachments?.find((each) => each.name === name);
+      const stub = deviceEntryLiveLeaves(await entryOf(id))[0]?.attachments?.find((each) => each.name === name);
       if (!stub) return;
       const content = await loadAttachmentContent(database.link, id, stub, options);
       return content.slice(options.range?.start, options.range?.end, stub.contentType);

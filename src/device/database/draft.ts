@@ -7,11 +7,11 @@
 import type { Id } from '../../client/client-types.ts';
 import { randomHex } from '../../client/random-ids.ts';
 import { onAbort } from '../../client/waiting.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { findDescendantLeaf } from '../core/document-entry.ts';
 import type { DraftSave } from '../core/draft-saves.ts';
 import { onWindowEvents } from '../ports/browser.ts';
-import { ChangeEmitter } from '../ports/change-emitter.ts';
+import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import type { Draft } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import { journalDraftSaves, readJournaledDraftSaves } from './draft-save-journal.ts';
@@ -20,7 +20,7 @@ import type { OpenedDeviceDatabase } from './open-device-database.ts';
 
 const saveMs = 400;
 
-export class DocumentDraft<Body> extends ChangeEmitter implements Draft<Body> {
+export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Body> {
   value: (Body & { readonly _id: Id }) | undefined;
   error: Error | undefined;
   readonly ready: Promise<void>;
@@ -32,7 +32,7 @@ export class DocumentDraft<Body> extends ChangeEmitter implements Draft<Body> {
   #replica: DeviceReplica;
   /** `value` as it was at the last save, and the revision from which it comes. */
   #seen: this['value'] | undefined;
-  #rev: Revision | undefined;
+  #rev: RevisionId | undefined;
   #number = 0;
   #lastSave: Promise<unknown>;
   #timer: ReturnType<typeof setTimeout> | undefined;

@@ -1,14 +1,14 @@
 /** Imports revisions with their history from PouchDB or another replica into the browser replica, for `adopt`. */
 
-import { parseRevision, type Revision } from '../../document/graph/revision.ts';
+import { parseRevision, type RevisionId } from '../../document/graph/revision.ts';
 import { resolveDeviceConflict } from '../core/conflict-resolution.ts';
 import type { DeviceDocumentEntry } from '../core/document-entry.ts';
-import { mergeEntryFromOtherReplica } from '../core/pulled-documents.ts';
+import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
 import type { ForeignRevision } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import { parseDocumentWrite, storeAttachmentContents } from './writes.ts';
 
-export async function importForeignRevisions(
+export async function importPouchDbRevisions(
   replica: DeviceReplica,
   revisions: readonly ForeignRevision[],
   isOwn: boolean,
@@ -20,7 +20,7 @@ export async function importForeignRevisions(
     const { _rev, _revisions } = revision;
     const path = (_revisions?.ids.map((digest, back) => `${_revisions.start - back}-${digest}`) ?? [
       _rev,
-    ]) as Revision[];
+    ]) as RevisionId[];
     const attachments = await storeAttachmentContents(replica, incoming);
     if (path[0] !== _rev || !path.every(parseRevision) || attachments.length < incoming.attachments.length)
       throw new TypeError(`"${id}" needs a history and its attachments.`);
@@ -36,7 +36,7 @@ export async function importForeignRevisions(
   await replica.change((pages, context) => {
     const changed = new Map<string, DeviceDocumentEntry>();
     for (const other of others)
-      changed.set(other.id, mergeEntryFromOtherReplica(changed.get(other.id) ?? pages.entry(other.id), other));
+      changed.set(other.id, mergeDeviceDocumentEntries(changed.get(other.id) ?? pages.entry(other.id), other));
     return { entries: [...changed.values()].map((entry) => resolveDeviceConflict(entry, context)) };
   });
 }

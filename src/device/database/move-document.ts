@@ -3,10 +3,10 @@
 import { invalidCallError, RequestError } from '../../client/client-errors.ts';
 import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions } from '../../client/options.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { parseStoredJson } from '../../document/json/stored-json.ts';
 import type { SyncedRevision } from '../../document/synced-document.ts';
-import { liveLeafVersionsOf } from '../core/document-entry.ts';
+import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { canonicalDocumentBodyOf } from '../core/edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import { checkDeviceDocumentId, updateConflictError } from './input-checks.ts';
@@ -31,12 +31,12 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
   // The target may have this id at the nodes.
   await calls.synced(call);
   // The original goes only when a node has taken the copy, so no failure loses both.
-  for (let copied: Revision | undefined; ; ) {
+  for (let copied: RevisionId | undefined; ; ) {
     await Promise.all([...from.flushes].map((flush) => flush()));
-    const [original, ...others] = liveLeafVersionsOf(source.pages.entry(id));
+    const [original, ...others] = deviceEntryLiveLeaves(source.pages.entry(id));
     if (!original) throw new RequestError(404, 'not_found', `There is no "${id}".`, 'did_not_happen');
     if (others.length > 0) throw updateConflictError(`Resolve the conflict of "${id}" first.`);
-    const [present] = liveLeafVersionsOf(replica.pages.entry(id));
+    const [present] = deviceEntryLiveLeaves(replica.pages.entry(id));
     // An equal document is the copy of a move that broke off.
     if (present && contentFingerprint(present) === contentFingerprint(original)) copied = present.rev;
     else {
@@ -51,7 +51,7 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
         writeDeviceDocuments(replica, [{ id, base: copied, body, deleted: false, attachments }]),
       );
       if ('failure' in written!) throw updateConflictError(`The target has another "${id}".`);
-      copied = written!.rev as Revision;
+      copied = written!.rev as RevisionId;
     }
     await calls.sent(call);
     const refused = calls.sync.refused.find((each) => each.id === id && each.rev === copied);

@@ -4,14 +4,14 @@ import { invalidCallError, NoAnswerError, RequestError } from '../../client/clie
 import type { Doc } from '../../client/client-types.ts';
 import { validateDocumentBySchema } from '../../client/schema.ts';
 import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
-import { databaseUrlPath } from '../../client/url-paths.ts';
+import { clientDatabaseUrlPath } from '../../client/url-paths.ts';
 import { onAbort } from '../../client/waiting.ts';
 import type { SyncedRevision } from '../../document/synced-document.ts';
 import { hasUnsentRevisions, type RefusedDocumentVersion } from '../core/document-entry.ts';
-import { unsentRevisionsKey } from '../core/push-outbox.ts';
+import { unsentEditsFingerprint } from '../core/push-outbox.ts';
 import type { retryRefusedEdit } from '../core/retry-refused.ts';
 import { onWindowEvents } from '../ports/browser.ts';
-import { ChangeEmitter } from '../ports/change-emitter.ts';
+import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import type { DatabaseOptions, DeviceDatabase, Refused, SyncStatus } from '../ports/device-types.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
@@ -24,10 +24,10 @@ import type { followDeviceChanges } from './changes.ts';
 import type { compileDeviceQuery } from './compiled-query.ts';
 import type { followDeviceConflicts } from './conflicts.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
-import type { importForeignRevisions } from './foreign-revisions.ts';
+import type { importPouchDbRevisions } from './foreign-revisions.ts';
 import { validateAndSerializeDocument } from './input-checks.ts';
 import { claimAnonymousDatabase, createPendingDatabaseOnServer, databaseNameAfterSignIn } from './pending-databases.ts';
-import type { DeviceDatabaseSharing } from './sharing.ts';
+import type { DeviceSharingManager } from './sharing.ts';
 
 /** The parts that all databases of a device share. */
 export interface DeviceComponents extends Omit<DeviceReplicaOptions, 'database' | 'user'> {
@@ -36,17 +36,17 @@ export interface DeviceComponents extends Omit<DeviceReplicaOptions, 'database' 
   /** The open databases of this tab, each with the object that the program has. */
   readonly opened: Map<OpenedDeviceDatabase<unknown>, DeviceDatabase<object>>;
   readonly onDemand: () => Promise<LazyLoadedDeviceFunctions>;
-  readonly sharing: () => Promise<DeviceDatabaseSharing>;
+  readonly sharing: () => Promise<DeviceSharingManager>;
 }
 
 /** See on-demand.ts. The keys name the calls that need the code. They are short, because the first download has them. */
 export interface LazyLoadedDeviceFunctions extends LazyLoadedSyncFunctions {
-  readonly adopt: typeof importForeignRevisions;
+  readonly adopt: typeof importPouchDbRevisions;
   readonly changes: typeof followDeviceChanges;
   readonly conflicts: typeof followDeviceConflicts;
   readonly query: typeof compileDeviceQuery;
   readonly retry: typeof retryRefusedEdit;
-  readonly Sharing: typeof DeviceDatabaseSharing;
+  readonly Sharing: typeof DeviceSharingManager;
 }
 
 export type DeviceWriteRunner = <Result>(write: (replica: DeviceReplica) => Promise<Result>) => Promise<Result>;
@@ -56,7 +56,7 @@ export function signedOutError(outcome: RequestError['writeOutcome']): RequestEr
 }
 
 /** Listeners get the ids that have changed, which are none when only the status has. */
-export class OpenedDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
+export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly string[]> {
   /** These functions save the open drafts, and wait for the writes that are being stored. */
   readonly flushes = new Set<() => Promise<unknown>>();
   readonly onDemand: DeviceComponents['onDemand'];
@@ -103,7 +103,7 @@ export class OpenedDeviceDatabase<Body> extends ChangeEmitter<readonly string[]>
       createIfNew:
         parseSharedDatabaseName(this.name) &&
         (() => createPendingDatabaseOnServer({ ...replica.options, nodes, signal })),
-      path: databaseUrlPath(this.name),
+      path: clientDatabaseUrlPath(this.name),
     };
     const catchUp = () => replica.catchUp().catch(onFault);
     onAbort(
@@ -227,7 +227,9 @@ export class OpenedDeviceDatabase<Body> extends ChangeEmitter<readonly string[]>
     const { node, state } = this.#loopStatus;
     const answered = new Set(this.#loopStatus.answered);
     const open = replica.pending();
-    const unsent = open.filter((entry) => hasUnsentRevisions(entry) && !answered.has(unsentRevisionsKey(entry))).length;
+    const unsent = open.filter(
+      (entry) => hasUnsentRevisions(entry) && !answered.has(unsentEditsFingerprint(entry)),
+    ).length;
     const delayed = this.#loopStatus.delayed?.filter(({ id }) => hasUnsentRevisions(replica.pages.entry(id))) ?? [];
     const reason = this.#loopStatus.reason ?? delayed[0]?.reason;
     const { isFilled = false, position, refillsFrom } = replica.pages.facts;
@@ -287,7 +289,7 @@ export class OpenedDeviceDatabase<Body> extends ChangeEmitter<readonly string[]>
   async #recoverEdits(replica: DeviceReplica): Promise<void> {
     await replayJournaledDraftSaves(replica);
     if (replica.options.user === undefined) return;
-    this.#components.storage.notes.set(openedDatabaseKeyPrefix + this.name, '');
+    this.#components.storage.notes.set(openedDatabaseMarkerPrefix + this.name, '');
     const from = this.#replicaOf(undefined);
     await replayJournaledDraftSaves(from);
     await transferAnonymousEdits({ from, to: replica });
@@ -310,4 +312,4 @@ export class OpenedDeviceDatabase<Body> extends ChangeEmitter<readonly string[]>
 }
 
 /** Begins the key in `storage.notes` for each database that a person has opened, in whichever tab. */
-export const openedDatabaseKeyPrefix = 'database ';
+export const openedDatabaseMarkerPrefix = 'database ';

@@ -8,7 +8,7 @@ import {
 } from '../../client/shared-database-names.ts';
 import { hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
-import { flagDatabasePendingCreation, readOrUpdateSharedDatabaseList } from '../storage/shared-listing.ts';
+import { flagDatabasePendingCreation, transactOnSharedDatabaseList } from '../storage/shared-listing.ts';
 import { transferAnonymousEdits } from '../storage/signed-in-user.ts';
 import type { DeviceHttpClient } from '../sync/device-http-client.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
@@ -28,14 +28,11 @@ export async function claimAnonymousDatabase(to: DeviceReplica): Promise<void> {
   const from = new DeviceReplica({ ...to.options, user: undefined, database: name });
   await replayJournaledDraftSaves(from);
   await from.catchUp();
-  if (
-    !from.pending().some(hasUnsentOrRefusedEdits) &&
-    !(await readOrUpdateSharedDatabaseList(from.options)).rights[name]
-  )
+  if (!from.pending().some(hasUnsentOrRefusedEdits) && !(await transactOnSharedDatabaseList(from.options)).rights[name])
     return;
   await flagDatabasePendingCreation(to.options, database);
   await transferAnonymousEdits({ from, to });
-  await readOrUpdateSharedDatabaseList(from.options, () => ({ [name]: undefined }));
+  await transactOnSharedDatabaseList(from.options, () => ({ [name]: undefined }));
 }
 
 /** Gives whether the database was new. One that exists already is the person's own, from another device or an earlier attempt. */
@@ -43,10 +40,10 @@ export async function createPendingDatabaseOnServer(
   options: DeviceReplicaOptions & { readonly nodes: DeviceHttpClient; readonly signal?: AbortSignal | undefined },
 ): Promise<boolean> {
   const { database, nodes, signal, user } = options;
-  if ((await readOrUpdateSharedDatabaseList(options)).rights[database] !== 'new') return false;
+  if ((await transactOnSharedDatabaseList(options)).rights[database] !== 'new') return false;
   await nodes.json(`/${database}`, { method: 'PUT', signal, user }).catch((error) => {
     if (!hasHttpStatus(error, 412)) throw error;
   });
-  await readOrUpdateSharedDatabaseList(options, ({ rights }) => rights[database] === 'new' && { [database]: 'manage' });
+  await transactOnSharedDatabaseList(options, ({ rights }) => rights[database] === 'new' && { [database]: 'manage' });
   return true;
 }

@@ -1,10 +1,10 @@
 /** Runs an app's `all`, `find` and `live` queries over the in-memory documents of the browser's offline replica. */
 
 import type { Call, Doc, Found, ListOptions, Query } from '../../client/client-types.ts';
-import { checkCallOptions, checkOptionNames, listOptionNames } from '../../client/options.ts';
+import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from '../../client/options.ts';
 import { abortableSleep } from '../../client/waiting.ts';
 import { compareCodeUnits } from '../../query/code-units.ts';
-import { liveLeafVersionsOf } from '../core/document-entry.ts';
+import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import type { CompiledDeviceQuery, QuerySortKey } from './compiled-query.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
@@ -28,7 +28,7 @@ export async function* listDeviceDocuments<Body>(
   database: OpenedDeviceDatabase<Body>,
   options: ListOptions,
 ): AsyncIterable<Doc<Body>> {
-  checkCallOptions(options, listOptionNames);
+  checkCallOptions(options, listCallOptionNames);
   const { descending, endKey, inclusiveEnd = true, limit, skip, startKey } = options;
   const compare = (a: string, b: string) => (descending ? -1 : 1) * compareCodeUnits(a, b);
   const entries = [...(await database.loaded()).pages.entries.values()].filter(
@@ -87,7 +87,7 @@ async function* matchingRows<Body>(
   query: Query<Body>,
   call: Call,
 ): AsyncIterable<readonly Row<Body>[]> {
-  checkOptionNames(query, 'selector sort limit after');
+  refuseMisplacedOptions(query, 'selector sort limit after');
   const isPlain = query.selector === undefined && !query.sort && !query.after;
   const { compare, keyOf } = isPlain ? byId : await (await database.onDemand()).query(query);
   const present = new Map<string, Row<Body>>();
@@ -102,7 +102,7 @@ async function* matchingRows<Body>(
   for await (const [pages, ids] of watchChangedDocumentIds(database, call)) {
     let sliceEnd = performance.now() + sliceMs;
     for (const id of ids) {
-      const [winner] = liveLeafVersionsOf(pages.entry(id));
+      const [winner] = deviceEntryLiveLeaves(pages.entry(id));
       const former = present.get(id);
       if (former?.document._rev === winner?.rev) continue;
       if (former && present.delete(id)) outdated.add(former);

@@ -1,6 +1,6 @@
 /**
  * Keeps a browser device's list of one person's shared databases in step with the nodes, and removes the local replicas
- * of those that the person has lost. `DeviceDatabaseSharing` runs one for the signed-in user.
+ * of those that the person has lost. `DeviceSharingManager` runs one for the signed-in user.
  *
  * Invariants:
  * 1. Only a list that the leader has confirmed, and that names the template, removes a database.
@@ -9,7 +9,7 @@
  * 4. A database that a restore has lost keeps all its documents in that way, because the device may have their last copy.
  */
 
-import { hasHttpStatus, isNodeFailure, isPermanentRefusal } from '../../client/client-errors.ts';
+import { hasHttpStatus, isNodeFailure, isPermanentRequestError } from '../../client/client-errors.ts';
 import {
   anonymousDatabaseCreatorHash,
   parseSharedDatabaseName,
@@ -27,12 +27,12 @@ import { reconcileLostRevisions } from '../core/lost-revisions.ts';
 import { applyPushRefusal, buildDocumentPushOffer } from '../core/push-offers.ts';
 import { syncBackOffMs } from '../core/sync-schedule.ts';
 import { onWindowEvents } from '../ports/browser.ts';
-import { ChangeEmitter } from '../ports/change-emitter.ts';
+import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import { DeviceReplica } from '../storage/device-replica.ts';
 import {
-  readOrUpdateSharedDatabaseList,
   type StoredSharedDatabaseList,
   sharedDatabaseListStorageKey,
+  transactOnSharedDatabaseList,
 } from '../storage/shared-listing.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 import type { DeviceComponents, OpenedDeviceDatabase } from './open-device-database.ts';
@@ -52,7 +52,7 @@ function keptOf(entry: DeviceDocumentEntry, kept: Kept): DeviceDocumentEntry {
 }
 
 /** Listeners are called when `databases` may have changed. */
-export class SharedDatabaseListSync extends ChangeEmitter {
+export class SharedDatabaseListSync extends SimpleEventEmitter {
   readonly user: string | undefined;
   readonly #options: DeviceComponents & { readonly user: string | undefined };
   readonly #signal: AbortSignal;
@@ -96,7 +96,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
 
   /** Undefined on a new device until a node has answered or failed, so that a program does not take the person for a newcomer. */
   async databases(): Promise<SharedDatabase[] | undefined> {
-    const { rights, turn: listingVersion } = await readOrUpdateSharedDatabaseList(this.#options);
+    const { rights, turn: listingVersion } = await transactOnSharedDatabaseList(this.#options);
     if (listingVersion === 0 && !this.#hasFetched && this.user !== undefined) return undefined;
     return Object.keys(rights)
       .sort()
@@ -117,16 +117,16 @@ export class SharedDatabaseListSync extends ChangeEmitter {
 
   /** Records a change that a node has made at this device's request. Undefined takes the database off the list. */
   async recordRight(name: string, right: SharedDatabase['right'] | undefined): Promise<void> {
-    await readOrUpdateSharedDatabaseList(this.#options, () => ({ [name]: right }));
+    await transactOnSharedDatabaseList(this.#options, () => ({ [name]: right }));
   }
 
   /** Gives whether the leader has confirmed the list. */
   async refresh(): Promise<boolean> {
     for (;;) {
-      const { mark: listPosition, turn: listingVersion } = await readOrUpdateSharedDatabaseList(this.#options);
+      const { mark: listPosition, turn: listingVersion } = await transactOnSharedDatabaseList(this.#options);
       const path = listPosition ? `/_shared?mark=${listPosition}` : '/_shared';
       const list = await this.request<SharedDatabasesResponse>('GET', path, { signal: this.#signal });
-      const listing = await readOrUpdateSharedDatabaseList(this.#options);
+      const listing = await transactOnSharedDatabaseList(this.#options);
       if (listing.turn !== listingVersion) continue;
       const { changes, doubted } = await this.#changesBy(list, listing);
       let fits = true;
@@ -135,7 +135,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
         return fits && changes;
       };
       if (Object.keys(changes).length > 0 || (list.mark ?? listPosition) !== listPosition)
-        await readOrUpdateSharedDatabaseList(this.#options, decide, list.mark ? { doubted, mark: list.mark } : {});
+        await transactOnSharedDatabaseList(this.#options, decide, list.mark ? { doubted, mark: list.mark } : {});
       if (fits) return list.current;
     }
   }
@@ -181,7 +181,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
         onFault(error);
         // Wrong credentials are not tried again by themselves: the node would lock the person out. A provider may have a token again later.
         const lacksToken = nodes.hasToken && hasHttpStatus(error, 401);
-        outcome = isPermanentRefusal(error) && !isNodeFailure(error) && !lacksToken ? 'refused' : 'failed';
+        outcome = isPermanentRequestError(error) && !isNodeFailure(error) && !lacksToken ? 'refused' : 'failed';
       }
       this.#hasFetched = true;
       this.notify();
@@ -213,19 +213,19 @@ export class SharedDatabaseListSync extends ChangeEmitter {
   /** Gives false if a creation has to be tried again. An open database creates itself, and shows why it cannot. */
   async #createAll(): Promise<boolean> {
     const options = { ...this.#options, signal: this.#signal };
-    for (const name of Object.keys((await readOrUpdateSharedDatabaseList({ ...options, user: undefined })).rights)) {
+    for (const name of Object.keys((await transactOnSharedDatabaseList({ ...options, user: undefined })).rights)) {
       const own = name.replace(anonymousDatabaseCreatorHash, sharedDatabaseCreatorHashOf(this.user));
       if (this.#opened(own)) continue;
       await claimAnonymousDatabase(this.#replicaOf(own));
       await this.#opened(own)?.link.replica.catchUp();
     }
-    for (const [database, right] of Object.entries((await readOrUpdateSharedDatabaseList(options)).rights)) {
+    for (const [database, right] of Object.entries((await transactOnSharedDatabaseList(options)).rights)) {
       try {
         if (right === 'new' && !this.#opened(database)) await createPendingDatabaseOnServer({ ...options, database });
       } catch (error) {
         if (hasHttpStatus(error, 401) || this.#signal.aborted) throw error;
         options.onFault(error);
-        if (!isPermanentRefusal(error)) return false;
+        if (!isPermanentRequestError(error)) return false;
       }
     }
     return true;
@@ -260,14 +260,11 @@ export class SharedDatabaseListSync extends ChangeEmitter {
     await replica.catchUp();
     if (replica.pending().some(hasUnsentOrRefusedEdits)) return;
     await replica.files.trim(0, Infinity);
-    await readOrUpdateSharedDatabaseList(
-      this.#options,
-      ({ rights }) => rights[name] === 'none' && { [name]: undefined },
-    );
+    await transactOnSharedDatabaseList(this.#options, ({ rights }) => rights[name] === 'none' && { [name]: undefined });
   }
 
   async #read(): Promise<void> {
-    this.#listing = await readOrUpdateSharedDatabaseList(this.#options);
+    this.#listing = await transactOnSharedDatabaseList(this.#options);
     this.notify();
   }
 

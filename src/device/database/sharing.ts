@@ -4,8 +4,8 @@ import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions } from '../../client/options.ts';
 import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
 import {
+  catchHandlerForStatus,
   fetchDatabaseMembers,
-  ignoreHttpStatus,
   redeemInvitation,
   requestAccessRightChange,
   requestCreateInvitation,
@@ -13,9 +13,9 @@ import {
   requireSignedInUser,
 } from '../../client/sharing-requests.ts';
 import type { SharedDatabase } from '../../client/sharing-types.ts';
-import { databaseUrlPath } from '../../client/url-paths.ts';
+import { clientDatabaseUrlPath } from '../../client/url-paths.ts';
 import { onAbort } from '../../client/waiting.ts';
-import { ChangeEmitter } from '../ports/change-emitter.ts';
+import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import type { DeviceDatabase, Watched } from '../ports/device-types.ts';
 import { moveDocumentToDatabase } from './move-document.ts';
 import type { DeviceComponents, OpenedDeviceDatabase } from './open-device-database.ts';
@@ -28,7 +28,7 @@ export type DatabaseSharingCalls = Pick<
 >;
 
 /** Listeners are called when the list may have changed, and when the device closes. */
-export class DeviceDatabaseSharing extends ChangeEmitter {
+export class DeviceSharingManager extends SimpleEventEmitter {
   readonly #components: DeviceComponents;
   readonly #open: AbortSignal;
   #list!: SharedDatabaseListSync;
@@ -104,7 +104,7 @@ export class DeviceDatabaseSharing extends ChangeEmitter {
     checkCallOptions(call);
     const list = this.#list;
     if (parseSharedDatabaseName(name)?.creator !== anonymousDatabaseCreatorHash)
-      await this.#signedIn().request('DELETE', databaseUrlPath(name), call).catch(ignoreHttpStatus(404));
+      await this.#signedIn().request('DELETE', clientDatabaseUrlPath(name), call).catch(catchHandlerForStatus(404));
     await list.recordRight(name, undefined);
     await list.clearDatabase(name, 'nothing');
   }

@@ -5,8 +5,8 @@ import type { New, Written } from '../../client/client-types.ts';
 import { generateAscendingId } from '../../client/random-ids.ts';
 import { attachmentUrlPath } from '../../client/url-paths.ts';
 import type { AttachmentStub } from '../../document/document.ts';
-import type { Revision } from '../../document/graph/revision.ts';
-import { type DeviceDocumentEntry, findRevisionInDeviceEntry, liveLeafVersionsOf } from '../core/document-entry.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
+import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import { checkDeviceDocumentId, updateConflictError, validateAndSerializeDocument } from './input-checks.ts';
@@ -82,8 +82,8 @@ export async function writeDeviceDocuments(
   return outcomes;
 }
 
-function seenSides(entry: DeviceDocumentEntry, seen: readonly string[]): readonly Revision[] | undefined {
-  const sides = liveLeafVersionsOf(entry).map(({ rev }) => rev);
+function seenSides(entry: DeviceDocumentEntry, seen: readonly string[]): readonly RevisionId[] | undefined {
+  const sides = deviceEntryLiveLeaves(entry).map(({ rev }) => rev);
   return String(sides.toSorted()) === String(seen.toSorted()) ? sides : undefined;
 }
 

@@ -1,6 +1,6 @@
 /** A minimal event emitter: the base class of the browser device, its replicas and drafts, behind `subscribe`. */
 
-export class ChangeEmitter<Payload = void> {
+export class SimpleEventEmitter<Payload = void> {
   readonly #all = new Set<(payload: Payload) => void>();
 
   readonly subscribe = (listener: (payload: Payload) => void): (() => void) => {

@@ -9,7 +9,7 @@ export interface DeviceStoragePageWrite {
   readonly removed: readonly number[];
 }
 
-export interface DeviceStoragePageRange {
+export interface DevicePageScanOptions {
   /** Names one database of one person. */
   readonly space: string;
   readonly from: number;
@@ -18,7 +18,7 @@ export interface DeviceStoragePageRange {
   readonly access: 'read' | 'relaxed' | 'durable';
 }
 
-export interface StoredAttachmentFile {
+export interface DeviceAttachmentBlob {
   /** The SHA-256 of the content. */
   readonly hash: string;
   readonly content: Blob;
@@ -37,13 +37,13 @@ export interface SynchronousKeyValueStore {
 export interface DeviceStorage {
   /** Reads pages in their order, and writes what `decide` makes of them. No other write comes between the two. */
   pages(
-    range: DeviceStoragePageRange,
+    range: DevicePageScanOptions,
     decide: (pages: readonly DeviceStoragePage[]) => DeviceStoragePageWrite | undefined,
   ): Promise<void>;
   /** All files of the space, or the one with this hash. */
-  files(space: string, hash?: string): Promise<readonly StoredAttachmentFile[]>;
+  files(space: string, hash?: string): Promise<readonly DeviceAttachmentBlob[]>;
   /** Without a file, it removes the one with this hash. */
-  setFile(space: string, hash: string, file?: StoredAttachmentFile): Promise<void>;
+  setFile(space: string, hash: string, file?: DeviceAttachmentBlob): Promise<void>;
   readonly notes: SynchronousKeyValueStore;
 }
 

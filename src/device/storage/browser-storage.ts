@@ -2,14 +2,14 @@
 
 import type { DeviceStoragePage } from '../core/pages.ts';
 import { browserGlobals, type IndexedDbObjectStore } from '../ports/browser.ts';
-import { type DeviceStorage, StorageFullError, StorageLostError, type StoredAttachmentFile } from '../ports/storage.ts';
+import { type DeviceAttachmentBlob, type DeviceStorage, StorageFullError, StorageLostError } from '../ports/storage.ts';
 import { createIndexedDbRunner } from './indexed-db-transactions.ts';
 
 /** An array is a higher key than every number and every text. */
 const afterAll: readonly never[] = [];
 
 /** A file in a storage that takes no Blobs, as in a private window of WebKit. */
-interface FileAsBytes extends Omit<StoredAttachmentFile, 'content'> {
+interface FileAsBytes extends Omit<DeviceAttachmentBlob, 'content'> {
   readonly content: ArrayBuffer;
   readonly type: string;
 }
@@ -31,12 +31,12 @@ export function createBrowserStorage(name: string): DeviceStorage {
     },
     async files(space, hash) {
       const range = ranges.bound([space, hash ?? ''], [space, hash ?? afterAll]);
-      const found = await run<StoredAttachmentFile | FileAsBytes>({ store: 'files', access: 'read', range });
+      const found = await run<DeviceAttachmentBlob | FileAsBytes>({ store: 'files', access: 'read', range });
       return found.map((file) => ('type' in file ? { ...file, content: new Blob([file.content], file) } : file));
     },
     async setFile(space, hash, file) {
       const key = [space, hash];
-      const set = (value?: StoredAttachmentFile | FileAsBytes) =>
+      const set = (value?: DeviceAttachmentBlob | FileAsBytes) =>
         run({
           store: 'files',
           access: 'durable',

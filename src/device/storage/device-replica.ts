@@ -6,22 +6,22 @@
 
 import { randomHex } from '../../client/random-ids.ts';
 import { portableDigest128 } from '../../client/sha256.ts';
-import type { TextMergeRule } from '../../document/text/text-merge-rule.ts';
+import type { TextMergeFunctions } from '../../document/text/text-merge-rule.ts';
 import { type DeviceDocumentEntry, type DeviceWriteContext, hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
-import { applyDraftSave, type DraftSave } from '../core/draft-saves.ts';
+import { applyDraftSaveToDeviceEntry, type DraftSave } from '../core/draft-saves.ts';
 import type { FieldMerger } from '../core/field-merger.ts';
 import {
+  type DevicePageWriteWithEntries,
   type DeviceReplicaChange,
   DeviceReplicaPageIndex,
   type DeviceStoragePage,
-  type DeviceStoragePageRewrite,
   type DeviceSyncMetadata,
 } from '../core/pages.ts';
-import { mergeEntryFromOtherReplica } from '../core/pulled-documents.ts';
-import { ChangeEmitter } from '../ports/change-emitter.ts';
+import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
+import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import {
+  type DevicePageScanOptions,
   type DeviceStorage,
-  type DeviceStoragePageRange,
   StorageFullError,
   type StorageLostError,
 } from '../ports/storage.ts';
@@ -45,7 +45,7 @@ type Decide = (pages: DeviceReplicaPageIndex, context: DeviceWriteContext) => De
 const limit = 8;
 
 /** Listeners get the ids that have changed. */
-export class DeviceReplica extends ChangeEmitter<readonly string[]> {
+export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   readonly options: DeviceReplicaOptions;
   readonly space: string;
   readonly files: DeviceAttachmentStore;
@@ -58,7 +58,7 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
   #nextCatchUp: Promise<void> | undefined;
   #merger: FieldMerger | undefined;
   #hasSaves = false;
-  #textRule: TextMergeRule | undefined;
+  #textRule: TextMergeFunctions | undefined;
   #changed: string[] = [];
   /** Edits that only the memory has, because the browser has deleted the storage. */
   #rescued: readonly DeviceDocumentEntry[] = [];
@@ -92,7 +92,7 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
   }
 
   /** `decide` may run more than once. Its last run counts. */
-  change(decide: Decide, access: DeviceStoragePageRange['access'] = 'durable'): Promise<void> {
+  change(decide: Decide, access: DevicePageScanOptions['access'] = 'durable'): Promise<void> {
     const changing = this.#lastChange.then(async () => {
       try {
         await this.files.evictIfFull(() => this.#change(decide, access));
@@ -122,9 +122,9 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
   }
 
   /** A save merges fields also where the database has no rule. */
-  save(saving: DraftSave): Promise<ReturnType<typeof applyDraftSave>> {
+  save(saving: DraftSave): Promise<ReturnType<typeof applyDraftSaveToDeviceEntry>> {
     this.#hasSaves = true;
-    return this.changeEntry(saving.id, (entry, context) => applyDraftSave(entry, saving, context));
+    return this.changeEntry(saving.id, (entry, context) => applyDraftSaveToDeviceEntry(entry, saving, context));
   }
 
   /** Stores the saves of one draft in one step, and writes nothing if the replica has them all. */
@@ -132,7 +132,10 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
     this.#hasSaves = true;
     return this.change((pages) => {
       const before = pages.entry(saves[0]!.id);
-      const after = saves.reduce((entry, saving) => applyDraftSave(entry, saving, this.writeContext()).entry, before);
+      const after = saves.reduce(
+        (entry, saving) => applyDraftSaveToDeviceEntry(entry, saving, this.writeContext()).entry,
+        before,
+      );
       return after === before ? undefined : { entries: [after] };
     });
   }
@@ -165,10 +168,10 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
     };
   }
 
-  async #change(decide: Decide, access: DeviceStoragePageRange['access']): Promise<void> {
+  async #change(decide: Decide, access: DevicePageScanOptions['access']): Promise<void> {
     if (access !== 'read') await this.loadRule();
     const rescue: Decide = (pages) => ({
-      entries: this.#rescued.map((entry) => mergeEntryFromOtherReplica(pages.entry(entry.id), entry)),
+      entries: this.#rescued.map((entry) => mergeDeviceDocumentEntries(pages.entry(entry.id), entry)),
     });
     do {
       while (this.#rescued.length > 0) if (await this.#attempt(rescue, 'durable')) this.#rescued = [];
@@ -176,10 +179,10 @@ export class DeviceReplica extends ChangeEmitter<readonly string[]> {
   }
 
   /** False when there are more pages to read first. */
-  async #attempt(decide: Decide, access: DeviceStoragePageRange['access']): Promise<boolean> {
+  async #attempt(decide: Decide, access: DevicePageScanOptions['access']): Promise<boolean> {
     const { space } = this;
     let isCurrent = false;
-    let rewrite: DeviceStoragePageRewrite | undefined;
+    let rewrite: DevicePageWriteWithEntries | undefined;
     await this.options.storage.pages({ space, from: this.pages.last?.number ?? 0, limit, access }, (found) => {
       isCurrent = this.#read(found);
       const change = isCurrent ? decide(this.pages, this.writeContext()) : undefined;

@@ -17,11 +17,11 @@ import {
   type IndexedDbObjectStore,
   type IndexedDbTransaction,
 } from '../ports/browser.ts';
-import { type DeviceStoragePageRange, StorageFullError, StorageLostError } from '../ports/storage.ts';
+import { type DevicePageScanOptions, StorageFullError, StorageLostError } from '../ports/storage.ts';
 
 export interface IndexedDbOperation<Value> {
   readonly store: 'pages' | 'files';
-  readonly access: DeviceStoragePageRange['access'];
+  readonly access: DevicePageScanOptions['access'];
   readonly range: unknown;
   readonly limit?: number;
   readonly write?: (found: Value[], store: IndexedDbObjectStore) => void;

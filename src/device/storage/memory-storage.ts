@@ -1,7 +1,7 @@
 /** Keeps a device's offline replica in memory and not in IndexedDB. Tests and Node programs give it to `openDevice`. */
 
 import type { DeviceStoragePage } from '../core/pages.ts';
-import type { DeviceStorage, StoredAttachmentFile } from '../ports/storage.ts';
+import type { DeviceAttachmentBlob, DeviceStorage } from '../ports/storage.ts';
 
 /**
  * A storage that lasts as long as the program, for tests and for programs outside a browser.
@@ -9,7 +9,7 @@ import type { DeviceStorage, StoredAttachmentFile } from '../ports/storage.ts';
  */
 export function memoryStorage(): DeviceStorage {
   const pages = new Map<string, readonly DeviceStoragePage[]>();
-  const files = new Map<string, readonly StoredAttachmentFile[]>();
+  const files = new Map<string, readonly DeviceAttachmentBlob[]>();
   const notes = new Map<string, string>();
   return {
     async pages({ from, limit, space }, decide) {

@@ -18,15 +18,15 @@ export interface StoredSharedDatabaseList {
   readonly doubted?: readonly string[];
 }
 
-export type SharedDatabaseListOptions = Pick<DeviceReplicaOptions, 'onWritten' | 'storage' | 'user'>;
+export type SharedDatabaseListStorage = Pick<DeviceReplicaOptions, 'onWritten' | 'storage' | 'user'>;
 
 export function sharedDatabaseListStorageKey(user: string | undefined): string {
   return JSON.stringify([user, '_shared']);
 }
 
 /** Gives the listing. `decide` gives the rights that change, and no other tab writes in between. */
-export async function readOrUpdateSharedDatabaseList(
-  { onWritten, storage, user }: SharedDatabaseListOptions,
+export async function transactOnSharedDatabaseList(
+  { onWritten, storage, user }: SharedDatabaseListStorage,
   decide?: (listing: StoredSharedDatabaseList) => StoredSharedDatabaseList['rights'] | false,
   more?: Pick<StoredSharedDatabaseList, 'doubted' | 'mark'>,
 ): Promise<StoredSharedDatabaseList> {
@@ -46,10 +46,10 @@ export async function readOrUpdateSharedDatabaseList(
 
 /** A program may call `newDatabase` with the same id at each start. That must not undo a deletion of which the device has not heard yet. */
 export function flagDatabasePendingCreation(
-  options: SharedDatabaseListOptions,
+  options: SharedDatabaseListStorage,
   name: string,
 ): Promise<StoredSharedDatabaseList> {
-  return readOrUpdateSharedDatabaseList(
+  return transactOnSharedDatabaseList(
     options,
     ({ rights }) => (rights[name] ?? 'none') === 'none' && { [name]: 'new' },
   );

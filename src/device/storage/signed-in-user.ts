@@ -1,7 +1,7 @@
 /** At a browser device's sign-in and sign-out: stores the user's name, hands over anonymous edits, clears replicas. */
 
 import { hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
-import { mergeEntryFromOtherReplica } from '../core/pulled-documents.ts';
+import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
 import type { DeviceStorage } from '../ports/storage.ts';
 import { attachmentHashesOf } from './attachment-store.ts';
 import type { DeviceReplica } from './device-replica.ts';
@@ -42,7 +42,7 @@ export async function transferAnonymousEdits({ from, to }: Record<'from' | 'to',
   }
   if (entries.length > 0)
     await to.change((pages) => ({
-      entries: entries.map((entry) => mergeEntryFromOtherReplica(pages.entry(entry.id), entry)),
+      entries: entries.map((entry) => mergeDeviceDocumentEntries(pages.entry(entry.id), entry)),
     }));
   const handed = new Set(entries);
   await clearDeviceReplica(from, (entry) => hasUnsentOrRefusedEdits(entry) && !handed.has(entry));

@@ -5,7 +5,7 @@ import { RequestError, undefinedIfNotFound } from '../../client/client-errors.ts
 import type { Transfer } from '../../client/client-types.ts';
 import { attachmentUrlPath } from '../../client/url-paths.ts';
 import type { AttachmentStub } from '../../document/document.ts';
-import { liveLeafVersionsOf } from '../core/document-entry.ts';
+import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { attachmentCacheBytesMax, sha256OfBlob } from '../storage/attachment-store.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
 
@@ -47,7 +47,7 @@ export function createAttachmentPrefetcher(link: DeviceSyncContext): () => Promi
   return async () => {
     const { entries, facts } = link.replica.pages;
     for (const entry of facts.sequence === through ? [] : entries.values())
-      for (const stub of liveLeafVersionsOf(entry)[0]?.attachments ?? []) {
+      for (const stub of deviceEntryLiveLeaves(entry)[0]?.attachments ?? []) {
         if (seen.has(stub.blob) || bytes + stub.length > attachmentCacheBytesMax) continue;
         await undefinedIfNotFound(loadAttachmentContent(link, entry.id, stub));
         seen.add(stub.blob);

@@ -111,10 +111,10 @@ export class DeviceHttpClient {
     if (this.#device === undefined) return this.#notifications.listen(database, listener);
     const name = JSON.stringify([this.#device, this.user, this.url]);
     const joining = import('./cross-tab-notifications.ts').then(
-      ({ tabConnectionOf }) => {
+      ({ tabConnectionOf: crossTabStreamOf }) => {
         // The connection may have reported a change before this tab joined it.
         queueMicrotask(listener);
-        return tabConnectionOf(this.#notifications, name).listen(database, listener);
+        return crossTabStreamOf(this.#notifications, name).listen(database, listener);
       },
       (error) => {
         this.#options.onFault?.(error);

@@ -3,7 +3,7 @@
 import { hasHttpStatus } from '../../client/client-errors.ts';
 import { databaseCreationBody } from '../../client/database-creation-body.ts';
 import { readResponseLines } from '../../client/failover.ts';
-import type { SyncCheckpointLine, SyncedDocument, SyncResponseHeader } from '../../document/synced-document.ts';
+import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '../../document/synced-document.ts';
 import { hasUnsentRevisions } from '../core/document-entry.ts';
 import { replicaChangeFromPull } from '../core/pulled-batch.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
@@ -11,7 +11,7 @@ import type { DeviceSyncContext } from './sync-link.ts';
 export interface PullProgress {
   /** No pull has come to its end since the tab was opened, the connection broke, or another node answered. */
   isResumed: boolean;
-  /** The node's reason why the device has to ask again; see SyncResponseHeader. */
+  /** The node's reason why the device has to ask again; see SyncResponseFirstLine. */
   lag?: string | undefined;
   /** How far the pull has come: a node has begun to answer, or the replica has a new position. */
   reached?: 'answer' | 'progress';
@@ -62,7 +62,7 @@ async function store(
   { ids, position }: { readonly ids: readonly string[]; readonly position: string | undefined },
   lines: AsyncIterable<string>,
 ): Promise<SyncCheckpointLine['end']> {
-  let opening: SyncResponseHeader | undefined;
+  let opening: SyncResponseFirstLine | undefined;
   let checkpoint: SyncCheckpointLine | undefined;
   let end: SyncCheckpointLine['end'];
   let [asked, checkpointedCount, length] = [ids.length, 0, 0];
@@ -89,7 +89,7 @@ async function store(
   try {
     for await (const text of lines) {
       if (text === '') continue;
-      const line: SyncResponseHeader | SyncedDocument | SyncCheckpointLine = JSON.parse(text);
+      const line: SyncResponseFirstLine | SyncedDocument | SyncCheckpointLine = JSON.parse(text);
       length += text.length;
       if ('id' in line) arrived.push(line);
       else if ('instance' in line) {

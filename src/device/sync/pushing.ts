@@ -17,7 +17,7 @@ import {
   freezeDraftRevisions,
   type PushRefusal,
 } from '../core/push-offers.ts';
-import { PushOutbox, unsentRevisionsKey } from '../core/push-outbox.ts';
+import { PushOutbox, unsentEditsFingerprint } from '../core/push-outbox.ts';
 import { RecentlyAcknowledgedPushes } from '../core/push-receipts.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import { buildPushRequestBody } from './push-body.ts';
@@ -78,7 +78,7 @@ export class UnsentEditPusher {
       !(createIfNew && isResumed) || neverAcknowledgedRevisions(entry)?.length;
     const choose = () =>
       outbox.next(
-        replica.pending().filter((entry) => !answered.has(unsentRevisionsKey(entry)) && mayGo(entry)),
+        replica.pending().filter((entry) => !answered.has(unsentEditsFingerprint(entry)) && mayGo(entry)),
         Date.now(),
       );
     let chosen: DeviceDocumentEntry[][] = choose();
@@ -138,7 +138,7 @@ export class UnsentEditPusher {
 
   async #applyResponse(url: string, offers: readonly DocumentPushOffer[], rows: readonly Failed[]): Promise<void> {
     const { outbox, receipts } = this;
-    const { onDemand, replica } = this.#link;
+    const { onDemand: lazyDeviceFunctions, replica } = this.#link;
     const failed = new Map(rows.map((row) => [row.id, row]));
     const anonymousRefusal = replica.options.user === undefined && rows.find(({ error }) => error === 'unauthorized');
     const steps = new Map<DocumentPushOffer, DeviceEntryChange>();
@@ -146,7 +146,7 @@ export class UnsentEditPusher {
       const row = failed.get(offer.id);
       outbox.delays.delete(offer.id);
       // Without this code the edit counts as refused, and the person decides.
-      const code = row?.error === 'missing_stub' && (await onDemand().catch(replica.options.onFault));
+      const code = row?.error === 'missing_stub' && (await lazyDeviceFunctions().catch(replica.options.onFault));
       if (!row) steps.set(offer, (entry) => applyPushAcknowledgement(entry, offer));
       else if (!permanentErrors.test(row.error)) outbox.failed([offer], row, false);
       else if (code) steps.set(offer, await code.missing_stub(this.#link, url, offer, row));
@@ -160,7 +160,7 @@ export class UnsentEditPusher {
       facts: syncMetadataAfterPush(pages),
     });
     if (steps.size > 0 && !(await this.#store(answer, 'relaxed')))
-      this.unstored.set(answer, [...steps.keys()].map(unsentRevisionsKey));
+      this.unstored.set(answer, [...steps.keys()].map(unsentEditsFingerprint));
     if (anonymousRefusal) throw new RequestError(401, anonymousRefusal.error, anonymousRefusal.reason, 'unknown');
   }
 }

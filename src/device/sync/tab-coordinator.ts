@@ -9,7 +9,7 @@
 
 import { onAbort } from '../../client/waiting.ts';
 import { browserGlobals, onWindowEvents } from '../ports/browser.ts';
-import { ChangeEmitter } from '../ports/change-emitter.ts';
+import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import type { SyncLoopStatus } from './sync-loop.ts';
 
 /** Tabs of other releases read these keys. `question` asks the holder for its status, and `standing` answers. */
@@ -33,7 +33,7 @@ const claimMs = 50;
 const answerMs = 1_000;
 const probeIntervalMs = 3_000;
 
-export class BrowserTabCoordinator extends ChangeEmitter<Message> {
+export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
   readonly #name: string | undefined;
   #channel: InstanceType<typeof BroadcastChannel> | undefined;
 

@@ -31,7 +31,7 @@ import {
 } from '../../document/text/shared-text.ts';
 import { isTextFieldMergeable, mergeTextFields } from '../../document/text/text-merge.ts';
 import { yjsTextKey } from '../../document/text/text-pieces.ts';
-import { recordInferredEdit, textSourceRevisionsOf } from '../../document/text/text-provenance.ts';
+import { listRevisionsMergedIntoText, recordInferredTextEdit } from '../../document/text/text-provenance.ts';
 import {
   type Change,
   diffTextVersions,
@@ -169,7 +169,7 @@ export class SharedText {
     const next = yjsDocHasAllEditsOf(text, former)
       ? text
       : reconcileEditorText(former, { text, states: [own] }, portableDigest128);
-    recordInferredEdit(next, unionYjsSnapshots([this.#stored.state, snapshot(own)]), portableDigest128);
+    recordInferredTextEdit(next, unionYjsSnapshots([this.#stored.state, snapshot(own)]), portableDigest128);
     normalizeLineEndings(next);
     this.#stored = { body, state: snapshot(next) };
     applyUpdate(this.doc, encodeStateAsUpdate(next, encodeStateVector(this.doc)), this);
@@ -183,7 +183,7 @@ export function mergeTexts({ ancestor, sides }: Conflict<unknown>): TextMembers 
   const base = { ...ancestor };
   // After a merge, the sides may share more than their one ancestor.
   const sourcesIn = (body: JsonObject) =>
-    textSourceRevisionsOf(decodeStoredYjsState(body) ?? createEmptyYjsDoc()).length;
+    listRevisionsMergedIntoText(decodeStoredYjsState(body) ?? createEmptyYjsDoc()).length;
   // Without a state, only a child of the ancestor is sure to follow no merge.
   const generationIn = (body: JsonObject) => Number.parseInt(String(body._rev), 10);
   const followsNoMerge = (body: JsonObject) =>

@@ -1,16 +1,16 @@
 /** Finds ancestors in a document's revision graph, for conflict explanations, text merges and device sync. */
 
-import { generationOf, type Revision } from './revision.ts';
+import { generationOf, type RevisionId } from './revision.ts';
 import type { RevisionGraph } from './revision-graph.ts';
 
 /** The latest common ancestor, following all parents of merges. `stemmed`: the history that would tell is forgotten. */
 export function findCommonAncestorRevision(
   graph: RevisionGraph,
-  revisions: readonly Revision[],
-): Revision | 'none' | 'stemmed' {
+  revisions: readonly RevisionId[],
+): RevisionId | 'none' | 'stemmed' {
   // One pass from the newest revision to the oldest. Each side has a bit, which a revision hands on to its parents.
-  const reached = new Map<Revision, bigint>();
-  const reach = (revision: Revision, sides: bigint) => reached.set(revision, (reached.get(revision) ?? 0n) | sides);
+  const reached = new Map<RevisionId, bigint>();
+  const reach = (revision: RevisionId, sides: bigint) => reached.set(revision, (reached.get(revision) ?? 0n) | sides);
   let all = 0n;
   for (const revision of revisions) {
     reach(revision, all + 1n);
@@ -27,9 +27,9 @@ export function findCommonAncestorRevision(
   return reached.size > 0 ? 'stemmed' : 'none';
 }
 
-export function revisionWithAncestors({ nodes }: RevisionGraph, revision: Revision): ReadonlySet<Revision> {
+export function revisionWithAncestors({ nodes }: RevisionGraph, revision: RevisionId): ReadonlySet<RevisionId> {
   const wanted = new Set([revision]);
-  const known = new Set<Revision>();
+  const known = new Set<RevisionId>();
   for (const node of nodes) {
     if (!wanted.has(node.revision)) continue;
     known.add(node.revision);

@@ -1,7 +1,7 @@
 /** The byte reader and writer with which graph-codec.ts stores a revision graph: varints, texts and hex digests. */
 
 import { assert } from '../../errors/errors.ts';
-import { parseRevision, type Revision } from './revision.ts';
+import { parseRevision, type RevisionId } from './revision.ts';
 
 /** The stored bytes do not decode as a graph, so the disk has changed them. */
 export class DamagedRevisionGraphError extends Error {
@@ -119,7 +119,7 @@ export class RevisionGraphByteReader {
   }
 
   /** Reads a revision that was written as text. */
-  revision(): Revision {
+  revision(): RevisionId {
     const text = latin1.decode(this.take(this.number()));
     const revision = parseRevision(text);
     if (revision === undefined) throw new DamagedRevisionGraphError('a revision that is none');

@@ -5,7 +5,7 @@ import { sha256Digest128 } from '../../runtime/digest.ts';
 import { DamagedRevisionGraphError } from './graph-bytes.ts';
 import { decodeRevisionGraph, encodeRevisionGraph } from './graph-codec.ts';
 import { stemRevisionGraph } from './graph-trimming.ts';
-import { formatRevisionId, type Revision } from './revision.ts';
+import { formatRevisionId, type RevisionId } from './revision.ts';
 import { emptyRevisionGraph, type RevisionGraphNode } from './revision-graph.ts';
 
 function chain(length: number): RevisionGraphNode[] {
@@ -43,8 +43,8 @@ describe('a graph as bytes', () => {
 
   it('comes back with the highest generation and with no node at all', () => {
     const highest = graphOfAll([
-      { revision: '9007199254740991-a' as Revision, parents: ['5-b' as Revision], deleted: true, stored: false },
-      { revision: '3-c' as Revision, parents: [], deleted: false, stored: true },
+      { revision: '9007199254740991-a' as RevisionId, parents: ['5-b' as RevisionId], deleted: true, stored: false },
+      { revision: '3-c' as RevisionId, parents: [], deleted: false, stored: true },
     ]);
     expect(decodeRevisionGraph(encodeRevisionGraph(highest))).toEqual(highest);
     expect(decodeRevisionGraph(encodeRevisionGraph(emptyRevisionGraph))).toEqual(emptyRevisionGraph);

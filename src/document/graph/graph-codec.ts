@@ -18,7 +18,7 @@ import {
   RevisionGraphByteWriter,
   RevisionIdStringBuilder,
 } from './graph-bytes.ts';
-import { compareRevisions, parseRevision, type Revision, revisionGenerationMax } from './revision.ts';
+import { compareRevisions, parseRevision, type RevisionId, revisionGenerationMax } from './revision.ts';
 import { indexOfRevision, type RevisionGraph, type RevisionGraphNode } from './revision-graph.ts';
 
 const manyNodes = 1;
@@ -85,7 +85,7 @@ function bytesMaxOf({ parents, revision }: RevisionGraphNode): number {
 /** Values of the node before. Siblings share a parent, which is then not searched again. */
 interface WriteState {
   generation: number;
-  parent: Revision | undefined;
+  parent: RevisionId | undefined;
   parentIndex: number;
 }
 
@@ -158,7 +158,7 @@ export function decodeRevisionGraph(bytes: Uint8Array, offset = 0): RevisionGrap
     unlinkedNodes.push({ flags, generation, parents: readParents(reader, flags) });
   }
   if (!reader.atEnd()) throw new DamagedRevisionGraphError('bytes after the last node');
-  const revisions = texts.strings() as Revision[];
+  const revisions = texts.strings() as RevisionId[];
   checkRevisions(revisions, unlinkedNodes);
   return linkNodes(revisions, unlinkedNodes);
 }
@@ -171,7 +171,7 @@ interface UnlinkedNode {
 }
 
 /** The distance of a parent in nodes, or the parent itself when it was stemmed. */
-type ParentReference = number | Revision;
+type ParentReference = number | RevisionId;
 
 const noParent: readonly ParentReference[] = [];
 const nextNode: readonly ParentReference[] = [1];
@@ -188,7 +188,7 @@ function readParents(reader: RevisionGraphByteReader, flags: number): readonly P
 }
 
 /** Checks the order and the digests that are text. Digests of 16 bytes are always well formed. */
-function checkRevisions(revisions: readonly Revision[], unlinkedNodes: readonly UnlinkedNode[]): void {
+function checkRevisions(revisions: readonly RevisionId[], unlinkedNodes: readonly UnlinkedNode[]): void {
   for (let i = 0; i < revisions.length; i++) {
     const revision = revisions[i]!;
     if (unlinkedNodes[i]!.flags & flag.text && parseRevision(revision) === undefined) {
@@ -201,12 +201,12 @@ function checkRevisions(revisions: readonly Revision[], unlinkedNodes: readonly 
 }
 
 /** Finds each node's parents, and the leaves: the nodes that no earlier node names. */
-function linkNodes(revisions: readonly Revision[], unlinkedNodes: readonly UnlinkedNode[]): RevisionGraph {
+function linkNodes(revisions: readonly RevisionId[], unlinkedNodes: readonly UnlinkedNode[]): RevisionGraph {
   const isNamed = new Uint8Array(unlinkedNodes.length);
   const live: RevisionGraphNode[] = [];
   const tombstones: RevisionGraphNode[] = [];
   const nodes = unlinkedNodes.map((unlinked, i): RevisionGraphNode => {
-    const parents: Revision[] = [];
+    const parents: RevisionId[] = [];
     for (const reference of unlinked.parents) {
       if (typeof reference === 'number') {
         const isEarlier = (unlinkedNodes[i + reference]?.generation ?? unlinked.generation) < unlinked.generation;

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs } from '../../../test/arbitraries/revision-graphs.ts';
 import { flagRevisionBodiesCompacted, purgeLeafRevisions, stemRevisionGraph } from './graph-trimming.ts';
-import type { Revision } from './revision.ts';
+import type { RevisionId } from './revision.ts';
 import {
   addRevision,
   buildRevisionGraph,
@@ -14,7 +14,7 @@ import {
 } from './revision-graph.ts';
 
 function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionGraphNode {
-  return { revision: revision as Revision, parents: parents as readonly Revision[], deleted, stored: true };
+  return { revision: revision as RevisionId, parents: parents as readonly RevisionId[], deleted, stored: true };
 }
 
 function revisions(graph: RevisionGraph): readonly string[] {
@@ -22,7 +22,7 @@ function revisions(graph: RevisionGraph): readonly string[] {
 }
 
 /** The revisions within `steps` steps back from a revision. This is the slow way to find what stemming keeps. */
-function near(graph: RevisionGraph, revision: Revision, steps: number): readonly Revision[] {
+function near(graph: RevisionGraph, revision: RevisionId, steps: number): readonly RevisionId[] {
   const found = findRevisionGraphNode(graph, revision);
   if (found === undefined || steps < 0) return [];
   return [revision, ...found.parents.flatMap((parent) => near(graph, parent, steps - 1))];
@@ -61,13 +61,13 @@ describe('a purge', () => {
   const fork = graphOfAll([node('1-a'), node('2-b', ['1-a']), node('3-c', ['2-b']), node('2-d', ['1-a'])]);
 
   it('forgets leaves and the ancestors that only they had', () => {
-    expect(revisions(purgeLeafRevisions(fork, ['3-c' as Revision]))).toEqual(['2-d', '1-a']);
-    expect(purgeLeafRevisions(fork, ['2-d' as Revision]).leaves).toEqual([node('3-c', ['2-b'])]);
-    expect(purgeLeafRevisions(fork, ['3-c', '2-d'] as Revision[])).toEqual(emptyRevisionGraph);
+    expect(revisions(purgeLeafRevisions(fork, ['3-c' as RevisionId]))).toEqual(['2-d', '1-a']);
+    expect(purgeLeafRevisions(fork, ['2-d' as RevisionId]).leaves).toEqual([node('3-c', ['2-b'])]);
+    expect(purgeLeafRevisions(fork, ['3-c', '2-d'] as RevisionId[])).toEqual(emptyRevisionGraph);
   });
 
   it('ignores what is no leaf', () => {
-    expect(purgeLeafRevisions(fork, ['2-b', '1-a', '7-x'] as Revision[])).toBe(fork);
+    expect(purgeLeafRevisions(fork, ['2-b', '1-a', '7-x'] as RevisionId[])).toBe(fork);
   });
 
   it('leaves the other leaves and all their ancestors', () => {

@@ -7,7 +7,7 @@
  * does not count as a conflict when it arrives again.
  */
 
-import { generationOf, type Revision } from './revision.ts';
+import { generationOf, type RevisionId } from './revision.ts';
 import {
   buildRevisionGraph,
   indexOfRevision,
@@ -42,10 +42,10 @@ export function stemRevisionGraph(graph: RevisionGraph, limit: number): Revision
 }
 
 /** The graph without the named leaves and without the ancestors that only they had. Other revisions are ignored. */
-export function purgeLeafRevisions(graph: RevisionGraph, revisions: Iterable<Revision>): RevisionGraph {
+export function purgeLeafRevisions(graph: RevisionGraph, revisions: Iterable<RevisionId>): RevisionGraph {
   const purged = new Set([...revisions].filter((revision) => isLeafRevision(graph, revision)));
   if (purged.size === 0) return graph;
-  const needed = new Set<Revision>();
+  const needed = new Set<RevisionId>();
   for (const leaf of graph.leaves) if (!purged.has(leaf.revision)) needed.add(leaf.revision);
   const kept = graph.nodes.filter((node) => {
     if (!needed.has(node.revision)) return false;

@@ -2,11 +2,11 @@ import { expect, it } from 'vitest';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { decodeRevisionGraph, encodeRevisionGraph } from './graph-codec.ts';
 import { LargeRevisionGraphCache } from './large-graph-cache.ts';
-import { deriveRevisionId, type Revision } from './revision.ts';
+import { deriveRevisionId, type RevisionId } from './revision.ts';
 import { addRevision, buildRevisionGraph, type RevisionGraph, type RevisionGraphNode } from './revision-graph.ts';
 import { compareLeavesByWinnerRule } from './winner.ts';
 
-function made(parents: readonly Revision[], n: number): RevisionGraphNode {
+function made(parents: readonly RevisionId[], n: number): RevisionGraphNode {
   const body = new TextEncoder().encode(`{"n":${n}}`);
   const revision = deriveRevisionId({ parents, deleted: false, body, attachmentDigests: [] }, sha256Digest128);
   return { revision, parents, deleted: false, stored: true };

@@ -22,7 +22,7 @@ import { looksLikeDerivedTombstone } from './tree-projection.ts';
 export const keptBranchGenerationsMin = 32;
 
 /** The horizon: the highest generation behind the newest `count` revisions; 0 when there is none. It never falls while a document grows. */
-export function oldBranchCutoffGeneration({ leaves, nodes }: RevisionGraph, count: number): number {
+export function branchCutoffForRevisionLimit({ leaves, nodes }: RevisionGraph, count: number): number {
   const last = nodes[count - 1];
   if (last === undefined) return 0;
   const recent = generationOf(leaves[0]!.revision) - keptBranchGenerationsMin;

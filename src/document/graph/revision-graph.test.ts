@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs, histories, threeReplicas } from '../../../test/arbitraries/revision-graphs.ts';
 import { conflictingLeavesOf } from '../../../test/support/short-revisions.ts';
-import { compareRevisions, generationOf, normalizeRevisionParents, type Revision } from './revision.ts';
+import { compareRevisions, generationOf, normalizeRevisionParents, type RevisionId } from './revision.ts';
 import {
   addRevision,
   emptyRevisionGraph,
@@ -17,7 +17,7 @@ import { descendantLeavesOf } from './revision-path.ts';
 import { compareLeavesByWinnerRule } from './winner.ts';
 
 function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionGraphNode {
-  return { revision: revision as Revision, parents: parents as readonly Revision[], deleted, stored: true };
+  return { revision: revision as RevisionId, parents: parents as readonly RevisionId[], deleted, stored: true };
 }
 
 /** Checks the four invariants of revision-graph.ts in the slow way. */
@@ -191,8 +191,8 @@ describe('the leaves', () => {
       fc.property(graphs, (graph) => {
         const leaves = new Set(graph.leaves);
         for (const each of graph.nodes) expect(isLeafRevision(graph, each.revision)).toBe(leaves.has(each));
-        expect(isLeafRevision(graph, '9999-none' as Revision)).toBe(false);
-        expect(findRevisionGraphNode(graph, '9999-none' as Revision)).toBeUndefined();
+        expect(isLeafRevision(graph, '9999-none' as RevisionId)).toBe(false);
+        expect(findRevisionGraphNode(graph, '9999-none' as RevisionId)).toBeUndefined();
       }),
     );
   });

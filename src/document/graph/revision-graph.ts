@@ -19,13 +19,13 @@
  */
 
 import { assert } from '../../errors/errors.ts';
-import { compareRevisions, generationOf, normalizeRevisionParents, type Revision } from './revision.ts';
+import { compareRevisions, generationOf, normalizeRevisionParents, type RevisionId } from './revision.ts';
 import { compareLeavesByWinnerRule } from './winner.ts';
 
 export interface RevisionGraphNode {
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   /** The tree parent first. Empty when there is no parent or none is known. */
-  readonly parents: readonly Revision[];
+  readonly parents: readonly RevisionId[];
   /** Whether the revision is a tombstone. Also false when only the id of an ancestor is known. */
   readonly deleted: boolean;
   /** Whether this replica has the revision's body. */
@@ -60,16 +60,16 @@ export function winningLeafOf(graph: RevisionGraph): RevisionGraphNode | undefin
   return graph.leaves[0];
 }
 
-export function findRevisionGraphNode(graph: RevisionGraph, revision: Revision): RevisionGraphNode | undefined {
+export function findRevisionGraphNode(graph: RevisionGraph, revision: RevisionId): RevisionGraphNode | undefined {
   return graph.nodes[indexOfRevision(graph.nodes, revision)];
 }
 
-export function hasKnownAncestry(graph: RevisionGraph, revision: Revision): boolean {
+export function hasKnownAncestry(graph: RevisionGraph, revision: RevisionId): boolean {
   const node = findRevisionGraphNode(graph, revision);
   return node !== undefined && (node.parents.length > 0 || generationOf(revision) === 1);
 }
 
-export function isLeafRevision(graph: RevisionGraph, revision: Revision): boolean {
+export function isLeafRevision(graph: RevisionGraph, revision: RevisionId): boolean {
   const best = graph.leaves[0];
   if (best === undefined || best.revision === revision) return best !== undefined;
   const node = graph.leaves.length === 1 ? undefined : findRevisionGraphNode(graph, revision);
@@ -136,10 +136,10 @@ export function unionRevisionGraphs(a: RevisionGraph, b: RevisionGraph): Revisio
 
 /** Makes a graph of nodes that are already in falling order and normalized. One pass finds its leaves. */
 export function buildRevisionGraph(nodes: readonly RevisionGraphNode[]): RevisionGraph {
-  const named = new Set<Revision>();
+  const named = new Set<RevisionId>();
   const live: RevisionGraphNode[] = [];
   const tombstones: RevisionGraphNode[] = [];
-  let soleParentBefore: Revision | undefined;
+  let soleParentBefore: RevisionId | undefined;
   for (const node of nodes) {
     // In a chain, each node names the next one as its parent. The next one then needs no lookup.
     if (node.revision !== soleParentBefore && !(named.size > 0 && named.has(node.revision))) {
@@ -155,7 +155,7 @@ export function buildRevisionGraph(nodes: readonly RevisionGraphNode[]): Revisio
 const branchesBeside = 16;
 
 /** The index of a revision among nodes in falling order, or -1. It is probably at `hint`, or a little behind. */
-export function indexOfRevision(nodes: readonly RevisionGraphNode[], revision: Revision, hint = 0): number {
+export function indexOfRevision(nodes: readonly RevisionGraphNode[], revision: RevisionId, hint = 0): number {
   // Between a revision and its parent stand those of the branches beside them.
   const end = hint === 0 ? 1 : hint + branchesBeside;
   for (let near = hint; near < end; near++) if (nodes[near]?.revision === revision) return near;
@@ -170,7 +170,11 @@ export function indexOfRevision(nodes: readonly RevisionGraphNode[], revision: R
 }
 
 /** Only nodes of higher generations can name a revision as parent, and they come before `index`. */
-export function isParentOfAnyRevision(nodes: readonly RevisionGraphNode[], index: number, revision: Revision): boolean {
+export function isParentOfAnyRevision(
+  nodes: readonly RevisionGraphNode[],
+  index: number,
+  revision: RevisionId,
+): boolean {
   if (index === 0) return false;
   // The sides of a conflict often have one generation, so the search leaves that generation out.
   for (let i = countRevisionsAboveGeneration(nodes, generationOf(revision)) - 1; i >= 0; i--) {
@@ -210,7 +214,7 @@ function completeNode(graph: RevisionGraph, index: number, node: RevisionGraphNo
 }
 
 /** The leaves except those among `parents`; the same array when none of them was a leaf. */
-function leavesWithout(graph: RevisionGraph, parents: readonly Revision[]): readonly RevisionGraphNode[] {
+function leavesWithout(graph: RevisionGraph, parents: readonly RevisionId[]): readonly RevisionGraphNode[] {
   let leaves = graph.leaves;
   for (const parent of parents) {
     const node = leaves[0]?.revision === parent ? leaves[0] : findRevisionGraphNode(graph, parent);
@@ -236,7 +240,7 @@ function mergedNode(a: RevisionGraphNode, b: RevisionGraphNode): RevisionGraphNo
   return { revision: a.revision, parents, deleted, stored };
 }
 
-function mergedParents(a: readonly Revision[], b: readonly Revision[]): readonly Revision[] {
+function mergedParents(a: readonly RevisionId[], b: readonly RevisionId[]): readonly RevisionId[] {
   if (b.every((parent, i) => parent === a[i])) return a;
   if (a.length === 0) return b;
   const first = compareRevisions(a[0]!, b[0]!) >= 0 ? a[0]! : b[0]!;

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs, histories } from '../../../test/arbitraries/revision-graphs.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { RevisionPath } from '../document.ts';
-import { formatRevisionId, generationOf, type Revision, revisionDigestOf } from './revision.ts';
+import { formatRevisionId, generationOf, type RevisionId, revisionDigestOf } from './revision.ts';
 import {
   emptyRevisionGraph,
   findRevisionGraphNode,
@@ -20,7 +20,7 @@ import {
 import { derivedTombstoneIdOf } from './tree-projection.ts';
 
 function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionGraphNode {
-  return { revision: revision as Revision, parents: parents as readonly Revision[], deleted, stored: true };
+  return { revision: revision as RevisionId, parents: parents as readonly RevisionId[], deleted, stored: true };
 }
 
 const stored = { deleted: false, stored: true };
@@ -40,7 +40,7 @@ describe('a merge whose other parent is known by name alone', () => {
     node('3-d', ['2-b']),
     node('4-e', ['3-d', '3-m']),
   ]);
-  const end = derivedTombstoneIdOf('3-m' as Revision, sha256Digest128);
+  const end = derivedTombstoneIdOf('3-m' as RevisionId, sha256Digest128);
   const wayBack = path(4, revisionDigestOf(end), 'm', 'c', 'a');
   const head = { deleted: true, stored: true };
 
@@ -58,7 +58,7 @@ describe('a merge whose other parent is known by name alone', () => {
     for (const known of [named, before]) {
       const short = addRevisionPath(known, path(4, revisionDigestOf(end), 'm'), head, sha256Digest128).graph;
       expect(short.leaves.map(({ revision }) => revision)).toContain('2-c');
-      expect(tombstonesMissingAncestry(short, [end, '2-c' as Revision], sha256Digest128)).toEqual([end]);
+      expect(tombstonesMissingAncestry(short, [end, '2-c' as RevisionId], sha256Digest128)).toEqual([end]);
       const whole = addRevisionPath(short, wayBack, head, sha256Digest128).graph;
       expect(whole.leaves.map(({ revision }) => revision)).not.toContain('2-c');
       expect(tombstonesMissingAncestry(whole, [end], sha256Digest128)).toEqual([]);
@@ -101,18 +101,18 @@ it('joins a path as a union would, whichever part of its history a replica knows
 
 describe('the way back', () => {
   it('goes by first parents to the oldest known ancestor', () => {
-    expect(revisionPathOf(diamond, '3-d' as Revision)).toEqual(path(3, 'd', 'b', 'a'));
-    expect(revisionPathOf(graphOfAll([node('5-e', ['4-d']), node('4-d', ['3-c'])]), '5-e' as Revision)).toEqual(
+    expect(revisionPathOf(diamond, '3-d' as RevisionId)).toEqual(path(3, 'd', 'b', 'a'));
+    expect(revisionPathOf(graphOfAll([node('5-e', ['4-d']), node('4-d', ['3-c'])]), '5-e' as RevisionId)).toEqual(
       path(5, 'e', 'd'),
     );
   });
 
   it('names the parent that a revision replaced, though it was stemmed', () => {
-    expect(revisionPathOf(graphOfAll([node('5-e', ['4-d'])]), '5-e' as Revision)).toEqual(path(5, 'e', 'd'));
+    expect(revisionPathOf(graphOfAll([node('5-e', ['4-d'])]), '5-e' as RevisionId)).toEqual(path(5, 'e', 'd'));
   });
 
   it('is asked of known revisions only', () => {
-    expect(() => revisionPathOf(diamond, '4-e' as Revision)).toThrow('of the graph');
+    expect(() => revisionPathOf(diamond, '4-e' as RevisionId)).toThrow('of the graph');
   });
 });
 
@@ -147,7 +147,7 @@ describe('joining a path', () => {
     const stemmed = graphOfAll([node('4-d', ['3-c'])]);
     const { graph, outcome } = addRevisionPath(stemmed, path(4, 'd', 'c', 'b'), stored, sha256Digest128);
     expect(outcome).toBe('internal');
-    expect(revisionPathOf(graph, '4-d' as Revision)).toEqual(path(4, 'd', 'c', 'b'));
+    expect(revisionPathOf(graph, '4-d' as RevisionId)).toEqual(path(4, 'd', 'c', 'b'));
   });
 
   it('is the union with the chain that the path is, in whatever state the graph is', () => {
@@ -176,19 +176,19 @@ describe('joining a path', () => {
 
 describe('the latest leaves of a revision', () => {
   it('are those that came from it', () => {
-    const latest = (revision: string) => descendantLeavesOf(fork, revision as Revision).map((leaf) => leaf.revision);
+    const latest = (revision: string) => descendantLeavesOf(fork, revision as RevisionId).map((leaf) => leaf.revision);
     expect(latest('1-a')).toEqual(['3-c', '2-d']);
     expect(latest('2-b')).toEqual(['3-c']);
     expect(latest('3-c')).toEqual(['3-c']);
     expect(latest('2-d')).toEqual(['2-d']);
     expect(latest('2-unknown')).toEqual([]);
-    expect(descendantLeavesOf(diamond, '2-c' as Revision).map((leaf) => leaf.revision)).toEqual(['3-d']);
+    expect(descendantLeavesOf(diamond, '2-c' as RevisionId).map((leaf) => leaf.revision)).toEqual(['3-d']);
   });
 });
 
 describe('what is missing', () => {
   const missingIn = (graph: typeof fork, ...revisions: string[]) =>
-    revisionsMissingFromGraph(graph, revisions as readonly string[] as readonly Revision[], sha256Digest128);
+    revisionsMissingFromGraph(graph, revisions as readonly string[] as readonly RevisionId[], sha256Digest128);
 
   it('is what the graph has not, leaf or ancestor', () => {
     expect(missingIn(fork, '3-c', '1-a', '2-d')).toEqual({ missing: [], possibleAncestors: [] });

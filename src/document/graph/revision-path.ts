@@ -12,7 +12,7 @@ import {
   type DigestFunction,
   formatRevisionId,
   generationOf,
-  type Revision,
+  type RevisionId,
   revisionDigestOf,
 } from './revision.ts';
 import {
@@ -37,7 +37,11 @@ import { isDerivedTombstone, looksLikeDerivedTombstone, parentOfDerivedTombstone
  * conflict with it.
  * @param until the path ends at the first of these revisions
  */
-export function revisionPathOf(graph: RevisionGraph, revision: Revision, until?: ReadonlySet<Revision>): RevisionPath {
+export function revisionPathOf(
+  graph: RevisionGraph,
+  revision: RevisionId,
+  until?: ReadonlySet<RevisionId>,
+): RevisionPath {
   let index = indexOfRevision(graph.nodes, revision);
   assert(index >= 0, 'a path starts at a revision of the graph');
   const { parents } = graph.nodes[index]!;
@@ -55,9 +59,9 @@ export function revisionPathOf(graph: RevisionGraph, revision: Revision, until?:
 /** The path back from a derived tombstone. When a merge arrived without its other parents, only their names are known. */
 export function derivedTombstonePathOf(
   graph: RevisionGraph,
-  tombstone: Revision,
-  parent: Revision,
-  until?: ReadonlySet<Revision>,
+  tombstone: RevisionId,
+  parent: RevisionId,
+  until?: ReadonlySet<RevisionId>,
 ): RevisionPath {
   const isKnown = indexOfRevision(graph.nodes, parent) >= 0;
   const above = isKnown ? revisionPathOf(graph, parent, until).ids : [revisionDigestOf(parent)];
@@ -148,7 +152,7 @@ function countUnknown(graph: RevisionGraph, path: RevisionPath): { count: number
   return { count, restIsKnown: index >= 0 || path.ids.length === 1 };
 }
 
-function isRevisionOf(revision: Revision, generation: number, digest: string): boolean {
+function isRevisionOf(revision: RevisionId, generation: number, digest: string): boolean {
   const dash = revision.length - digest.length - 1;
   return revision.endsWith(digest) && revision.indexOf('-') === dash && Number.parseInt(revision, 10) === generation;
 }
@@ -168,13 +172,13 @@ function outcomeOf(
 }
 
 /** Best first. A leaf gives itself, and a revision that the graph lacks gives none. */
-export function descendantLeavesOf(graph: RevisionGraph, revision: Revision): readonly RevisionGraphNode[] {
+export function descendantLeavesOf(graph: RevisionGraph, revision: RevisionId): readonly RevisionGraphNode[] {
   if (graph.leaves[0]?.revision === revision) return [graph.leaves[0]];
   const start = indexOfRevision(graph.nodes, revision);
   if (start < 0) return [];
   if (graph.leaves.length === 1) return graph.leaves;
   if (isLeafRevision(graph, revision)) return [graph.nodes[start]!];
-  const descendants = new Set<Revision>([revision]);
+  const descendants = new Set<RevisionId>([revision]);
   for (let i = start - 1; i >= 0; i--) {
     const node = graph.nodes[i]!;
     if (node.parents.some((parent) => descendants.has(parent))) descendants.add(node.revision);
@@ -183,12 +187,12 @@ export function descendantLeavesOf(graph: RevisionGraph, revision: Revision): re
 }
 
 export interface MissingRevisions {
-  readonly missing: readonly Revision[];
+  readonly missing: readonly RevisionId[];
   /** Leaves here with a lower generation than a missing revision. The missing revisions may have been made from them. */
-  readonly possibleAncestors: readonly Revision[];
+  readonly possibleAncestors: readonly RevisionId[];
 }
 
-function isKnownTombstone(graph: RevisionGraph, revision: Revision, digest: DigestFunction): boolean {
+function isKnownTombstone(graph: RevisionGraph, revision: RevisionId, digest: DigestFunction): boolean {
   const parent = parentOfDerivedTombstone(graph, revision, digest);
   return parent !== undefined && indexOfRevision(graph.nodes, parent) >= 0;
 }
@@ -196,7 +200,7 @@ function isKnownTombstone(graph: RevisionGraph, revision: Revision, digest: Dige
 /** The revisions that are not in the graph (`_revs_diff`). A derived tombstone counts as known when the graph shows it. */
 export function revisionsMissingFromGraph(
   graph: RevisionGraph,
-  revisions: readonly Revision[],
+  revisions: readonly RevisionId[],
   digest: DigestFunction,
 ): MissingRevisions {
   const missing = [...new Set(revisions)].filter(
@@ -215,9 +219,9 @@ export function revisionsMissingFromGraph(
  */
 export function tombstonesMissingAncestry(
   graph: RevisionGraph,
-  revisions: readonly Revision[],
+  revisions: readonly RevisionId[],
   digest: DigestFunction,
-): readonly Revision[] {
+): readonly RevisionId[] {
   return revisions.filter((revision) => {
     if (!looksLikeDerivedTombstone(revision)) return false;
     const here = graph.nodes[indexOfRevision(graph.nodes, revision)];

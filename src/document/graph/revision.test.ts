@@ -7,13 +7,13 @@ import {
   formatRevisionId,
   generationOf,
   parseRevision,
-  type Revision,
   type RevisionDigestInput,
+  type RevisionId,
   revisionDigestOf,
 } from './revision.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-const revisions = (...texts: string[]): Revision[] => texts as string[] as Revision[];
+const revisions = (...texts: string[]): RevisionId[] => texts as string[] as RevisionId[];
 
 describe('reading a revision id', () => {
   it.each([

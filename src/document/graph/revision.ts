@@ -11,7 +11,7 @@ import { assert, badRequestError } from '../../errors/errors.ts';
 
 declare const revisionBrand: unique symbol;
 
-export type Revision = string & { readonly [revisionBrand]: true };
+export type RevisionId = string & { readonly [revisionBrand]: true };
 
 /** Maps bytes, and the bytes behind them, to 32 lowercase hex digits. Node and browsers have different implementations. */
 export type DigestFunction = (bytes: Uint8Array, suffix?: Uint8Array) => string;
@@ -25,32 +25,32 @@ const dash = 45;
 const zero = 48;
 
 /** Undefined for a malformed id. Digests of other systems (`1-abc`) are accepted unchanged. */
-export function parseRevision(text: string): Revision | undefined {
+export function parseRevision(text: string): RevisionId | undefined {
   if (!revisionPattern.test(text)) return undefined;
   if (text.indexOf('-') === 16 && text.slice(0, 16) > String(revisionGenerationMax)) return undefined;
-  return text as Revision;
+  return text as RevisionId;
 }
 
 /** The number of edits that led to the revision; at least 1. */
-export function generationOf(revision: Revision): number {
+export function generationOf(revision: RevisionId): number {
   let generation = 0;
   for (let at = 0, code = revision.charCodeAt(0); code >= zero; code = revision.charCodeAt(++at))
     generation = generation * 10 + (code - zero);
   return generation;
 }
 
-export function revisionDigestOf(revision: Revision): string {
+export function revisionDigestOf(revision: RevisionId): string {
   return revision.slice(revision.indexOf('-') + 1);
 }
 
 /** Joins a generation and a digest that are known to be well formed. */
-export function formatRevisionId(generation: number, digest: string): Revision {
+export function formatRevisionId(generation: number, digest: string): RevisionId {
   assert(Number.isInteger(generation) && generation >= 1, 'a generation is a whole number from 1 on');
-  return `${generation}-${digest}` as Revision;
+  return `${generation}-${digest}` as RevisionId;
 }
 
 /** Orders by generation, then by digest in code-unit order. Negative when `a` comes first. */
-export function compareRevisions(a: Revision, b: Revision): number {
+export function compareRevisions(a: RevisionId, b: RevisionId): number {
   // Generations have no leading zeros. So one with more digits is higher, and with equally many digits the text order
   // decides.
   let order = 0;
@@ -64,7 +64,7 @@ export function compareRevisions(a: Revision, b: Revision): number {
 }
 
 /** The tree parent first, the others without repetition in falling order. Every node writes this order. */
-export function normalizeRevisionParents(parents: readonly Revision[]): readonly Revision[] {
+export function normalizeRevisionParents(parents: readonly RevisionId[]): readonly RevisionId[] {
   const first = parents[0];
   if (first === undefined || parents.length === 1) return parents;
   const others = new Set(parents);
@@ -74,7 +74,7 @@ export function normalizeRevisionParents(parents: readonly Revision[]): readonly
 
 export interface RevisionDigestInput {
   /** The tree parent first; the order of the others does not matter. */
-  readonly parents: readonly Revision[];
+  readonly parents: readonly RevisionId[];
   readonly deleted: boolean;
   /** Canonical JSON. */
   readonly body: Uint8Array;
@@ -88,7 +88,7 @@ export interface RevisionDigestInput {
 }
 
 /** @throws TercetError `bad_request` when a parent has the highest possible generation */
-export function deriveRevisionId(content: RevisionDigestInput, digest: DigestFunction): Revision {
+export function deriveRevisionId(content: RevisionDigestInput, digest: DigestFunction): RevisionId {
   const parents = normalizeRevisionParents(content.parents);
   let generation = 0;
   for (const parent of parents) generation = Math.max(generation, generationOf(parent));
@@ -104,7 +104,7 @@ const scratch = new Uint8Array(65_536);
  * there is a third line before them, which begins with a letter that no other first line begins with. So different
  * contents never have the same bytes.
  */
-function contentBytes(content: RevisionDigestInput, parents: readonly Revision[]): Parameters<DigestFunction> {
+function contentBytes(content: RevisionDigestInput, parents: readonly RevisionId[]): Parameters<DigestFunction> {
   const attachments = content.attachmentDigests;
   const names =
     attachments.length === 0 ? '' : JSON.stringify(attachments.toSorted(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0)));

@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest';
 import { graphOfAll } from '../../../test/arbitraries/revision-graphs.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
-import { type Revision, revisionDigestOf } from './revision.ts';
+import { type RevisionId, revisionDigestOf } from './revision.ts';
 import { addRevision, emptyRevisionGraph, type RevisionGraphNode, winningLeafOf } from './revision-graph.ts';
 import { addRevisionPath, revisionsMissingFromGraph } from './revision-path.ts';
 import { derivedTombstoneIdOf, isDerivedTombstone, revisionTreeLeavesOf } from './tree-projection.ts';
 
 function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionGraphNode {
-  return { revision: revision as Revision, parents: parents as readonly Revision[], deleted, stored: true };
+  return { revision: revision as RevisionId, parents: parents as readonly RevisionId[], deleted, stored: true };
 }
 
-const merged = '2-c' as Revision;
+const merged = '2-c' as RevisionId;
 const conflict = graphOfAll([node('1-a'), node('2-b', ['1-a']), node(merged, ['1-a'])]);
 const resolved = addRevision(conflict, node('3-d', ['2-b', merged])).graph;
 const tombstone = derivedTombstoneIdOf(merged, sha256Digest128);
@@ -64,8 +64,8 @@ describe('a derived tombstone that comes back', () => {
 
   it('is not mistaken for that of another parent', () => {
     expect(
-      isDerivedTombstone(resolved, derivedTombstoneIdOf('2-b' as Revision, sha256Digest128), sha256Digest128),
+      isDerivedTombstone(resolved, derivedTombstoneIdOf('2-b' as RevisionId, sha256Digest128), sha256Digest128),
     ).toBe(false);
-    expect(isDerivedTombstone(resolved, '3-0000000000000000' as Revision, sha256Digest128)).toBe(false);
+    expect(isDerivedTombstone(resolved, '3-0000000000000000' as RevisionId, sha256Digest128)).toBe(false);
   });
 });

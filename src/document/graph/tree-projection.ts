@@ -14,32 +14,32 @@
  * node that does not know D yet stores it as an ordinary tombstone, which is also correct.
  */
 
-import { type DigestFunction, formatRevisionId, generationOf, type Revision } from './revision.ts';
+import { type DigestFunction, formatRevisionId, generationOf, type RevisionId } from './revision.ts';
 import { countRevisionsAboveGeneration, type RevisionGraph } from './revision-graph.ts';
 import { compareLeavesByWinnerRule } from './winner.ts';
 
 export interface RevisionTreeLeaf {
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly deleted: boolean;
   /** The merged parent whose branch this derived tombstone ends. It is the tombstone's tree parent. */
-  readonly derivedFrom?: Revision;
+  readonly derivedFrom?: RevisionId;
 }
 
 const derivedPrefix = '0'.repeat(16);
 const encoder = new TextEncoder();
 
-export function derivedTombstoneIdOf(parent: Revision, digest: DigestFunction): Revision {
+export function derivedTombstoneIdOf(parent: RevisionId, digest: DigestFunction): RevisionId {
   const tail = digest(encoder.encode(`merged\n${parent}`)).slice(0, 32 - derivedPrefix.length);
   return formatRevisionId(generationOf(parent) + 1, derivedPrefix + tail);
 }
 
-export function looksLikeDerivedTombstone(revision: Revision): boolean {
+export function looksLikeDerivedTombstone(revision: RevisionId): boolean {
   return revision.startsWith(derivedPrefix, revision.indexOf('-') + 1);
 }
 
 /** Best first. */
 export function revisionTreeLeavesOf(graph: RevisionGraph, digest: DigestFunction): readonly RevisionTreeLeaf[] {
-  const merged = new Map<Revision, Revision>();
+  const merged = new Map<RevisionId, RevisionId>();
   for (const { parents } of graph.nodes) {
     if (parents.length > 1)
       for (const [tombstone, parent] of tombstonesOfMerge(parents, digest)) merged.set(parent, tombstone);
@@ -62,16 +62,16 @@ export function mayExceedLeafCount({ leaves, nodes }: RevisionGraph, count: numb
   return most > count;
 }
 
-export function isDerivedTombstone(graph: RevisionGraph, revision: Revision, digest: DigestFunction): boolean {
+export function isDerivedTombstone(graph: RevisionGraph, revision: RevisionId, digest: DigestFunction): boolean {
   return parentOfDerivedTombstone(graph, revision, digest) !== undefined;
 }
 
 /** The parent whose branch this derived tombstone ends; undefined when the graph derives no such tombstone. */
 export function parentOfDerivedTombstone(
   graph: RevisionGraph,
-  revision: Revision,
+  revision: RevisionId,
   digest: DigestFunction,
-): Revision | undefined {
+): RevisionId | undefined {
   if (!looksLikeDerivedTombstone(revision)) return undefined;
   // A merge has at least the tombstone's generation, and mostly not much more.
   for (let index = countRevisionsAboveGeneration(graph.nodes, generationOf(revision) - 1) - 1; index >= 0; index--) {
@@ -83,10 +83,13 @@ export function parentOfDerivedTombstone(
 }
 
 /** A replication asks for each tombstone of a merge, which may have thousands. Their ids are computed once. */
-const tombstonesByParents = new WeakMap<readonly Revision[], ReadonlyMap<Revision, Revision>>();
+const tombstonesByParents = new WeakMap<readonly RevisionId[], ReadonlyMap<RevisionId, RevisionId>>();
 
 /** The parents of a merge other than its first, by their derived tombstones. */
-function tombstonesOfMerge(parents: readonly Revision[], digest: DigestFunction): ReadonlyMap<Revision, Revision> {
+function tombstonesOfMerge(
+  parents: readonly RevisionId[],
+  digest: DigestFunction,
+): ReadonlyMap<RevisionId, RevisionId> {
   let tombstones = tombstonesByParents.get(parents);
   if (tombstones === undefined) {
     tombstones = new Map(parents.slice(1).map((parent) => [derivedTombstoneIdOf(parent, digest), parent]));

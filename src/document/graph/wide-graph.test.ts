@@ -4,7 +4,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { decodeRevisionGraph, encodeRevisionGraph } from './graph-codec.ts';
 import { purgeLeafRevisions, stemRevisionGraph } from './graph-trimming.ts';
-import { deriveRevisionId, type Revision } from './revision.ts';
+import { deriveRevisionId, type RevisionId } from './revision.ts';
 import {
   addRevision,
   buildRevisionGraph,
@@ -20,7 +20,7 @@ import { compareLeavesByWinnerRule } from './winner.ts';
 const branches = 10_000;
 const encoder = new TextEncoder();
 
-function edit(parents: readonly Revision[], content: number): RevisionGraphNode {
+function edit(parents: readonly RevisionId[], content: number): RevisionGraphNode {
   const body = encoder.encode(`{"n":${content}}`);
   const revision = deriveRevisionId({ parents, deleted: false, body, attachmentDigests: [] }, sha256Digest128);
   return { revision, parents, deleted: false, stored: true };

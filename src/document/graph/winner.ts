@@ -3,10 +3,10 @@
  * leaderless reads all sort by it, because every replica must choose the same winner without communication.
  */
 
-import { compareRevisions, type Revision } from './revision.ts';
+import { compareRevisions, type RevisionId } from './revision.ts';
 
 interface Leaf {
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly deleted: boolean;
 }
 

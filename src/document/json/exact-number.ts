@@ -28,7 +28,7 @@ export class ExactNumber {
 
   /** JSON.stringify cannot write the original text, and any other text would be another number. So it fails. */
   toJSON(): never {
-    throw badRequestError(`The number ${abbreviateNumberText(this.text)} has more digits than can be kept here.`);
+    throw badRequestError(`The number ${truncateNumberLiteral(this.text)} has more digits than can be kept here.`);
   }
 }
 
@@ -47,7 +47,7 @@ export function exactNumbersToDoubles(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, exactNumbersToDoubles(inner)]));
 }
 
-export function abbreviateNumberText(text: string): string {
+export function truncateNumberLiteral(text: string): string {
   return text.length <= abbreviatedLengthMax ? text : `${text.slice(0, abbreviatedLengthMax)}…`;
 }
 

@@ -7,7 +7,7 @@
  */
 
 import { formatLineAndColumn } from '../charsets.ts';
-import { abbreviateNumberText, doublePrecisionDigitsMax, ExactNumber, fitsDoubleExactly } from './exact-number.ts';
+import { doublePrecisionDigitsMax, ExactNumber, fitsDoubleExactly, truncateNumberLiteral } from './exact-number.ts';
 import { rememberKeyOrder } from './json-values.ts';
 
 export class JsonParseError extends Error {
@@ -51,10 +51,10 @@ const wordFaults: readonly (readonly [RegExp, (word: string) => string])[] = [
   [/^(?:true|false|null|none|nil)$/i, () => 'JSON writes true, false and null, in small letters'],
   [/^[+-]?(?:nan|inf(?:inity)?)$/i, (found) => `${found} is no number in JSON; null may stand for it`],
   [/^undefined$/, () => 'undefined is no value in JSON; null may stand for it'],
-  [/^-?0[0-9]+$/, (found) => `the number ${abbreviateNumberText(found)} begins with a zero too many`],
+  [/^-?0[0-9]+$/, (found) => `the number ${truncateNumberLiteral(found)} begins with a zero too many`],
   [
     /^-?0(?:x[0-9a-f]+|o[0-7]+|b[01]+)$/i,
-    (found) => `the number ${abbreviateNumberText(found)} must be written in decimal`,
+    (found) => `the number ${truncateNumberLiteral(found)} must be written in decimal`,
   ],
   [/^\+[0-9.]+$/, () => 'a number has no plus sign in JSON'],
   [/^-?(?:\.[0-9]+|[0-9]+\.)$/, () => 'a decimal point needs a digit on both sides'],
@@ -184,7 +184,7 @@ export class LosslessJsonParser {
     if (!Number.isFinite(Number(text)) && /[.eE]/.test(text)) {
       throw new JsonParseError(
         'limit',
-        `${this.#describePosition(start)}: the number ${abbreviateNumberText(text)} is too large; up to 1.7e308 can be read everywhere.`,
+        `${this.#describePosition(start)}: the number ${truncateNumberLiteral(text)} is too large; up to 1.7e308 can be read everywhere.`,
       );
     }
     return new ExactNumber(text);

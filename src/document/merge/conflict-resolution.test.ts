@@ -3,10 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { conflictingLeavesOf } from '../../../test/support/short-revisions.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { findCommonAncestorRevision } from '../graph/ancestors.ts';
-import { deriveRevisionId, type Revision } from '../graph/revision.ts';
+import { deriveRevisionId, type RevisionId } from '../graph/revision.ts';
 import { addRevision, emptyRevisionGraph, type RevisionGraph, unionRevisionGraphs } from '../graph/revision-graph.ts';
 import type { HlcStamp } from '../hlc-stamp.ts';
-import { mergeRuleByName } from '../text/text-merge-rule.ts';
+import { mergeRuleOfResolver } from '../text/text-merge-rule.ts';
 import type { ConflictResolverName, ResolvableLeaf } from './conflict-resolution.ts';
 import type { RevisionBodyAndAttachments } from './field-versions.ts';
 import { mergeByLastWriteWins } from './last-write-wins.ts';
@@ -18,7 +18,7 @@ const at = (ms: number): HlcStamp => ({ ms, counter: 0, node: 'n1' });
 
 function leaf(revision: string, value: unknown, changes: Partial<ResolvableLeaf> = {}): ResolvableLeaf {
   const body = bytes(value);
-  return { revision: revision as Revision, deleted: false, body, attachments: [], stamp: undefined, ...changes };
+  return { revision: revision as RevisionId, deleted: false, body, attachments: [], stamp: undefined, ...changes };
 }
 
 function attachment(name: string, blob: string) {
@@ -29,16 +29,16 @@ function resolveIn(
   rule: ConflictResolverName,
   leaves: readonly ResolvableLeaf[],
   graph: RevisionGraph,
-  contentOf: (revision: Revision) => RevisionBodyAndAttachments | undefined,
+  contentOf: (revision: RevisionId) => RevisionBodyAndAttachments | undefined,
 ) {
   if (rule === 'last-write-wins') return mergeByLastWriteWins(leaves, sha256Digest128);
   const history = { graph, contentOf, fieldVersionsOf: () => undefined, digest: sha256Digest128 };
-  return mergeConflictingLeaves({ rule: mergeRuleByName(rule), leaves, history, joinsAllSides: true });
+  return mergeConflictingLeaves({ rule: mergeRuleOfResolver(rule), leaves, history, joinsAllSides: true });
 }
 
 /** Resolves leaves without field versions, whose only ancestor has the content `base`. */
 function resolve(rule: ConflictResolverName, leaves: readonly ResolvableLeaf[], base?: RevisionBodyAndAttachments) {
-  const root = '1-root' as Revision;
+  const root = '1-root' as RevisionId;
   let graph = emptyRevisionGraph;
   for (const { deleted, revision } of [leaf(root, {}), ...leaves]) {
     const parents = revision.startsWith('1-') ? [] : [root];
@@ -106,7 +106,7 @@ describe('merge', () => {
 
   it('keeps the conflict where the ancestor is lost, unless all say the same', () => {
     expect(resolve('merge', [left, right])).toEqual({ kind: 'kept' });
-    const same = resolve('merge', [left, { ...left, revision: '3-c' as Revision }]);
+    const same = resolve('merge', [left, { ...left, revision: '3-c' as RevisionId }]);
     expect(same).toMatchObject({ kind: 'merged', revision: { body: left.body } });
   });
 
@@ -151,8 +151,8 @@ describe('merge', () => {
 
 describe('the common ancestor', () => {
   const node = (revision: string, ...parents: string[]) => ({
-    revision: revision as Revision,
-    parents: parents as Revision[],
+    revision: revision as RevisionId,
+    parents: parents as RevisionId[],
     deleted: false,
     stored: true,
   });
@@ -181,14 +181,14 @@ describe('the common ancestor', () => {
 /** A replica that resolves its conflicts when it is told to. */
 class Replica {
   graph = emptyRevisionGraph;
-  readonly revisions = new Map<Revision, ResolvableLeaf>();
+  readonly revisions = new Map<RevisionId, ResolvableLeaf>();
   readonly rule: ConflictResolverName;
 
   constructor(rule: ConflictResolverName) {
     this.rule = rule;
   }
 
-  add(revision: ResolvableLeaf, parents: readonly Revision[]): void {
+  add(revision: ResolvableLeaf, parents: readonly RevisionId[]): void {
     this.revisions.set(revision.revision, revision);
     const { deleted } = revision;
     this.graph = addRevision(this.graph, { revision: revision.revision, parents, deleted, stored: true }).graph;

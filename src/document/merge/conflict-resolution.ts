@@ -16,25 +16,25 @@ import {
   type DigestFunction,
   deriveRevisionId,
   generationOf,
-  type Revision,
+  type RevisionId,
   revisionGenerationMax,
 } from '../graph/revision.ts';
 import type { HlcStamp } from '../hlc-stamp.ts';
-import type { TextMergeRule } from '../text/text-merge-rule.ts';
+import type { TextMergeFunctions } from '../text/text-merge-rule.ts';
 import type { RevisionBodyAndAttachments } from './field-versions.ts';
 
 export type ConflictResolverName = 'last-write-wins' | 'merge' | 'text';
-export type FieldMergeRule = 'merge' | TextMergeRule;
+export type FieldMergeRule = 'merge' | TextMergeFunctions;
 
 export interface ResolvableLeaf extends RevisionBodyAndAttachments {
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly deleted: boolean;
   readonly stamp: HlcStamp | undefined;
 }
 
-export interface MergeRevision extends ResolvableLeaf {
+export interface MultiParentRevision extends ResolvableLeaf {
   /** The tree parent first. */
-  readonly parents: readonly Revision[];
+  readonly parents: readonly RevisionId[];
   /** The encoded field versions (field-versions.ts). The key is part of the stored and the synced format. */
   readonly marks?: string | undefined;
 }
@@ -45,12 +45,16 @@ export type LeafMergeResult =
   /** The rule cannot resolve the conflict, so the leaves stay. */
   | { readonly kind: 'kept' }
   /** With `further` revisions, a field stays contested. Each revision stands behind its parents. */
-  | { readonly kind: 'merged'; readonly revision: MergeRevision; readonly further?: readonly MergeRevision[] };
+  | {
+      readonly kind: 'merged';
+      readonly revision: MultiParentRevision;
+      readonly further?: readonly MultiParentRevision[];
+    };
 
 export type ConflictResolution =
   | LeafMergeResult
   /** Better leaves have everything that these ones have. */
-  | { readonly kind: 'ended'; readonly revisions: readonly Revision[] };
+  | { readonly kind: 'ended'; readonly revisions: readonly RevisionId[] };
 
 export function createMergeRevision(
   leaves: readonly ResolvableLeaf[],

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { sha256Digest128 } from '../../runtime/digest.ts';
-import type { DigestFunction, Revision } from '../graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import { computeEditFieldVersions, FieldWriteIdAllocator } from './edit-field-versions.ts';
 import { initialFieldVersions, splitFieldWriteId } from './field-versions.ts';
 
@@ -11,10 +11,10 @@ const documentWith = (value: number) => ({ [name]: Object.fromEntries(fields.map
 /** The version vectors after one process has written all fields so many times. */
 function afterEdits(count: number, digest: DigestFunction) {
   const author = { digest, runs: new FieldWriteIdAllocator('writer') };
-  let vector = initialFieldVersions('1-a' as Revision, digest);
+  let vector = initialFieldVersions('1-a' as RevisionId, digest);
   for (let edit = 1; edit <= count; edit++) {
     const parent = { value: documentWith(edit - 1), vector, descendsFrom: () => false };
-    vector = computeEditFieldVersions([parent], `${edit + 1}-a` as Revision, documentWith(edit), author);
+    vector = computeEditFieldVersions([parent], `${edit + 1}-a` as RevisionId, documentWith(edit), author);
   }
   return vector.members![name]!.members!;
 }

@@ -3,8 +3,8 @@
  * parents gets a new write id. Nodes and devices do so for each edit in a database that merges conflicts by field.
  */
 
-import type { DigestFunction, Revision } from '../graph/revision.ts';
-import { isJsonObject, type JsonObject, ownFieldValueOf } from '../json/json-values.ts';
+import type { DigestFunction, RevisionId } from '../graph/revision.ts';
+import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { fieldValueComparisonKey, survivingFieldValues } from './field-merge.ts';
 import {
   buildObjectVersionVector,
@@ -13,13 +13,13 @@ import {
   type FieldVersions,
   type FieldVersionVector,
   type FieldWriteId,
+  listVersionVectorWriteIds,
   splitFieldWriteId,
   truncateFieldWriteHistory,
   type VersionedField,
   versionedFieldNamesOf,
   versionedSubfieldOf,
   writeIdOfRevision,
-  writeIdsOfVersionVector,
 } from './field-versions.ts';
 
 const runsMax = 20_000;
@@ -67,7 +67,7 @@ export interface FieldWriteIdOptions {
   /** Without runs, all replicas make the same field versions, but remember fewer writes. */
   readonly runs?: FieldWriteIdAllocator | undefined;
   /** A revision that this one takes the place of, and that no other replica has seen. */
-  readonly replaces?: Revision | undefined;
+  readonly replaces?: RevisionId | undefined;
 }
 
 interface EditContext extends FieldWriteIdOptions {
@@ -79,7 +79,7 @@ interface EditContext extends FieldWriteIdOptions {
 /** @param parents at least one, the tree parent first */
 export function computeEditFieldVersions(
   parents: readonly VersionedField<FieldVersions>[],
-  revision: Revision,
+  revision: RevisionId,
   value: JsonObject,
   author: FieldWriteIdOptions,
 ): FieldVersions {
@@ -102,7 +102,7 @@ function subfieldVectorsAfterEdit(
     const versions = before.map((field) => versionedSubfieldOf(field, name));
     return [
       name,
-      vectorAfterEdit(versions, ownFieldValueOf(value, name), prefix + JSON.stringify(name), context),
+      vectorAfterEdit(versions, ownFieldIfJsonObject(value, name), prefix + JSON.stringify(name), context),
     ] as const;
   });
 }
@@ -123,7 +123,7 @@ function vectorAfterEdit(
   if (!contested && group!.key === fieldValueComparisonKey(value) && context.writes === writes && !isNewWithFields)
     return buildObjectVersionVector(group!.vector, sources, value, fields);
   context.writes += 1;
-  const seen = sources.flatMap(writeIdsOfVersionVector);
+  const seen = sources.flatMap(listVersionVectorWriteIds);
   const vector = { heads: [runs?.next(path, seen, context) ?? writeId], past: truncateFieldWriteHistory(seen) };
   return isNew ? { ...vector, born: writeId } : buildObjectVersionVector(vector, sources, value, fields);
 }

@@ -10,19 +10,19 @@
  */
 
 import { canonicalStoredJson } from '../json/canonical-json.ts';
-import { isJsonObject, ownFieldValueOf } from '../json/json-values.ts';
+import { isJsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import {
   buildObjectVersionVector,
   createSeenWritePredicate,
   emptyVersionVector,
   type FieldVersionVector,
   type FieldWriteId,
+  listVersionVectorWriteIds,
   mergeVersionVectors,
   splitFieldWriteId,
   type VersionedField,
   versionedFieldNamesOf,
   versionedSubfieldOf,
-  writeIdsOfVersionVector,
 } from './field-versions.ts';
 
 /** The revisions in which a field has one value. All objects count as one value. */
@@ -84,7 +84,7 @@ function createHasSeenPredicate({
   vector,
   fields,
 }: Omit<RevisionsSharingFieldValue, 'key'>): (writeId: FieldWriteId) => boolean {
-  const covers = createSeenWritePredicate(writeIdsOfVersionVector(vector));
+  const covers = createSeenWritePredicate(listVersionVectorWriteIds(vector));
   return (writeId) => covers(writeId) || fields.some(({ descendsFrom }) => descendsFrom(writeId));
 }
 
@@ -96,7 +96,7 @@ export function findWritesUniqueToConflictSide(
   const equal = others.filter((other) => fieldValueComparisonKey(other) === fieldValueComparisonKey(side.value));
   if (equal.length === 0) return { ...emptyVersionVector, heads: side.vector.heads };
   const fields = [...versionedFieldNamesOf([side])].flatMap((name) => {
-    const values = equal.map((other) => ownFieldValueOf(other, name));
+    const values = equal.map((other) => ownFieldIfJsonObject(other, name));
     const vector = findWritesUniqueToConflictSide(versionedSubfieldOf(side, name), values);
     return vector ? [[name, vector]] : [];
   });
@@ -198,7 +198,7 @@ function choiceInGroup(
   const inner = Array.from(versionedFieldNamesOf(fields), (name) => {
     const versions = fields.map((field) => versionedSubfieldOf(field, name));
     const below = dropped.flatMap(
-      (each) => (ownFieldValueOf(each.members, name) as FieldVersionVector | undefined) ?? [],
+      (each) => (ownFieldIfJsonObject(each.members, name) as FieldVersionVector | undefined) ?? [],
     );
     return [name, choiceOf(versions, below, contested)] as const;
   });

@@ -14,9 +14,9 @@
  */
 
 import type { AttachmentStub } from '../document.ts';
-import { type DigestFunction, generationOf, type Revision } from '../graph/revision.ts';
+import { type DigestFunction, generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraph } from '../graph/revision-graph.ts';
-import { isJsonObject, type JsonObject, ownFieldValueOf } from '../json/json-values.ts';
+import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { parseStoredJson } from '../json/stored-json.ts';
 
 /**
@@ -77,7 +77,7 @@ export function digestOfString(text: string, digest: DigestFunction): string {
   return digest(new TextEncoder().encode(text));
 }
 
-export function writeIdOfRevision(revision: Revision, digest: DigestFunction): FieldWriteId {
+export function writeIdOfRevision(revision: RevisionId, digest: DigestFunction): FieldWriteId {
   // The digests that other systems give their revisions may begin alike.
   return `${generationOf(revision)}-${digestOfString(revision, digest).slice(0, 10)}`;
 }
@@ -91,7 +91,7 @@ const latestFirst = (a: FieldWriteId, b: FieldWriteId) =>
   generationOfWrite(b) - generationOfWrite(a) || (a < b ? -1 : Number(a > b));
 
 /** The field versions of a revision that is taken to have written all its fields. */
-export function initialFieldVersions(revision: Revision, digest: DigestFunction): FieldVersions {
+export function initialFieldVersions(revision: RevisionId, digest: DigestFunction): FieldVersions {
   const born = writeIdOfRevision(revision, digest);
   return { ...emptyVersionVector, born, origin: generationOf(revision) > 1 ? born : undefined };
 }
@@ -124,11 +124,11 @@ export function parseRevisionBody({ body }: Pick<RevisionBodyAndAttachments, 'bo
 /** Follows tree parents only: every replica and every client passes these on. */
 export function createAncestorWritePredicate(
   graph: RevisionGraph,
-  revision: Revision,
+  revision: RevisionId,
   digest: DigestFunction,
 ): VersionedField['descendsFrom'] {
-  const ancestors = new Map<number, Revision>();
-  let next: Revision | undefined = revision;
+  const ancestors = new Map<number, RevisionId>();
+  let next: RevisionId | undefined = revision;
   return (writeId) => {
     for (
       ;
@@ -145,8 +145,8 @@ export function versionedSubfieldOf(
   { descendsFrom, vector, value: object }: VersionedField,
   name: string,
 ): VersionedField {
-  const value = ownFieldValueOf(object, name);
-  const listed = ownFieldValueOf(vector.members, name) as FieldVersionVector | undefined;
+  const value = ownFieldIfJsonObject(object, name);
+  const listed = ownFieldIfJsonObject(vector.members, name) as FieldVersionVector | undefined;
   return { value, descendsFrom, vector: listed ?? implicitVector(vector.born, value) };
 }
 
@@ -181,7 +181,7 @@ export function mergeVersionVectors(
 ): FieldVersionVector {
   if (kept.length === 1 && replaced.length === 0) return kept[0]!;
   const all = [...new Set(kept.flatMap(({ heads }) => heads))].sort(latestFirst);
-  const earlier = [...kept.flatMap(({ past }) => past), ...replaced.flatMap(writeIdsOfVersionVector)];
+  const earlier = [...kept.flatMap(({ past }) => past), ...replaced.flatMap(listVersionVectorWriteIds)];
   const isReplaced = createSeenWritePredicate(earlier);
   const latest = firstOfRuns(all);
   const live = all.filter((writeId) => latest.has(writeId) && !isReplaced(writeId));
@@ -193,7 +193,7 @@ export function mergeVersionVectors(
   };
 }
 
-export function writeIdsOfVersionVector({ heads, past }: FieldVersionVector): readonly FieldWriteId[] {
+export function listVersionVectorWriteIds({ heads, past }: FieldVersionVector): readonly FieldWriteId[] {
   return [...heads, ...past];
 }
 
@@ -221,13 +221,15 @@ export function buildObjectVersionVector(
   fields: readonly (readonly [name: string, vector: FieldVersionVector])[],
 ): FieldVersionVector {
   const born = isJsonObject(value) ? sources.find((vector) => vector.born)?.born : undefined;
-  const listed = fields.filter(([name, vector]) => !isSame(vector, implicitVector(born, ownFieldValueOf(value, name))));
+  const listed = fields.filter(
+    ([name, vector]) => !isSame(vector, implicitVector(born, ownFieldIfJsonObject(value, name))),
+  );
   const lastWrite = ([name, vector]: (typeof fields)[number]) => `${vector.heads[0] ?? 0} ${name}`;
   let capacityLeft = removedFieldsMax;
   const kept = listed
     .sort((a, b) => latestFirst(lastWrite(a), lastWrite(b)))
     .filter(([name, vector]) => {
-      if (ownFieldValueOf(value, name) !== undefined) return true;
+      if (ownFieldIfJsonObject(value, name) !== undefined) return true;
       const fits = capacityLeft > 0;
       capacityLeft -= sizeOf(vector);
       return fits;

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { MergingTestReplica } from '../../../test/support/merging-replicas.ts';
-import { generationOf, type Revision } from '../graph/revision.ts';
+import { generationOf, type RevisionId } from '../graph/revision.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 
 const numRuns = Number(process.env.TERCET_MERGE_SEEDS ?? 20);
@@ -11,10 +11,10 @@ const endOnFailure = true;
 /** The model: a replica is the set of writes that it has heard of. A write names those of its field that its author had seen. */
 interface Write {
   /** The same edit of the same revision is one write, wherever it is made. */
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly path: string;
   readonly value: string;
-  readonly seen: ReadonlySet<Revision>;
+  readonly seen: ReadonlySet<RevisionId>;
 }
 type Writes = ReadonlySet<Write>;
 
@@ -134,7 +134,7 @@ function tell([count, steps]: Story, revisionsLimit = 1_000): void {
     };
   });
   type Node = (typeof nodes)[number];
-  const note = (known: Set<Write>, revision: Revision, writes: Omit<Write, 'revision'>[]) => {
+  const note = (known: Set<Write>, revision: RevisionId, writes: Omit<Write, 'revision'>[]) => {
     for (const write of writes) known.add({ ...write, revision });
   };
   const edit = ({ known, replica }: Node['pouch'], path: string, value: unknown, side = 0) => {

@@ -27,7 +27,7 @@ import {
   type ConflictResolution,
   createMergeRevision,
   type FieldMergeRule,
-  type MergeRevision,
+  type MultiParentRevision,
   type ResolvableLeaf,
 } from './conflict-resolution.ts';
 import { findUnseenFieldWrites, mergeDocumentsByField } from './field-merge.ts';
@@ -41,12 +41,12 @@ import {
 } from './field-versions.ts';
 import { planTextFieldMerge } from './text-field-merge.ts';
 import {
-  asFieldVersionOrigin,
   type DocumentHistoryReader,
   deriveComparableFieldVersions,
   deriveFieldVersionsFromAncestors,
   type RevisionWithFieldVersions,
   readStoredFieldVersions,
+  withInitialFieldVersions,
 } from './traced-field-versions.ts';
 
 /** Each edit of a document in conflict makes a revision of each other side. Sides beyond these stay as they are. */
@@ -131,7 +131,7 @@ function comparableSides(
   compared: (value: JsonObject) => JsonObject,
 ): readonly Side[] {
   const plain = live.map((leaf) => {
-    const own = asFieldVersionOrigin(history, leaf.revision)!;
+    const own = withInitialFieldVersions(history, leaf.revision)!;
     const value = compared(own.value);
     return {
       ...own,
@@ -179,7 +179,7 @@ interface Goal {
   readonly hasNewOrigin: boolean;
 }
 
-type Next = Omit<MergeRevision, 'parents' | 'revision'>;
+type Next = Omit<MultiParentRevision, 'parents' | 'revision'>;
 
 /** @param texts the fields that hold the text of each side, if the rule merges them */
 function goalsOf(
@@ -259,7 +259,7 @@ function stepsTo(
   { borrowed, hasNewOrigin, isBehind, isFlagged, leaf, next, absorbed }: Goal,
   history: DocumentHistoryReader,
   isLoser: boolean,
-): MergeRevision[] {
+): MultiParentRevision[] {
   if (!isBehind && !hasNewOrigin && absorbed.length === 0) return [];
   if (!borrowed && !isFlagged) return [revisionOf([leaf, ...absorbed], next, history)!];
   const own = isFlagged ? digestWithTextMergeFlag(history.digest) : history.digest;
@@ -269,7 +269,7 @@ function stepsTo(
   return absorbed.length > 0 ? [step, revisionOf([step, ...absorbed], next, history)!] : [step];
 }
 
-function tombstoneOf({ revision: parent }: ResolvableLeaf, { digest }: DocumentHistoryReader): MergeRevision {
+function tombstoneOf({ revision: parent }: ResolvableLeaf, { digest }: DocumentHistoryReader): MultiParentRevision {
   const [revision, body] = [derivedTombstoneIdOf(parent, digest), new TextEncoder().encode('{}')];
   return { revision, parents: [parent], deleted: true, body, attachments: [], stamp: undefined };
 }
@@ -283,7 +283,7 @@ function revisionOf(
   next: Next,
   { digest }: Pick<DocumentHistoryReader, 'digest'>,
   idempotencyKey?: string,
-): MergeRevision | undefined {
+): MultiParentRevision | undefined {
   const made = createMergeRevision(parents, next, next.stamp, digest, idempotencyKey);
   return made.kind === 'merged' ? { ...made.revision, marks: next.marks } : undefined;
 }

@@ -4,7 +4,7 @@
  */
 
 import type { JsonObject } from '../json/json-values.ts';
-import type { TextMergeRule } from '../text/text-merge-rule.ts';
+import type { TextMergeFunctions } from '../text/text-merge-rule.ts';
 import type { ResolvableLeaf } from './conflict-resolution.ts';
 import { parseRevisionBody } from './field-versions.ts';
 import type { DocumentHistoryReader } from './traced-field-versions.ts';
@@ -15,7 +15,7 @@ import type { DocumentHistoryReader } from './traced-field-versions.ts';
  * @param bodies those of the leaves
  */
 export function planTextFieldMerge(
-  rule: TextMergeRule,
+  rule: TextMergeFunctions,
   leaves: readonly ResolvableLeaf[],
   bodies: readonly JsonObject[],
   { contentOf, digest, graph, isSynthetic }: DocumentHistoryReader,

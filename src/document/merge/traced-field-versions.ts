@@ -7,7 +7,7 @@
  * may have that content, and then merges.
  */
 
-import { type DigestFunction, generationOf, type Revision } from '../graph/revision.ts';
+import { type DigestFunction, generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, type RevisionGraph } from '../graph/revision-graph.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 import {
@@ -34,8 +34,8 @@ import {
 export interface DocumentHistoryReader {
   readonly graph: RevisionGraph;
   /** Undefined when the content is not stored. */
-  readonly contentOf: (revision: Revision) => RevisionBodyAndAttachments | undefined;
-  readonly fieldVersionsOf: (revision: Revision) => string | undefined;
+  readonly contentOf: (revision: RevisionId) => RevisionBodyAndAttachments | undefined;
+  readonly fieldVersionsOf: (revision: RevisionId) => string | undefined;
   readonly digest: DigestFunction;
   /** The revisions exist only for one merge, so a text must not name them as its sources. */
   readonly isSynthetic?: boolean;
@@ -59,7 +59,7 @@ function outlineOf(value: JsonObject, digest: DigestFunction): JsonObject {
 
 export function readStoredFieldVersions(
   { digest, fieldVersionsOf }: DocumentHistoryReader,
-  revision: Revision,
+  revision: RevisionId,
 ): FieldVersions | undefined {
   const text = fieldVersionsOf(revision);
   const stored = text === undefined ? undefined : decodeFieldVersions(text);
@@ -68,9 +68,9 @@ export function readStoredFieldVersions(
 }
 
 /** A revision as the first one that has field versions. Undefined when neither its content nor its outline is here. */
-export function asFieldVersionOrigin(
+export function withInitialFieldVersions(
   history: DocumentHistoryReader,
-  revision: Revision,
+  revision: RevisionId,
 ): RevisionWithFieldVersions | undefined {
   const { contentOf, digest, graph } = history;
   const content = contentOf(revision);
@@ -89,7 +89,7 @@ export function asFieldVersionOrigin(
  */
 function deriveFromParents(
   [first, ...others]: readonly [RevisionWithFieldVersions, ...(RevisionWithFieldVersions | undefined)[]],
-  [revision, own]: readonly [Revision, RevisionWithFieldVersions],
+  [revision, own]: readonly [RevisionId, RevisionWithFieldVersions],
   author: FieldWriteIdOptions,
 ): RevisionWithFieldVersions {
   const parents = [first, ...others].flatMap((each) =>
@@ -105,11 +105,11 @@ function deriveFromParents(
 /** The tree path from a revision back to the nearest one that has field versions. Empty when none is near. */
 export function pathToAncestorWithFieldVersions(
   { graph, fieldVersionsOf }: Pick<DocumentHistoryReader, 'graph' | 'fieldVersionsOf'>,
-  revision: Revision,
-): readonly Revision[] {
-  const path: Revision[] = [];
+  revision: RevisionId,
+): readonly RevisionId[] {
+  const path: RevisionId[] = [];
   let contents = 0;
-  for (let next: Revision | undefined = revision; next && contents <= pathLengthMax; ) {
+  for (let next: RevisionId | undefined = revision; next && contents <= pathLengthMax; ) {
     path.push(next);
     if (generationOf(next) === 1 || fieldVersionsOf(next) !== undefined) return path;
     const node = findRevisionGraphNode(graph, next);
@@ -122,16 +122,16 @@ export function pathToAncestorWithFieldVersions(
 /** A revision with its own field versions, or with those that follow from the nearest ancestor that has some. */
 export function deriveFieldVersionsFromAncestors(
   history: DocumentHistoryReader,
-  revision: Revision,
+  revision: RevisionId,
   runs?: FieldWriteIdAllocator,
 ): RevisionWithFieldVersions | undefined {
   const { digest, graph } = history;
   const [start, ...later] = pathToAncestorWithFieldVersions(history, revision).toReversed();
   let versioned = start && asStored(history, start);
-  let forks: ReadonlySet<Revision> | undefined;
+  let forks: ReadonlySet<RevisionId> | undefined;
   for (const each of later) {
     if (versioned === undefined) break;
-    const own = asFieldVersionOrigin(history, each);
+    const own = withInitialFieldVersions(history, each);
     if (own === undefined) {
       forks ??= forksOf(graph);
       if (each === revision || forks.has(each)) return undefined;
@@ -145,16 +145,16 @@ export function deriveFieldVersionsFromAncestors(
   return versioned;
 }
 
-function asStored(history: DocumentHistoryReader, revision: Revision): RevisionWithFieldVersions | undefined {
-  const own = asFieldVersionOrigin(history, revision);
+function asStored(history: DocumentHistoryReader, revision: RevisionId): RevisionWithFieldVersions | undefined {
+  const own = withInitialFieldVersions(history, revision);
   const fieldVersions = readStoredFieldVersions(history, revision);
   return own && fieldVersions && { ...own, vector: fieldVersions };
 }
 
 /** The revisions with several children. */
-function forksOf({ nodes }: RevisionGraph): ReadonlySet<Revision> {
-  const named = new Set<Revision>();
-  const forks = new Set<Revision>();
+function forksOf({ nodes }: RevisionGraph): ReadonlySet<RevisionId> {
+  const named = new Set<RevisionId>();
+  const forks = new Set<RevisionId>();
   for (const parent of nodes.flatMap(({ parents }) => parents)) {
     if (named.has(parent)) forks.add(parent);
     named.add(parent);
@@ -171,12 +171,12 @@ function forksOf({ nodes }: RevisionGraph): ReadonlySet<Revision> {
  */
 export function deriveComparableFieldVersions(
   history: DocumentHistoryReader,
-  leaves: readonly Revision[],
+  leaves: readonly RevisionId[],
 ): readonly RevisionWithFieldVersions[] | undefined {
   const sources = sourcesOf(history.graph, leaves);
   // Each content is asked for, also after one was missing, so that a caller can fetch all at once.
-  const contents = [...(sources?.keys() ?? [])].map((each) => [each, asFieldVersionOrigin(history, each)] as const);
-  const versioned = new Map<Revision, RevisionWithFieldVersions>();
+  const contents = [...(sources?.keys() ?? [])].map((each) => [each, withInitialFieldVersions(history, each)] as const);
+  const versioned = new Map<RevisionId, RevisionWithFieldVersions>();
   for (const [revision, own] of contents.reverse()) {
     if (own === undefined) return undefined;
     const [first, ...others] = sources!.get(revision)!.map((source) => versioned.get(source));
@@ -186,9 +186,9 @@ export function deriveComparableFieldVersions(
 }
 
 /** The leaves and the revisions where histories part, each with the nearest such ancestors. Undefined when history is missing. */
-function sourcesOf(graph: RevisionGraph, leaves: readonly Revision[]): Map<Revision, Revision[]> | undefined {
-  const sources = new Map<Revision, Revision[]>();
-  const descendants = new Map(leaves.map((leaf) => [leaf, new Set<Revision>()]));
+function sourcesOf(graph: RevisionGraph, leaves: readonly RevisionId[]): Map<RevisionId, RevisionId[]> | undefined {
+  const sources = new Map<RevisionId, RevisionId[]>();
+  const descendants = new Map(leaves.map((leaf) => [leaf, new Set<RevisionId>()]));
   let hasRoot = false;
   for (const { parents, revision } of graph.nodes) {
     let own = descendants.get(revision);
@@ -210,14 +210,15 @@ function sourcesOf(graph: RevisionGraph, leaves: readonly Revision[]): Map<Revis
 /** The revision is in the history already. A parent without field versions becomes their origin. */
 export function fieldVersionsForLocalEdit(
   history: DocumentHistoryReader,
-  revision: Revision,
+  revision: RevisionId,
   author: FieldWriteIdOptions,
 ): string | undefined {
   const { graph } = history;
   const [first, ...others] = findRevisionGraphNode(graph, revision)!.parents.map(
-    (parent) => deriveFieldVersionsFromAncestors(history, parent, author.runs) ?? asFieldVersionOrigin(history, parent),
+    (parent) =>
+      deriveFieldVersionsFromAncestors(history, parent, author.runs) ?? withInitialFieldVersions(history, parent),
   );
-  const own = first && asFieldVersionOrigin(history, revision);
+  const own = first && withInitialFieldVersions(history, revision);
   if (!own) return undefined;
   const { vector } = deriveFromParents([first, ...others], [revision, own], author);
   const isDeletion = graph.leaves[0]!.deleted || undefined;
@@ -227,7 +228,7 @@ export function fieldVersionsForLocalEdit(
 /** For a revision that a client has brought without field versions. */
 export function fieldVersionsForForeignRevision(
   history: DocumentHistoryReader,
-  revision: Revision,
+  revision: RevisionId,
   runs: FieldWriteIdAllocator,
 ): string | undefined {
   const versioned = deriveFieldVersionsFromAncestors(history, revision, runs);
@@ -235,7 +236,7 @@ export function fieldVersionsForForeignRevision(
 }
 
 /** The writes that a deletion resolves, if it ends one side of a conflict. */
-function droppedBy(history: DocumentHistoryReader, revision: Revision): FieldVersionVector | undefined {
+function droppedBy(history: DocumentHistoryReader, revision: RevisionId): FieldVersionVector | undefined {
   const { digest, graph } = history;
   const { deleted, parents } = findRevisionGraphNode(graph, revision)!;
   const [parent] = parents;
@@ -246,7 +247,7 @@ function droppedBy(history: DocumentHistoryReader, revision: Revision): FieldVer
       (leaf) =>
         !leaf.deleted && !createAncestorWritePredicate(graph, leaf.revision, digest)(writeIdOfRevision(parent, digest)),
     )
-    .map((leaf) => asFieldVersionOrigin(history, leaf.revision)?.value);
+    .map((leaf) => withInitialFieldVersions(history, leaf.revision)?.value);
   const side =
     others.length > 0 && !others.includes(undefined) ? deriveFieldVersionsFromAncestors(history, parent) : undefined;
   return (
@@ -256,8 +257,8 @@ function droppedBy(history: DocumentHistoryReader, revision: Revision): FieldVer
 }
 
 /** What stays of a revision whose content goes. Its past is left out: the replica has a later revision, which knows it. */
-export function fieldVersionsAfterCompaction(history: DocumentHistoryReader, revision: Revision): string | undefined {
-  const own = asFieldVersionOrigin(history, revision);
+export function fieldVersionsAfterCompaction(history: DocumentHistoryReader, revision: RevisionId): string | undefined {
+  const own = withInitialFieldVersions(history, revision);
   if (own === undefined) return undefined;
   const fieldVersions = readStoredFieldVersions(history, revision) ?? own.vector;
   return encodeFieldVersions({ ...withoutPast(fieldVersions), outline: outlineOf(own.value, history.digest) });

@@ -14,16 +14,16 @@ import { diffTextByWords, splitTextIntoLines, splitTextIntoWords, wordCharacterP
 import { isTextPieceInYjsSnapshot, isTextPieceVisibleInYjsSnapshot, listYjsTextPieces } from './text-pieces.ts';
 import { yjsClientIdsOfTextMetadata } from './text-provenance.ts';
 import { authorNamesByYjsClient, wasTextEditedLive } from './text-versions.ts';
-import { areMergedWordCountsValid, hasAddedWord, threeWayMergeByWords } from './word-merge.ts';
-import { intersectYjsSnapshots, yjsClientKindOf } from './yjs-snapshots.ts';
+import { areMergedWordCountsValid, hasWordCountGrown, threeWayMergeByWords } from './word-merge.ts';
+import { intersectYjsSnapshots, yjsAuthorCategoryOf } from './yjs-snapshots.ts';
 
 const twoLetters = new RegExp(`${wordCharacterPattern}{2}`, 'u');
 const noLetter = new RegExp(`(?!${wordCharacterPattern}).`, 'su');
 
 /** Whether a state may have an unrecorded inferred edit, beyond the edits that it shares with another one. */
-export function mayHaveLegacyInferredEdit(doc: Doc, state: Snapshot, shared: Snapshot): boolean {
+export function mayHaveUnrecordedInferredTextEdit(doc: Doc, state: Snapshot, shared: Snapshot): boolean {
   const markerAuthors = [
-    ...[...doc.store.clients.keys()].filter((author) => yjsClientKindOf(author) !== 'editor'),
+    ...[...doc.store.clients.keys()].filter((author) => yjsAuthorCategoryOf(author) !== 'editor'),
     ...textAuthorshipRecordsOf(doc).map(({ client }) => client),
     ...yjsClientIdsOfTextMetadata(doc),
   ];
@@ -46,13 +46,13 @@ export function mayHaveLegacyInferredEdit(doc: Doc, state: Snapshot, shared: Sna
  * @param doc is their join
  * @param ancestor the text from which both come, if it is known
  */
-export function mayLegacyEditsGarbleMerge(
+export function mayOldReleaseEditsGarbleMerge(
   doc: Doc,
   sides: readonly [Snapshot, Snapshot],
   ancestor: string | undefined,
 ): boolean {
   const shared = intersectYjsSnapshots(...sides);
-  const inferredSides = sides.filter((side) => mayHaveLegacyInferredEdit(doc, side, shared)).length;
+  const inferredSides = sides.filter((side) => mayHaveUnrecordedInferredTextEdit(doc, side, shared)).length;
   const isLive = wasTextEditedLive(doc);
   if (inferredSides === 0 && isLive) return false;
   const texts = sides.map((side) => textAtYjsSnapshot(doc, side));
@@ -85,7 +85,7 @@ function baseOf(doc: Doc, shared: Snapshot, ancestor: string | undefined): strin
     } else hadGap ||= isTextPieceInYjsSnapshot(shared, piece) && noLetter.test(piece.text);
   }
   const text = parts.join('');
-  return ancestor !== undefined && hasAddedWord(ancestor, text) ? ancestor : text;
+  return ancestor !== undefined && hasWordCountGrown(ancestor, text) ? ancestor : text;
 }
 
 /** Edits of release 0.3.0 count if they replace nothing that both sides have deleted, and if the plain texts merge to the same lines. */
@@ -94,7 +94,7 @@ function hasDoubtfulEdits(doc: Doc, shared: Snapshot, merge: () => string | unde
   for (const piece of listYjsTextPieces(doc, [shared])) {
     if (isTextPieceInYjsSnapshot(shared, piece))
       followsDeletion = !piece.isVisible && (followsDeletion || !isTextPieceVisibleInYjsSnapshot(shared, piece));
-    else if (yjsClientKindOf(piece.id.client) === 'editor') {
+    else if (yjsAuthorCategoryOf(piece.id.client) === 'editor') {
       if (followsDeletion) return true;
       isFound = true;
     }

@@ -9,11 +9,11 @@
 
 import type { Snapshot } from 'yjs';
 import { isTextPieceInYjsSnapshot, isTextPieceVisibleInYjsSnapshot, type YjsTextPiece } from './text-pieces.ts';
-import { yjsClientKindOf } from './yjs-snapshots.ts';
+import { yjsAuthorCategoryOf } from './yjs-snapshots.ts';
 
 export const lineEndPattern = /[\r\n]/;
 
-export const isYjsPieceFromPlainTextWrite = ({ id }: YjsTextPiece) => yjsClientKindOf(id.client) === 'writer';
+export const isYjsPieceFromPlainTextWrite = ({ id }: YjsTextPiece) => yjsAuthorCategoryOf(id.client) === 'writer';
 
 const isWord = ({ isVisible, text }: YjsTextPiece) => isVisible && /\S/.test(text);
 

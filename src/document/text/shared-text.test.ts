@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { applyUpdate, encodeStateAsUpdate } from 'yjs';
 import { sha256Digest128 } from '../../runtime/digest.ts';
-import type { Revision } from '../graph/revision.ts';
+import type { RevisionId } from '../graph/revision.ts';
 import { canonicalJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import {
@@ -19,9 +19,9 @@ const parsed = (body: Uint8Array) => JSON.parse(new TextDecoder().decode(body)) 
 
 /** The revisions of one document, oldest first; only the last `kept` bodies are stored. */
 function history(bodies: readonly JsonObject[], kept = bodies.length) {
-  const all = bodies.map((body, at): RevisionWithJsonBody => ({ revision: `${at + 1}-a` as Revision, body }));
+  const all = bodies.map((body, at): RevisionWithJsonBody => ({ revision: `${at + 1}-a` as RevisionId, body }));
   const stored = all.slice(all.length - kept);
-  const parentOf = (revision: Revision) => stored[stored.findIndex((each) => each.revision === revision) - 1];
+  const parentOf = (revision: RevisionId) => stored[stored.findIndex((each) => each.revision === revision) - 1];
   return { newest: all.at(-1)!, sources: { parentOf, digest: sha256Digest128 } };
 }
 

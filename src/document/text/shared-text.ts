@@ -29,7 +29,7 @@ import {
   snapshot,
 } from 'yjs';
 import { assert } from '../../errors/errors.ts';
-import type { DigestFunction, Revision } from '../graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { parseLosslessJson } from '../json/lossless-json.ts';
@@ -42,8 +42,8 @@ import {
   type TextRange,
   yjsTextKey,
 } from './text-pieces.ts';
-import { recordInferredEdit, recordInitialTextState } from './text-provenance.ts';
-import { writeAsDeterministicYjsClient, type YjsClientKind } from './yjs-snapshots.ts';
+import { flagTextAsHavingProvenance, recordInferredTextEdit } from './text-provenance.ts';
+import { writeAsDeterministicYjsClient, type YjsAuthorCategory } from './yjs-snapshots.ts';
 
 /** The number of revisions in a row without a state of their own that are followed back. */
 const revisionsMax = 100;
@@ -53,13 +53,13 @@ const textName = encoder.encode('text":"');
 const firstOfLetters = new RegExp(`^${wordCharacterPattern}(?=${wordCharacterPattern})`, 'u');
 
 export interface RevisionWithJsonBody {
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly body: JsonObject;
 }
 
-export interface TextRevisionLookup {
+export interface TextParentBodyLookup {
   /** Undefined when the revision has no parent, or when its body is no longer stored. */
-  readonly parentOf: (revision: Revision) => RevisionWithJsonBody | undefined;
+  readonly parentOf: (revision: RevisionId) => RevisionWithJsonBody | undefined;
   readonly digest: DigestFunction;
 }
 
@@ -123,12 +123,12 @@ export function attachCrdtState(
   const doc = former ?? createEmptyYjsDoc();
   if (plainTextOfYjsDoc(doc) !== textFieldOfDocumentBody(parent)) {
     const known = snapshot(doc);
-    recordInferredEdit(editYjsTextToMatch(doc, textFieldOfDocumentBody(parent), digest), known, digest);
+    recordInferredTextEdit(editYjsTextToMatch(doc, textFieldOfDocumentBody(parent), digest), known, digest);
   }
   if (own !== undefined) mergeYjsDocInto(doc, own);
   // Documents that begin with the same text have the same state, so that later edits of both fit together.
   if (doc.store.clients.size === 0)
-    recordInitialTextState(editYjsTextToMatch(doc, textFieldOfDocumentBody(body), digest), digest);
+    flagTextAsHavingProvenance(editYjsTextToMatch(doc, textFieldOfDocumentBody(body), digest), digest);
   else editYjsTextToMatch(doc, textFieldOfDocumentBody(body), digest, writer, 'writer');
   return encoder.encode(canonicalStoredJson({ ...body, yjs: yjsDocToBodyFields(doc).yjs }));
 }
@@ -156,7 +156,7 @@ export function yjsDocOfDocumentBody(body: JsonObject, digest: DigestFunction): 
 }
 
 /** The shared text that a revision stands for. */
-export function yjsDocOfRevision(newest: RevisionWithJsonBody, sources: TextRevisionLookup, depth = 0): Doc {
+export function yjsDocOfRevision(newest: RevisionWithJsonBody, sources: TextParentBodyLookup, depth = 0): Doc {
   const { body, revision } = sinceUnchanged(newest, sources);
   const own = decodeStoredYjsState(body);
   const parent = sources.parentOf(revision);
@@ -170,7 +170,7 @@ export function yjsDocOfRevision(newest: RevisionWithJsonBody, sources: TextRevi
 }
 
 /** The revision in which the text or its state changed last. */
-function sinceUnchanged(newest: RevisionWithJsonBody, { parentOf }: TextRevisionLookup): RevisionWithJsonBody {
+function sinceUnchanged(newest: RevisionWithJsonBody, { parentOf }: TextParentBodyLookup): RevisionWithJsonBody {
   let found = newest;
   for (let steps = 0; steps < revisionsMax; steps++) {
     const parent = parentOf(found.revision);
@@ -226,7 +226,7 @@ export function editYjsTextToMatch(
   wanted: string,
   digest: DigestFunction,
   writer = '',
-  kind?: YjsClientKind,
+  kind?: YjsAuthorCategory,
 ): Doc {
   const present = plainTextOfYjsDoc(doc);
   if (present === wanted) return doc;

@@ -21,7 +21,7 @@ import {
   Skip,
   UpdateEncoderV1,
 } from 'yjs';
-import { type TextEditProvenance, textEditProvenanceOf } from './text-provenance.ts';
+import { readTextEditProvenance, type TextEditProvenance } from './text-provenance.ts';
 
 const depthMax = 256;
 /** Yjs makes several objects for each embedded map or list, and many for an embedded document. */
@@ -30,15 +30,15 @@ const valuesOfDocument = 50;
 /** The fields of a large object take much longer to read and to write. */
 const [largeObjectFieldsMin, valuesOfField] = [1_000, 10];
 
-export interface YjsUpdateStep {
+export interface YjsUpdateFragment {
   readonly author: number;
   /** The number of values in a piece that is no text, such as a picture, a format or the entry of a map. */
   readonly values: number;
   readonly update: Uint8Array;
 }
 
-export interface SplitYjsUpdate {
-  /** For {@link iterateYjsUpdateSteps}. Bytes pass between threads much faster than objects. */
+export interface YjsUpdateFragments {
+  /** For {@link iterateYjsUpdateFragments}. Bytes pass between threads much faster than objects. */
   readonly steps: Uint8Array;
   /** The size of the updates before they were cut. */
   readonly bytes: number;
@@ -50,7 +50,7 @@ export interface SplitYjsUpdate {
 }
 
 /** Undefined when some of the bytes are no edits. */
-export function splitYjsUpdates(updates: readonly Uint8Array[]): SplitYjsUpdate | undefined {
+export function fragmentYjsUpdates(updates: readonly Uint8Array[]): YjsUpdateFragments | undefined {
   try {
     return split(updates);
   } catch {
@@ -60,13 +60,13 @@ export function splitYjsUpdates(updates: readonly Uint8Array[]): SplitYjsUpdate 
 }
 
 /** A piece comes after the pieces that it refers to. */
-export function* iterateYjsUpdateSteps({ steps }: SplitYjsUpdate): Generator<YjsUpdateStep> {
+export function* iterateYjsUpdateFragments({ steps }: YjsUpdateFragments): Generator<YjsUpdateFragment> {
   const decoder = createDecoder(steps);
   while (hasContent(decoder))
     yield { author: readVarUint(decoder), values: readVarUint(decoder), update: readVarUint8Array(decoder) };
 }
 
-function split(encoded: readonly Uint8Array[]): SplitYjsUpdate {
+function split(encoded: readonly Uint8Array[]): YjsUpdateFragments {
   const updates = encoded.map((update) => decodeUpdate(update));
   const pieces = updates.flatMap(({ structs }) => structs).filter((piece) => !(piece instanceof Skip));
   const deletions = mergeDeleteSets(updates.map(({ ds }) => ds));
@@ -96,7 +96,7 @@ function split(encoded: readonly Uint8Array[]): SplitYjsUpdate {
     for (const { clock, len } of ranges) addStep(client, [0, 1, client, 1, clock, len]);
   const snapshot = encodeSnapshot(createSnapshot(deletions, clocks));
   const bytes = encoded.reduce((sum, { length }) => sum + length, 0);
-  const provenance = textEditProvenanceOf(pieces.filter((piece) => piece instanceof Item));
+  const provenance = readTextEditProvenance(pieces.filter((piece) => piece instanceof Item));
   return { steps: toUint8Array(steps), bytes, pieces: count, snapshot, provenance };
 }
 

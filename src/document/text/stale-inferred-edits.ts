@@ -14,13 +14,18 @@ import { recordConcurrentLineEdits } from './concurrent-line-edits.ts';
 import { editYjsTextAsNewAuthor, textAtYjsSnapshot } from './shared-text.ts';
 import { mergeConcurrentPlainTexts } from './text-merge.ts';
 import { deleteYjsTextRanges, isTextPieceInYjsSnapshot, listYjsTextPieces } from './text-pieces.ts';
-import { inferredEditsSentToEditorsSince, recordInferredEdit } from './text-provenance.ts';
+import { broadcastInferredTextEditsSince, recordInferredTextEdit } from './text-provenance.ts';
 import { intersectYjsSnapshots, subtractYjsSnapshot, unionYjsSnapshots } from './yjs-snapshots.ts';
 
 /** Returns whether there was any. @param doc has the edits of the live document and of the editor */
-export function revertStaleInferredEdits(doc: Doc, live: Snapshot, editor: Snapshot, digest: DigestFunction): boolean {
+export function revertStaleInferredTextEdits(
+  doc: Doc,
+  live: Snapshot,
+  editor: Snapshot,
+  digest: DigestFunction,
+): boolean {
   const inferred = subtractYjsSnapshot(
-    unionYjsSnapshots(inferredEditsSentToEditorsSince(doc, live).map(({ edits }) => edits)),
+    unionYjsSnapshots(broadcastInferredTextEditsSince(doc, live).map(({ edits }) => edits)),
     live,
   );
   if (inferred === undefined) return false;
@@ -34,7 +39,11 @@ export function revertStaleInferredEdits(doc: Doc, live: Snapshot, editor: Snaps
     (piece) => piece.isVisible && isTextPieceInYjsSnapshot(inferred, piece),
   );
   deleteYjsTextRanges(doc, reverted);
-  recordInferredEdit(editYjsTextAsNewAuthor(doc, mergeConcurrentPlainTexts(base, texts, digest), digest), both, digest);
+  recordInferredTextEdit(
+    editYjsTextAsNewAuthor(doc, mergeConcurrentPlainTexts(base, texts, digest), digest),
+    both,
+    digest,
+  );
   recordConcurrentLineEdits(doc, base, texts, digest);
   return true;
 }

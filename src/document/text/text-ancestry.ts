@@ -10,16 +10,16 @@
  */
 
 import { type Doc, emptySnapshot, snapshot } from 'yjs';
-import { generationOf, type Revision } from '../graph/revision.ts';
+import { generationOf, type RevisionId } from '../graph/revision.ts';
 import { findRevisionGraphNode, hasKnownAncestry, type RevisionGraph } from '../graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../graph/tree-projection.ts';
 import type { JsonObject } from '../json/json-values.ts';
-import { mayHaveLegacyInferredEdit } from './legacy-inferred-edits.ts';
+import { mayHaveUnrecordedInferredTextEdit } from './legacy-inferred-edits.ts';
 import { decodeStoredYjsState, textFieldOfDocumentBody, yjsDocHasAllEditsOf } from './shared-text.ts';
 import type { TextMergeAncestry } from './text-merge.ts';
 import { descendsFromTextMerge } from './text-merge-flag.ts';
 import { listYjsTextPieces } from './text-pieces.ts';
-import { inferredEditKeysOf, textSourceRevisionsOf } from './text-provenance.ts';
+import { inferredTextEditKeysOf, listRevisionsMergedIntoText } from './text-provenance.ts';
 import { wasTextEditedLive } from './text-versions.ts';
 import { threeWayMergeByWords } from './word-merge.ts';
 import { unionYjsSnapshots } from './yjs-snapshots.ts';
@@ -31,15 +31,15 @@ const pairedSidesMax = 4;
 /** @param bodyOf gives the bodies of the sides, too, and undefined for one that is not stored */
 export function findTextMergeAncestry(
   graph: RevisionGraph,
-  sides: readonly Revision[],
-  bodyOf: (revision: Revision) => JsonObject | undefined,
+  sides: readonly RevisionId[],
+  bodyOf: (revision: RevisionId) => JsonObject | undefined,
   depth = 0,
 ): TextMergeAncestry {
-  const descendantCounts = new Map<Revision, number>();
+  const descendantCounts = new Map<RevisionId, number>();
   const ancestorSets = new Map(sides.map((side) => [side, ancestorsWithSources(graph, side, bodyOf(side))]));
   for (const ancestors of ancestorSets.values())
     for (const revision of ancestors) descendantCounts.set(revision, (descendantCounts.get(revision) ?? 0) + 1);
-  const nearest: Revision[] = [];
+  const nearest: RevisionId[] = [];
   const bodies: JsonObject[] = [];
   // The newest revisions come first, and each takes its own ancestors off the list.
   for (const { revision } of graph.nodes) {
@@ -60,7 +60,7 @@ export function findTextMergeAncestry(
   }
   if (text === undefined) return { bodies };
   const continues = createContinuesPredicate(nearest, bodies);
-  const sources: Revision[] = [];
+  const sources: RevisionId[] = [];
   const sharesState = bodies.some(decodeStoredYjsState);
   let isCertain = true;
   for (const side of sides) {
@@ -88,23 +88,27 @@ export function findTextMergeAncestry(
 }
 
 /** A merge by hand, by a live document or by release 0.3.0 has no flag. Only the end of the merged side tells of it. */
-function mayHideMerge(graph: RevisionGraph, side: Revision): boolean {
+function mayHideMerge(graph: RevisionGraph, side: RevisionId): boolean {
   return descendsFromTextMerge(graph, side) || graph.leaves.some(({ revision }) => looksLikeDerivedTombstone(revision));
 }
 
 /** Tells whether a state was passed on since these ancestors. A later beginning does not know what was merged before it. */
 function createContinuesPredicate(
-  revisions: readonly Revision[],
+  revisions: readonly RevisionId[],
   bodies: readonly JsonObject[],
 ): (state: Doc) => boolean {
   const states = bodies.map(decodeStoredYjsState);
   const known = unionYjsSnapshots(states.map((own) => (own ? snapshot(own) : emptySnapshot)));
   return (state) => {
-    const [edits, sources] = [snapshot(state), textSourceRevisionsOf(state)];
+    const [edits, sources] = [snapshot(state), listRevisionsMergedIntoText(state)];
     // Releases before 0.3.0 named no sources either.
-    if (sources.length === 0 && inferredEditKeysOf(state).size === 0 && mayHaveLegacyInferredEdit(state, edits, known))
+    if (
+      sources.length === 0 &&
+      inferredTextEditKeysOf(state).size === 0 &&
+      mayHaveUnrecordedInferredTextEdit(state, edits, known)
+    )
       return false;
-    if (bodies.length === 0) return inferredEditKeysOf(state).size === 0;
+    if (bodies.length === 0) return inferredTextEditKeysOf(state).size === 0;
     return states.every((own, at) =>
       own !== undefined && (own.store.clients.size > 0 || edits.sv.size === 0)
         ? yjsDocHasAllEditsOf(state, own)
@@ -123,22 +127,22 @@ function beginsWith(state: Doc, text: string): boolean {
 /** A revision, the sources of its text, and their ancestors. The graph may lack some of them. */
 function ancestorsWithSources(
   graph: RevisionGraph,
-  revision: Revision,
+  revision: RevisionId,
   body: JsonObject | undefined,
-): ReadonlySet<Revision> {
+): ReadonlySet<RevisionId> {
   const known = new Set([revision, ...sourcesIn(graph, body && decodeStoredYjsState(body))]);
   for (const each of known) for (const parent of findRevisionGraphNode(graph, each)?.parents ?? []) known.add(parent);
   return known;
 }
 
 /** A state outlasts the revisions that were stemmed. */
-function sourcesIn({ nodes }: RevisionGraph, state: Doc | undefined): readonly Revision[] {
+function sourcesIn({ nodes }: RevisionGraph, state: Doc | undefined): readonly RevisionId[] {
   const oldest = nodes.length > 0 ? generationOf(nodes.at(-1)!.revision) : 0;
-  return state ? textSourceRevisionsOf(state).filter((source) => generationOf(source) >= oldest) : [];
+  return state ? listRevisionsMergedIntoText(state).filter((source) => generationOf(source) >= oldest) : [];
 }
 
 /** The sides to merge, in the order to try them. Three sides have no one ancestor when two of them share more than the third. */
-export function candidateSideSetsToMerge<Side>(sides: readonly Side[]): readonly (readonly Side[])[] {
+export function leafSubsetsToTryMerging<Side>(sides: readonly Side[]): readonly (readonly Side[])[] {
   const best = sides.length > 2 ? sides.slice(0, pairedSidesMax) : [];
   return [sides, ...best.flatMap((side, at) => best.slice(at + 1).map((other) => [side, other]))];
 }

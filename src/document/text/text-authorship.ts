@@ -38,7 +38,7 @@ export function textAuthorshipRecordsOf(doc: Doc): readonly TextAuthorshipRecord
 }
 
 /** Gives a function that names the person who deleted an item of Yjs. It holds until the transaction ends. */
-export function createDeletedByLookup(transaction: Transaction): (id: ID) => string | undefined {
+export function createTextDeleterLookup(transaction: Transaction): (id: ID) => string | undefined {
   const { doc } = transaction;
   const spans = new Map<number, { from: number; to: number; by: string }[]>();
   for (const { by, deleted } of textAuthorshipRecordsOf(doc)) {

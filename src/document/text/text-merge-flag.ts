@@ -4,7 +4,7 @@
  * where the Yjs state is dropped.
  */
 
-import type { DigestFunction, Revision } from '../graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import type { RevisionGraph } from '../graph/revision-graph.ts';
 import { revisionPathOf } from '../graph/revision-path.ts';
 
@@ -15,6 +15,6 @@ export function digestWithTextMergeFlag(digest: DigestFunction): DigestFunction 
   return (...bytes) => digest(...bytes).slice(0, -flag.length) + flag;
 }
 
-export function descendsFromTextMerge(graph: RevisionGraph, revision: Revision): boolean {
+export function descendsFromTextMerge(graph: RevisionGraph, revision: RevisionId): boolean {
   return revisionPathOf(graph, revision).ids.some((id) => id.endsWith(flag));
 }

@@ -5,7 +5,7 @@
 
 import type { ConflictResolverName, FieldMergeRule } from '../merge/conflict-resolution.ts';
 import { attachCrdtState } from './shared-text.ts';
-import { candidateSideSetsToMerge, findTextMergeAncestry } from './text-ancestry.ts';
+import { findTextMergeAncestry, leafSubsetsToTryMerging } from './text-ancestry.ts';
 import {
   haveSameTextAndEdits,
   isTextFieldMergeable,
@@ -14,10 +14,10 @@ import {
   pickTextFields,
 } from './text-merge.ts';
 
-export const textMergeRule = {
+export const textMergeFunctions = {
   findTextMergeAncestry,
   haveSameTextAndEdits,
-  candidateSideSetsToMerge,
+  candidateSideSetsToMerge: leafSubsetsToTryMerging,
   isTextFieldMergeable,
   mergeTextFields,
   pickTextFields,
@@ -25,8 +25,8 @@ export const textMergeRule = {
   attachCrdtState,
 };
 
-export type TextMergeRule = typeof textMergeRule;
+export type TextMergeFunctions = typeof textMergeFunctions;
 
-export function mergeRuleByName(name: Exclude<ConflictResolverName, 'last-write-wins'>): FieldMergeRule {
-  return name === 'text' ? textMergeRule : name;
+export function mergeRuleOfResolver(name: Exclude<ConflictResolverName, 'last-write-wins'>): FieldMergeRule {
+  return name === 'text' ? textMergeFunctions : name;
 }

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { simpleDiffString } from 'lib0/diff';
 import { assert, describe, expect, it } from 'vitest';
 import { sha256Digest128 } from '../../runtime/digest.ts';
-import type { Revision } from '../graph/revision.ts';
+import type { RevisionId } from '../graph/revision.ts';
 import { addRevision, emptyRevisionGraph } from '../graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../graph/tree-projection.ts';
 import type { JsonObject } from '../json/json-values.ts';
@@ -56,9 +56,9 @@ it('merges of different revisions of a device come to its last text', () => {
   const change = fc.record({ at: fc.integer({ min: 1, max: 4 }), kind: fc.constantFrom('line', 'word', 'delete') });
   const story = fc.property(fc.tuple(change, change), fc.boolean(), (changes, hasState) => {
     let graph = emptyRevisionGraph;
-    const bodies = new Map<Revision, JsonObject>();
-    const add = (generation: number, body: JsonObject, ...parents: Revision[]) => {
-      const revision = `${generation}-${bodies.size}` as Revision;
+    const bodies = new Map<RevisionId, JsonObject>();
+    const add = (generation: number, body: JsonObject, ...parents: RevisionId[]) => {
+      const revision = `${generation}-${bodies.size}` as RevisionId;
       bodies.set(revision, body);
       ({ graph } = addRevision(graph, { revision, parents, deleted: false, stored: true }));
       return revision;
@@ -200,7 +200,7 @@ describe('whole texts that nodes have taken', () => {
 function mergeAt(rows: readonly string[], bodies: Readonly<Record<string, JsonObject>>): unknown {
   let graph = emptyRevisionGraph;
   for (const row of rows) {
-    const [revision, ...parents] = row.split(' ') as [Revision, ...Revision[]];
+    const [revision, ...parents] = row.split(' ') as [RevisionId, ...RevisionId[]];
     const deleted = looksLikeDerivedTombstone(revision);
     ({ graph } = addRevision(graph, { revision, parents, deleted, stored: revision in bodies }));
   }
@@ -305,7 +305,7 @@ it('a merge stays as it is beside a side that it has taken in', () => {
     yjsDocToBodyFields(yjsDocOfDocumentBody({ ...base, text }, sha256Digest128)),
   );
   const merge = (sides: JsonObject[], ...names: string[]) =>
-    mergeTextFields(sides, { bodies: [] }, sha256Digest128, names as Revision[]) as JsonObject;
+    mergeTextFields(sides, { bodies: [] }, sha256Digest128, names as RevisionId[]) as JsonObject;
   const first = merge([one!, other!], '2-a', '2-b');
   expect(merge([first, other!], '3-c', '2-b')).toEqual(first);
 });

@@ -15,10 +15,10 @@
  */
 
 import { type Doc, snapshot } from 'yjs';
-import type { DigestFunction, Revision } from '../graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { recordConcurrentLineEdits } from './concurrent-line-edits.ts';
-import { mayLegacyEditsGarbleMerge } from './legacy-inferred-edits.ts';
+import { mayOldReleaseEditsGarbleMerge } from './legacy-inferred-edits.ts';
 import { repairTextMergeSeams } from './merge-seams.ts';
 import {
   cloneYjsDoc,
@@ -37,14 +37,14 @@ import {
 import { splitTextIntoWords } from './text-diff.ts';
 import { listYjsTextPieces, yjsTextKey } from './text-pieces.ts';
 import {
-  inferredEditKeysOf,
-  recordInferredEdit,
-  recordTextSourceRevisions,
-  textSourceRevisionsOf,
+  inferredTextEditKeysOf,
+  listRevisionsMergedIntoText,
+  recordInferredTextEdit,
+  recordRevisionsMergedIntoText,
   writeYjsTextMetadata,
 } from './text-provenance.ts';
 import { wasTextEditedLive } from './text-versions.ts';
-import { areMergedWordCountsValid, haveLineInCommon, threeWayMergeByWords } from './word-merge.ts';
+import { areMergedWordCountsValid, doAnyTextsShareLine, threeWayMergeByWords } from './word-merge.ts';
 import { intersectYjsSnapshots, unionYjsSnapshots } from './yjs-snapshots.ts';
 
 const roundsName = 'tercet:rounds';
@@ -57,7 +57,7 @@ export interface TextMergeAncestry {
   /** The text of everything that the sides share, if it is certain. */
   readonly text?: string | undefined;
   /** The sources of the states that clients have dropped since. */
-  readonly sources?: readonly Revision[];
+  readonly sources?: readonly RevisionId[];
   /** Whether the sides are certainly the work of different writers, as a draft and the document that it is saved into. */
   readonly areApart?: boolean | undefined;
 }
@@ -67,7 +67,7 @@ export function mergeTextFields(
   sides: readonly JsonObject[],
   ancestry: TextMergeAncestry,
   digest: DigestFunction,
-  revisions: readonly Revision[] = [],
+  revisions: readonly RevisionId[] = [],
 ): JsonObject | 'conflict' {
   const [first, texts] = [sides[0], sides.map(textFieldOfDocumentBody)];
   const { areApart, text: before } = ancestry;
@@ -83,7 +83,7 @@ export function mergeTextFields(
 export function tryMergeSharedTexts(
   bodies: readonly JsonObject[],
   ancestry: TextMergeAncestry,
-  revisions: readonly Revision[],
+  revisions: readonly RevisionId[],
   digest: DigestFunction,
 ): Doc | undefined {
   const sides = bodies.map(openSide);
@@ -98,13 +98,13 @@ export function tryMergeSharedTexts(
     const known = snapshot(doc);
     // A first state follows the ancestor, because editors may have that one.
     if (known.sv.size === 0) editYjsTextToMatch(doc, ancestry.text ?? '', digest);
-    recordInferredEdit(editYjsTextAsNewAuthor(doc, outcome.text, digest), known, digest);
+    recordInferredTextEdit(editYjsTextAsNewAuthor(doc, outcome.text, digest), known, digest);
   }
   if (join.textsDiffer && join.inferredSides > 1) recordConcurrentLineEdits(doc, ancestry.text!, texts, digest);
   // An earlier merge with this text brings no change. A record of it would call for one more merge, and so on for ever.
   const merged = revisions.filter((_, at) => texts[at] !== outcome.text || roundsOfSides[at] === 0);
-  const sources = sides.flatMap(({ state }) => textSourceRevisionsOf(state));
-  recordTextSourceRevisions(doc, [...merged, ...sources, ...(ancestry.sources ?? [])], digest);
+  const sources = sides.flatMap(({ state }) => listRevisionsMergedIntoText(state));
+  recordRevisionsMergedIntoText(doc, [...merged, ...sources, ...(ancestry.sources ?? [])], digest);
   const isNewRound = join.textsDiffer || outcome.kind === 'corrected';
   const round = Math.min(isNewRound ? rounds + 1 : rounds || 1, roundsMax);
   if (round > roundsOf(doc)) writeYjsTextMetadata(doc, roundsName, [`${sizeOf(doc)} ${round}`], true, digest);
@@ -192,7 +192,7 @@ interface Join {
 
 function joinOf(sides: readonly Side[], ancestry: TextMergeAncestry, digest: DigestFunction): Join {
   const ancestors = ancestry.bodies.map(openSide);
-  const inferredEdits = sides.map(({ state }) => inferredEditKeysOf(state));
+  const inferredEdits = sides.map(({ state }) => inferredTextEditKeysOf(state));
   const shared = [...inferredEdits[0]!].filter((key) => inferredEdits.every((keys) => keys.has(key)));
   const inferredSides = inferredEdits.filter(({ size }) => size > shared.length).length;
   let areTrue =
@@ -206,7 +206,7 @@ function joinOf(sides: readonly Side[], ancestry: TextMergeAncestry, digest: Dig
     areTrue &&=
       inferredSides < 2 &&
       repairTextMergeSeams(doc, pair, digest) &&
-      !mayLegacyEditsGarbleMerge(doc, pair, ancestry.text);
+      !mayOldReleaseEditsGarbleMerge(doc, pair, ancestry.text);
   }
   const textsDiffer = sides.some(({ text }) => text !== sides[0]!.text);
   return { sides, ancestors, textsDiffer, doc, inferredSides: areTrue ? inferredSides : Number.POSITIVE_INFINITY };
@@ -218,7 +218,7 @@ function areCopies(sides: readonly Side[], ancestors: readonly Side[]): boolean 
   const authors = listYjsTextPieces(first).map(({ id }) => id.client);
   if (others.every(({ store }) => authors.some((author) => store.clients.has(author)))) return false;
   if (ancestors.some(({ text }) => text !== '')) return true;
-  return !sides.every(({ state }) => wasTextEditedLive(state)) && haveLineInCommon(sides.map(({ text }) => text));
+  return !sides.every(({ state }) => wasTextEditedLive(state)) && doAnyTextsShareLine(sides.map(({ text }) => text));
 }
 
 /** Rule 2. Undefined when the text is not certain. */

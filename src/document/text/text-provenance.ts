@@ -25,7 +25,7 @@ import {
   snapshot,
   typeMapGetAllSnapshot,
 } from 'yjs';
-import { compareRevisions, type DigestFunction, parseRevision, type Revision } from '../graph/revision.ts';
+import { compareRevisions, type DigestFunction, parseRevision, type RevisionId } from '../graph/revision.ts';
 import { yjsTextHistoryKey } from './text-authorship.ts';
 import { subtractYjsSnapshot, unionYjsSnapshots, writeAsDeterministicYjsClient } from './yjs-snapshots.ts';
 
@@ -38,7 +38,7 @@ const latestRevisionsMax = 8;
 const encoder = new TextEncoder();
 
 /** Records all edits beyond the known state as one inferred edit. Nodes that infer the same write the same record. */
-export function recordInferredEdit(doc: Doc, known: Snapshot, digest: DigestFunction): void {
+export function recordInferredTextEdit(doc: Doc, known: Snapshot, digest: DigestFunction): void {
   const inferredEdit = subtractYjsSnapshot(snapshot(doc), known);
   if (inferredEdit !== undefined && (inferredEdit.sv.size > 0 || deletesLetters(doc, inferredEdit)))
     writeYjsTextMetadata(
@@ -60,34 +60,34 @@ function deletesLetters({ store }: Doc, { ds }: Snapshot): boolean {
   });
 }
 
-export function inferredEditKeysOf(doc: Doc): ReadonlySet<string> {
+export function inferredTextEditKeysOf(doc: Doc): ReadonlySet<string> {
   return new Set(doc.getMap(inferredEditsName).keys());
 }
 
-export function hasInferredEditSince(doc: Doc, known: Snapshot): boolean {
+export function hasInferredTextEditSince(doc: Doc, known: Snapshot): boolean {
   return recordsSince(doc, inferredEditsName, known).length > 0;
 }
 
 /** An inferred edit that a live document sent to its editors. It is stored only if somebody types. */
-export interface InferredEditSentToEditors {
+export interface BroadcastInferredTextEdit {
   readonly edits: Snapshot;
   /** The revisions whose text the live document showed. */
-  readonly revisions: readonly Revision[];
+  readonly revisions: readonly RevisionId[];
 }
 
 /** @param inferredEdits the keys under which these edits are recorded */
-export function recordInferredEditSentToEditors(
+export function recordBroadcastInferredTextEdit(
   doc: Doc,
-  { edits, revisions }: InferredEditSentToEditors,
+  { edits, revisions }: BroadcastInferredTextEdit,
   inferredEdits: readonly string[],
   digest: DigestFunction,
 ): void {
   writeYjsTextMetadata(doc, broadcastName, [[...inferredEdits, ...revisions].join()], encodeSnapshot(edits), digest);
-  recordTextSourceRevisions(doc, revisions, digest);
+  recordRevisionsMergedIntoText(doc, revisions, digest);
 }
 
 /** @throws Error of any kind when an editor has written other bytes there */
-export function inferredEditsSentToEditorsSince(doc: Doc, known: Snapshot): readonly InferredEditSentToEditors[] {
+export function broadcastInferredTextEditsSince(doc: Doc, known: Snapshot): readonly BroadcastInferredTextEdit[] {
   return recordsSince(doc, broadcastName, known).map(([key, bytes]) => ({
     edits: decodeSnapshot(bytes as Uint8Array),
     revisions: key.split(',').filter(isRevision),
@@ -98,7 +98,7 @@ export function inferredEditsSentToEditorsSince(doc: Doc, known: Snapshot): read
 export interface TextEditProvenance {
   readonly hasInferredEdit: boolean;
   /** The latest revisions for which live documents have inferred edits. Undefined when an inferred edit has another origin. */
-  readonly inferredFor: readonly Revision[] | undefined;
+  readonly inferredFor: readonly RevisionId[] | undefined;
   /** Whether the inferred edits have all their letters. An editor forgets those that its person deletes. */
   readonly isComplete: boolean;
   /** Whether the edits come from a stored state. */
@@ -106,7 +106,7 @@ export interface TextEditProvenance {
 }
 
 /** @throws Error of any kind when an editor has written other bytes into a record */
-export function textEditProvenanceOf(pieces: readonly Item[]): TextEditProvenance {
+export function readTextEditProvenance(pieces: readonly Item[]): TextEditProvenance {
   const recordsIn = (name: string) => pieces.filter(({ parent }) => (parent as unknown) === name);
   const [inferredEdits, broadcast] = [recordsIn(inferredEditsName), recordsIn(broadcastName)];
   const named = new Set(broadcast.flatMap(({ parentSub }) => parentSub?.split(',') ?? []));
@@ -126,7 +126,7 @@ export function textEditProvenanceOf(pieces: readonly Item[]): TextEditProvenanc
 }
 
 /** Tells the first state of a text from one of a release that named no inferred edits. */
-export function recordInitialTextState(doc: Doc, digest: DigestFunction): void {
+export function flagTextAsHavingProvenance(doc: Doc, digest: DigestFunction): void {
   if (doc.store.clients.size > 0) writeYjsTextMetadata(doc, beginningName, [''], true, digest);
 }
 
@@ -142,21 +142,25 @@ function recordsSince(doc: Doc, name: string, known: Snapshot): readonly [key: s
   return [...records].filter(([key]) => !Object.hasOwn(older, key));
 }
 
-export function recordTextSourceRevisions(doc: Doc, revisions: readonly Revision[], digest: DigestFunction): void {
+export function recordRevisionsMergedIntoText(
+  doc: Doc,
+  revisions: readonly RevisionId[],
+  digest: DigestFunction,
+): void {
   writeYjsTextMetadata(doc, sourcesName, revisions, true, digest);
 }
 
 /** Forgets all other sources, because the text has given up their changes. */
-export function retainTextSourceRevisions(doc: Doc, revisions: readonly Revision[]): void {
+export function pruneRevisionsMergedIntoText(doc: Doc, revisions: readonly RevisionId[]): void {
   const kept = new Set(revisions);
-  for (const source of textSourceRevisionsOf(doc)) if (!kept.has(source)) doc.getMap(sourcesName).delete(source);
+  for (const source of listRevisionsMergedIntoText(doc)) if (!kept.has(source)) doc.getMap(sourcesName).delete(source);
 }
 
-export function textSourceRevisionsOf(doc: Doc): readonly Revision[] {
+export function listRevisionsMergedIntoText(doc: Doc): readonly RevisionId[] {
   return [...doc.getMap(sourcesName).keys()].filter(isRevision);
 }
 
-function isRevision(text: string): text is Revision {
+function isRevision(text: string): text is RevisionId {
   return parseRevision(text) !== undefined;
 }
 

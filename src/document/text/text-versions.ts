@@ -13,7 +13,7 @@ import { fromBase64, toBase64 } from 'lib0/buffer';
 import { createSnapshot, type Doc, decodeSnapshot, encodeSnapshot, type ID, type Snapshot, snapshot } from 'yjs';
 import { isJsonObject } from '../json/json-values.ts';
 import { textAtYjsSnapshot } from './shared-text.ts';
-import { createDeletedByLookup, textAuthorshipRecordsOf, yjsTextHistoryKey } from './text-authorship.ts';
+import { createTextDeleterLookup, textAuthorshipRecordsOf, yjsTextHistoryKey } from './text-authorship.ts';
 import { yjsTextKey } from './text-pieces.ts';
 import { subtractYjsSnapshot, unionYjsSnapshots } from './yjs-snapshots.ts';
 
@@ -114,7 +114,7 @@ export function diffTextVersions(doc: Doc, from: number, to: number): readonly C
   const names = authorNamesByYjsClient(doc);
   const parts: readonly { insert?: unknown; attributes?: { ychange?: Omit<Change, 'text'> } }[] = doc.transact(
     (transaction) => {
-      const deleterOf = createDeletedByLookup(transaction);
+      const deleterOf = createTextDeleterLookup(transaction);
       const describe = (change: Change['change'], id: ID) => {
         const name = change === 'added' ? names.get(String(id.client)) : deleterOf(id);
         return { change, ...(name !== undefined && { by: name }) };

@@ -47,7 +47,7 @@ export function threeWayMergeByWords(before: string, sides: readonly string[]): 
   // A new line of two sides may be one line, whose position each side has told by other neighbours.
   const [old, ...own] = [before, ...sides].map((each) => new Set(splitTextIntoLines(ended(each))));
   const isOfSeveral = (line: string) => !old!.has(line) && own.filter((lines) => lines.has(line)).length > 1;
-  if (haveLineInCommon(additions.map((lines) => splitTextIntoLines(lines).filter(isOfSeveral).join(''))))
+  if (doAnyTextsShareLine(additions.map((lines) => splitTextIntoLines(lines).filter(isOfSeveral).join(''))))
     return undefined;
   return areMergedWordCountsValid(before, sides, merge) ? merge : undefined;
 }
@@ -64,7 +64,7 @@ export function areMergedWordCountsValid(before: string, sides: readonly string[
 }
 
 /** Whether the second text has some word more often than the first. */
-export function hasAddedWord(before: string, after: string): boolean {
+export function hasWordCountGrown(before: string, after: string): boolean {
   return changesOfCounts(before, [after]).some(([by]) => by! > 0);
 }
 
@@ -132,11 +132,11 @@ function haveWordInCommon(one: string, other: string): boolean {
 function mergeAdded(added: readonly string[], isReplaced: boolean): string | undefined {
   const sorted = added.toSorted();
   const distinct = sorted.filter((lines, at) => sorted[at + 1]?.startsWith(lines) !== true);
-  return distinct.length > 1 && (isReplaced || haveLineInCommon(distinct)) ? undefined : distinct.join('');
+  return distinct.length > 1 && (isReplaced || doAnyTextsShareLine(distinct)) ? undefined : distinct.join('');
 }
 
 /** Whether two of these texts have the same line. Blank lines do not count. */
-export function haveLineInCommon(texts: readonly string[]): boolean {
+export function doAnyTextsShareLine(texts: readonly string[]): boolean {
   const lines = texts
     .flatMap((text) => [...new Set(splitTextIntoLines(text).map((line) => line.trim()))])
     .filter(Boolean);

@@ -11,9 +11,9 @@ const hexDigitsOfClient = 8;
  * first range. A writer has sent a whole plain text.
  */
 const authorKinds = ['editor', 'writer', 'separator'] as const;
-export const yjsClientIdsPerKind = 2 ** 32;
+export const yjsClientIdRangeSize = 2 ** 32;
 
-export type YjsClientKind = (typeof authorKinds)[number];
+export type YjsAuthorCategory = (typeof authorKinds)[number];
 
 type Deletions = Snapshot['ds'];
 
@@ -78,7 +78,7 @@ export function writeAsDeterministicYjsClient(
   doc: Doc,
   digits: string,
   write: () => void,
-  kind: YjsClientKind = 'editor',
+  kind: YjsAuthorCategory = 'editor',
 ): void {
   const own = doc.clientID;
   doc.clientID = findUnusedYjsClientId(doc, digits, kind);
@@ -87,13 +87,13 @@ export function writeAsDeterministicYjsClient(
 }
 
 /** A number by which Yjs knows the author of an edit, and which no edit of this text has yet. */
-export function findUnusedYjsClientId(doc: Doc, digits: string, kind: YjsClientKind): number {
-  const first = authorKinds.indexOf(kind) * yjsClientIdsPerKind;
+export function findUnusedYjsClientId(doc: Doc, digits: string, kind: YjsAuthorCategory): number {
+  const first = authorKinds.indexOf(kind) * yjsClientIdRangeSize;
   let number = Number.parseInt(digits.slice(0, hexDigitsOfClient), 16);
-  while (doc.store.clients.has(first + number)) number = (number + 1) % yjsClientIdsPerKind;
+  while (doc.store.clients.has(first + number)) number = (number + 1) % yjsClientIdRangeSize;
   return first + number;
 }
 
-export function yjsClientKindOf(author: number): YjsClientKind | undefined {
-  return authorKinds[Math.floor(author / yjsClientIdsPerKind)];
+export function yjsAuthorCategoryOf(author: number): YjsAuthorCategory | undefined {
+  return authorKinds[Math.floor(author / yjsClientIdRangeSize)];
 }

@@ -8,15 +8,15 @@
  * seconds before it sent the request. The key `marks` of this format has the field versions, named like the ages.
  */
 
-import { isLogReplicated } from '../../config/strategies.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { EditOutcome, ReplicatedRevision } from '../../database/model.ts';
 import {
   deriveRevisionId,
   generationOf,
   parseRevision,
-  type Revision,
   type RevisionDigestInput,
+  type RevisionId,
   revisionDigestOf,
 } from '../../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
@@ -27,11 +27,11 @@ import { failure } from '../../errors/errors.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
-import { requireDeviceUserSignedIn } from '../request/device-user.ts';
+import { requireSignedInAsDeviceUser } from '../request/device-user.ts';
 
 type Merge = Pick<RevisionDigestInput, 'attachmentDigests' | 'parents'>;
 
-export interface DevicePushMetadata {
+export interface DeviceUploadMetadata {
   readonly user: string | undefined;
   readonly merges: ReadonlyMap<string, Merge>;
   readonly ages: JsonObject;
@@ -42,10 +42,10 @@ const parentsMax = 10_000;
 const emptyBody = Buffer.from('{}');
 
 /** @throws TercetError `bad_request`, `unauthorized` */
-export function parseDevicePushMetadata(exchange: HttpExchange, value: unknown): DevicePushMetadata | undefined {
+export function parseDeviceUploadMetadata(exchange: HttpExchange, value: unknown): DeviceUploadMetadata | undefined {
   if (value === undefined) return undefined;
   const device = requireJsonObject(value, '`device` must be an object.');
-  requireDeviceUserSignedIn(exchange, ownJsonField(device, 'user'));
+  requireSignedInAsDeviceUser(exchange, ownJsonField(device, 'user'));
   const author = ownJsonField(device, 'author');
   const merges = Object.entries(requireJsonObject(ownJsonField(device, 'merges') ?? {}, '`merges` must be an object.'));
   return {
@@ -69,7 +69,7 @@ function parseMerge(value: unknown): Merge {
 function provenParents(
   { body, deleted, revision }: ReplicatedRevision,
   merge: Merge | undefined,
-): readonly Revision[] | undefined {
+): readonly RevisionId[] | undefined {
   if (merge === undefined || deriveRevisionId({ ...merge, body, deleted }, sha256Digest128) === revision)
     return merge?.parents;
   throw failure('bad_request', `The revision ${revision} was not made from these parents.`);
@@ -79,7 +79,7 @@ function provenParents(
 export async function insertDeviceRevisions(
   { services, startedAtMs, writeOptions }: HttpExchange,
   database: Database,
-  { ages, fieldVersions, merges, user }: DevicePushMetadata,
+  { ages, fieldVersions, merges, user }: DeviceUploadMetadata,
   revisions: readonly ReplicatedRevision[],
 ): Promise<EditOutcome[]> {
   const node = formatHlcStampAuthor({ node: services.node.name, user, isArrivalTime: true });
@@ -100,7 +100,7 @@ export async function insertDeviceRevisions(
     marks: rule === 'last-write-wins' ? undefined : fieldVersionsFor(each, fieldVersions),
   }));
   const failed = await database.insert(stamped, writeOptions);
-  if (!isLogReplicated(services.databases.replication(database.name))) return failed;
+  if (!usesLogReplication(services.databases.replication(database.name))) return failed;
   // The log names one parent of a revision. The other sides end only once their merge has been taken.
   const refused = new Set(failed.map(({ id }) => id));
   const tombstones = stamped.filter(({ id }) => !refused.has(id)).flatMap(tombstonesForMergedSides);
@@ -110,7 +110,7 @@ export async function insertDeviceRevisions(
 /** A merge ignores field versions that it cannot read, so only their size counts here. */
 function fieldVersionsFor(
   { id, revision }: ReplicatedRevision,
-  fieldVersions: DevicePushMetadata['fieldVersions'],
+  fieldVersions: DeviceUploadMetadata['fieldVersions'],
 ): string | undefined {
   const text = generationOf(revision) > 1 ? ownJsonField(fieldVersions, `${revision} ${id}`) : undefined;
   return typeof text === 'string' && text.length <= fieldVersionsLengthMax ? text : undefined;

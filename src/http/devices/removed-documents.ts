@@ -9,7 +9,7 @@ import {
 } from '../../document/synced-document.ts';
 
 /** The lookup takes a document as this replica has it, and whether the device receives it. */
-export async function createRemovedDocumentLookup(
+export async function createSyncRemovalInfoLookup(
   database: Database,
 ): Promise<(document: SyncedDocument, isSent: boolean) => SyncedDocumentRemovalInfo> {
   const purged = new Set<string>();

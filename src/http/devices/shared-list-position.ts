@@ -17,7 +17,7 @@ export type ClusterLogPositionAndEpochs = Pick<RaftGroupStatus, 'commit' | 'epoc
   readonly instance: string;
 };
 
-export function formatSharedListPosition({ commit, instance, term }: ClusterLogPositionAndEpochs): string {
+export function formatSharedDatabasesCursor({ commit, instance, term }: ClusterLogPositionAndEpochs): string {
   return `${instance}.${term}.${commit}`;
 }
 

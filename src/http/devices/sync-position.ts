@@ -7,9 +7,9 @@
  * The trail of visits (replication/device-visits.ts) stands behind `since`, where nodes of 0.3.0 pass over it.
  */
 
-import { isLogReplicated } from '../../config/strategies.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
-import type { SyncResponseHeader } from '../../document/synced-document.ts';
+import type { SyncResponseFirstLine } from '../../document/synced-document.ts';
 import { failure } from '../../errors/errors.ts';
 import {
   type DeviceReplicaVisit,
@@ -33,7 +33,7 @@ export interface DeviceSyncPosition {
   readonly trail: DeviceReplicaVisitHistory;
 }
 
-export interface DeviceSyncStart extends Pick<SyncResponseHeader, 'anew' | 'doubted' | 'lag' | 'rewound'> {
+export interface DeviceSyncStart extends Pick<SyncResponseFirstLine, 'anew' | 'doubted' | 'lag' | 'rewound'> {
   readonly start: DeviceSyncPosition;
 }
 
@@ -72,7 +72,7 @@ export async function decideDeviceSyncStart(
   const own = visits.find(({ feed }) => feed === database.incarnation);
   const others = visits.filter((visit) => visit !== own);
   // The replicas of a log share their feed, so another feed is a former one, or that of a deleted database.
-  const sessions = isLogReplicated(services.databases.replication(database.name)) ? undefined : services.sessions;
+  const sessions = usesLogReplication(services.databases.replication(database.name)) ? undefined : services.sessions;
   const inPast = (visit: DeviceReplicaVisit) =>
     database.feed.hasReached(sessionPositionOfReplicaVisit(visit)) ? 'here' : 'nowhere';
   const locate = async (visit: DeviceReplicaVisit) =>
@@ -105,7 +105,7 @@ export async function decideDeviceSyncStart(
 }
 
 /** Whether a pull would bring nothing, and give no other position that matters. @throws TercetError `bad_request` */
-export function isSyncPositionCurrent(database: Database, text: unknown, initial: DeviceSyncPosition): boolean {
+export function isSyncPositionCaughtUp(database: Database, text: unknown, initial: DeviceSyncPosition): boolean {
   const { basis, expiresMs, from, since, trail } = parseSyncPosition(text);
   // A device that never syncs would let its position expire.
   if (basis !== initial.basis || from !== undefined || expiresMs !== initial.expiresMs) return false;

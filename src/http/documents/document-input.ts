@@ -17,7 +17,7 @@ import {
   type ParsedDocument,
   parseDocument,
 } from '../../document/document.ts';
-import { generationOf, parseRevision, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import { generationOf, parseRevision, type RevisionId, revisionDigestOf } from '../../document/graph/revision.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
@@ -82,7 +82,7 @@ export function parseIncomingDocument(
  * refuse or change a document.
  * @param sent the document as JSON, if the request had it
  */
-export async function admitDocumentWrite(
+export async function checkDocumentWrite(
   exchange: HttpExchange,
   database: Database,
   incoming: IncomingDocument,
@@ -90,7 +90,7 @@ export async function admitDocumentWrite(
 ): Promise<IncomingDocument> {
   authorizeDocumentWrite(exchange, database, incoming.id);
   const { id, parsed } = incoming;
-  if (!needsWriteAdmission(exchange, database, id)) return incoming;
+  if (!needsAsyncWriteCheck(exchange, database, id)) return incoming;
   const value = requireJsonObject(
     sent ?? (await parseJsonBody(exchange, Buffer.from(parsed.body), { depthMin: documentBodyDepthMax })),
   );
@@ -144,7 +144,7 @@ export function refuseLoneSurrogates({ parsed }: IncomingDocument): void {
 }
 
 /** Whether the document needs an asynchronous check before it can be written. */
-export function needsWriteAdmission(exchange: HttpExchange, database: Database, id: string): boolean {
+export function needsAsyncWriteCheck(exchange: HttpExchange, database: Database, id: string): boolean {
   return id.startsWith('_design/') || documentAccessHooksOf(exchange, database) !== undefined;
 }
 
@@ -153,7 +153,7 @@ export async function refuseStaleEditEarly(
   exchange: HttpExchange,
   database: Database,
   { id, parsed }: IncomingDocument,
-  base: Revision | undefined,
+  base: RevisionId | undefined,
 ): Promise<void> {
   if (parsed.attachments.every((input) => input.kind === 'stub')) return;
   if (mayOtherReplicaHaveRevision(database, id, base)) return;
@@ -165,7 +165,7 @@ export async function refuseStaleEditEarly(
   if (leaf !== base) throw failure('conflict');
 }
 
-export function mayOtherReplicaHaveRevision(database: Database, id: string, base: Revision | undefined): boolean {
+export function mayOtherReplicaHaveRevision(database: Database, id: string, base: RevisionId | undefined): boolean {
   if (database.leaderless === undefined || base === undefined) return false;
   return database.revisionsDifference(new Map([[id, [base]]])).size > 0;
 }
@@ -266,7 +266,7 @@ export function storeAttachmentBlob(
 export function buildDocumentEdit(
   exchange: HttpExchange,
   { id, parsed }: IncomingDocument,
-  base: Revision | undefined,
+  base: RevisionId | undefined,
   attachments: readonly AttachmentEdit[],
   index = 0,
 ): DocumentEdit {
@@ -285,7 +285,7 @@ function dropRevpos(attachment: AttachmentEdit): AttachmentEdit {
 }
 
 /** Whether a request brings revisions that were made elsewhere. */
-export function isReplicatedWriteRequest({ query }: HttpExchange): boolean {
+export function isNewEditsFalseRequest({ query }: HttpExchange): boolean {
   return !booleanQueryParameterDefaultTrue(query, 'new_edits');
 }
 
@@ -323,14 +323,14 @@ function clampRevpos(attachment: AttachmentEdit, generation: number): Attachment
 }
 
 /** @throws the error of a failed write */
-export function writtenRevisionOrThrow(outcome: EditOutcome | undefined): Revision {
+export function writtenRevisionOrThrow(outcome: EditOutcome | undefined): RevisionId {
   if (outcome === undefined) throw new Error('invariant broken: every edit has an outcome');
   if (outcome.kind === 'failed') throw outcome.error;
   return outcome.revision;
 }
 
 /** The revision that `?rev` and `If-Match` name. They must agree with each other and with the revision in the body. */
-export function requestedBaseRevision(exchange: HttpExchange, inBody: Revision | undefined): Revision | undefined {
+export function requestedBaseRevision(exchange: HttpExchange, inBody: RevisionId | undefined): RevisionId | undefined {
   const inQuery = exchange.query.get('rev');
   const tag = exchange.header('if-match');
   const inHeader = tag && parseEntityTag(tag);
@@ -348,7 +348,7 @@ export function requestedBaseRevision(exchange: HttpExchange, inBody: Revision |
 }
 
 /** @throws TercetError `bad_request` */
-export function parseRevisionParameter(text: string): Revision {
+export function parseRevisionParameter(text: string): RevisionId {
   const revision = parseRevision(text);
   if (revision === undefined) throw failure('bad_request', 'Invalid rev format');
   return revision;

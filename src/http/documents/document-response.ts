@@ -15,7 +15,7 @@ import {
   renderDocument,
   renderDocumentParts,
 } from '../../document/document.ts';
-import { generationOf, type Revision } from '../../document/graph/revision.ts';
+import { generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import { parseLosslessJson, stringifyLosslessJson } from '../../document/json/lossless-json.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
@@ -27,7 +27,7 @@ import { documentAccessHooksOf } from '../request/access-control.ts';
 export interface DocumentResponseOptions {
   readonly content: 'stubs' | 'all';
   /** With `all`: only those written after the newest of these revisions that the document descends from. */
-  readonly since: readonly Revision[] | undefined;
+  readonly since: readonly RevisionId[] | undefined;
   /** Show `_revisions`. A path that was read only for `since` is not shown. */
   readonly path: boolean;
 }
@@ -89,7 +89,11 @@ export function documentReadRefusal(
 }
 
 /** The reason why the reader may not learn whether a document exists. */
-export function documentLookupRefusal(exchange: HttpExchange, database: Database, id: string): TercetError | undefined {
+export function documentExistenceRefusal(
+  exchange: HttpExchange,
+  database: Database,
+  id: string,
+): TercetError | undefined {
   const hooks = documentAccessHooksOf(exchange, database);
   return hooks && refusalOf(() => hooks.beforeRead(id, exchange.principal));
 }
@@ -125,7 +129,7 @@ export function streamDocumentToResponse(
   document: DocumentRevision,
   view: DocumentResponseOptions,
 ): Promise<void> | undefined {
-  const visible = omitUnrequestedHistory(document, view);
+  const visible = omitUnrequestedRevHistory(document, view);
   const wanted = attachmentsToSend(document, view);
   if (wanted.length > 0) return streamWithAttachments({ exchange, database, stream }, visible, wanted);
   streamDocumentWithAttachmentStubs(exchange, database, stream, visible);
@@ -157,7 +161,7 @@ export function attachmentsToSend(
   return document.attachments.filter((attachment) => attachment.revpos > known);
 }
 
-export function omitUnrequestedHistory(document: DocumentRevision, view: DocumentResponseOptions): DocumentRevision {
+export function omitUnrequestedRevHistory(document: DocumentRevision, view: DocumentResponseOptions): DocumentRevision {
   if (view.path || document.path === undefined) return document;
   const { path: _hidden, ...visible } = document;
   return visible;
@@ -172,10 +176,10 @@ export function applyAfterReadHook(exchange: HttpExchange, database: Database, r
 }
 
 /** The highest generation among `since` that is on the document's path; 0 when there is none. */
-function knownGeneration(document: DocumentRevision, since: readonly Revision[]): number {
+function knownGeneration(document: DocumentRevision, since: readonly RevisionId[]): number {
   const { path } = document;
   if (path === undefined) return 0;
-  const onPath = (revision: Revision): boolean => {
+  const onPath = (revision: RevisionId): boolean => {
     const index = path.start - generationOf(revision);
     return path.ids[index] !== undefined && `${path.start - index}-${path.ids[index]}` === revision;
   };

@@ -4,7 +4,7 @@
  * has fetched the revisions of the others.
  */
 
-import { isPullReplicated } from '../../config/strategies.ts';
+import { usesPullReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
 import { failure, type TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
@@ -53,7 +53,7 @@ export async function waitForBaseRevision(
 function sessionsForRetry(exchange: HttpExchange, { name }: Database): SessionConsistencyService | undefined {
   const { databases, sessions } = exchange.services;
   const hasKey = exchange.header('idempotency-key') !== undefined;
-  return hasKey && isPullReplicated(databases.replication(name)) && name !== '_replicator' ? sessions : undefined;
+  return hasKey && usesPullReplication(databases.replication(name)) && name !== '_replicator' ? sessions : undefined;
 }
 
 function isConflict(outcome: EditOutcome): boolean {

@@ -14,7 +14,7 @@ import {
   attachmentsToSend,
   type DocumentResponseOptions,
   historyRenderOptions,
-  omitUnrequestedHistory,
+  omitUnrequestedRevHistory,
   readAttachmentChunks,
   streamDocumentWithAttachmentStubs,
 } from './document-response.ts';
@@ -69,7 +69,7 @@ export async function writeMultipartDocument(
   const { stream } = parts;
   const wanted = attachmentsToSend(document, view);
   const following = new Set(wanted.map((attachment) => attachment.name));
-  const json = renderDocument(omitUnrequestedHistory(document, view), {
+  const json = renderDocument(omitUnrequestedRevHistory(document, view), {
     following,
     ...historyRenderOptions(exchange, database, document),
   });
@@ -106,7 +106,7 @@ export async function writeMultipartRevision(
     return writeMultipartDocument({ ...context, parts: new MultipartWriter(parts.stream, boundary) }, document, view);
   }
   parts.begin([jsonHeader]);
-  streamDocumentWithAttachmentStubs(exchange, database, parts.stream, omitUnrequestedHistory(document, view));
+  streamDocumentWithAttachmentStubs(exchange, database, parts.stream, omitUnrequestedRevHistory(document, view));
 }
 
 /** CouchDB's replicator recognises an error by `error="true"`. */

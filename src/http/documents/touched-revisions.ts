@@ -6,7 +6,7 @@ import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 
 /** @throws TercetError `too_large` when the histories of the documents are too long together */
-export async function limitRevisionsInTransaction(
+export async function checkTransactionRevisionCount(
   exchange: HttpExchange,
   database: Database,
   ids: readonly string[],

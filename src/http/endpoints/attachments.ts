@@ -8,9 +8,9 @@ import { type AttachmentStub, checkDocumentId } from '../../document/document.ts
 import { failure } from '../../errors/errors.ts';
 import { Md5AndLengthStream } from '../../runtime/gzip-content.ts';
 import {
-  admitDocumentWrite,
   buildDocumentEdit,
   buildImplicitIncomingDocument,
+  checkDocumentWrite,
   parseRevisionParameter,
   requestedBaseRevision,
   storeAttachmentBlob,
@@ -108,7 +108,7 @@ export async function handlePutAttachment(
     revision: base,
     ...(document && { body: document.body }),
   });
-  await admitDocumentWrite(exchange, database, changed);
+  await checkDocumentWrite(exchange, database, changed);
   const blob = await storeContent(exchange, database);
   const kept = otherAttachments(document, name);
   const edit = buildDocumentEdit(exchange, changed, base, [...kept, { kind: 'stored', name, contentType, blob }]);
@@ -142,7 +142,7 @@ export async function handleDeleteAttachment(
     throw failure('not_found', 'Document is missing attachment');
   }
   const changed = buildImplicitIncomingDocument(target.id, { revision: base, body: document.body });
-  await admitDocumentWrite(exchange, database, changed);
+  await checkDocumentWrite(exchange, database, changed);
   const attachments = otherAttachments(document, target.attachment ?? '');
   await saveChange(exchange, database, buildDocumentEdit(exchange, changed, base, attachments), 200);
 }

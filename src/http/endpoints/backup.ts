@@ -23,9 +23,9 @@ import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import type { DatabaseSnapshot } from '../../database/reading/snapshot.ts';
 import {
-  isLockedByRestore,
+  isDbLockedByRestore,
   listUnfinishedRestores,
-  restoreJournalIdPrefix,
+  unfinishedRestoreIdPrefix,
 } from '../../database/unfinished-restores.ts';
 import { renderDocument } from '../../document/document.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
@@ -175,7 +175,7 @@ function takeSnapshot(
   release: () => void,
   unfinishedRestores: ReadonlySet<string>,
 ): BackupSnapshot {
-  const isUnfinished = unfinishedRestores.has(database.name) || isLockedByRestore(database.security());
+  const isUnfinished = unfinishedRestores.has(database.name) || isDbLockedByRestore(database.security());
   const lacks = isUnfinished ? [`the rest of ${database.name}, whose restore has not ended`] : [];
   if (database.hasLostData) lacks.push(`the earlier documents of ${database.name}: all its copies were lost`);
   const snapshot = database.snapshot(release, recordLoss(lacks, `data of ${database.name}`));
@@ -217,7 +217,7 @@ async function writeDatabase(
     }
     for await (const documents of snapshot.localDocuments) {
       for (const { body, id } of documents) {
-        const isRestoreMarker = name === '_users' && id.startsWith(restoreJournalIdPrefix);
+        const isRestoreMarker = name === '_users' && id.startsWith(unfinishedRestoreIdPrefix);
         if (!isRestoreMarker && !isCheckpoint(body)) lines.wrapped('local', Buffer.from(localText(id, body)));
       }
       await lines.flushIfFull();

@@ -11,7 +11,7 @@ import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
 import {
   type DocumentResponseOptions,
-  documentLookupRefusal,
+  documentExistenceRefusal,
   documentReadRefusal,
   streamDocumentToResponse,
 } from '../documents/document-response.ts';
@@ -178,7 +178,7 @@ function findAgain(context: BulkGetContext, wanted: RequestedRow): LookupResult 
 function lookUp(context: BulkGetContext, wanted: RequestedRow): LookupResult {
   const { exchange, database, last, latest } = context;
   const { id, revision, view } = wanted;
-  const refusal = documentLookupRefusal(exchange, database, id);
+  const refusal = documentExistenceRefusal(exchange, database, id);
   if (refusal !== undefined) return { kind: 'refused', error: refusal };
   const path = view.path || view.since !== undefined;
   if (revision === undefined) {

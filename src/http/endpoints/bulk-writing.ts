@@ -7,17 +7,21 @@ import { isJsonObject, type JsonObject } from '../../document/json/json-values.t
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { type DevicePushMetadata, insertDeviceRevisions, parseDevicePushMetadata } from '../devices/device-writes.ts';
+import {
+  type DeviceUploadMetadata,
+  insertDeviceRevisions,
+  parseDeviceUploadMetadata,
+} from '../devices/device-writes.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
-  admitDocumentWrite,
   buildDocumentEdit,
   buildReplicatedRevision,
+  checkDocumentWrite,
   concurrentAttachmentBytesMax,
   type IncomingDocument,
   inlineAttachmentMemoryBytes,
   missingRevError,
-  needsWriteAdmission,
+  needsAsyncWriteCheck,
   parseIncomingDocument,
   refuseLoneSurrogates,
   refuseStaleEditEarly,
@@ -27,10 +31,10 @@ import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
 import { type CanonicalJsonBodyOrError, canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { readPostedDocuments } from '../documents/posted-documents.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { countLimitRefusal } from '../exchange/http-counters.ts';
+import { incrementLimitRefusals } from '../exchange/http-counters.ts';
 import { tooManyDocumentsError } from '../exchange/request-body.ts';
 import { toErrorJson } from '../exchange/respond.ts';
-import { streamJsonList } from '../exchange/streamed-response.ts';
+import { sendJsonListInSlices } from '../exchange/streamed-response.ts';
 import { booleanQueryParameter } from '../input/query-parameters.ts';
 import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { authorizeReplicatedWrite, isReadOnlyUser } from '../request/access-control.ts';
@@ -77,7 +81,7 @@ async function writeAll(exchange: HttpExchange, database: Database, body: JsonOb
   const newEdits = ownJsonField(body, 'new_edits') ?? true;
   if (typeof newEdits !== 'boolean') throw failure('bad_request', '`new_edits` parameter must be a boolean.');
   if (!newEdits) authorizeReplicatedWrite(exchange, database);
-  const device = newEdits ? undefined : parseDevicePushMetadata(exchange, ownJsonField(body, 'device'));
+  const device = newEdits ? undefined : parseDeviceUploadMetadata(exchange, ownJsonField(body, 'device'));
   const rows: Row[] = [];
   for (const value of documents) {
     const canonicalizing = canonicalizeLargeDocument(exchange, value);
@@ -87,17 +91,17 @@ async function writeAll(exchange: HttpExchange, database: Database, body: JsonOb
     if (pause !== undefined) await pause;
   }
   if (newEdits && ownJsonField(body, 'all_or_nothing') === true) {
-    return streamJsonList(exchange, { status: 417, around: ['[', ']'] }, rows, (row) =>
+    return sendJsonListInSlices(exchange, { status: 417, around: ['[', ']'] }, rows, (row) =>
       JSON.stringify(allOrNothingErrorRow(row)),
     );
   }
   const results = await writeRows(exchange, database, { rows, newEdits }, device);
   for (const result of results)
     if (result.kind === 'failed' && result.error.limit !== undefined)
-      countLimitRefusal(exchange.shared.counters, result.error.limit);
+      incrementLimitRefusals(exchange.shared.counters, result.error.limit);
   const hasFailed = !newEdits && results.some((result) => result.kind === 'failed');
   const named = hasFailed ? revisionsNamed(documents) : undefined;
-  await streamJsonList(exchange, { status: 201, around: ['[', ']'] }, results, (result) =>
+  await sendJsonListInSlices(exchange, { status: 201, around: ['[', ']'] }, results, (result) =>
     JSON.stringify(resultRow(result, named?.get(result.id))),
   );
 }
@@ -112,7 +116,7 @@ async function writeRows(
   exchange: HttpExchange,
   database: Database,
   { rows, newEdits }: { readonly rows: readonly Row[]; readonly newEdits: boolean },
-  device: DevicePushMetadata | undefined,
+  device: DeviceUploadMetadata | undefined,
 ): Promise<RowResult[]> {
   const prepared: PreparedRow[] = new Array(rows.length);
   const preparing = new BoundedTaskGroup(concurrentAttachmentBytesMax);
@@ -124,7 +128,7 @@ async function writeRows(
       };
       // Rows with a hook go one after the other: many passwords that are hashed at once would fill the queue, and some would be
       // refused.
-      if (isOfReader || row.kind !== 'document' || needsWriteAdmission(exchange, database, row.incoming.id))
+      if (isOfReader || row.kind !== 'document' || needsAsyncWriteCheck(exchange, database, row.incoming.id))
         await work();
       else if (row.incoming.parsed.attachments.length === 0) prepared[index] = ready(row.incoming);
       else await preparing.begin(attachedBytes(exchange, row.incoming), work);
@@ -205,7 +209,7 @@ async function prepare(exchange: HttpExchange, database: Database, row: Row, new
       const revision = await authorizeAndWriteLocalDocument(exchange, database, row.write);
       return { kind: 'finished', result: { kind: 'written', id, revision } };
     }
-    const incoming = await admitDocumentWrite(exchange, database, row.incoming, row.value);
+    const incoming = await checkDocumentWrite(exchange, database, row.incoming, row.value);
     if (newEdits) {
       await validateDesignDocument(exchange, incoming);
       await refuseStaleEditEarly(exchange, database, incoming, incoming.parsed.revision);
@@ -243,7 +247,7 @@ async function insert(
   exchange: HttpExchange,
   database: Database,
   prepared: readonly PreparedRow[],
-  device: DevicePushMetadata | undefined,
+  device: DeviceUploadMetadata | undefined,
 ): Promise<RowResult[]> {
   const failed: RowResult[] = [];
   const revisions: ReplicatedRevision[] = [];

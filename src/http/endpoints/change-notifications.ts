@@ -17,7 +17,7 @@ import { failure, TercetError } from '../../errors/errors.ts';
 import { sleepOnClock } from '../../runtime/sleep.ts';
 import { Ticker } from '../../runtime/ticker.ts';
 import { queueForNextTimeSlice, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { initialSyncPosition, isSyncPositionCurrent } from '../devices/sync-position.ts';
+import { initialSyncPosition, isSyncPositionCaughtUp } from '../devices/sync-position.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readRequestBody } from '../exchange/request-body.ts';
 import { startFeedResponse } from '../feeds/feed.ts';
@@ -37,7 +37,7 @@ const batchMs = 10;
 /** A node without a replica hears of no changes, so it names the database at this pace. */
 const nonOwnerNotifyMs = 500;
 
-export async function handleChangeNotifications(exchange: HttpExchange): Promise<void> {
+export async function handleMultiDatabaseChangeFeed(exchange: HttpExchange): Promise<void> {
   const { query, services, shared } = exchange;
   const { names, positions } = await readSubscription(exchange);
   if (services.cluster?.hasDocuments() === false)
@@ -137,7 +137,7 @@ function hasReadAll(exchange: HttpExchange, name: string, position: unknown): bo
   if (!databases.has(name) || leaderless?.placementOf(name)?.isOwner === false) return false;
   const database = databases.get(name);
   try {
-    return isSyncPositionCurrent(database, position, initialSyncPosition(exchange, database, undefined));
+    return isSyncPositionCaughtUp(database, position, initialSyncPosition(exchange, database, undefined));
   } catch (cause) {
     // The client hears the cause from `_sync`.
     if (cause instanceof TercetError) return false;

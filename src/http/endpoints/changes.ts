@@ -23,7 +23,7 @@ import {
   type QueryParameters,
   queryParametersOfBody,
 } from '../input/query-parameters.ts';
-import { sizeCheckedBodyParameters } from '../input/request-json.ts';
+import { extractSmallBodyParameters } from '../input/request-json.ts';
 
 interface RowView {
   readonly includeDocuments: boolean;
@@ -138,7 +138,7 @@ function rowHead(row: ChangeRow, sequence: string | null): string {
 /** Parameters of the URL win over those of the body. Their names are converted to lower case. */
 function mergedQuery(inUrl: QueryParameters, body: JsonObject): QueryParameters {
   const query = new Map([...inUrl].map(([name, value]) => [name.toLowerCase(), value]));
-  const { fields: _fields, ...parameters } = sizeCheckedBodyParameters(body, ['selector', 'doc_ids']);
+  const { fields: _fields, ...parameters } = extractSmallBodyParameters(body, ['selector', 'doc_ids']);
   return mergeQueryParameters(queryParametersOfBody(parameters), query);
 }
 

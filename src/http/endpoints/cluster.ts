@@ -147,7 +147,7 @@ function quorumToJson({ voters, needed, inTouch }: NonNullable<RaftGroupStatus['
 }
 
 /** `DELETE /_cluster/nodes/{name}`; nothing else below `/_cluster` can be deleted. */
-export function handleClusterDeleteRequest(exchange: HttpExchange): Promise<void> {
+export function handleDeleteClusterNode(exchange: HttpExchange): Promise<void> {
   const cluster = clusterOf(exchange);
   if (exchange.segments[1] === 'nodes') return handleRemoveNode(exchange, cluster);
   throw failure('not_found', 'missing');

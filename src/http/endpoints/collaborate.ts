@@ -16,7 +16,7 @@ import type { Database } from '../../database/database.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors/errors.ts';
 import type { HttpExchange, HttpExchangeOptions } from '../exchange/exchange.ts';
-import { countLimitRefusal } from '../exchange/http-counters.ts';
+import { incrementLimitRefusals } from '../exchange/http-counters.ts';
 import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
 import { integerQueryParameter } from '../input/query-parameters.ts';
 import { documentAccessHooksOf } from '../request/access-control.ts';
@@ -58,7 +58,7 @@ async function connectEditor(
     request,
     takeOver,
     tenant: exchange.tenant,
-    countRefusal: (limit) => countLimitRefusal(exchange.shared.counters, limit),
+    countRefusal: (limit) => incrementLimitRefusals(exchange.shared.counters, limit),
     holdRights: (editor) => {
       if (exchange.grant !== undefined) exchange.grant.holder = editor;
     },

@@ -48,7 +48,7 @@ const optionBySetting: Readonly<Record<string, string>> = {
 };
 
 /** PUT with a JSON string, or DELETE. Answers with the previous value. */
-export async function handleChangeConfig(exchange: HttpExchange, path: readonly string[]): Promise<void> {
+export async function handleWriteConfigKey(exchange: HttpExchange, path: readonly string[]): Promise<void> {
   const [section = '', name = '', ...below] = path;
   if (name === '' || below.length > 0) throw unknownSetting();
   const key = `${currentName(section)}/${name}`;

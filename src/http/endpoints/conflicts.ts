@@ -15,18 +15,18 @@ import type { ConflictListRow } from '../../database/conflicts/conflict-list.ts'
 import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
-import { compareRevisions, generationOf, type Revision } from '../../document/graph/revision.ts';
+import { compareRevisions, generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import { type HlcStamp, parseHlcStampAuthor } from '../../document/hlc-stamp.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { parseLosslessJson, stringifyLosslessJson } from '../../document/json/lossless-json.ts';
 import { failure } from '../../errors/errors.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
-  admitDocumentWrite,
   buildDocumentEdit,
+  checkDocumentWrite,
   copyAttachmentReference,
   type IncomingDocument,
-  needsWriteAdmission,
+  needsAsyncWriteCheck,
   parseIncomingDocument,
   parseRevisionParameter,
   refuseLoneSurrogates,
@@ -134,19 +134,19 @@ export async function handleResolveConflict(exchange: HttpExchange, database: Da
 }
 
 /** Revisions in the order of the winner rule, best first. @throws TercetError `bad_request` */
-function sidesIn(request: JsonObject): readonly Revision[] | undefined {
+function sidesIn(request: JsonObject): readonly RevisionId[] | undefined {
   const list = ownJsonField(request, 'sides');
   if (list === undefined) return undefined;
   if (!Array.isArray(list) || list.length === 0) throw failure('bad_request', '`sides` must be a list of revisions.');
   return [...new Set(list.map(revisionIn))].toSorted((a, b) => compareRevisions(b, a));
 }
 
-function revisionIn(value: unknown): Revision {
+function revisionIn(value: unknown): RevisionId {
   return parseRevisionParameter(String(value));
 }
 
 /** @throws TercetError `not_found`; `conflict` if `kept` is no side, or the only one */
-function presentSides(database: Database, id: string, kept: Revision | undefined): readonly Revision[] {
+function presentSides(database: Database, id: string, kept: RevisionId | undefined): readonly RevisionId[] {
   const found = database.read(id, { conflicts: true });
   if (found.kind !== 'found') throw failure('not_found', found.kind);
   const { conflicts = [], revision } = found.document;
@@ -176,14 +176,14 @@ async function mergedContent(
 }
 
 /** @throws TercetError `not_found` if the body was compacted away */
-async function keptContent(exchange: HttpExchange, database: Database, id: string, kept: Revision): Promise<Content> {
+async function keptContent(exchange: HttpExchange, database: Database, id: string, kept: RevisionId): Promise<Content> {
   const found = database.read(id, { revision: kept });
   if (found.kind !== 'found')
     throw failure('not_found', `The content of ${kept} is not here: it is unknown, or a compaction has removed it.`);
   const { attachments, body, deleted } = found.document;
   const parsed = { ...parseIncomingDocument(exchange, { _id: id }), body, deleted };
   // A hook decides by the content of the document.
-  const value = needsWriteAdmission(exchange, database, id) ? requireJsonObject(parseLosslessJson(body)) : {};
+  const value = needsAsyncWriteCheck(exchange, database, id) ? requireJsonObject(parseLosslessJson(body)) : {};
   const incoming = await admitAndValidate(exchange, database, { id, parsed }, value);
   // The surviving branch may not have had this content before, so the content counts as written now.
   return { incoming, attachments: attachments.map(copyAttachmentReference) };
@@ -195,7 +195,7 @@ async function admitAndValidate(
   incoming: IncomingDocument,
   value: JsonObject,
 ): Promise<IncomingDocument> {
-  const checked = await admitDocumentWrite(exchange, database, incoming, value);
+  const checked = await checkDocumentWrite(exchange, database, incoming, value);
   await validateDesignDocument(exchange, checked);
   refuseLoneSurrogates(checked);
   return checked;

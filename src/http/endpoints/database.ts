@@ -1,7 +1,7 @@
 /** HTTP handlers (routes.ts) that create, describe and delete a database, and read or set its replication settings. */
 
 import { isAccessRightAtLeast, listGrantedRights, requireServerAdmin } from '../../access/database-security.ts';
-import { isLogReplicated, isPullReplicated, replicationStrategyNames } from '../../config/strategies.ts';
+import { replicationStrategyNames, usesLogReplication, usesPullReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
@@ -12,7 +12,7 @@ import type { ReplicaOwnerReplacement } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { requestParameterSourceOfJson, requestParameterSourceOfQuery } from '../input/parameter-source.ts';
+import { requestParameterReaderOfJson, requestParameterReaderOfQuery } from '../input/parameter-source.ts';
 import type { QueryParameters } from '../input/query-parameters.ts';
 import {
   hasStrategySettings,
@@ -39,7 +39,7 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
   checkShards(exchange.query);
   const { parameters, wanted } = await readRequestedReplication(exchange);
   const resolver = parseConflictResolverSetting(parameters, wanted);
-  if (name === templatesDatabaseName && !isLogReplicated(wanted))
+  if (name === templatesDatabaseName && !usesLogReplication(wanted))
     throw failure('bad_request', `${templatesDatabaseName} must be a single-leader database.`);
   if (cluster !== undefined) {
     if (await forwardAdminRequestIfNotLeader(exchange, 'as_configured')) return;
@@ -47,7 +47,7 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
     const isOwn = parameters.read('strategy') === undefined && sharing?.isMadeBy(name, exchange.principal) === true;
     if (isOwn && sharing.mayBeShared(name)) return createFromTemplate(exchange, name);
     await cluster.createDatabase(name, wanted);
-  } else if (isPullReplicated(wanted)) await databases.create(name);
+  } else if (usesPullReplication(wanted)) await databases.create(name);
   else
     throw failure(
       'not_implemented',
@@ -108,7 +108,7 @@ async function readRequestedReplication(exchange: HttpExchange) {
   const inQuery = query.get('strategy');
   const defaultStrategy = services.cluster === undefined ? 'multi-leader' : defaultReplicationStrategy.strategy;
   if (inQuery !== undefined || services.cluster === undefined || !hasRequestBody(request)) {
-    const parameters = requestParameterSourceOfQuery(query);
+    const parameters = requestParameterReaderOfQuery(query);
     const wanted = parseReplicationSettings(parameters, { nodes: nodesOf(exchange), defaultStrategy });
     rejectOtherStrategySettings(query, wanted);
     return { parameters, wanted };
@@ -118,7 +118,7 @@ async function readRequestedReplication(exchange: HttpExchange) {
     ownJsonField(body, 'replication') ?? {},
     '`replication` must be a JSON object.',
   );
-  const parameters = requestParameterSourceOfJson(replication);
+  const parameters = requestParameterReaderOfJson(replication);
   const wanted = parseReplicationSettings(parameters, { nodes: nodesOf(exchange), defaultStrategy });
   rejectUnknownReplicationSettings(replication, wanted);
   return { parameters, wanted };
@@ -231,13 +231,13 @@ async function changeReplication(exchange: HttpExchange, database: Database, bod
     throw failure('conflict', `The database is being switched to ${present.switching.to.strategy} already.`);
   if (ownJsonField(body, 'owners') !== undefined) return replaceOwner(exchange, name, present, body);
   const wanted = withInheritedRule(named, present, database);
-  const choice = parseReplicationSettings(requestParameterSourceOfJson(wanted), {
+  const choice = parseReplicationSettings(requestParameterReaderOfJson(wanted), {
     nodes: nodesOf(exchange),
     defaultStrategy: present.strategy,
     present,
   });
   rejectUnknownReplicationSettings(wanted, choice);
-  const resolver = parseConflictResolverSetting(requestParameterSourceOfJson(wanted), choice);
+  const resolver = parseConflictResolverSetting(requestParameterReaderOfJson(wanted), choice);
   if (choice.strategy !== present.strategy || choice.settings?.n !== present.settings?.n)
     return handleBeginStrategySwitch(exchange, database, { to: choice, resolver: resolver ?? 'keep', isDryRun });
   if (isDryRun)

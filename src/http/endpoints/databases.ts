@@ -1,6 +1,6 @@
 /** HTTP handlers (routes.ts) over all databases of a node: `/_all_dbs`, `/_dbs_info` and the feed `/_db_updates`. */
 
-import { isLogReplicated } from '../../config/strategies.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
 import { failure } from '../../errors/errors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
@@ -44,7 +44,7 @@ export async function handleDatabasesInfo(exchange: HttpExchange): Promise<void>
   await exchange.services.readiness?.admitAll('contents');
   const names = await requestedNames(exchange);
   // The counts have the same consistency as those of `GET /{db}`.
-  if (cluster !== undefined && names.some((name) => isLogReplicated(databases.replication(name)))) {
+  if (cluster !== undefined && names.some((name) => usesLogReplication(databases.replication(name)))) {
     exchange.handling = await awaitReadConsistency(exchange, cluster);
   }
   const stream = startStreamedResponse(exchange);

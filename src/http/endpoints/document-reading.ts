@@ -8,7 +8,7 @@ import { parseRevisionParameter } from '../documents/document-input.ts';
 import {
   attachmentsToSend,
   type DocumentResponseOptions,
-  omitUnrequestedHistory,
+  omitUnrequestedRevHistory,
   readDocumentOrThrow,
   renderDocumentForReader,
   streamDocumentToResponse,
@@ -69,7 +69,7 @@ function readAndSend(
   const view = parseDocumentResponseOptions(query, query.get('atts_since'));
   const document = readDocumentOrThrow(exchange.handling.documents ?? database, target.id, readOptions(query, view));
   if (attachmentsToSend(document, view).length > 0) return sendWithContent(exchange, database, document, view);
-  sendDocument(exchange, database, omitUnrequestedHistory(document, view), hasStableResponse(query));
+  sendDocument(exchange, database, omitUnrequestedRevHistory(document, view), hasStableResponse(query));
 }
 
 function sendDocument(exchange: HttpExchange, database: Database, document: DocumentRevision, isStable: boolean): void {

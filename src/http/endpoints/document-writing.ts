@@ -4,22 +4,22 @@ import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { EditOutcome } from '../../database/model.ts';
 import { checkDocumentId, type ParsedDocument } from '../../document/document.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
-  admitDocumentWrite,
   buildDocumentEdit,
   buildImplicitIncomingDocument,
   buildReplicatedRevision,
+  checkDocumentWrite,
   copyAttachmentReference,
   type IncomingDocument,
-  isReplicatedWriteRequest,
+  isNewEditsFalseRequest,
   type MultipartAttachmentBlobs,
   mayOtherReplicaHaveRevision,
-  needsWriteAdmission,
+  needsAsyncWriteCheck,
   parseIncomingDocument,
   parseRevisionParameter,
   refuseLoneSurrogates,
@@ -92,7 +92,7 @@ async function admitPut(
     parsed = parseIncomingDocument(exchange, value, canonicalBody);
     checkDocumentId(id, limits.documentIdBytesMax);
   } catch (error) {
-    throw isReplicatedWriteRequest(exchange) ? toSkippableDocumentError(error) : error;
+    throw isNewEditsFalseRequest(exchange) ? toSkippableDocumentError(error) : error;
   }
   return await admitWrite(exchange, database, { id, parsed }, value);
 }
@@ -118,7 +118,7 @@ async function create(exchange: HttpExchange, database: Database, value: JsonObj
 interface AdmittedWrite {
   readonly incoming: IncomingDocument;
   readonly isReplicated: boolean;
-  readonly base: Revision | undefined;
+  readonly base: RevisionId | undefined;
 }
 
 async function admitWrite(
@@ -127,12 +127,12 @@ async function admitWrite(
   incoming: IncomingDocument,
   value: JsonObject,
 ): Promise<AdmittedWrite> {
-  const isReplicated = isReplicatedWriteRequest(exchange);
+  const isReplicated = isNewEditsFalseRequest(exchange);
   if (isReplicated) authorizeReplicatedWrite(exchange, database);
   const base = requestedBaseRevision(exchange, incoming.parsed.revision);
   const named = withRevision(incoming, base);
-  const admitted = needsWriteAdmission(exchange, database, incoming.id)
-    ? await admitDocumentWrite(exchange, database, named, value)
+  const admitted = needsAsyncWriteCheck(exchange, database, incoming.id)
+    ? await checkDocumentWrite(exchange, database, named, value)
     : named;
   if (!isReplicated) {
     const checking = validateDesignDocument(exchange, admitted);
@@ -171,7 +171,7 @@ function stampForClient(
   { writeOptions }: HttpExchange,
   database: Database,
   id: string,
-  revision: Revision,
+  revision: RevisionId,
 ): HlcStamp | undefined {
   if (writeOptions.coordinator !== 'client') return undefined;
   const outcome = database.read(id, { revision });
@@ -179,7 +179,7 @@ function stampForClient(
 }
 
 /** Puts a revision from `?rev` or `If-Match` into the parsed document, where later steps look for it. */
-function withRevision(incoming: IncomingDocument, base: Revision | undefined): IncomingDocument {
+function withRevision(incoming: IncomingDocument, base: RevisionId | undefined): IncomingDocument {
   if (base === incoming.parsed.revision) return incoming;
   return { id: incoming.id, parsed: { ...incoming.parsed, revision: base ?? incoming.parsed.revision } };
 }
@@ -200,7 +200,7 @@ export async function handleDeleteDocument(
   }
   await requireAlive(exchange, database, id, base);
   const deletion = buildImplicitIncomingDocument(id, { revision: base, deleted: true });
-  const admitted = await admitDocumentWrite(exchange, database, deletion, {});
+  const admitted = await checkDocumentWrite(exchange, database, deletion, {});
   const [outcome] = await writeEditsIdempotently(exchange, database, [buildDocumentEdit(exchange, admitted, base, [])]);
   const revision = await deletedRevision(database, id, outcome);
   sendJsonResponse(exchange, 200, { ok: true, id, rev: revision }, ['ETag', `"${revision}"`]);
@@ -210,7 +210,7 @@ export async function handleDeleteDocument(
  * Refuses to delete a tombstone, since otherwise each repeated deletion would add a revision. A repetition with an idempotency
  * key passes: the edit finds its own revision. @throws TercetError `not_found`
  */
-async function requireAlive(exchange: HttpExchange, database: Database, id: string, base: Revision): Promise<void> {
+async function requireAlive(exchange: HttpExchange, database: Database, id: string, base: RevisionId): Promise<void> {
   if (idempotencyKeyOf(exchange) !== undefined || database.read(id).kind !== 'deleted') return;
   if (mayOtherReplicaHaveRevision(database, id, base)) return;
   await database.readable(id);
@@ -218,7 +218,7 @@ async function requireAlive(exchange: HttpExchange, database: Database, id: stri
 }
 
 /** A deletion of a document that is missing or already deleted is answered with 404, not 409. */
-async function deletedRevision(database: Database, id: string, outcome: EditOutcome | undefined): Promise<Revision> {
+async function deletedRevision(database: Database, id: string, outcome: EditOutcome | undefined): Promise<RevisionId> {
   if (outcome?.kind === 'failed' && outcome.error.code === 'conflict') {
     await database.readable(id);
     const { kind } = database.read(id);
@@ -244,7 +244,7 @@ export async function handleCopyDocument(
   }
   const base = replaced === undefined ? undefined : parseRevisionParameter(replaced);
   const parsed: ParsedDocument = { ...parseIncomingDocument(exchange, { _id: id }), revision: base, body };
-  const admitted = await admitDocumentWrite(exchange, database, { id, parsed });
+  const admitted = await checkDocumentWrite(exchange, database, { id, parsed });
   await validateDesignDocument(exchange, admitted);
   const edit = buildDocumentEdit(exchange, admitted, base, attachments.map(copyAttachmentReference));
   const [outcome] = await writeEditsIdempotently(exchange, database, [edit]);
@@ -264,7 +264,7 @@ function parseDestination(raw: string | undefined): { readonly id: string; reado
 
 interface WrittenDocument {
   readonly id: string;
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly deleted?: boolean;
   readonly stamp?: HlcStamp | undefined;
 }

@@ -14,7 +14,7 @@ import { sendJsonResponse } from '../exchange/respond.ts';
 import { ownJsonField } from '../input/request-json.ts';
 
 /** Answers `{"ok": false}` if no replica in reach has a grave, or if this replica's quarantine is too full. */
-export async function handleFetchGraves(exchange: HttpExchange, database: Database): Promise<void> {
+export async function handlePullDocumentGrave(exchange: HttpExchange, database: Database): Promise<void> {
   const id = checkDocumentId(ownJsonField(await readJsonObjectBody(exchange), 'id'), limits.documentIdBytesMax);
   const { leaderless } = exchange.services;
   if (leaderless?.placementOf(database.name) === undefined) {

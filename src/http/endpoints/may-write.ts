@@ -9,11 +9,11 @@ import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { ownJsonField } from '../input/request-json.ts';
 import { authorizeDocumentWrite, isReadOnlyUser } from '../request/access-control.ts';
-import { requireDeviceUserSignedIn } from '../request/device-user.ts';
+import { requireSignedInAsDeviceUser } from '../request/device-user.ts';
 
 export async function handleWritePermissionCheck(exchange: HttpExchange, database: Database): Promise<void> {
   const body = await readJsonObjectBody(exchange);
-  requireDeviceUserSignedIn(exchange, ownJsonField(body, 'user'));
+  requireSignedInAsDeviceUser(exchange, ownJsonField(body, 'user'));
   const document = ownJsonField(body, 'doc');
   const parsed = parseIncomingDocument(exchange, document, await canonicalizeLargeDocument(exchange, document));
   const id = parsed.id ?? exchange.shared.newId();

@@ -12,7 +12,7 @@ import type {
   NodeServices,
   RaftGroupStatus,
   ReplicationLinkMetrics,
-  ReplicationMetrics,
+  ReplicatorAndLinkMetrics,
 } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { httpLatencyBucketBounds } from '../exchange/http-counters.ts';
@@ -197,7 +197,7 @@ function liveEditingMetrics(metrics: LiveEditingMetrics | undefined): MetricFami
   ];
 }
 
-function replicationMetrics(metrics: ReplicationMetrics | undefined): MetricFamily[] {
+function replicationMetrics(metrics: ReplicatorAndLinkMetrics | undefined): MetricFamily[] {
   if (metrics === undefined) return [];
   const states = Object.entries(metrics.states).map(([state, value]) => ({ labels: { state }, value }));
   const links = metrics.links.slice(0, labelledDatabasesMax);

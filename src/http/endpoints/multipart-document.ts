@@ -17,7 +17,7 @@ import { Md5AndLengthStream } from '../../runtime/gzip-content.ts';
 import {
   concurrentAttachmentBytesMax,
   type IncomingDocument,
-  isReplicatedWriteRequest,
+  isNewEditsFalseRequest,
   type MultipartAttachmentBlobs,
   reserveAttachmentQuota,
   storeAttachmentBlob,
@@ -78,7 +78,7 @@ export async function readMultipartDocument<Admitted extends { readonly incoming
     }
     await storing.allDone();
   } catch (refusal) {
-    if (isReplicatedWriteRequest(exchange)) await skipRest(body);
+    if (isNewEditsFalseRequest(exchange)) await skipRest(body);
     throw refusal;
   } finally {
     await body.return?.();

@@ -4,7 +4,7 @@ import { memoryUsage } from 'node:process';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
-import { buildCouchConfigSections, handleChangeConfig, selectConfigSubtree } from './configuration.ts';
+import { buildCouchConfigSections, handleWriteConfigKey, selectConfigSubtree } from './configuration.ts';
 
 export function handleGetNodeInfo(exchange: HttpExchange): void {
   const [, name, section, ...path] = exchange.segments;
@@ -27,7 +27,7 @@ export async function handleChangeNodeConfig(exchange: HttpExchange): Promise<vo
   const known = ['_local', node.name, ...node.peers.map((peer) => peer.name)];
   if (!known.includes(name)) throw noSuchNode(name);
   if (section !== '_config') throw failure('method_not_allowed', 'Only GET,HEAD allowed');
-  await handleChangeConfig(exchange, path);
+  await handleWriteConfigKey(exchange, path);
 }
 
 function noSuchNode(name: string | undefined): TercetError {

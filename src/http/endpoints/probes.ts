@@ -1,6 +1,6 @@
 /** HTTP handlers (routes.ts) of `/livez` and `/readyz`, the health probes for orchestrators and load balancers. */
 
-import { isLogReplicated } from '../../config/strategies.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
 import type { RaftGroupStatus } from '../../services/node-services.ts';
 import { describeDiskFault, diskLostWritesErrorText } from '../exchange/disk-faults.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
@@ -98,7 +98,7 @@ function readinessChecks({ services, shared }: HttpExchange): Readonly<Record<st
   const status = cluster.status();
   const membership = membershipOf(status);
   const region = regionOf(services);
-  const needsLeader = databases.names().some((name) => isLogReplicated(databases.replication(name)));
+  const needsLeader = databases.names().some((name) => usesLogReplication(databases.replication(name)));
   if (!needsLeader || membership !== 'ok') return { store, membership, ...region };
   const cause = explainPeerHandshakeFailure({ services }) ?? explainLostQuorum(services, cluster);
   const leader = cause === undefined ? 'no leader is known' : `no leader is known. ${cause}`;

@@ -9,8 +9,8 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { LeaderlessReplicaState, QuarantinedRevisionKey } from '../../database/leaderless/leaderless-replica.ts';
-import type { QuarantinedRevision } from '../../database/leaderless/quarantine.ts';
+import type { LeaderlessReplicaState, QuarantinedRevivalKey } from '../../database/leaderless/leaderless-replica.ts';
+import type { QuarantinedRevival } from '../../database/leaderless/quarantine.ts';
 import type { EditOutcome } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
@@ -26,7 +26,7 @@ const rowsDefault = 100;
 /** Most rows of an answer, and most revisions in one request. */
 const rowsMax = 1_000;
 
-export async function handleListQuarantine(exchange: HttpExchange, database: Database): Promise<void> {
+export async function handleListQuarantinedRevs(exchange: HttpExchange, database: Database): Promise<void> {
   const replica = leaderlessReplicaOf(database);
   const { query } = exchange;
   if (query.has('id') || query.has('rev')) return sendQuarantinedRevision(exchange, replica);
@@ -36,7 +36,7 @@ export async function handleListQuarantine(exchange: HttpExchange, database: Dat
   sendJsonResponse(exchange, 200, { total: replica.counts().quarantined, rows: rows.map(rowOf) });
 }
 
-export async function handleQuarantineDecisions(exchange: HttpExchange, database: Database): Promise<void> {
+export async function handleDecideQuarantinedRevs(exchange: HttpExchange, database: Database): Promise<void> {
   const replica = leaderlessReplicaOf(database);
   const request = await readJsonObjectBody(exchange);
   const [accept, discard] = [namedRevisions(request, 'accept'), namedRevisions(request, 'discard')];
@@ -67,20 +67,20 @@ function leaderlessReplicaOf(database: Database): LeaderlessReplicaState {
   throw failure('bad_request', 'Only leaderless databases have a quarantine.');
 }
 
-function rowOf({ deleted, id, revision, sinceMs }: QuarantinedRevision) {
+function rowOf({ deleted, id, revision, sinceMs }: QuarantinedRevival) {
   return { id, rev: revision, deleted, since: new Date(sinceMs).toISOString() };
 }
 
-function acceptedRow({ id, revision }: QuarantinedRevisionKey, outcome: EditOutcome) {
+function acceptedRow({ id, revision }: QuarantinedRevivalKey, outcome: EditOutcome) {
   if (outcome.kind === 'failed') return { id, rev: revision, ...toErrorJson(outcome.error) };
   return { ok: true, id, rev: revision, became: outcome.revision };
 }
 
-function discardedRow({ id, revision }: QuarantinedRevisionKey, wasThere: boolean) {
+function discardedRow({ id, revision }: QuarantinedRevivalKey, wasThere: boolean) {
   return wasThere ? { ok: true, id, rev: revision } : { id, rev: revision, ...toErrorJson(failure('not_found')) };
 }
 
-function namedRevisions(request: JsonObject, name: 'accept' | 'discard'): QuarantinedRevisionKey[] {
+function namedRevisions(request: JsonObject, name: 'accept' | 'discard'): QuarantinedRevivalKey[] {
   const list = ownJsonField(request, name) ?? [];
   if (!Array.isArray(list)) throw failure('bad_request', `${name} must be a JSON list`);
   return list.map((item) => {
@@ -89,14 +89,14 @@ function namedRevisions(request: JsonObject, name: 'accept' | 'discard'): Quaran
   });
 }
 
-function pairOf(value: unknown): QuarantinedRevisionKey {
+function pairOf(value: unknown): QuarantinedRevivalKey {
   if (!Array.isArray(value) || value.length !== 2) {
     throw failure('query_parse_error', '`after` is a list of an id and a revision.');
   }
   return checkedName(value[0], value[1]);
 }
 
-function checkedName(id: unknown, revision: unknown): QuarantinedRevisionKey {
+function checkedName(id: unknown, revision: unknown): QuarantinedRevivalKey {
   if (typeof id !== 'string' || typeof revision !== 'string') {
     throw failure('bad_request', 'A revision in quarantine is named by its id and its revision, both text.');
   }

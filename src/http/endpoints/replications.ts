@@ -1,7 +1,7 @@
 /** HTTP handlers (routes.ts) that start and list replication jobs: `/_replicate`, `/_scheduler`, `/_active_tasks`. */
 
 import { failure } from '../../errors/errors.ts';
-import type { IndexerTask } from '../../services/indexes.ts';
+import type { IndexBuildProgress } from '../../services/indexes.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
@@ -27,7 +27,10 @@ export async function handleActiveTasks(exchange: HttpExchange): Promise<void> {
   ]);
 }
 
-function indexerTaskToJson({ changesDone, changesTotal, database, startedAtMs }: IndexerTask, node: string): object {
+function indexerTaskToJson(
+  { changesDone, changesTotal, database, startedAtMs }: IndexBuildProgress,
+  node: string,
+): object {
   return {
     type: 'indexer',
     node,

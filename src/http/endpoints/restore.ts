@@ -28,9 +28,9 @@ import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors
 import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import {
-  admitDocumentWrite,
   buildDocumentEdit,
   buildReplicatedRevision,
+  checkDocumentWrite,
   concurrentAttachmentBytesMax,
   type IncomingDocument,
   inlineAttachmentMemoryBytes,
@@ -59,7 +59,7 @@ import { readMultipartDocument } from './multipart-document.ts';
 
 type Write = DocumentEdit | ReplicatedRevision;
 
-export async function handleRestoreDocuments(exchange: HttpExchange, database: Database): Promise<void> {
+export async function handleRestoreFromBackup(exchange: HttpExchange, database: Database): Promise<void> {
   liftLimits(exchange);
   if (exchange.header('content-type')?.toLowerCase().startsWith('multipart/related')) {
     const { admitted, contents } = await readMultipartDocument(exchange, database, async (body) => ({
@@ -184,7 +184,7 @@ async function admitRestored(
   }
   const incoming = await parse(exchange, document);
   const hooks = documentAccessHooksOf(exchange, database);
-  if (hooks?.beforeRestore === undefined) return admitDocumentWrite(exchange, database, incoming, document);
+  if (hooks?.beforeRestore === undefined) return checkDocumentWrite(exchange, database, incoming, document);
   hooks.beforeRestore(document);
   return incoming;
 }

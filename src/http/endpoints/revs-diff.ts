@@ -8,7 +8,7 @@ import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
-import { streamJsonList } from '../exchange/streamed-response.ts';
+import { sendJsonListInSlices } from '../exchange/streamed-response.ts';
 import { checkRequestParameterSize } from '../input/request-json.ts';
 import { parseRevisionsByDocumentId } from './settings.ts';
 
@@ -16,12 +16,12 @@ export async function handleRevsDiff(exchange: HttpExchange, database: Database)
   const fields = await differences(exchange, database, ({ missing, possibleAncestors }) =>
     possibleAncestors.length === 0 ? { missing } : { missing, possible_ancestors: possibleAncestors },
   );
-  await streamJsonList(exchange, { around: ['{', '}'] }, fields, String);
+  await sendJsonListInSlices(exchange, { around: ['{', '}'] }, fields, String);
 }
 
 export async function handleMissingRevs(exchange: HttpExchange, database: Database): Promise<void> {
   const fields = await differences(exchange, database, ({ missing }) => missing);
-  await streamJsonList(exchange, { around: ['{"missing_revs":{', '}}'] }, fields, String);
+  await sendJsonListInSlices(exchange, { around: ['{"missing_revs":{', '}}'] }, fields, String);
 }
 
 /** The fields of the response as texts, because an object with 100,000 fields takes long to build and to write. */

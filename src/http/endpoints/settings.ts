@@ -7,7 +7,7 @@ import {
   requireDatabaseAdmin,
 } from '../../access/database-security.ts';
 import { limits } from '../../config/config.ts';
-import { isLogReplicated } from '../../config/strategies.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
@@ -35,7 +35,7 @@ export async function handleGetSecurity(exchange: HttpExchange, database: Databa
   const mayWriteBack =
     exchange.principal.isAdmin &&
     cluster?.status().leader !== undefined &&
-    !isLogReplicated(databases.replication(database.name));
+    !usesLogReplication(databases.replication(database.name));
   // Managers edit the `_security` of a shared database. The name decides, because a node that is behind may not know yet that it is shared.
   if (mayWriteBack || sharing?.hasSharedForm(database.name) === true) {
     await tryClusterReadBarrier(exchange);

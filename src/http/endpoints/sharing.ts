@@ -17,16 +17,16 @@ import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { formatUnknownNameMessage } from '../../errors/nearest-name.ts';
 import { type DatabaseSharingServices, grantableRights } from '../../services/sharing.ts';
-import { formatSharedListPosition, wasClusterRolledBack } from '../devices/shared-list-position.ts';
+import { formatSharedDatabasesCursor, wasClusterRolledBack } from '../devices/shared-list-position.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { readEnumParameter, readIntegerParameter, requestParameterSourceOfJson } from '../input/parameter-source.ts';
+import { readEnumParameter, readIntegerParameter, requestParameterReaderOfJson } from '../input/parameter-source.ts';
 import { ownJsonField } from '../input/request-json.ts';
 import { requireDatabaseAccessLevel } from '../request/access-control.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
 import { forwardAdminRequestIfNotLeader, readForwardableBody, tryClusterReadBarrier } from './leader-requests.ts';
-import { listUserDatabaseRights } from './user-rights.ts';
+import { listUserRightsPerDatabase } from './user-rights.ts';
 
 const bodyLimits = { bytesMax: 4_096, depthMax: 2 };
 const daysDefault = 7;
@@ -51,7 +51,7 @@ export async function handleListDatabaseMembers(exchange: HttpExchange, database
   });
 }
 
-export async function handleSetUserDatabaseRight(exchange: HttpExchange, database: Database): Promise<void> {
+export async function handleSetUserRightOnDatabase(exchange: HttpExchange, database: Database): Promise<void> {
   const name = lastSegment(exchange, "a person's name");
   const right = rightIn(await readKnownFields(exchange, ['right']), [...grantableRights, 'none']);
   if (isSystemDatabase(database.name)) {
@@ -68,7 +68,7 @@ export async function handleCreateInvitation(exchange: HttpExchange, database: D
   const days = ownJsonField(body, 'days') ?? daysDefault;
   if (typeof days !== 'number' || days <= 0 || days > limits.sharedInvitationDaysMax)
     throw failure('bad_request', `\`days\` must be more than 0, and at most ${limits.sharedInvitationDaysMax}.`);
-  const uses = readIntegerParameter(requestParameterSourceOfJson(body), 'uses', { max: limits.sharedPeopleMax }) ?? 1;
+  const uses = readIntegerParameter(requestParameterReaderOfJson(body), 'uses', { max: limits.sharedPeopleMax }) ?? 1;
   const request = { id, right: rightIn(body, grantableRights), days, uses };
   const invitation = await sharingOf(exchange).changes.invite(database.name, exchange.principal, request);
   sendJsonResponse(exchange, 201, { ok: true, ...invitation });
@@ -96,7 +96,7 @@ async function readKnownFields(exchange: HttpExchange, known: readonly string[])
 }
 
 function rightIn<Right extends string>(body: JsonObject, allowed: readonly Right[]): Right {
-  const right = readEnumParameter(requestParameterSourceOfJson(body), 'right', allowed);
+  const right = readEnumParameter(requestParameterReaderOfJson(body), 'right', allowed);
   if (right === undefined) throw failure('bad_request', `\`right\` must be one of ${allowed.join(', ')}.`);
   return right;
 }
@@ -125,7 +125,7 @@ export async function handleListSharedDatabases(exchange: HttpExchange): Promise
   const templates = await sharing.templateNames();
   const isForAdmin = exchange.principal.isAdmin && exchange.query.has('name');
   const list = isForAdmin
-    ? await listUserDatabaseRights(exchange, name)
+    ? await listUserRightsPerDatabase(exchange, name)
     : { databases: sharing.databasesOf(exchange.principal) };
   const current = isCaughtUp && sharing.knowsAll;
   sendJsonResponse(exchange, 200, { current, ...(current && listPositionOf(exchange)), templates, ...list });
@@ -138,7 +138,7 @@ function listPositionOf(exchange: HttpExchange): { readonly mark: string; readon
   const instance = databaseInstanceStartTime(exchange, databases.get(templatesDatabaseName));
   const [history, seen] = [{ ...cluster.status(), instance }, exchange.query.get('mark')];
   return {
-    mark: formatSharedListPosition(history),
+    mark: formatSharedDatabasesCursor(history),
     ...(seen && wasClusterRolledBack(history, seen) && { rewound: true }),
   };
 }

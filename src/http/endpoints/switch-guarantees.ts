@@ -1,6 +1,6 @@
 /** Lists the guarantees that change with a database's replication strategy, for the HTTP dry run in switching.ts. */
 
-import { isLogReplicated, type ReplicationStrategyName } from '../../config/strategies.ts';
+import { type ReplicationStrategyName, usesLogReplication } from '../../config/strategies.ts';
 
 export interface StrategyGuaranteeInputs {
   readonly strategy: ReplicationStrategyName;
@@ -24,7 +24,7 @@ export function describeStrategyGuaranteeChanges(
   to: StrategyGuaranteeInputs,
   openConflicts: number,
 ) {
-  const [wasSingleLeader, isSingleLeader] = [from, to].map(isLogReplicated);
+  const [wasSingleLeader, isSingleLeader] = [from, to].map(usesLogReplication);
   const rows: readonly (readonly [applies: boolean | undefined, code: string, text: string])[] = [
     [from.strategy !== to.strategy, ...writeGuarantees[to.strategy]],
     [isSingleLeader, 'reads_current', 'A read shows every acknowledged write, and needs the leader for that.'],

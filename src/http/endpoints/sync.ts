@@ -14,12 +14,12 @@ import {
   type SyncCheckpointLine,
   type SyncedDocument,
   type SyncedDocumentRemovalInfo,
-  type SyncResponseHeader,
+  type SyncResponseFirstLine,
 } from '../../document/synced-document.ts';
 import { failure } from '../../errors/errors.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
-import { createRemovedDocumentLookup } from '../devices/removed-documents.ts';
+import { createSyncRemovalInfoLookup } from '../devices/removed-documents.ts';
 import {
   type DeviceSyncPosition,
   decideDeviceSyncStart,
@@ -29,9 +29,9 @@ import {
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { StreamedResponse } from '../exchange/streamed-response.ts';
-import { checkRequestParameterSize, ownJsonField, sizeCheckedBodyParameters } from '../input/request-json.ts';
+import { checkRequestParameterSize, extractSmallBodyParameters, ownJsonField } from '../input/request-json.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
-import { requireDeviceUserSignedIn } from '../request/device-user.ts';
+import { requireSignedInAsDeviceUser } from '../request/device-user.ts';
 
 const idsMax = 1_000;
 /** A device sends its own edits between two answers, so an answer ends after this much. */
@@ -55,13 +55,13 @@ interface SyncContext {
 
 export async function handleDeviceSync(exchange: HttpExchange, database: Database): Promise<void> {
   const body = await readJsonObjectBody(exchange);
-  requireDeviceUserSignedIn(exchange, ownJsonField(sizeCheckedBodyParameters(body, ['ids', 'selector']), 'user'));
+  requireSignedInAsDeviceUser(exchange, ownJsonField(extractSmallBodyParameters(body, ['ids', 'selector']), 'user'));
   const ids = parseIds(ownJsonField(body, 'ids') ?? []);
   const selector = ownJsonField(body, 'selector');
   const isWanted = await compileDocumentFilter(exchange, selector);
   const first = initialSyncPosition(exchange, database, selector);
   const { start, ...header } = await decideDeviceSyncStart(exchange, database, ownJsonField(body, 'position'), first);
-  const removalInfoOf = ids.length > 0 ? await createRemovedDocumentLookup(database) : undefined;
+  const removalInfoOf = ids.length > 0 ? await createSyncRemovalInfoLookup(database) : undefined;
   const stream = new StreamedResponse(exchange, { contentType: 'application/x-ndjson' });
   const add = createCheckpointingWriter(stream, ownJsonField(body, 'fine') === true, (since) =>
     formatSyncPosition(database, { ...start, since }),
@@ -122,7 +122,7 @@ function createCheckpointingWriter(
   };
 }
 
-function addLine(stream: StreamedResponse, line: SyncResponseHeader | SyncedDocument | SyncCheckpointLine): number {
+function addLine(stream: StreamedResponse, line: SyncResponseFirstLine | SyncedDocument | SyncCheckpointLine): number {
   const text = `${JSON.stringify(line)}\n`;
   stream.text(text);
   return text.length;
@@ -142,7 +142,7 @@ async function compileDocumentFilter({ tenant }: HttpExchange, selector: unknown
   };
 }
 
-function rulesOf({ services }: HttpExchange, database: Database): Pick<SyncResponseHeader, 'isTimed' | 'rule'> {
+function rulesOf({ services }: HttpExchange, database: Database): Pick<SyncResponseFirstLine, 'isTimed' | 'rule'> {
   const rule = services.databases.replication(database.name).settings?.resolver ?? database.resolver();
   if (rule === 'last-write-wins') return { isTimed: true };
   return rule === 'merge' || rule === 'text' ? { rule } : {};

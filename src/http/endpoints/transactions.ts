@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { limits } from '../../config/config.ts';
-import { isLogReplicated } from '../../config/strategies.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentEdit } from '../../database/model.ts';
 import type { MultiDocumentTransaction } from '../../database/writing/transaction.ts';
@@ -11,8 +11,8 @@ import { type JsonObject, keysInSourceOrder } from '../../document/json/json-val
 import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import {
-  admitDocumentWrite,
   buildDocumentEdit,
+  checkDocumentWrite,
   type IncomingDocument,
   parseIncomingDocument,
   parseRevisionParameter,
@@ -20,7 +20,7 @@ import {
   storeIncomingAttachments,
 } from '../documents/document-input.ts';
 import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
-import { limitRevisionsInTransaction } from '../documents/touched-revisions.ts';
+import { checkTransactionRevisionCount } from '../documents/touched-revisions.ts';
 import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
@@ -30,7 +30,7 @@ import { idempotencyKeyOf } from '../request/idempotency.ts';
 
 export async function handleTransaction(exchange: HttpExchange, database: Database): Promise<void> {
   const replication = exchange.services.databases.replication(database.name);
-  if (!isLogReplicated(replication))
+  if (!usesLogReplication(replication))
     throw failure(
       'bad_request',
       `A transaction needs a single-leader database, and this one is ${replication.strategy}.`,
@@ -39,7 +39,7 @@ export async function handleTransaction(exchange: HttpExchange, database: Databa
   await withDocumentsFromRequestBody(exchange, database, 'documents', async (value) => {
     const transaction = await transactionOf(exchange, database, requireJsonObject(value));
     const ids = transaction.edits.map(({ id }) => id);
-    await limitRevisionsInTransaction(exchange, database, ids);
+    await checkTransactionRevisionCount(exchange, database, ids);
     const revisions = await database.transact(transaction, exchange.writeOptions);
     const rows = ids.map((id, index) => ({ ok: true, id, rev: revisions[index] }));
     sendJsonResponse(exchange, 201, rows);
@@ -106,7 +106,7 @@ async function admitAll(
         limit: 'transactionBytesMax',
       });
     refuseLoneSurrogates({ id, parsed });
-    admitted.set(id, await admitDocumentWrite(exchange, database, { id, parsed }, value));
+    admitted.set(id, await checkDocumentWrite(exchange, database, { id, parsed }, value));
     const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;
   }

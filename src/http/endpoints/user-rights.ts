@@ -16,7 +16,7 @@ import { databaseOwnerUserOf } from './database.ts';
 import { databaseNamesInRange } from './databases.ts';
 
 /** The index has only shared databases, so this reads the `_security` of the others too, which is in memory. */
-export async function listUserDatabaseRights(exchange: HttpExchange, name: string): Promise<object> {
+export async function listUserRightsPerDatabase(exchange: HttpExchange, name: string): Promise<object> {
   const { query, services } = exchange;
   const roles = rolesInQuery(exchange) ?? rolesOfAccount(exchange, name);
   const limit = integerQueryParameter(query, 'limit') ?? Number.POSITIVE_INFINITY;

@@ -27,7 +27,7 @@ import type { NodeServices, Principal } from '../../services/node-services.ts';
 /** Changes within this time share one comparison. It is longer than the time for which written settings, and so admins, are cached. */
 const debounceMs = 250;
 
-export interface OpenRequestAccessGrant {
+export interface InFlightRequestAccessGrant {
   principal: Principal;
   readonly database: string | undefined;
   /** Undefined while this node has no such database. */
@@ -38,7 +38,7 @@ export interface OpenRequestAccessGrant {
 /** The grants that depend on one database, and its `_security` when they were last told of a change. */
 interface Watched {
   security: SecurityObject | undefined;
-  readonly grants: Set<OpenRequestAccessGrant>;
+  readonly grants: Set<InFlightRequestAccessGrant>;
 }
 
 type Context = Pick<NodeServices, 'access' | 'clock' | 'databases' | 'reportDefect' | 'sharing'>;
@@ -46,7 +46,7 @@ type Context = Pick<NodeServices, 'access' | 'clock' | 'databases' | 'reportDefe
 export class AccessRevocationMonitor {
   readonly #context: Context;
   /** Each open grant, with the names of the databases on which it depends. */
-  readonly #open = new Map<OpenRequestAccessGrant, readonly string[]>();
+  readonly #open = new Map<InFlightRequestAccessGrant, readonly string[]>();
   readonly #watched = new Map<string, Watched>();
   readonly #stops: readonly (() => void)[];
   #changed = new Set<string>();
@@ -72,7 +72,7 @@ export class AccessRevocationMonitor {
   }
 
   /** Compares the grant after changes of users, and of the `_security` of these databases, until it is released. */
-  keep(grant: OpenRequestAccessGrant, databases: readonly string[]): void {
+  keep(grant: InFlightRequestAccessGrant, databases: readonly string[]): void {
     this.release(grant);
     this.#open.set(grant, databases);
     for (const name of databases) {
@@ -81,16 +81,16 @@ export class AccessRevocationMonitor {
       else
         this.#watched.set(name, {
           security: this.securityOf(name),
-          grants: new Set<OpenRequestAccessGrant>().add(grant),
+          grants: new Set<InFlightRequestAccessGrant>().add(grant),
         });
     }
   }
 
-  has(grant: OpenRequestAccessGrant): boolean {
+  has(grant: InFlightRequestAccessGrant): boolean {
     return this.#open.has(grant);
   }
 
-  release(grant: OpenRequestAccessGrant): void {
+  release(grant: InFlightRequestAccessGrant): void {
     const databases = this.#open.get(grant);
     if (databases === undefined) return;
     this.#open.delete(grant);
@@ -101,7 +101,7 @@ export class AccessRevocationMonitor {
   }
 
   /** Tells the holder what has become of its rights. A node that cannot read its users ends the grant, too. */
-  compare(grant: OpenRequestAccessGrant, present = this.#context.access.refreshPrincipal): void {
+  compare(grant: InFlightRequestAccessGrant, present = this.#context.access.refreshPrincipal): void {
     if (!this.#open.has(grant)) return;
     try {
       const principal = present(grant.principal);
@@ -128,7 +128,7 @@ export class AccessRevocationMonitor {
 
   /** A loss that leaves the user a reader. @throws TercetError for a loss that does not */
   #loss(
-    before: OpenRequestAccessGrant,
+    before: InFlightRequestAccessGrant,
     principal: Principal,
     security: SecurityObject | undefined,
   ): TercetError | undefined {

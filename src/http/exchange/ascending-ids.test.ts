@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { systemRandom } from '../../runtime/system-random.ts';
-import { createAscendingIdGenerator } from './ascending-ids.ts';
+import { createAscendingDocIdGenerator } from './ascending-ids.ts';
 
 test('ids are 32 lowercase hex digits that differ and grow, but where a new beginning is drawn', () => {
-  const ids = Array.from({ length: 50_000 }, createAscendingIdGenerator(systemRandom));
+  const ids = Array.from({ length: 50_000 }, createAscendingDocIdGenerator(systemRandom));
   expect(ids.every((id) => /^[0-9a-f]{32}$/.test(id))).toBe(true);
   expect(new Set(ids).size).toBe(ids.length);
   const beginnings = new Set(ids.map((id) => id.slice(0, 26)));

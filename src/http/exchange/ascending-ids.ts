@@ -15,7 +15,7 @@ const stepDigits = 3;
 /** Drawing random bytes costs much more than making an id, so one draw serves many ids. */
 const stepsPerDraw = 256;
 
-export function createAscendingIdGenerator(random: RandomSource): () => string {
+export function createAscendingDocIdGenerator(random: RandomSource): () => string {
   let beginning = '';
   let count = countEnd;
   let drawn = '';

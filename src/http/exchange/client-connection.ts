@@ -16,7 +16,7 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { assert } from '../../errors/errors.ts';
 import { isEventLoopLagging, queueForNextTimeSlice, type Tenant } from '../../runtime/time-slices.ts';
-import type { ClientSocket, RequestResponsePair } from '../memory/client-socket.ts';
+import type { ClientSocket, HttpRequestAndResponse } from '../memory/client-socket.ts';
 import {
   endsWithBlankLine,
   findEndOfHttpHead,
@@ -33,7 +33,7 @@ const quickBytesMax = 2_048;
 const closingTenant: Tenant = 'address:gone';
 
 /** A socket of TCP or TLS, or a stream in memory. */
-export type SocketTransport = Duplex &
+export type SocketLikeStream = Duplex &
   Pick<Socket, 'bytesRead'> &
   Partial<Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'>>;
 
@@ -48,7 +48,7 @@ export interface ClientConnectionHooks {
 
 /** A socket that HTTP has stopped reading, with the bytes that were read from it and not parsed. */
 export interface SocketReleasedFromHttp {
-  readonly socket: SocketTransport;
+  readonly socket: SocketLikeStream;
   readonly head: Buffer;
 }
 
@@ -58,11 +58,11 @@ export class ClientConnection extends Duplex implements ClientSocket {
   readonly localAddress: string | undefined;
   readonly localPort: number | undefined;
   readonly encrypted: boolean;
-  latest: RequestResponsePair | undefined;
+  latest: HttpRequestAndResponse | undefined;
   /** Whether the parser has the beginning of a head. */
   isInHead = false;
   #hasCompleteHead = false;
-  readonly #socket: SocketTransport;
+  readonly #socket: SocketLikeStream;
   readonly #hooks: ClientConnectionHooks;
   #unread = noBytes;
   /** Of the latest request. Not positive for a body in chunks. */
@@ -72,7 +72,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
   #isWanted = false;
   #waitsForSlice = false;
 
-  constructor(socket: SocketTransport, hooks: ClientConnectionHooks) {
+  constructor(socket: SocketLikeStream, hooks: ClientConnectionHooks) {
     // Without a buffer of its own, the stream asks for a piece only when the parser has taken the one before it.
     super({ decodeStrings: false, readableHighWaterMark: 0 });
     this.remoteAddress = socket.remoteAddress;
@@ -91,7 +91,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
     return this.#socket.bytesRead;
   }
 
-  get open(): RequestResponsePair | undefined {
+  get open(): HttpRequestAndResponse | undefined {
     const response = this.latest?.response;
     return response?.writableFinished || response?.destroyed ? undefined : this.latest;
   }
@@ -111,7 +111,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
    * To be called when the parser has read a head. False: the request must be ignored, and the connection is closed. A lenient
    * parser has then found the end of a head where there is no blank line, and rule 1 cannot be kept.
    */
-  beginRequest(parsed: RequestResponsePair): boolean {
+  beginRequest(parsed: HttpRequestAndResponse): boolean {
     if (this.#isAnswering) {
       this.destroy();
       return false;

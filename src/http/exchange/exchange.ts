@@ -15,7 +15,7 @@ import { parseRequestUrl } from '../input/request-url.ts';
 import type { RequestBodyMemoryLimiter } from '../memory/body-memory.ts';
 import type { CompressionLimiter } from '../memory/compression-limiter.ts';
 import type { ResponseMemoryLimiter } from '../memory/response-memory.ts';
-import type { AccessRevocationMonitor, OpenRequestAccessGrant } from './access-revocation.ts';
+import type { AccessRevocationMonitor, InFlightRequestAccessGrant } from './access-revocation.ts';
 import type { AttachmentSpooler } from './attachment-spooler.ts';
 import { clientConnectionOf, type SocketReleasedFromHttp } from './client-connection.ts';
 import type { ConnectionDrainer } from './connection-drainer.ts';
@@ -67,7 +67,7 @@ export function consistencyHeadersForWrite(
 }
 
 /** Set for a handler by the database's strategy. */
-export interface StrategyHandlerOptions {
+export interface RequestConsistencyOptions {
   readonly writeOptions?: DatabaseWriteOptions | undefined;
   /** Reads documents in the joined state of several replicas, if that is newer than this node's. */
   readonly documents?: DocumentReader | undefined;
@@ -82,12 +82,12 @@ export interface StrategyHandlerOptions {
   readonly leadership?: LeadershipServices | undefined;
 }
 
-export const defaultStrategyHandlerOptions: StrategyHandlerOptions = {};
+export const defaultRequestConsistencyOptions: RequestConsistencyOptions = {};
 
 /** `answered`: another node has answered the client. */
-export type RequestRoutingResult = StrategyHandlerOptions | 'answered';
+export type NodeRoutingResult = RequestConsistencyOptions | 'answered';
 /** A step of routing makes a promise only if it has to wait. */
-export type RequestRoutingResultOrPromise = RequestRoutingResult | Promise<RequestRoutingResult>;
+export type NodeRoutingResultOrPromise = NodeRoutingResult | Promise<NodeRoutingResult>;
 
 export type ReadWriteIntent = 'read' | 'write' | 'neither';
 
@@ -162,14 +162,14 @@ export class HttpExchange {
   /** Set by the router before any handler runs, and again when the user's roles change. */
   principal: Principal = anonymousPrincipal;
   /** Present for a request that was not answered at once, if its rights can end. */
-  grant: OpenRequestAccessGrant | undefined;
+  grant: InFlightRequestAccessGrant | undefined;
   /** Set by the router once the user is known to have the right to the route. Until then only a small body is read. */
   hasRight = false;
   /** A `Set-Cookie` value for the answer. */
   renewedCookie: string | undefined;
   closesConnection: boolean;
   /** Set before a handler runs, from the result of routing the request. */
-  handling: StrategyHandlerOptions = defaultStrategyHandlerOptions;
+  handling: RequestConsistencyOptions = defaultRequestConsistencyOptions;
   /** The replica that the database had when the request was routed. */
   replica: Database | undefined;
   /** The reference that the database had when the request was routed. A switch of strategy raises it. */

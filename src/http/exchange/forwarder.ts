@@ -41,7 +41,7 @@ import {
   type HttpExchange,
   routedDatabaseReferenceHeader,
 } from './exchange.ts';
-import { hasRequestBody, hasUnbufferedBody } from './request-body.ts';
+import { hasRequestBody, hasStreamingBody } from './request-body.ts';
 import { leaderAddressHeader, writeResponseHead } from './respond.ts';
 
 /** How long a replaced leader may take to report the outcome of a request itself. */
@@ -114,7 +114,7 @@ export function createRequestForwarder(
       const agent = to.url.startsWith('https:') ? agents.https : agents.http;
       const outgoing = open(exchange, to, { agent, ...tlsOptions() });
       const isBounded = typeof timeout === 'object' && 'answerMsMax' in timeout;
-      const awaitsContinue = isBounded || hasUnbufferedBody(exchange);
+      const awaitsContinue = isBounded || hasStreamingBody(exchange);
       if (awaitsContinue) outgoing.setHeader('Expect', '100-continue');
       if (isBounded) abortAfterTimeout(clock, outgoing, timeout.answerMsMax);
       else if (timeout !== 'always') watchOf(timeout.whileLeading).add({ to, outgoing });
@@ -215,7 +215,7 @@ function relay(
   const link = { isConnected: false };
   watchConnecting(exchange.services.clock, outgoing, link);
   const stopWatching = exchange.whenOver(() => outgoing.destroy(clientDisconnectedError));
-  let isRepeatable = !hasUnbufferedBody(exchange) || awaitsContinue;
+  let isRepeatable = !hasStreamingBody(exchange) || awaitsContinue;
   const notTaken = (error: TercetError): RequestForwardingResult => ({ kind: 'not_taken', isRepeatable, error });
   const answered = new Promise<RequestForwardingResult>((resolve, reject) => {
     outgoing.once('response', (reply) => {
@@ -247,7 +247,7 @@ function relay(
   });
   if (awaitsContinue) {
     outgoing.once('continue', () => {
-      isRepeatable = !hasUnbufferedBody(exchange);
+      isRepeatable = !hasStreamingBody(exchange);
       sendBody(exchange, outgoing);
     });
     outgoing.flushHeaders();
@@ -272,7 +272,7 @@ function watchConnecting(clock: Clock, outgoing: ClientRequest, link: { isConnec
 
 function sendBody(exchange: HttpExchange, outgoing: ClientRequest): void {
   const { bufferedBody, request, expectsContinue, response, shared } = exchange;
-  if (!hasUnbufferedBody(exchange)) {
+  if (!hasStreamingBody(exchange)) {
     outgoing.end(bufferedBody);
     return;
   }

@@ -48,6 +48,6 @@ export function countResponseStatus(counters: HttpCounters, status: number): voi
   counters.statuses.set(status, (counters.statuses.get(status) ?? 0) + 1);
 }
 
-export function countLimitRefusal(counters: HttpCounters, limit: string): void {
+export function incrementLimitRefusals(counters: HttpCounters, limit: string): void {
   counters.refusals.set(limit, (counters.refusals.get(limit) ?? 0) + 1);
 }

@@ -13,9 +13,9 @@ import {
 } from '../input/query-parameters.ts';
 import {
   checkRequestParameterSize,
+  extractSmallBodyParameters,
   ownJsonField,
   requireJsonObject,
-  sizeCheckedBodyParameters,
 } from '../input/request-json.ts';
 import type { HttpExchange } from './exchange.ts';
 import { hasRequestBody, readJsonObjectBody } from './request-body.ts';
@@ -56,8 +56,8 @@ async function parametersOf(
   body: JsonObject,
 ): Promise<{ readonly query: QueryParameters; readonly keys?: readonly unknown[] }> {
   const sent = ownJsonField(body, 'keys');
-  if (!Array.isArray(sent)) return { query: queryParametersOfBody(sizeCheckedBodyParameters(body, [])) };
-  const query = queryParametersOfBody(sizeCheckedBodyParameters(body, ['keys']));
+  if (!Array.isArray(sent)) return { query: queryParametersOfBody(extractSmallBodyParameters(body, [])) };
+  const query = queryParametersOfBody(extractSmallBodyParameters(body, ['keys']));
   const keys: unknown[] = [];
   // One key beyond the limit is enough for the list to refuse them.
   for (const key of sent.slice(0, limits.bulkDocumentsMax + 1)) {

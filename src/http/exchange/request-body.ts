@@ -81,7 +81,7 @@ export function hasLargeRequestBody(request: IncomingMessage, bytesMax = buffere
 }
 
 /** Whether the request has a body that is not in memory, so that only one reader can have it. */
-export function hasUnbufferedBody({ bufferedBody, request }: HttpExchange): boolean {
+export function hasStreamingBody({ bufferedBody, request }: HttpExchange): boolean {
   return bufferedBody === undefined && hasRequestBody(request);
 }
 

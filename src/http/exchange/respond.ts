@@ -5,7 +5,7 @@ import { type FailedWriteOutcome, failure, TercetError } from '../../errors/erro
 import { corsResponseHeaders } from './cors.ts';
 import { matchesEntityTag } from './entity-tag.ts';
 import { clientDisconnectedError, type HttpExchange } from './exchange.ts';
-import { countLimitRefusal, countResponseStatus, recordRequestLatency } from './http-counters.ts';
+import { countResponseStatus, incrementLimitRefusals, recordRequestLatency } from './http-counters.ts';
 import { hasRequestBody, lingerThenCloseSocket } from './request-body.ts';
 
 /** A smaller answer fits into a few packets, and compressing it costs more than it saves. */
@@ -155,7 +155,7 @@ export function sendErrorResponse(
   const isWrite = exchange.method !== 'GET' && exchange.method !== 'HEAD';
   // A client that was not told to continue will not send its body, so the start of its next request could not be found.
   if (exchange.expectsContinue && hasRequestBody(request) && !request.complete) exchange.closesConnection = true;
-  if (error.limit !== undefined) countLimitRefusal(exchange.shared.counters, error.limit);
+  if (error.limit !== undefined) incrementLimitRefusals(exchange.shared.counters, error.limit);
   let all = isWrite ? [...headers, 'Tercet-Write', writeOutcome(error)] : headers;
   if (error.subcode !== undefined) all = [...all, 'Tercet-Subcode', error.subcode];
   if (error.retryAfterSeconds !== undefined) all = [...all, 'Retry-After', String(error.retryAfterSeconds)];

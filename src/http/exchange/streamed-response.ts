@@ -51,7 +51,7 @@ export function startStreamedResponse(
 }
 
 /** Sends items with commas between them, in time slices. */
-export async function streamJsonList<Item>(
+export async function sendJsonListInSlices<Item>(
   exchange: HttpExchange,
   { around, status = 200 }: { readonly around: readonly [before: string, after: string]; readonly status?: number },
   items: readonly Item[],

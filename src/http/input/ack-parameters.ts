@@ -7,10 +7,10 @@ import type { AckSettings } from '../../database/model.ts';
 import { defaultAckSettings } from '../../database/replication-default.ts';
 import type { RequestedAckSettings } from '../../database/writing/write-path.ts';
 import {
-  type RequestParameterSource,
+  type RequestParameterReader,
   readEnumParameter,
   readIntegerParameter,
-  requestParameterSourceOfQuery,
+  requestParameterReaderOfQuery,
 } from './parameter-source.ts';
 import type { QueryParameters } from './query-parameters.ts';
 
@@ -25,13 +25,13 @@ export const ackParameterNames: readonly string[] = ['ack', 'followers', 'on_tim
 /** Undefined: the request names no options for its own write. @throws TercetError `query_parse_error` */
 export function parseRequestedWriteAck(query: QueryParameters): RequestedAckSettings | undefined {
   return ackParameterNames.some((name) => query.has(name))
-    ? readAckParameters(requestParameterSourceOfQuery(query))
+    ? readAckParameters(requestParameterReaderOfQuery(query))
     : undefined;
 }
 
 /** @throws TercetError as `parameters.invalid` makes it */
 export function parseAckSettings(
-  parameters: RequestParameterSource,
+  parameters: RequestParameterReader,
   base: AckSettings = defaultAckSettings,
 ): AckSettings {
   const { followers, onTimeout, policy, timeoutMs } = readAckParameters(parameters);
@@ -54,7 +54,7 @@ export function ackSettingsToJson(ack: AckSettings): object {
 }
 
 /** Refuses a number of followers that the policy would ignore, because it would look like a promise. */
-function readAckParameters(parameters: RequestParameterSource): RequestedAckSettings {
+function readAckParameters(parameters: RequestParameterReader): RequestedAckSettings {
   const followers = followersOf(parameters);
   const policy = readEnumParameter(parameters, 'ack', policies) ?? (followers === undefined ? undefined : 'semi-sync');
   if (followers !== undefined && policy !== 'semi-sync')
@@ -64,7 +64,7 @@ function readAckParameters(parameters: RequestParameterSource): RequestedAckSett
   return { policy, followers, onTimeout, timeoutMs };
 }
 
-function followersOf(parameters: RequestParameterSource): number | 'majority' | undefined {
+function followersOf(parameters: RequestParameterReader): number | 'majority' | undefined {
   if (parameters.read('followers') === 'majority') return 'majority';
   return readIntegerParameter(parameters, 'followers', { max: followersMax });
 }

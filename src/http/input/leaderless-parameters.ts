@@ -13,7 +13,7 @@ import {
 } from '../../leaderless/core/presets.ts';
 import { majoritySizeOf } from '../../replication/quorum.ts';
 import {
-  type RequestParameterSource,
+  type RequestParameterReader,
   readBooleanParameter,
   readEnumParameter,
   readIntegerParameter,
@@ -53,7 +53,7 @@ export interface LeaderlessSettingsDefaults {
 
 /** Choosing another preset resets its values. @throws TercetError as `parameters.invalid` makes it */
 export function parseLeaderlessSettings(
-  parameters: RequestParameterSource,
+  parameters: RequestParameterReader,
   { nodes, present }: LeaderlessSettingsDefaults,
 ): LeaderlessSettings {
   const preset = readEnumParameter(parameters, 'preset', presetNames) ?? present?.preset ?? presetDefault;
@@ -106,14 +106,14 @@ export function leaderlessSettingsToJson(settings: LeaderlessSettings): object {
   };
 }
 
-function replicasOf(parameters: RequestParameterSource, nodes: number): number | undefined {
+function replicasOf(parameters: RequestParameterReader, nodes: number): number | undefined {
   const n = readIntegerParameter(parameters, 'n', { max: Number.MAX_SAFE_INTEGER });
   if (n !== undefined && n > nodes)
     throw parameters.invalid(`\`n\` must not exceed the number of nodes, which is ${nodes}.`);
   return n;
 }
 
-function timesOf(parameters: RequestParameterSource, present: LeaderlessSettings | undefined) {
+function timesOf(parameters: RequestParameterReader, present: LeaderlessSettings | undefined) {
   const base = present ?? defaultLeaderlessTimeouts;
   const timeout = (name: string) => readIntegerParameter(parameters, name, { max: timeoutMsMax });
   const window = (name: string) => readIntegerParameter(parameters, name, { max: yearMs });
@@ -126,7 +126,7 @@ function timesOf(parameters: RequestParameterSource, present: LeaderlessSettings
 }
 
 /** Values that were set one after the other may contradict each other. */
-function checkQuorumSizes({ invalid }: RequestParameterSource, settings: LeaderlessSettings): void {
+function checkQuorumSizes({ invalid }: RequestParameterReader, settings: LeaderlessSettings): void {
   const { n } = settings;
   for (const name of ['r', 'w', 'pr', 'pw'] as const) {
     if (settings[name] > n) throw invalid(`\`${name}\` is ${settings[name]} and must not exceed \`n\`, which is ${n}.`);

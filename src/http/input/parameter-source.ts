@@ -4,17 +4,17 @@ import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { QueryParameters } from './query-parameters.ts';
 
-export interface RequestParameterSource {
+export interface RequestParameterReader {
   read(name: string): unknown;
   /** `query_parse_error` for a URL, `bad_request` for a body. */
   invalid(reason: string): TercetError;
 }
 
-export function requestParameterSourceOfQuery(query: QueryParameters): RequestParameterSource {
+export function requestParameterReaderOfQuery(query: QueryParameters): RequestParameterReader {
   return { read: (name) => query.get(name), invalid: (reason) => failure('query_parse_error', reason) };
 }
 
-export function requestParameterSourceOfJson(object: JsonObject): RequestParameterSource {
+export function requestParameterReaderOfJson(object: JsonObject): RequestParameterReader {
   return {
     read: (name) => (Object.hasOwn(object, name) ? object[name] : undefined),
     invalid: (reason) => failure('bad_request', reason),
@@ -22,7 +22,7 @@ export function requestParameterSourceOfJson(object: JsonObject): RequestParamet
 }
 
 export function readEnumParameter<Value extends string>(
-  { invalid, read }: RequestParameterSource,
+  { invalid, read }: RequestParameterReader,
   name: string,
   allowed: readonly Value[],
 ): Value | undefined {
@@ -34,7 +34,7 @@ export function readEnumParameter<Value extends string>(
 }
 
 export function readIntegerParameter(
-  { invalid, read }: RequestParameterSource,
+  { invalid, read }: RequestParameterReader,
   name: string,
   { min = 1, max }: { readonly min?: number; readonly max: number },
 ): number | undefined {
@@ -46,7 +46,7 @@ export function readIntegerParameter(
   return number;
 }
 
-export function readBooleanParameter({ invalid, read }: RequestParameterSource, name: string): boolean | undefined {
+export function readBooleanParameter({ invalid, read }: RequestParameterReader, name: string): boolean | undefined {
   const value = read(name);
   if (value === undefined) return undefined;
   if (value === true || value === 'true') return true;

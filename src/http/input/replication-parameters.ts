@@ -1,6 +1,10 @@
 /** Parses and formats a database's replication strategy and settings, for the endpoints that create or switch it. */
 
-import { isPullReplicated, type ReplicationStrategyName, replicationStrategyNames } from '../../config/strategies.ts';
+import {
+  type ReplicationStrategyName,
+  replicationStrategyNames,
+  usesPullReplication,
+} from '../../config/strategies.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import type { ConflictResolverSetting } from '../../database/settings.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
@@ -11,7 +15,7 @@ import {
   leaderlessSettingsToJson,
   parseLeaderlessSettings,
 } from './leaderless-parameters.ts';
-import { type RequestParameterSource, readEnumParameter } from './parameter-source.ts';
+import { type RequestParameterReader, readEnumParameter } from './parameter-source.ts';
 import type { QueryParameters } from './query-parameters.ts';
 
 const settingNames: Readonly<Record<ReplicationStrategyName, readonly string[]>> = {
@@ -31,7 +35,7 @@ export interface ReplicationSettingsDefaults {
 
 /** @throws TercetError as `parameters.invalid` makes it */
 export function parseReplicationSettings(
-  parameters: RequestParameterSource,
+  parameters: RequestParameterReader,
   { nodes, defaultStrategy, present }: ReplicationSettingsDefaults,
 ): ReplicationStrategyChoice {
   const strategy = readEnumParameter(parameters, 'strategy', replicationStrategyNames) ?? defaultStrategy;
@@ -57,7 +61,7 @@ export function hasStrategySettings({ ack, settings }: ReplicationStrategyChoice
  * @throws as `parameters.invalid` makes it
  */
 export function parseConflictResolverSetting(
-  parameters: RequestParameterSource,
+  parameters: RequestParameterReader,
   { strategy }: ReplicationStrategyChoice,
 ): ConflictResolverSetting | undefined {
   return strategy === 'leaderless' ? undefined : readEnumParameter(parameters, 'resolver', conflictResolvers[strategy]);
@@ -100,7 +104,7 @@ export function strategyAndResolverToJson(
   resolver: ConflictResolverSetting,
 ): object {
   const json = replicationSettingsToJson(replication);
-  return isPullReplicated(replication) || resolver !== 'keep' ? { ...json, resolver } : json;
+  return usesPullReplication(replication) || resolver !== 'keep' ? { ...json, resolver } : json;
 }
 
 /** The form in `GET /{db}` and `GET /{db}/_replication`. */

@@ -116,7 +116,7 @@ export function checkRequestParameterSize<Value>(value: Value): Value {
 }
 
 /** The parameters in a body, without its `long` fields, which have limits of their own. @throws as {@link checkRequestParameterSize} */
-export function sizeCheckedBodyParameters(body: JsonObject, long: readonly string[]): JsonObject {
+export function extractSmallBodyParameters(body: JsonObject, long: readonly string[]): JsonObject {
   const names = keysInSourceOrder(body);
   if (names.length > parametersMax)
     throw failure('too_large', `The request has more than ${parametersMax} parameters.`);

@@ -9,7 +9,7 @@ import type { QueryPlanOptions } from '../../selectors/selector-evaluator.ts';
 import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
-import { ownJsonField, sizeCheckedBodyParameters } from '../input/request-json.ts';
+import { extractSmallBodyParameters, ownJsonField } from '../input/request-json.ts';
 import { decodePaginationBookmark, type PaginationBookmark } from './bookmark.ts';
 import {
   formatValueForError,
@@ -63,7 +63,7 @@ export interface MangoFindRequest {
 export async function readMangoFindRequest(exchange: HttpExchange): Promise<MangoFindRequest> {
   const body = await readJsonObjectBody(exchange);
   const selector = readRequiredField(body, 'selector');
-  refuseUnknownFields(sizeCheckedBodyParameters(body, ['selector']), knownFields);
+  refuseUnknownFields(extractSmallBodyParameters(body, ['selector']), knownFields);
   if (!isJsonObject(selector)) {
     throw failure('invalid_selector_json', `Selector must be a JSON object, not: ${formatValueForError(selector)}`);
   }

@@ -15,8 +15,8 @@ import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
-  admitDocumentWrite,
   buildDocumentEdit,
+  checkDocumentWrite,
   parseIncomingDocument,
   writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
@@ -24,7 +24,7 @@ import { limitSystemDocumentSize } from '../documents/system-document-size.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse, toErrorJson } from '../exchange/respond.ts';
-import { streamJsonList } from '../exchange/streamed-response.ts';
+import { sendJsonListInSlices } from '../exchange/streamed-response.ts';
 import { integerQueryParameter } from '../input/query-parameters.ts';
 import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { toDesignDocumentId } from './find-request.ts';
@@ -56,7 +56,7 @@ export async function handleListIndexes(exchange: HttpExchange, database: Databa
   const skip = integerQueryParameter(exchange.query, 'skip') ?? 0;
   const limit = integerQueryParameter(exchange.query, 'limit') ?? indexes.length;
   const around = [`{"total_rows":${indexes.length},"indexes":[`, ']}'] as const;
-  await streamJsonList(exchange, { around }, indexes.slice(skip, skip + limit), JSON.stringify);
+  await sendJsonListInSlices(exchange, { around }, indexes.slice(skip, skip + limit), JSON.stringify);
 }
 
 export async function handlePostIndex(exchange: HttpExchange, database: Database): Promise<void> {
@@ -226,7 +226,7 @@ async function changeOnce(
   const revision = document && { _rev: document.revision };
   const value = { ...(isEmpty ? { _deleted: true } : after), _id: id, ...revision };
   const parsed = parseIncomingDocument(exchange, value);
-  const incoming = await admitDocumentWrite(exchange, database, { id, parsed }, value);
+  const incoming = await checkDocumentWrite(exchange, database, { id, parsed }, value);
   await validateDesignDocument(exchange, incoming);
   const kept = isEmpty ? [] : (document?.attachments ?? []).map(({ name }) => ({ kind: 'keep', name }) as const);
   const edit = buildDocumentEdit(exchange, incoming, document?.revision, kept);

@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 
-export interface RequestResponsePair {
+export interface HttpRequestAndResponse {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
 }
@@ -12,9 +12,9 @@ export interface ClientSocket extends Duplex {
   readonly remoteAddress?: string | undefined;
   readonly bytesRead: number;
   /** The newest request, answered or not. A plain `net.Socket` has none. */
-  readonly latest?: RequestResponsePair | undefined;
+  readonly latest?: HttpRequestAndResponse | undefined;
   /** The request that does not have its whole answer yet. A connection has one at most. */
-  readonly open?: RequestResponsePair | undefined;
+  readonly open?: HttpRequestAndResponse | undefined;
   /** Closes the connection once the written bytes have left. */
   destroySoon(): void;
 }

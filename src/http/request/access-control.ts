@@ -21,7 +21,7 @@ import { peerAuthProofHeader } from '../../access/peer-proof.ts';
 import { metricsReaderRole, settingsAllowSignUp, userDocumentIdPrefix } from '../../access/user-documents.ts';
 import type { Database } from '../../database/database.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
-import { isLockedByRestore } from '../../database/unfinished-restores.ts';
+import { isDbLockedByRestore } from '../../database/unfinished-restores.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { DocumentAccessHooks, Principal, RequestCredentials } from '../../services/node-services.ts';
 import type { HttpExchange, ReadWriteIntent } from '../exchange/exchange.ts';
@@ -112,7 +112,7 @@ export function requireDatabaseAccessLevel(
   else if (documentAccessHooksOf(exchange, database) === undefined) {
     requireDatabaseReader(principal, database.security());
   } else if (level === 'list') requireServerAdmin(principal);
-  if (!isLockedByRestore(database.security())) return;
+  if (!isDbLockedByRestore(database.security())) return;
   const reason = 'The database is being restored. If that was interrupted, an admin has to run "tercet restore" again.';
   throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
 }
@@ -200,5 +200,5 @@ export function isAllowedSignUp({ method, principal, segments, services }: HttpE
   const security = database.security();
   const isOpen = services.access.signUpByOption ?? settingsAllowSignUp(services.settings?.sections(), security);
   // During a restore a stranger could take the name of a user who is not back yet.
-  return isCreation && isOpen && !isLockedByRestore(security);
+  return isCreation && isOpen && !isDbLockedByRestore(security);
 }

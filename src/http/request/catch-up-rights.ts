@@ -8,7 +8,7 @@ import { failure, TercetError } from '../../errors/errors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { isLocalDocumentWrite } from './access-control.ts';
 import { awaitReadBarrier } from './leader-forwarding.ts';
-import { isCatalogChangeRequest, readWriteIntentOf } from './strategy-routing.ts';
+import { classifyReadOrWrite, isCatalogChangeRequest } from './strategy-routing.ts';
 
 /** Undefined: there is nothing to wait for. @throws TercetError `service_unavailable` */
 export function catchUpBeforeDenyingAccess(exchange: HttpExchange, name: string): Promise<unknown> | undefined {
@@ -19,7 +19,7 @@ export function catchUpBeforeDenyingAccess(exchange: HttpExchange, name: string)
   if (!databases.has(name) || sharing?.mayBeShared(name) !== true || isCatalogChangeRequest(exchange)) return undefined;
   const isCreation = segments.length === 1 && exchange.method === 'PUT';
   const writes =
-    segments[1] === '_may_write' || (readWriteIntentOf(exchange) === 'write' && !isLocalDocumentWrite(exchange));
+    segments[1] === '_may_write' || (classifyReadOrWrite(exchange) === 'write' && !isLocalDocumentWrite(exchange));
   const right = effectiveDatabaseRight(principal, databases.get(name).applySettings().security);
   if (isCreation || isAccessRightAtLeast(right, writes ? 'write' : 'read')) return undefined;
   return awaitReadBarrier(exchange, cluster).catch((cause: unknown) => {

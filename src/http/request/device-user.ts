@@ -7,7 +7,7 @@ import type { HttpExchange } from '../exchange/exchange.ts';
  * A device names the owner of its replica. The browser's session may have ended or become another person's, and an open database
  * would then take the edits under a wrong name, or another person's list would remove the device's databases. @throws TercetError `unauthorized`
  */
-export function requireDeviceUserSignedIn({ principal }: HttpExchange, user: unknown): void {
+export function requireSignedInAsDeviceUser({ principal }: HttpExchange, user: unknown): void {
   if (user !== undefined && user !== principal.name && principal.by !== 'admin-party')
     throw failure('unauthorized', 'The user of this device is not signed in.');
 }

@@ -8,16 +8,16 @@ import { failure, TercetError } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { LeadershipServices } from '../../services/node-services.ts';
 import {
-  defaultStrategyHandlerOptions,
+  defaultRequestConsistencyOptions,
   forwardedByNodeHeader,
   type HttpExchange,
-  type RequestRoutingResult,
+  type NodeRoutingResult,
 } from '../exchange/exchange.ts';
 import {
   bufferedBodyBytesMax,
   bufferRawBody,
   hasLargeRequestBody,
-  hasUnbufferedBody,
+  hasStreamingBody,
 } from '../exchange/request-body.ts';
 import { explainLostQuorum } from '../exchange/unreachable-peers.ts';
 import { feedWaitTimeoutMs } from '../feeds/feed.ts';
@@ -37,11 +37,11 @@ export async function forwardUnlessLeader(
     policy = 'as_configured',
     deadline = exchange.services.clock.monotonic() + leaderWaitTimeoutMs,
   }: { readonly policy?: 'as_configured' | 'always'; readonly deadline?: number } = {},
-): Promise<RequestRoutingResult> {
+): Promise<NodeRoutingResult> {
   const { clock } = exchange.services;
   while (true) {
     const leader = await cluster.leader(Math.max(0, deadline - clock.monotonic()));
-    if (leader.kind === 'here') return defaultStrategyHandlerOptions;
+    if (leader.kind === 'here') return defaultRequestConsistencyOptions;
     if (leader.kind === 'none') throw noLeaderError(exchange, cluster);
     if (leader.kind === 'removed') throw failure('removed_from_cluster', leader.advice);
     const isForwarded = exchange.header(forwardedByNodeHeader) !== undefined;
@@ -49,7 +49,7 @@ export async function forwardUnlessLeader(
     const isRefused = policy === 'as_configured' && cluster.followerWrites === 'refuse';
     if (isForwarded || isRefused || forwarder === undefined)
       throw failure('not_leader', `${leader.name} leads, at ${leader.url}; the write did not happen.`);
-    await bufferBodyIfSmall(exchange);
+    await bufferSmallRequestBody(exchange);
     const forwarded = await forwarder.forward(exchange, leader, { whileLeading: cluster });
     if (forwarded.kind === 'answered') return 'answered';
     if (!forwarded.isRepeatable || clock.monotonic() >= deadline) throw forwarded.error;
@@ -89,11 +89,11 @@ function diskRefusal({ services }: HttpExchange): TercetError | undefined {
 }
 
 /** Reads a small body into memory. Resolves with whether the request can be sent a second time. */
-export async function bufferBodyIfSmall(exchange: HttpExchange): Promise<boolean> {
+export async function bufferSmallRequestBody(exchange: HttpExchange): Promise<boolean> {
   const { request, bufferedBody } = exchange;
   // A right may have ended while the request waited for a leader.
   if (bufferedBody !== undefined) exchange.shared.bodyWatchdog.throwIfAborted(request);
-  if (!hasUnbufferedBody(exchange)) return true;
+  if (!hasStreamingBody(exchange)) return true;
   const { requestBodyBytesMax } = exchange.services.http.limits;
   if (hasLargeRequestBody(request, Math.min(bufferedBodyBytesMax, requestBodyBytesMax))) return false;
   await bufferRawBody(exchange, bufferedBodyBytesMax);
@@ -134,7 +134,7 @@ export async function handleOrForwardToLeader(
       if (!isRefused || exchange.response.headersSent || clock.monotonic() >= deadline) throw error;
     }
     // The leader's answer has its own headers for this.
-    exchange.handling = defaultStrategyHandlerOptions;
+    exchange.handling = defaultRequestConsistencyOptions;
     // This node still leads while its successor stands for election.
     if ((await cluster.leader(0)).kind === 'here') await awaitLeaderChange(clock, cluster);
     if ((await forwardUnlessLeader(exchange, cluster, { deadline })) === 'answered') return;
@@ -151,11 +151,11 @@ export function awaitReadBarrier(
   exchange: HttpExchange,
   cluster: LeadershipServices,
 ): ReturnType<LeadershipServices['readBarrier']> {
-  return retryIfLiveFeed(exchange, cluster, () => cluster.readBarrier());
+  return retryForLiveChangesFeed(exchange, cluster, () => cluster.readBarrier());
 }
 
 /** Makes one attempt, or for a live feed as many as its time allows; see {@link awaitReadBarrier}. */
-export function retryIfLiveFeed<Result>(
+export function retryForLiveChangesFeed<Result>(
   exchange: HttpExchange,
   cluster: LeadershipServices,
   attempt: () => Promise<Result>,

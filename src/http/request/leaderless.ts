@@ -19,16 +19,16 @@ import type { LeaderlessPlacement, LeaderlessServices, QuorumReadResult } from '
 import type { ClusterServices } from '../../services/node-services.ts';
 import {
   consistencyHeadersForWrite,
-  defaultStrategyHandlerOptions,
+  defaultRequestConsistencyOptions,
   forwardedByNodeHeader,
   type HttpExchange,
+  type NodeRoutingResult,
+  type NodeRoutingResultOrPromise,
   type ReadWriteIntent,
-  type RequestRoutingResult,
-  type RequestRoutingResultOrPromise,
-  type StrategyHandlerOptions,
+  type RequestConsistencyOptions,
 } from '../exchange/exchange.ts';
-import { readEnumParameter, readIntegerParameter, requestParameterSourceOfQuery } from '../input/parameter-source.ts';
-import { bufferBodyIfSmall } from './leader-forwarding.ts';
+import { readEnumParameter, readIntegerParameter, requestParameterReaderOfQuery } from '../input/parameter-source.ts';
+import { bufferSmallRequestBody } from './leader-forwarding.ts';
 import { withSessionConsistency } from './session-consistency.ts';
 
 /** Endpoints that give the same answer on all nodes, or that concern one node only. */
@@ -52,12 +52,12 @@ export function routeLeaderlessRequest(
   exchange: HttpExchange,
   cluster: ClusterServices,
   access: ReadWriteIntent,
-): RequestRoutingResultOrPromise {
+): NodeRoutingResultOrPromise {
   const [name = '', second] = exchange.segments;
   const { leaderless } = exchange.services;
   const placement = leaderless?.placementOf(name);
-  if (leaderless === undefined || placement === undefined) return defaultStrategyHandlerOptions;
-  if (second !== undefined && anyNodeEndpoints.has(second)) return defaultStrategyHandlerOptions;
+  if (leaderless === undefined || placement === undefined) return defaultRequestConsistencyOptions;
+  if (second !== undefined && anyNodeEndpoints.has(second)) return defaultRequestConsistencyOptions;
   rejectIfRemoved(exchange, cluster, access);
   if (isClientCoordinated(exchange)) return singleReplicaHandling(exchange, placement, access);
   const requestedQuorum = parseRequestedQuorum(exchange, placement);
@@ -79,7 +79,7 @@ export function routeLeaderlessRequest(
         needsHere: (position) => !isMetByQuorum(exchange, { name, placement, requestedQuorum }, position),
       });
     case 'neither':
-      return defaultStrategyHandlerOptions;
+      return defaultRequestConsistencyOptions;
   }
 }
 
@@ -108,7 +108,7 @@ function rejectIfRemoved({ query }: HttpExchange, cluster: ClusterServices, acce
 /** @throws TercetError `query_parse_error` */
 function isClientCoordinated({ query }: HttpExchange): boolean {
   if (!query.has('coordinator')) return false;
-  const parameters = requestParameterSourceOfQuery(query);
+  const parameters = requestParameterReaderOfQuery(query);
   if (readEnumParameter(parameters, 'coordinator', ['node', 'client']) === 'node') return false;
   const name = countNames.find((count) => query.has(count));
   if (name === undefined) return true;
@@ -120,7 +120,7 @@ function singleReplicaHandling(
   exchange: HttpExchange,
   placement: LeaderlessPlacement,
   access: ReadWriteIntent,
-): StrategyHandlerOptions {
+): RequestConsistencyOptions {
   if (!placement.isOwner) throw noReplicaError(placement);
   const { n } = placement.settings;
   const { name } = exchange.services.node;
@@ -150,7 +150,7 @@ function noReplicaError({ owners }: LeaderlessPlacement): TercetError {
 function parseRequestedQuorum(exchange: HttpExchange, { settings: { n } }: LeaderlessPlacement): RequestedQuorum {
   const { query } = exchange;
   if (!countNames.some((name) => query.has(name))) return noRequestedQuorum;
-  const parameters = requestParameterSourceOfQuery(query);
+  const parameters = requestParameterReaderOfQuery(query);
   const counts: { -readonly [Name in keyof RequestedQuorum]: RequestedQuorum[Name] } = {};
   for (const name of countNames) {
     counts[name] = readIntegerParameter(parameters, name, { min: name.startsWith('p') ? 0 : 1, max: n });
@@ -168,7 +168,7 @@ function writeHandling(
   { services }: HttpExchange,
   { owners: all, settings }: LeaderlessPlacement,
   quorum: RequestedQuorum,
-): StrategyHandlerOptions {
+): RequestConsistencyOptions {
   const receipts: QuorumWriteReceipt[] = [];
   return {
     writeOptions: { quorum, onQuorum: (receipt) => receipts.push(receipt) },
@@ -202,7 +202,7 @@ function routeRead(
   exchange: HttpExchange,
   leaderless: LeaderlessServices,
   { name, placement, requestedQuorum }: LeaderlessRead,
-): StrategyHandlerOptions | Promise<StrategyHandlerOptions> {
+): RequestConsistencyOptions | Promise<RequestConsistencyOptions> {
   const level = exchange.query.get('consistency');
   if (level !== undefined && level !== 'eventual')
     throw failure('query_parse_error', 'A leaderless database reads by quorum: ask for `r` replicas.');
@@ -251,7 +251,7 @@ function isMetByQuorum(
   return owners.filter((owner) => !position.nodes.includes(owner)).length < (requestedQuorum.r ?? settings.r);
 }
 
-function readHandling(consistency: string): StrategyHandlerOptions {
+function readHandling(consistency: string): RequestConsistencyOptions {
   return { consistencyHeaders: { headers: () => ['Tercet-Consistency', consistency] } };
 }
 
@@ -272,14 +272,14 @@ async function forwardToOwner(
   exchange: HttpExchange,
   leaderless: LeaderlessServices,
   { name, placement }: { readonly name: string; readonly placement: LeaderlessPlacement },
-): Promise<RequestRoutingResult> {
+): Promise<NodeRoutingResult> {
   const { forwarder } = exchange.shared;
   const refusal = () => (placement.isOwner ? bootstrappingError() : noReplicaError(placement));
   if (forwarder === undefined) throw refusal();
   // This error makes the node that has forwarded the request ask the next owner.
   if (exchange.header(forwardedByNodeHeader) !== undefined) throw failure('not_leader', refusal().reason);
   const reachable = leaderless.reachableOwners(name);
-  const isRepeatable = await bufferBodyIfSmall(exchange);
+  const isRepeatable = await bufferSmallRequestBody(exchange);
   for (const owner of reachable) {
     const url = exchange.services.node.peers.find((peer) => peer.name === owner)?.url;
     if (url === undefined) continue;

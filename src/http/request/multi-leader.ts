@@ -3,10 +3,10 @@
 import { failure } from '../../errors/errors.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 import {
-  defaultStrategyHandlerOptions,
+  defaultRequestConsistencyOptions,
   type HttpExchange,
   type ReadWriteIntent,
-  type StrategyHandlerOptions,
+  type RequestConsistencyOptions,
 } from '../exchange/exchange.ts';
 
 /**
@@ -18,12 +18,12 @@ export function refuseWriteWhileLeaving(
   exchange: HttpExchange,
   cluster: ClusterServices,
   access: ReadWriteIntent,
-): StrategyHandlerOptions {
+): RequestConsistencyOptions {
   const { principal, segments, services } = exchange;
-  if (principal.isPeer || segments[1] === '_local' || access !== 'write') return defaultStrategyHandlerOptions;
+  if (principal.isPeer || segments[1] === '_local' || access !== 'write') return defaultRequestConsistencyOptions;
   const advice = cluster.removal();
   if (advice !== undefined) throw failure('removed_from_cluster', advice);
-  if (services.departures?.isLeaving() !== true) return defaultStrategyHandlerOptions;
+  if (services.departures?.isLeaving() !== true) return defaultRequestConsistencyOptions;
   const reason = `${services.node.name} is being removed from the cluster: ask another node.`;
   throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
 }

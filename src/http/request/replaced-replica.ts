@@ -10,8 +10,8 @@
 import { leaderWaitTimeoutMs } from '../../config/config.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { awaitWithTimeout } from '../../runtime/timeouts.ts';
-import { defaultStrategyHandlerOptions, type HttpExchange } from '../exchange/exchange.ts';
-import { hasUnbufferedBody } from '../exchange/request-body.ts';
+import { defaultRequestConsistencyOptions, type HttpExchange } from '../exchange/exchange.ts';
+import { hasStreamingBody } from '../exchange/request-body.ts';
 import { awaitStrategySwitchOutcome } from './switching.ts';
 
 type Outcome = void | Promise<void>;
@@ -27,7 +27,7 @@ export function retryIfReplicaReplaced(exchange: HttpExchange, attempt: () => Ou
       () => {
         if (services.databases.get(segments[0]!) === replica) throw error;
         exchange.mustHaveClient();
-        exchange.handling = defaultStrategyHandlerOptions;
+        exchange.handling = defaultRequestConsistencyOptions;
         return again();
       },
     );
@@ -47,6 +47,6 @@ function isRetryable(exchange: HttpExchange, error: unknown): boolean {
     error.status === 503 &&
     error.writeOutcome === 'did_not_happen' &&
     !response.headersSent &&
-    (isUnread || !hasUnbufferedBody(exchange))
+    (isUnread || !hasStreamingBody(exchange))
   );
 }

@@ -6,10 +6,10 @@
 import type { TercetError } from '../../errors/errors.ts';
 import type { AccessChangeListener } from '../../services/live-editing.ts';
 import type { Principal } from '../../services/node-services.ts';
-import type { AccessRevocationMonitor, OpenRequestAccessGrant } from '../exchange/access-revocation.ts';
+import type { AccessRevocationMonitor, InFlightRequestAccessGrant } from '../exchange/access-revocation.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
-import { isSharingChangeRequest, readWriteIntentOf } from './strategy-routing.ts';
+import { classifyReadOrWrite, isDatabaseSharingUpdate } from './strategy-routing.ts';
 
 /** Endpoints of the node whose POST only reads. */
 const readingPosts: ReadonlySet<string> = new Set(['_news', '_db_updates', '_dbs_info']);
@@ -21,9 +21,9 @@ export function abortRequestIfAccessRevoked(exchange: HttpExchange, addressed: s
   if (principal.isPeer || principal.by === 'admin-party') return;
   const { grants } = shared;
   // Rule 5. A loss that this node learns late may be older than the request.
-  const database = isSharingChangeRequest(exchange) ? undefined : addressed;
+  const database = isDatabaseSharingUpdate(exchange) ? undefined : addressed;
   const holder = new OpenExchange(exchange);
-  const grant: OpenRequestAccessGrant = { principal, database, security: grants.securityOf(database), holder };
+  const grant: InFlightRequestAccessGrant = { principal, database, security: grants.securityOf(database), holder };
   exchange.grant = grant;
   grants.keep(grant, database === undefined ? [] : [database]);
   // The answer to an editor closes with the editor's connection.
@@ -38,7 +38,7 @@ export function abortRequestIfAccessRevoked(exchange: HttpExchange, addressed: s
 }
 
 /** A function of its own, so that the listener does not keep the exchange in memory. */
-function releaseOf(grants: AccessRevocationMonitor, grant: OpenRequestAccessGrant): () => void {
+function releaseOf(grants: AccessRevocationMonitor, grant: InFlightRequestAccessGrant): () => void {
   return () => grants.release(grant);
 }
 
@@ -78,6 +78,6 @@ class OpenExchange implements AccessChangeListener {
   }
 
   #isWrite(): boolean {
-    return readWriteIntentOf(this.#exchange) === 'write' && !readingPosts.has(this.#exchange.segments[0] ?? '');
+    return classifyReadOrWrite(this.#exchange) === 'write' && !readingPosts.has(this.#exchange.segments[0] ?? '');
   }
 }

@@ -11,7 +11,7 @@ import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { ClusterServices, Principal } from '../../services/node-services.ts';
 import { tooManyConnectionsError } from '../exchange/connection-limiter.ts';
 import { corsPreflightHeaders } from '../exchange/cors.ts';
-import type { HttpExchange, RequestRoutingResult } from '../exchange/exchange.ts';
+import type { HttpExchange, NodeRoutingResult } from '../exchange/exchange.ts';
 import { sendEmptyResponse, sendErrorResponse } from '../exchange/respond.ts';
 import {
   authenticateRequest,
@@ -24,13 +24,13 @@ import {
   setRequestPrincipal,
 } from './access-control.ts';
 import { catchUpBeforeDenyingAccess } from './catch-up-rights.ts';
-import { requireDeviceUserSignedIn } from './device-user.ts';
+import { requireSignedInAsDeviceUser } from './device-user.ts';
 import { handleOrForwardToLeader } from './leader-forwarding.ts';
 import { retryIfReplicaReplaced } from './replaced-replica.ts';
 import { abortRequestIfAccessRevoked } from './revoke-open-requests.ts';
-import { readWriteIntentOf, routeByStrategy } from './strategy-routing.ts';
+import { classifyReadOrWrite, routeByStrategy } from './strategy-routing.ts';
 import { handleDuringStrategySwitch } from './switching.ts';
-import { beginWriteTrace, traceRequestHeader } from './tracing.ts';
+import { beginWriteTrace, writeTraceHeaderName } from './tracing.ts';
 
 type Outcome = void | Promise<void>;
 
@@ -97,7 +97,7 @@ export function dispatchHttpRequest(routes: HttpRouteTable, exchange: HttpExchan
 /** Once its tenant is known, a request gets its share of the connections and of the main thread. */
 function begin(routes: HttpRouteTable, exchange: HttpExchange, principal: Principal): Outcome {
   setRequestPrincipal(exchange, principal);
-  requireDeviceUserSignedIn(exchange, exchange.query.get('device_user'));
+  requireSignedInAsDeviceUser(exchange, exchange.query.get('device_user'));
   const { request, segments, shared, tenant } = exchange;
   const isUrgent = principal.isPeer || (probes.has(segments[0]) && segments.length === 1 && isReading(exchange));
   if (!isUrgent && shared.connectionLimiter.isOneTooMany(request.socket, tenant)) {
@@ -143,7 +143,7 @@ function route(routes: HttpRouteTable, exchange: HttpExchange, first: string | u
     return onServer(exchange, methods);
   }
   const ready =
-    exchange.request.headers[traceRequestHeader] === undefined
+    exchange.request.headers[writeTraceHeaderName] === undefined
       ? rightsReady(exchange, first)
       : beginWriteTrace(exchange, parseDocumentPath(exchange.segments).id).then(() => rightsReady(exchange, first));
   return ready === undefined
@@ -187,7 +187,7 @@ function inDatabase(routes: HttpRouteTable, exchange: HttpExchange, name: string
 
 function routeAndHandle(routes: HttpRouteTable, exchange: HttpExchange, cluster: ClusterServices): Outcome {
   const name = exchange.segments[0]!;
-  const handle = (routed: RequestRoutingResult): Outcome => {
+  const handle = (routed: NodeRoutingResult): Outcome => {
     if (routed === 'answered') return;
     exchange.handling = routed;
     const answer = () => throttleAndDispatch(routes, exchange, name);
@@ -210,7 +210,7 @@ function isReading({ method }: HttpExchange): boolean {
 /** A request that may read much waits for the response throttle before it reads anything. */
 function throttleAndDispatch(routes: HttpRouteTable, exchange: HttpExchange, name: string): Outcome {
   const { response, shared } = exchange;
-  const pause = readWriteIntentOf(exchange) === 'read' ? shared.responseMemory.throttle(response) : undefined;
+  const pause = classifyReadOrWrite(exchange) === 'read' ? shared.responseMemory.throttle(response) : undefined;
   if (pause === undefined) return dispatchInDatabase(routes, exchange, name);
   return pause.then(() => {
     exchange.mustHaveClient();
@@ -240,7 +240,7 @@ function dispatchInDatabase(routes: HttpRouteTable, exchange: HttpExchange, name
   const target = parseDocumentPath(segments);
   const endpoint = selectEndpoint(exchange, target.attachment === undefined ? routes.document : routes.attachment);
   if (endpoint === undefined) return;
-  authorizeDatabaseRequest(exchange, database, endpoint.level, readWriteIntentOf(exchange));
+  authorizeDatabaseRequest(exchange, database, endpoint.level, classifyReadOrWrite(exchange));
   // Hooks do not check local documents: see requireLocalDocumentAccess.
   if (!target.id.startsWith('_local/')) {
     documentAccessHooksOf(exchange, database)?.beforeRead(target.id, exchange.principal);
@@ -257,7 +257,7 @@ function onDatabase(
 ): Outcome {
   const endpoint = selectEndpoint(exchange, methods, alsoAllowed);
   if (endpoint === undefined) return;
-  authorizeDatabaseRequest(exchange, database, endpoint.level, readWriteIntentOf(exchange));
+  authorizeDatabaseRequest(exchange, database, endpoint.level, classifyReadOrWrite(exchange));
   // Where hooks decide, access control lets everybody pass. Only a user who posts one document may be writing his own.
   const { principal, segments } = exchange;
   const mayBeOwn = segments.length === 1 && principal.name !== undefined;

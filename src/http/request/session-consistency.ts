@@ -15,10 +15,10 @@ import {
 import type { SessionConsistencyService } from '../../services/sessions.ts';
 import type {
   HttpExchange,
+  NodeRoutingResult,
+  NodeRoutingResultOrPromise,
   ReadWriteIntent,
-  RequestRoutingResult,
-  RequestRoutingResultOrPromise,
-  StrategyHandlerOptions,
+  RequestConsistencyOptions,
 } from '../exchange/exchange.ts';
 import { hasDatabaseAccessLevel, requireDatabaseAccessLevel } from './access-control.ts';
 
@@ -36,7 +36,7 @@ const noProgress: Progress = { reached: [], open: [] };
 interface SessionStep {
   readonly access: ReadWriteIntent;
   /** The step of the database's strategy. */
-  readonly route: () => RequestRoutingResultOrPromise;
+  readonly route: () => NodeRoutingResultOrPromise;
   /** Whether the request needs the data of this position on this replica. Default: it does. */
   readonly needsHere?: (sent: SessionPosition) => boolean;
 }
@@ -55,14 +55,14 @@ export function parseSessionPositionsHeader(
 }
 
 /** Makes no promise of its own for a request without positions. */
-export function withSessionConsistency(exchange: HttpExchange, step: SessionStep): RequestRoutingResultOrPromise {
+export function withSessionConsistency(exchange: HttpExchange, step: SessionStep): NodeRoutingResultOrPromise {
   const { databases, node, sessions } = exchange.services;
   if (sessions === undefined || step.access === 'neither') return step.route();
   const database = databases.get(exchange.segments[0]!);
   const replication = databases.replication(database.name);
   const identity = 'identity' in replication ? replication.identity.slice(0, 8) : '0';
   const { positions } = parseSessionPositionsHeader(exchange, step.access, identity);
-  const withPosition = (handling: RequestRoutingResult, progress: Progress): RequestRoutingResult => {
+  const withPosition = (handling: NodeRoutingResult, progress: Progress): NodeRoutingResult => {
     if (handling === 'answered') return handling;
     // A position counts the writes of the database, so strangers get none.
     if (!hasDatabaseAccessLevel(exchange, database, 'document')) return handling;
@@ -84,7 +84,7 @@ export function withSessionConsistency(exchange: HttpExchange, step: SessionStep
       position,
       sessionPositions,
       writeOptions,
-    } satisfies Record<keyof StrategyHandlerOptions, unknown>;
+    } satisfies Record<keyof RequestConsistencyOptions, unknown>;
   };
   const route = (progress: Progress) => {
     const routed = step.route();

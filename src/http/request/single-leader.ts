@@ -11,24 +11,29 @@
 import { formatOnBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { leaderWaitTimeoutMs } from '../../config/config.ts';
 import { deposedLeaderRevisionsHeader } from '../../database/writing/late-revision.ts';
-import type { WriteAckReceipt } from '../../database/writing/write-path.ts';
+import type { SingleLeaderAckReceipt } from '../../database/writing/write-path.ts';
 import { type ErrorSubcode, failure, TercetError } from '../../errors/errors.ts';
 import { laterLogPosition } from '../../replication/feed-position.ts';
 import type { LeadershipServices, RaftGroupLogPosition } from '../../services/node-services.ts';
 import {
   consistencyHeadersForWrite,
-  defaultStrategyHandlerOptions,
+  defaultRequestConsistencyOptions,
   forwardedByNodeHeader,
   type HttpExchange,
+  type NodeRoutingResult,
+  type NodeRoutingResultOrPromise,
   type ReadWriteIntent,
-  type RequestRoutingResult,
-  type RequestRoutingResultOrPromise,
-  type StrategyHandlerOptions,
+  type RequestConsistencyOptions,
 } from '../exchange/exchange.ts';
 import { explainLostQuorum } from '../exchange/unreachable-peers.ts';
 import { parseRequestedWriteAck } from '../input/ack-parameters.ts';
 import { booleanQueryParameter, integerQueryParameter } from '../input/query-parameters.ts';
-import { awaitReadBarrier, bufferBodyIfSmall, forwardUnlessLeader, localCauseOfNoLeader } from './leader-forwarding.ts';
+import {
+  awaitReadBarrier,
+  bufferSmallRequestBody,
+  forwardUnlessLeader,
+  localCauseOfNoLeader,
+} from './leader-forwarding.ts';
 import { parseSessionPositionsHeader, sessionNotReachedErrorText } from './session-consistency.ts';
 
 /** @throws TercetError at once, even though other errors reject the promise */
@@ -36,14 +41,14 @@ export function routeSingleLeaderRequest(
   exchange: HttpExchange,
   cluster: LeadershipServices,
   access: ReadWriteIntent,
-): RequestRoutingResultOrPromise {
+): NodeRoutingResultOrPromise {
   switch (access) {
     case 'read':
       return awaitReadConsistency(exchange, cluster);
     case 'write':
       return routeWrite(exchange, cluster);
     case 'neither':
-      return defaultStrategyHandlerOptions;
+      return defaultRequestConsistencyOptions;
   }
 }
 
@@ -52,21 +57,22 @@ export function routeSingleLeaderRequest(
 /** The sender needs no word of overtaken revisions, whose tombstones keep their content. */
 const lateRevisionOptions = { onOvertaken: () => {} };
 
-async function routeWrite(exchange: HttpExchange, cluster: LeadershipServices): Promise<RequestRoutingResult> {
+async function routeWrite(exchange: HttpExchange, cluster: LeadershipServices): Promise<NodeRoutingResult> {
   const ack = parseRequestedWriteAck(exchange.query);
   const wantsReceipt = booleanQueryParameter(exchange.query, 'receipt');
   const { connections } = exchange.shared;
-  if (connections.isLeaving && !(await bufferBodyIfSmall(exchange)))
+  if (connections.isLeaving && !(await bufferSmallRequestBody(exchange)))
     await connections.mayWriteLong(exchange.startedAtMs);
   const deadline = exchange.services.clock.monotonic() + leaderWaitTimeoutMs;
   const leader = await cluster.leader(leaderWaitTimeoutMs);
   const isForwarded =
-    leader.kind === 'there' && mayForwardEdit(exchange, cluster) && (await bufferBodyIfSmall(exchange));
-  const isKept = leader.kind === 'here' && mayGoOnElsewhere(exchange, cluster) && (await bufferBodyIfSmall(exchange));
+    leader.kind === 'there' && mayForwardEdit(exchange, cluster) && (await bufferSmallRequestBody(exchange));
+  const isKept =
+    leader.kind === 'here' && mayGoOnElsewhere(exchange, cluster) && (await bufferSmallRequestBody(exchange));
   const isRepeatable = isForwarded || isKept;
   const isElsewhere = !isRepeatable && leader.kind !== 'here';
   if (isElsewhere && (await forwardUnlessLeader(exchange, cluster, { deadline })) === 'answered') return 'answered';
-  const receipts: WriteAckReceipt[] = [];
+  const receipts: SingleLeaderAckReceipt[] = [];
   return {
     isRepeatable,
     leadership: cluster,
@@ -115,13 +121,13 @@ function mayForwardEdit(exchange: HttpExchange, cluster: LeadershipServices): bo
   return cluster.forwardsEdits && isHere && isDocument && !isMultipart && !name.startsWith('_');
 }
 
-function receiptHeader(receipts: readonly WriteAckReceipt[]): string[] {
+function receiptHeader(receipts: readonly SingleLeaderAckReceipt[]): string[] {
   // For a write in several entries the last receipt says most, but one that missed its policy comes first.
   const last = receipts.find(({ met }) => !met) ?? receipts.at(-1);
   return last === undefined ? [] : ['Tercet-Receipt', formatReceipt(last)];
 }
 
-function formatReceipt({ met, policy, term, index, durableOn, elapsedMs }: WriteAckReceipt): string {
+function formatReceipt({ met, policy, term, index, durableOn, elapsedMs }: SingleLeaderAckReceipt): string {
   const milliseconds = Math.round(elapsedMs * 1_000) / 1_000;
   return JSON.stringify({ met, policy, term, index, durable_on: durableOn, milliseconds });
 }
@@ -132,7 +138,7 @@ function formatReceipt({ met, policy, term, index, durableOn, elapsedMs }: Write
 export async function awaitReadConsistency(
   exchange: HttpExchange,
   cluster: LeadershipServices,
-): Promise<StrategyHandlerOptions> {
+): Promise<RequestConsistencyOptions> {
   const level = exchange.query.get('consistency') ?? 'linearizable';
   const awaitLevel = consistencyWaiter(exchange, level);
   const { inLog } = parseSessionPositionsHeader(exchange, 'read');

@@ -3,27 +3,32 @@
  *
  *     is the database here? ─► a change of the catalog goes to the leader ─► is the replica ready? ─► the strategy's step
  *
- * Each step returns the {@link StrategyHandlerOptions} for the handler, or reports that another node has answered.
+ * Each step returns the {@link RequestConsistencyOptions} for the handler, or reports that another node has answered.
  */
 
-import { isLogReplicated, type ReplicationStrategyName, replicationStrategyNames } from '../../config/strategies.ts';
+import { type ReplicationStrategyName, replicationStrategyNames, usesLogReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import { strategySwitchedError } from '../../database/write-gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import type { DatabaseAccessKind } from '../../replication/readiness.ts';
+import type { ReplicaRequestKind } from '../../replication/readiness.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 import {
-  defaultStrategyHandlerOptions,
+  defaultRequestConsistencyOptions,
   forwardedByNodeHeader,
   type HttpExchange,
+  type NodeRoutingResult,
+  type NodeRoutingResultOrPromise,
   type ReadWriteIntent,
-  type RequestRoutingResult,
-  type RequestRoutingResultOrPromise,
   routedDatabaseReferenceHeader,
 } from '../exchange/exchange.ts';
-import { readEnumParameter, requestParameterSourceOfQuery } from '../input/parameter-source.ts';
+import { readEnumParameter, requestParameterReaderOfQuery } from '../input/parameter-source.ts';
 import { requireDatabaseAccessLevel } from './access-control.ts';
-import { awaitReadBarrier, forwardUnlessLeader, localCauseOfNoLeader, retryIfLiveFeed } from './leader-forwarding.ts';
+import {
+  awaitReadBarrier,
+  forwardUnlessLeader,
+  localCauseOfNoLeader,
+  retryForLiveChangesFeed,
+} from './leader-forwarding.ts';
 import { routeLeaderlessRequest } from './leaderless.ts';
 import { refuseWriteWhileLeaving } from './multi-leader.ts';
 import { withSessionConsistency } from './session-consistency.ts';
@@ -59,7 +64,7 @@ type StrategyRouter = (
   exchange: HttpExchange,
   cluster: ClusterServices,
   access: ReadWriteIntent,
-) => RequestRoutingResultOrPromise;
+) => NodeRoutingResultOrPromise;
 
 const routerByStrategy: Readonly<Record<ReplicationStrategyName, StrategyRouter>> = {
   'single-leader': routeSingleLeaderRequest,
@@ -73,10 +78,10 @@ export function routeByStrategy(
   exchange: HttpExchange,
   cluster: ClusterServices,
   name: string,
-): RequestRoutingResultOrPromise {
+): NodeRoutingResultOrPromise {
   // The handler reads the settings of a new database before it asks the leader.
   const isCreation = exchange.segments.length === 1 && exchange.method === 'PUT';
-  if (isCreation) return defaultStrategyHandlerOptions;
+  if (isCreation) return defaultRequestConsistencyOptions;
   const isHere = exchange.services.databases.has(name);
   return isHere ? routeToKnownDatabase(exchange, cluster, name) : routeToUnknownDatabase(exchange, cluster, name);
 }
@@ -86,7 +91,7 @@ async function routeToUnknownDatabase(
   exchange: HttpExchange,
   cluster: ClusterServices,
   name: string,
-): Promise<RequestRoutingResult> {
+): Promise<NodeRoutingResult> {
   // A witness has no documents, so it cannot answer any request.
   if (!cluster.hasDocuments()) {
     if (exchange.takeOver === undefined) return forwardUnlessLeader(exchange, cluster);
@@ -99,33 +104,34 @@ async function routeToUnknownDatabase(
   });
   return exchange.services.databases.has(name)
     ? routeToKnownDatabase(exchange, cluster, name)
-    : defaultStrategyHandlerOptions;
+    : defaultRequestConsistencyOptions;
 }
 
 function routeToKnownDatabase(
   exchange: HttpExchange,
   cluster: ClusterServices,
   name: string,
-): RequestRoutingResultOrPromise {
+): NodeRoutingResultOrPromise {
   const replication = exchange.services.databases.replication(name);
   exchange.replica = exchange.services.databases.get(name);
   if (exchange.query.has('if_strategy')) requireStrategy(exchange, exchange.replica, replication.strategy);
   const isOfThisNodeAlone = replication.reference === undefined;
   if (isOfThisNodeAlone)
     return withSessionConsistency(exchange, {
-      access: readWriteIntentOf(exchange),
-      route: () => defaultStrategyHandlerOptions,
+      access: classifyReadOrWrite(exchange),
+      route: () => defaultRequestConsistencyOptions,
     });
   exchange.routedReference = replication.reference;
   // The other node chose this one under a former strategy, and routes the request anew when it gets this refusal.
   if (replication.past !== undefined && Number(exchange.header(routedDatabaseReferenceHeader)) < replication.reference)
     throw strategySwitchedError();
   // If the log carries all writes of the database, this is a write like any other.
-  if (!isLogReplicated(replication) && isCatalogChangeRequest(exchange)) return forwardUnlessLeader(exchange, cluster);
+  if (!usesLogReplication(replication) && isCatalogChangeRequest(exchange))
+    return forwardUnlessLeader(exchange, cluster);
   const { region, readiness } = exchange.services;
   if (readiness?.wouldWait(name, accessKindOf(exchange)) === true) return routeOnceReady(exchange, cluster, name);
   if (replication.region !== undefined && region !== undefined) {
-    const access = readWriteIntentOf(exchange);
+    const access = classifyReadOrWrite(exchange);
     // The last node of a region has writes that no other one has until they are copied.
     if (region.isAlone) refuseWriteWhileLeaving(exchange, cluster, access);
     // Inside its region, such a database is led like a single-leader one.
@@ -134,7 +140,7 @@ function routeToKnownDatabase(
       route: () => routeSingleLeaderRequest(exchange, region.leadership, access),
     });
   }
-  return routerByStrategy[replication.strategy](exchange, cluster, readWriteIntentOf(exchange));
+  return routerByStrategy[replication.strategy](exchange, cluster, classifyReadOrWrite(exchange));
 }
 
 /**
@@ -143,7 +149,7 @@ function routeToKnownDatabase(
  */
 function requireStrategy(exchange: HttpExchange, database: Database, present: ReplicationStrategyName): void {
   const needed = readEnumParameter(
-    requestParameterSourceOfQuery(exchange.query),
+    requestParameterReaderOfQuery(exchange.query),
     'if_strategy',
     replicationStrategyNames,
   );
@@ -158,9 +164,9 @@ async function routeOnceReady(
   exchange: HttpExchange,
   cluster: ClusterServices,
   name: string,
-): Promise<RequestRoutingResult> {
+): Promise<NodeRoutingResult> {
   const { services, shared } = exchange;
-  await retryIfLiveFeed(exchange, cluster, async () => {
+  await retryForLiveChangesFeed(exchange, cluster, async () => {
     // A node that is being stopped will not become ready. This error also ends the retries of a feed.
     if (shared.connections.isLeaving) throw failure('still_filling', 'This node is being stopped: ask another one.');
     await services.readiness?.admit(name, accessKindOf(exchange));
@@ -168,9 +174,9 @@ async function routeOnceReady(
   return routeByStrategy(exchange, cluster, name);
 }
 
-function accessKindOf(exchange: HttpExchange): DatabaseAccessKind {
+function accessKindOf(exchange: HttpExchange): ReplicaRequestKind {
   if (exchange.principal.isPeer) return 'copy';
-  if (readWriteIntentOf(exchange) === 'read') return 'read';
+  if (classifyReadOrWrite(exchange) === 'read') return 'read';
   return exchange.header(forwardedByNodeHeader) === undefined ? 'write' : 'relayed';
 }
 
@@ -182,11 +188,11 @@ export function isCatalogChangeRequest({ method, segments }: HttpExchange): bool
   return (loggedSettings.has(second) || sharingEndpoints.has(second)) && (method === 'PUT' || method === 'POST');
 }
 
-export function isSharingChangeRequest(exchange: HttpExchange): boolean {
+export function isDatabaseSharingUpdate(exchange: HttpExchange): boolean {
   return sharingEndpoints.has(exchange.segments[1] ?? '') && isCatalogChangeRequest(exchange);
 }
 
-export function readWriteIntentOf({ method, segments, takeOver }: HttpExchange): ReadWriteIntent {
+export function classifyReadOrWrite({ method, segments, takeOver }: HttpExchange): ReadWriteIntent {
   // An editor reads and writes for hours. Its live document does that by itself.
   if (takeOver !== undefined) return 'neither';
   const second = segments[1] ?? '';

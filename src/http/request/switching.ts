@@ -14,7 +14,7 @@ import type { ClusterServices } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { hasLargeRequestBody } from '../exchange/request-body.ts';
 import { awaitReadBarrier } from './leader-forwarding.ts';
-import { readWriteIntentOf } from './strategy-routing.ts';
+import { classifyReadOrWrite } from './strategy-routing.ts';
 
 /** @param attempt routes the request and answers it */
 export async function handleDuringStrategySwitch(
@@ -25,7 +25,7 @@ export async function handleDuringStrategySwitch(
   const name = exchange.segments[0]!;
   await admit(exchange, cluster, name);
   // A write with a long body cannot begin anew, so the gate gives it a moment to end.
-  if (!hasLargeRequestBody(exchange.request) || readWriteIntentOf(exchange) !== 'write') return attempt();
+  if (!hasLargeRequestBody(exchange.request) || classifyReadOrWrite(exchange) !== 'write') return attempt();
   return exchange.services.databases.get(name).gate.expect((async () => attempt())());
 }
 
@@ -34,7 +34,7 @@ async function admit(exchange: HttpExchange, cluster: ClusterServices, name: str
   const { databases } = services;
   // An admin may look at a switch, or cancel it, while it is closed.
   if (segments[1] === '_replication' && exchange.method !== 'PUT') return databases.exchanged();
-  if (readWriteIntentOf(exchange) !== 'read') {
+  if (classifyReadOrWrite(exchange) !== 'read') {
     while (databases.get(name).gate.isClosed) await awaitStrategySwitchOutcome(exchange, databases.get(name));
   } else if (databases.get(name).gate.isClosed) {
     if (query.get('consistency') !== 'eventual') await awaitReadBarrier(exchange, cluster).catch(unconfirmed);

@@ -3,16 +3,16 @@
 import { requireServerAdmin } from '../../access/database-security.ts';
 import { failure } from '../../errors/errors.ts';
 import { forwardedByNodeHeader, type HttpExchange } from '../exchange/exchange.ts';
-import { readWriteIntentOf } from './strategy-routing.ts';
+import { classifyReadOrWrite } from './strategy-routing.ts';
 
-export const traceRequestHeader = 'tercet-trace';
+export const writeTraceHeaderName = 'tercet-trace';
 
 /** @param document the id in the path; empty when it has none @throws TercetError `bad_request`, `unauthorized` */
 export async function beginWriteTrace(exchange: HttpExchange, document: string): Promise<void> {
   const { principal, request, segments, services } = exchange;
   const { traces } = services;
-  const requested = exchange.header(traceRequestHeader) ?? '';
-  if (traces === undefined || readWriteIntentOf(exchange) !== 'write' || /^off$/i.test(requested)) return;
+  const requested = exchange.header(writeTraceHeaderName) ?? '';
+  if (traces === undefined || classifyReadOrWrite(exchange) !== 'write' || /^off$/i.test(requested)) return;
   requireServerAdmin(principal);
   const isFirst = /^on$/i.test(requested);
   // A node that forwards the request puts the id of its trace into the header.
@@ -21,7 +21,7 @@ export async function beginWriteTrace(exchange: HttpExchange, document: string):
   if (!['PUT', 'DELETE'].includes(exchange.method) || !/^(_design\/|[^_])/.test(document))
     throw failure('bad_request', 'A trace follows one document: use PUT or DELETE with its id in the path.');
   const id = isFirst ? await traces.begin({ database: segments[0] ?? '', document }) : requested;
-  request.headers[traceRequestHeader] = id;
+  request.headers[writeTraceHeaderName] = id;
   const recordHop = (direction: 'sent' | 'arrived', kind: 'forward' | 'reply', peer: string) =>
     traces.addStep(id, { kind: direction, peer, message: { kind } });
   if (from === undefined) traces.addStep(id, { kind: 'request' });

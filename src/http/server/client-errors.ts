@@ -7,7 +7,7 @@ import type { Duplex } from 'node:stream';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { HttpServerState } from '../exchange/exchange.ts';
-import type { ClientSocket, RequestResponsePair } from '../memory/client-socket.ts';
+import type { ClientSocket, HttpRequestAndResponse } from '../memory/client-socket.ts';
 
 const lingerMs = 1_000;
 /** How long an answer on its way may take on a connection whose further bytes cannot be read. */
@@ -43,11 +43,11 @@ export function respondToHttpParseError(
 }
 
 /** A body that never ends is followed by no other request, and its handler writes nothing until the end. */
-function isOnlyBeingRead({ request, response }: RequestResponsePair): boolean {
+function isOnlyBeingRead({ request, response }: HttpRequestAndResponse): boolean {
   return !request.complete && !response.headersSent && request.listenerCount('data') > 0;
 }
 
-function endAfter(clock: Clock, { response }: RequestResponsePair, socket: ClientSocket): void {
+function endAfter(clock: Clock, { response }: HttpRequestAndResponse, socket: ClientSocket): void {
   finishing.add(socket);
   destroyAfter(clock, socket, answerMsMax);
   response.once('finish', () => endSoon(clock, socket));

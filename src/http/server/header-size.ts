@@ -9,7 +9,7 @@ import { failure } from '../../errors/errors.ts';
 import { forwardedByNodeHeader } from '../exchange/exchange.ts';
 
 /** The allowance for the headers that forwarding adds. */
-export const forwardingHeadersBytesMax = 8_192;
+export const leaderForwardHeaderBytesMax = 8_192;
 
 /** Counts as Node's parser does: the target, and the names and values of headers. @throws TercetError `headers_too_large` */
 export function rejectOversizedHeaders({ headers, rawHeaders, url = '' }: IncomingMessage, bytesMax: number): void {

@@ -15,14 +15,14 @@ import {
   ClientConnection,
   type ClientConnectionHooks,
   clientConnectionOf,
+  type SocketLikeStream,
   type SocketReleasedFromHttp,
-  type SocketTransport,
 } from '../exchange/client-connection.ts';
 import type { HttpExchangeOptions, HttpServerState } from '../exchange/exchange.ts';
-import { countHttpRequest, countLimitRefusal } from '../exchange/http-counters.ts';
+import { countHttpRequest, incrementLimitRefusals } from '../exchange/http-counters.ts';
 import type { ClientSocket } from '../memory/client-socket.ts';
 import { endSocketWithError, invalidHttpError, respondToHttpParseError } from './client-errors.ts';
-import { forwardingHeadersBytesMax } from './header-size.ts';
+import { leaderForwardHeaderBytesMax } from './header-size.ts';
 import { httpKeepAliveMs, IdleConnectionTimeouts } from './idle-timeouts.ts';
 import { createTcpListener } from './listener.ts';
 import { requestedProtocolUpgrade } from './upgrades.ts';
@@ -56,7 +56,7 @@ export class HttpServer {
       },
     };
     this.parser = createServer({
-      maxHeaderSize: headerBytesMax + forwardingHeadersBytesMax,
+      maxHeaderSize: headerBytesMax + leaderForwardHeaderBytesMax,
       // idle-timeouts.ts watches heads. request-body.ts watches bodies, because it can tell a slow sender from a large attachment.
       headersTimeout: 0,
       requestTimeout: 0,
@@ -81,11 +81,11 @@ export class HttpServer {
       },
     });
     this.listener.maxConnections = connectionLimiter.ceiling;
-    this.listener.on('drop', () => countLimitRefusal(counters, 'connectionsMax'));
+    this.listener.on('drop', () => incrementLimitRefusals(counters, 'connectionsMax'));
   }
 
   /** Serves HTTP on a socket, or on a stream in memory. */
-  accept(socket: SocketTransport): void {
+  accept(socket: SocketLikeStream): void {
     const connection = new ClientConnection(socket, this.#connectionHooks);
     this.#timeouts.add(connection);
     this.parser.emit('connection', connection);

@@ -7,7 +7,7 @@ import { failure } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { Ticker } from '../../runtime/ticker.ts';
 import type { ClientConnection } from '../exchange/client-connection.ts';
-import type { RequestResponsePair } from '../memory/client-socket.ts';
+import type { HttpRequestAndResponse } from '../memory/client-socket.ts';
 import { endSocketWithError } from './client-errors.ts';
 
 export const httpKeepAliveMs = 75_000;
@@ -16,7 +16,7 @@ const lateRequestMs = 1_000;
 
 interface Wait {
   /** The connection's latest request when the timer last looked, what it was doing then, and since when. */
-  latest: RequestResponsePair | undefined;
+  latest: HttpRequestAndResponse | undefined;
   state: 'answering' | 'idle' | 'head';
   sinceMs: number;
 }

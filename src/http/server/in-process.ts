@@ -8,12 +8,12 @@ import { Duplex, Readable } from 'node:stream';
 import type { ReadableStream as NodeStream } from 'node:stream/web';
 import type { HttpServer } from './http-server.ts';
 
-export interface InProcessInit extends RequestInit {
+export interface InProcessFetchInit extends RequestInit {
   /** The address of the client. Wrong passwords lock out one address at a time. Default `127.0.0.1`. */
   readonly remoteAddress?: string;
 }
 
-export type InProcessFetch = (input: Request | string | URL, init?: InProcessInit) => Promise<Response>;
+export type InProcessFetch = (input: Request | string | URL, init?: InProcessFetchInit) => Promise<Response>;
 
 /** These headers describe one connection, so they are not passed on. */
 const hopByHopHeaders: ReadonlySet<string> = new Set([

@@ -4,13 +4,13 @@
  * header of the index records the documents for which the map function failed.
  */
 
-import type { IndexFeedPosition } from '../../database/feed/index-feed.ts';
+import type { IndexerFeedPosition } from '../../database/feed/index-feed.ts';
 import { designFunctionErrorLengthMax } from '../../functions/sandbox.ts';
 import { isUnderMapFailureLimit, type MapFunctionFailures, requireUnderMapFailureLimit } from '../map-failures.ts';
 import {
   IndexNotOpenError,
   type IndexProgressCallback,
-  type IndexRequestOfKind,
+  type IndexThreadRequestOf,
   indexTimeSliceMs,
   revisionOfDocumentToIndex,
 } from '../thread-messages.ts';
@@ -26,7 +26,7 @@ const timedOut: MapFunctionResult = {
   isOverLimit: true,
 };
 
-export type StoredIndexHeader = IndexFeedPosition & Partial<MapFunctionFailures>;
+export type StoredIndexHeader = IndexerFeedPosition & Partial<MapFunctionFailures>;
 
 export class IndexBatchJob {
   readonly #steps: AsyncGenerator<undefined, void>;
@@ -35,7 +35,7 @@ export class IndexBatchJob {
   #endsAt = 0;
 
   constructor(
-    batch: IndexRequestOfKind<'take'>,
+    batch: IndexThreadRequestOf<'take'>,
     rows: IndexRowStore<StoredIndexHeader>,
     mapper: IndexRowMapper,
     sizes: IndexSizeTracker,
@@ -52,7 +52,7 @@ export class IndexBatchJob {
 
   /** Pauses only while it maps documents, so queries in between see no part of the batch. */
   async *#indexBatch(
-    { after, areNew, blamed, changed, documents, size, through }: IndexRequestOfKind<'take'>,
+    { after, areNew, blamed, changed, documents, size, through }: IndexThreadRequestOf<'take'>,
     rows: IndexRowStore<StoredIndexHeader>,
     mapper: IndexRowMapper,
     sizes: IndexSizeTracker,

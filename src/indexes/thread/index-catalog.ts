@@ -10,12 +10,12 @@ import { sandboxPolyfillsFor } from '../../functions/polyfills.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { IndexDefinition, ReduceFunctionSource } from '../../services/indexes.ts';
 import type { IndexLevelDb } from '../../store/index-leveldb.ts';
-import type { IndexedReplicaIdentity, IndexRequestOfKind } from '../thread-messages.ts';
+import type { IndexedReplicaIdentity, IndexThreadRequestOf } from '../thread-messages.ts';
 import { encodeUint32, keyRangeOfWholeIndex } from './row-keys.ts';
 
 const lastNumberKey = Buffer.of(0, 0, 0, 0);
 
-export class IndexCatalog {
+export class StoredIndexList {
   readonly #level: IndexLevelDb;
   readonly #close: (index: number) => void;
 
@@ -44,7 +44,7 @@ export class IndexCatalog {
     return (await this.#entriesOf(database)).map(([, value]) => decodeEntry(value).number);
   }
 
-  async keep({ database, definitions, nowMs, unusedMsMax }: IndexRequestOfKind<'keep'>): Promise<void> {
+  async keep({ database, definitions, nowMs, unusedMsMax }: IndexThreadRequestOf<'keep'>): Promise<void> {
     const kept = new Set(definitions.map((definition) => catalogKey(database, definition).toString('latin1')));
     for (const [key, value] of await this.#entriesOf(database.number)) {
       const { number, unusedSinceMs } = decodeEntry(value);

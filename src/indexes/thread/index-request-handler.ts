@@ -22,7 +22,7 @@ import {
 } from '../thread-messages.ts';
 import { loadCollationTable } from './collation.ts';
 import { IndexBatchJob, type StoredIndexHeader } from './index-batch-job.ts';
-import { IndexCatalog, reduceFunctionDigest } from './index-catalog.ts';
+import { reduceFunctionDigest, StoredIndexList } from './index-catalog.ts';
 import { IndexSizeTracker } from './index-size-tracker.ts';
 import { createMangoIndexMapper, createViewMapper, type IndexRowMapper } from './mappers.ts';
 import { IndexQueryPager } from './query-pager.ts';
@@ -50,11 +50,11 @@ export interface IndexThreadOptions {
   readonly limits: SandboxLimits;
 }
 
-export class IndexRequestHandler {
+export class IndexThreadDispatcher {
   readonly #level: IndexLevelDb;
   readonly #engine: QuickJsEngine;
   readonly #limits: SandboxLimits;
-  readonly #catalog: IndexCatalog;
+  readonly #catalog: StoredIndexList;
   readonly #sizes: IndexSizeTracker;
   readonly #sortKeys = new SortKeyEncoder(new TextCollationEncoder(loadCollationTable()));
   readonly #opened = new Map<number, OpenedIndex>();
@@ -65,13 +65,13 @@ export class IndexRequestHandler {
     this.#level = level;
     this.#engine = engine;
     this.#limits = limits;
-    this.#catalog = new IndexCatalog(level, (index) => this.#close(index));
+    this.#catalog = new StoredIndexList(level, (index) => this.#close(index));
     this.#sizes = new IndexSizeTracker(level, this.#catalog);
   }
 
-  static async begin({ directory, limits }: IndexThreadOptions): Promise<IndexRequestHandler> {
+  static async begin({ directory, limits }: IndexThreadOptions): Promise<IndexThreadDispatcher> {
     const [level, engine] = await Promise.all([openIndexLevelDb(directory), loadQuickJsEngine(limits.engineBytesMax)]);
-    return new IndexRequestHandler(level, engine, limits);
+    return new IndexThreadDispatcher(level, engine, limits);
   }
 
   close(): Promise<void> {

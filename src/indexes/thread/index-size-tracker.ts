@@ -7,7 +7,7 @@
 
 import { failure } from '../../errors/errors.ts';
 import type { IndexLevelDb } from '../../store/index-leveldb.ts';
-import type { IndexCatalog } from './index-catalog.ts';
+import type { StoredIndexList } from './index-catalog.ts';
 import { keyRangeOfWholeIndex } from './row-keys.ts';
 import type { DocumentIndexRows } from './row-store.ts';
 
@@ -16,11 +16,11 @@ const rowBytes = 30;
 
 export class IndexSizeTracker {
   readonly #level: IndexLevelDb;
-  readonly #catalog: IndexCatalog;
+  readonly #catalog: StoredIndexList;
   /** By the number of the database. */
   readonly #written = new Map<number, number>();
 
-  constructor(level: IndexLevelDb, catalog: IndexCatalog) {
+  constructor(level: IndexLevelDb, catalog: StoredIndexList) {
     this.#level = level;
     this.#catalog = catalog;
   }

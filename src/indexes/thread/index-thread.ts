@@ -10,14 +10,14 @@ import type { WorkerThreadData } from '../../runtime/thread.ts';
 import { serveThreadRequests } from '../../runtime/thread-server.ts';
 import { classifyLevelDbError, deleteIndexLevelDb } from '../../store/index-leveldb.ts';
 import { IndexNotOpenError, type IndexThreadError, type IndexThreadRequest } from '../thread-messages.ts';
-import { IndexRequestHandler, type IndexThreadOptions } from './index-request-handler.ts';
+import { IndexThreadDispatcher, type IndexThreadOptions } from './index-request-handler.ts';
 
 const { data: options, state } = workerData as WorkerThreadData<IndexThreadOptions>;
 enableThreadSafepoints(state);
-let handler: Promise<IndexRequestHandler> | undefined;
+let handler: Promise<IndexThreadDispatcher> | undefined;
 
 serveThreadRequests<IndexThreadRequest>(async (request, reportProgress) => {
-  handler ??= IndexRequestHandler.begin(options);
+  handler ??= IndexThreadDispatcher.begin(options);
   try {
     return await (await handler).handle(request, reportProgress);
   } catch (error) {

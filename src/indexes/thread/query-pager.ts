@@ -8,7 +8,7 @@ import { isJsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import type { ViewReducer } from '../../query/built-in-reduces.ts';
 import type { ReducedViewRow } from '../../services/indexes.ts';
-import { type IndexRequestOfKind, type IndexResultPage, indexTimeSliceMs } from '../thread-messages.ts';
+import { type IndexResultPage, type IndexThreadRequestOf, indexTimeSliceMs } from '../thread-messages.ts';
 import type { IndexRowStore } from './row-store.ts';
 import { isReduceOverflow } from './user-reducer.ts';
 
@@ -33,7 +33,7 @@ export class IndexQueryPager {
 
   async rows(
     rows: IndexRowStore<unknown>,
-    { index, query }: IndexRequestOfKind<'rows'>,
+    { index, query }: IndexThreadRequestOf<'rows'>,
   ): Promise<IndexResultPage<unknown>> {
     const { descending, limit = Number.POSITIVE_INFINITY, skip = 0 } = query;
     const range = rows.keys.rangeOf(query);
@@ -53,7 +53,7 @@ export class IndexQueryPager {
 
   groups(
     rows: IndexRowStore<unknown>,
-    { index, level, query }: IndexRequestOfKind<'groups'>,
+    { index, level, query }: IndexThreadRequestOf<'groups'>,
     reducer: ViewReducer,
   ): Promise<IndexResultPage<unknown>> {
     const { finish } = reducer;

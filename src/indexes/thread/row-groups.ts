@@ -5,7 +5,7 @@
 
 import type { ReduceInputRow, ViewReducer } from '../../query/built-in-reduces.ts';
 import { type IndexKeyLayout, type IndexRowKeyRange, intersectKeyRanges, keyRangeEnclosesRange } from './row-keys.ts';
-import { type IndexRowSpanList, parseIndexRow, type StoredIndexRows } from './row-spans.ts';
+import { type IndexRowSpanList, type IndexRowStream, parseIndexRow } from './row-spans.ts';
 
 export interface ReduceGroupingOptions {
   readonly descending: boolean;
@@ -32,7 +32,7 @@ interface IndexSnapshot {
   readonly keys: IndexKeyLayout;
   readonly spans: IndexRowSpanList;
   /** Reads in the direction of the query. */
-  readonly scan: (range: IndexRowKeyRange) => StoredIndexRows;
+  readonly scan: (range: IndexRowKeyRange) => IndexRowStream;
 }
 
 /** Groups in the order of their keys, or in reverse. Rows are reduced in the order of their keys in both cases. */

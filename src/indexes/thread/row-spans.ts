@@ -13,7 +13,7 @@ export const indexSpanRowsMax = 64;
 export const indexSpanBytesMax = 262_144;
 
 /** Stored rows with their keys. {@link parseIndexRow} reads a text. */
-export type StoredIndexRows = AsyncIterable<readonly [key: Buffer, text: string]>;
+export type IndexRowStream = AsyncIterable<readonly [key: Buffer, text: string]>;
 
 export interface IndexRowSpan {
   /** The key of its first row, or a lower one. */
@@ -67,7 +67,7 @@ export class IndexRowSpanList {
  */
 export async function* summarizeRowSpans(
   run: readonly IndexRowSpan[],
-  rows: StoredIndexRows,
+  rows: IndexRowStream,
   reducer: ViewReducer | undefined,
 ): AsyncIterable<{ readonly place: number; readonly from: Buffer; readonly summary: Summary }> {
   let place = 0;

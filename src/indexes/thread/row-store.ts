@@ -28,9 +28,9 @@ import {
 import {
   type IndexRowSpan,
   IndexRowSpanList,
+  type IndexRowStream,
   indexSpanBytesMax,
   indexSpanRowsMax,
-  type StoredIndexRows,
   summarizeRowSpans,
 } from './row-spans.ts';
 
@@ -292,7 +292,7 @@ export class IndexRowStore<Header> {
     this.#spans = new IndexRowSpanList([], this.keys.rows);
   }
 
-  async *#scan({ from, to }: IndexRowKeyRange, reverse = false, snapshot?: IndexLevelDbSnapshot): StoredIndexRows {
+  async *#scan({ from, to }: IndexRowKeyRange, reverse = false, snapshot?: IndexLevelDbSnapshot): IndexRowStream {
     // LevelDB returns texts much faster than bytes.
     const options = {
       gte: from,

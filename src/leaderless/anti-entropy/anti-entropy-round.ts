@@ -5,7 +5,7 @@
 
 import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
 import { type RevisionWithHistory, readLeafRevisionsWithHistory } from '../../database/reading/full-revisions.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { assert, TercetError } from '../../errors/errors.ts';
 import { peerMessageRegistry } from '../../peers/messages.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
@@ -185,7 +185,7 @@ export class AntiEntropyRound {
 
   /** Reads documents one after the other from `at` on. The consumer stops the reading when it has enough sizes. */
   *#loadAndMeasure(
-    named: readonly { readonly id: string; readonly revision: Revision }[],
+    named: readonly { readonly id: string; readonly revision: RevisionId }[],
     at: number,
     loaded: (readonly RevisionWithHistory[])[],
   ): Iterable<number> {

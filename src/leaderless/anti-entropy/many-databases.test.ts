@@ -7,7 +7,7 @@ import {
 } from '../../../test/support/leaderless-nodes.ts';
 import { documentEdit, writtenRevisionOf } from '../../../test/support/memory-database.ts';
 import { peerMessageRegistry } from '../../peers/messages.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
@@ -63,7 +63,7 @@ async function started() {
   const refused = new Set<number>();
   const onRequest = (kind: number) => {
     asked.push(kind);
-    if (refused.has(kind)) throw new PeerRefusal('not now');
+    if (refused.has(kind)) throw new PeerRequestRefusal('not now');
   };
   const n1 = await startLeaderlessNode('n1', { names, settings, clock });
   const n2 = await startLeaderlessNode('n2', { names, settings, clock: steppedClock().clock, onRequest });

@@ -18,7 +18,7 @@ import {
   canBootstrapFromOwner,
   ReplicaBootstrapState,
 } from '../core/bootstrap.ts';
-import { type ReplicaReadinessReport, replicaControlPeerRequest } from '../messages/control-messages.ts';
+import { type ReplicaCaughtUpStatus, replicaControlPeerRequest } from '../messages/control-messages.ts';
 import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
 import type { LeaderlessReplicaSet, LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
 import type { AntiEntropyScheduler } from './anti-entropy-scheduler.ts';
@@ -134,18 +134,18 @@ export class ReplicaBootstrapper extends BackgroundTask {
     node: string,
   ): Promise<BootstrapSourceReport & { readonly documents: number }> {
     const { sets, transport } = this.#options;
-    const report = await requestReplicaReadiness(transport, { peer: node, identity });
+    const report = await requestCaughtUpStatus(transport, { peer: node, identity });
     const { documents = 0, hasLostData = false, isWhole = false, owners = [sets.self] } = report ?? {};
     return { node, documents, hasLostData, isWhole, owners };
   }
 }
 
 /** Undefined: the peer sent another kind of answer. @throws PeerRequestError */
-export async function requestReplicaReadiness(
+export async function requestCaughtUpStatus(
   transport: PeerRequester,
   { identity, peer }: Readonly<Record<'identity' | 'peer', string>>,
   timeoutMs?: number,
-): Promise<ReplicaReadinessReport | undefined> {
+): Promise<ReplicaCaughtUpStatus | undefined> {
   const request = { op: 'standing', identity } as const;
   const response = await sendPeerRequest(transport, peer, replicaControlPeerRequest, request, timeoutMs);
   return response.kind === 'standing' ? response : undefined;

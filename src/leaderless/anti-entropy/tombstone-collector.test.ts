@@ -11,7 +11,7 @@ import {
   writeDocument,
   writtenRevisionOf,
 } from '../../../test/support/memory-database.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 
 afterEach(closeLeaderlessNodes);
@@ -49,7 +49,7 @@ async function forgottenOn(node: LeaderlessTestNode): Promise<number> {
   return counts(node).graves;
 }
 
-function remove({ database }: LeaderlessTestNode, id: string, base: Revision) {
+function remove({ database }: LeaderlessTestNode, id: string, base: RevisionId) {
   return database.edit([documentEdit(id, {}, base, true)]);
 }
 
@@ -66,7 +66,7 @@ it('forgets a deletion once it is old and every owner has it; who brings back th
 
   const edited = 'e'.repeat(32);
   const path = { start: 2, ids: [edited, first.slice(2)] };
-  const old = { id: 'c1', revision: `2-${edited}` as Revision, path, deleted: false, attachments: [] };
+  const old = { id: 'c1', revision: `2-${edited}` as RevisionId, path, deleted: false, attachments: [] };
   await back.database.insert([{ ...old, body: encodeTestBody({ phone: true }) }]);
   expect(counts(back)).toMatchObject({ graves: 1, quarantined: 1 });
   expect(back.database.read('c1').kind).not.toBe('found');

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { leafWithPath } from '../../../test/support/short-revisions.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { emptyRevisionGraph, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { addRevisionPath, revisionPathOf } from '../../document/graph/revision-path.ts';
 import { revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
@@ -73,7 +73,7 @@ class Replica {
   }
 }
 
-function leavesOfTree(graph: RevisionGraph): readonly Revision[] {
+function leavesOfTree(graph: RevisionGraph): readonly RevisionId[] {
   return revisionTreeLeavesOf(graph, sha256Digest128).map((leaf) => leaf.revision);
 }
 

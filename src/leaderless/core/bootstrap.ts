@@ -46,7 +46,7 @@ export interface BootstrapSourceReport {
 }
 
 /** The ownership for which a replica bootstraps. */
-export interface ReplicaBootstrapOwnership {
+export interface BootstrappingOwnerTenure {
   readonly owners: readonly string[];
   /** See LeaderlessReplicaSet: changes whenever the replica becomes an owner again, or loses its disk. */
   readonly since: string;
@@ -54,12 +54,12 @@ export interface ReplicaBootstrapOwnership {
 
 /** The progress of an empty replica, for as long as its ownership and the other owners stay the same. */
 export class ReplicaBootstrapState {
-  readonly #ownership: ReplicaBootstrapOwnership;
+  readonly #ownership: BootstrappingOwnerTenure;
   /** By owner from which everything was taken: whether that owner had caught up. */
   readonly #copied = new Map<string, boolean>();
   readonly #sourcesWithLoss = new Set<string>();
 
-  constructor({ owners, since }: ReplicaBootstrapOwnership) {
+  constructor({ owners, since }: BootstrappingOwnerTenure) {
     this.#ownership = { owners, since };
   }
 
@@ -67,7 +67,7 @@ export class ReplicaBootstrapState {
    * Whether the progress still counts. Another node in the place of an owner may have other writes, and in another place of
    * this replica the others may have confirmed writes without it.
    */
-  isFor({ owners, since }: ReplicaBootstrapOwnership): boolean {
+  isFor({ owners, since }: BootstrappingOwnerTenure): boolean {
     return this.#ownership.since === since && this.#ownership.owners.join() === owners.join();
   }
 
@@ -93,7 +93,7 @@ export class ReplicaBootstrapState {
   }
 
   /** Whether the replica may count towards R again, in its present place. */
-  isComplete(settings: { readonly n: number; readonly w: number }, now: ReplicaBootstrapOwnership): boolean {
+  isComplete(settings: { readonly n: number; readonly w: number }, now: BootstrappingOwnerTenure): boolean {
     const caughtUp = [...this.#copied.values()].filter(Boolean).length;
     return this.isFor(now) && hasEnoughBootstrapSources(settings, { caughtUp, all: this.#copied.size });
   }

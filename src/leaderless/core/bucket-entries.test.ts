@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { buildRevisionGraph } from '../../document/graph/revision-graph.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import {
@@ -12,11 +12,11 @@ import { createDocumentGrave } from './graves.ts';
 import { hashDocumentId } from './merkle-buckets.ts';
 
 function document(id: string, ...leaves: readonly string[]): MerkleBucketEntry {
-  return { kind: 'document', id, leaves: leaves as readonly Revision[] };
+  return { kind: 'document', id, leaves: leaves as readonly RevisionId[] };
 }
 
 function grave(id: string, ...leaves: readonly string[]): MerkleBucketEntry & { readonly kind: 'grave' } {
-  const nodes = leaves.map((leaf) => ({ revision: leaf as Revision, parents: [], deleted: true, stored: false }));
+  const nodes = leaves.map((leaf) => ({ revision: leaf as RevisionId, parents: [], deleted: true, stored: false }));
   return { kind: 'grave', ...createDocumentGrave(hashDocumentId(id, sha256Digest128), buildRevisionGraph(nodes)) };
 }
 

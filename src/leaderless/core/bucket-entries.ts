@@ -12,18 +12,18 @@
  *     bury    c: the other replica gets the grave
  */
 
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../../document/graph/revision.ts';
 import type { DeletedDocumentGrave } from './graves.ts';
 import { documentMerkleHash, hashDocumentId } from './merkle-buckets.ts';
 
 /** The entries that add to a bucket's sum: documents, with their leaves as CouchDB's clients see them, and graves. */
 export type MerkleBucketEntry =
-  | { readonly kind: 'document'; readonly id: string; readonly leaves: readonly Revision[] }
+  | { readonly kind: 'document'; readonly id: string; readonly leaves: readonly RevisionId[] }
   | ({ readonly kind: 'grave' } & DeletedDocumentGrave);
 
 export interface DocumentRevisionIds {
   readonly id: string;
-  readonly revisions: readonly Revision[];
+  readonly revisions: readonly RevisionId[];
 }
 
 export interface MerkleBucketDifferences {
@@ -76,7 +76,7 @@ export function diffMerkleBucketEntries(
   };
 }
 
-function leavesById(entries: readonly MerkleBucketEntry[]): ReadonlyMap<string, readonly Revision[]> {
+function leavesById(entries: readonly MerkleBucketEntry[]): ReadonlyMap<string, readonly RevisionId[]> {
   return new Map(entries.flatMap((entry) => (entry.kind === 'document' ? [[entry.id, entry.leaves] as const] : [])));
 }
 
@@ -86,8 +86,8 @@ function gravesOf(entries: readonly MerkleBucketEntry[]): readonly DeletedDocume
 
 /** The revisions of each document that are in `some` and not in `others`. */
 function subtractLeaves(
-  some: ReadonlyMap<string, readonly Revision[]>,
-  others: ReadonlyMap<string, readonly Revision[]>,
+  some: ReadonlyMap<string, readonly RevisionId[]>,
+  others: ReadonlyMap<string, readonly RevisionId[]>,
 ): readonly DocumentRevisionIds[] {
   return [...some].flatMap(([id, leaves]) => {
     const known = new Set(others.get(id));

@@ -15,7 +15,7 @@ import type { LeaderlessSettings } from './leaderless-settings.ts';
 import { defaultReplicationFactor } from './presets.ts';
 
 /** The facts from which the age of a voter follows. */
-export interface VoterSeniorityFacts {
+export interface VoterAgesForOwnerCount {
   readonly voters: readonly string[];
   /** The voters that founded the cluster. They are older than every database. */
   readonly founders: readonly string[];
@@ -23,7 +23,7 @@ export interface VoterSeniorityFacts {
   readonly sinceIndex: number;
 }
 
-export interface OwnedDatabase {
+export interface LeaderlessDatabaseOwners {
   readonly settings: LeaderlessSettings;
   readonly owners: readonly string[];
   /** The index of the log entry that created the database. */
@@ -36,8 +36,8 @@ export function inferDesiredReplicaCount({ n, voters }: { readonly n: number; re
 }
 
 export function desiredReplicaCountOf(
-  { owners, reference, settings }: OwnedDatabase,
-  seniority: VoterSeniorityFacts,
+  { owners, reference, settings }: LeaderlessDatabaseOwners,
+  seniority: VoterAgesForOwnerCount,
 ): number {
   const { n, nWanted } = settings;
   if (nWanted !== undefined) return Math.max(n, nWanted);

@@ -1,20 +1,20 @@
 import { describe, expect, it } from 'vitest';
-import { compareRevisions, type Revision } from '../../document/graph/revision.ts';
+import { compareRevisions, type RevisionId } from '../../document/graph/revision.ts';
 import { buildRevisionGraph, emptyRevisionGraph, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { addRevisionPath } from '../../document/graph/revision-path.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import {
-  decideApplyOrQuarantine,
+  decideRevisionQuarantine,
   graveRevisionsMax,
   mergeGraveGraphs,
   reconcileWithRemoteGrave,
   trimGraphForGrave,
 } from './graves.ts';
 
-const tombstones = ['4-d', '2-x'] as Revision[];
+const tombstones = ['4-d', '2-x'] as RevisionId[];
 
 function revision(start: number, ids: string, deleted = false, parents?: readonly string[]) {
-  return { path: { start, ids: ids.split(' ') }, deleted, parents: parents as readonly Revision[] | undefined };
+  return { path: { start, ids: ids.split(' ') }, deleted, parents: parents as readonly RevisionId[] | undefined };
 }
 
 /** A graph from paths: `4 d c b` is 4-d, made from 3-c, made from 2-b. A cross in front marks a tombstone. */
@@ -26,7 +26,7 @@ function graph(...paths: readonly string[]): RevisionGraph {
   }, emptyRevisionGraph);
 }
 
-const named = (nodes: readonly { readonly revision: Revision }[]) => nodes.map((node) => node.revision);
+const named = (nodes: readonly { readonly revision: RevisionId }[]) => nodes.map((node) => node.revision);
 
 describe('a revision that arrives at a grave', () => {
   it.each([
@@ -38,7 +38,7 @@ describe('a revision that arrives at a grave', () => {
     ['a merge with a tombstone', revision(6, 'm f e', false, ['5-f', '4-d']), 'apply'],
     ['another tombstone', revision(3, 'f b a', true), 'apply'],
   ] as const)('%s: %s → %s', (_name, arrival, decision) => {
-    expect(decideApplyOrQuarantine(arrival, tombstones)).toBe(decision);
+    expect(decideRevisionQuarantine(arrival, tombstones)).toBe(decision);
   });
 });
 
@@ -101,7 +101,7 @@ describe('graves', () => {
     expect(named(long.nodes)).toHaveLength(graveRevisionsMax);
     expect(named(long.leaves)).toEqual([`${ids.length}-i0`]);
     expect(mergeGraveGraphs(long, trimGraphForGrave(graph(`†${ids.length} ${ids.join(' ')}`)))).toBe(long);
-    const wide = ids.map((id) => `2-${id}` as Revision).sort((a, b) => compareRevisions(b, a));
+    const wide = ids.map((id) => `2-${id}` as RevisionId).sort((a, b) => compareRevisions(b, a));
     const leaves = wide.map((one) => ({ revision: one, parents: [], deleted: true, stored: true }));
     expect(trimGraphForGrave(buildRevisionGraph(leaves)).leaves).toHaveLength(ids.length);
   });

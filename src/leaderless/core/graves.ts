@@ -20,7 +20,7 @@
 
 import type { RevisionPath } from '../../document/document.ts';
 import { purgeLeafRevisions, stemRevisionGraph } from '../../document/graph/graph-trimming.ts';
-import { compareRevisions, generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import { compareRevisions, generationOf, type RevisionId, revisionDigestOf } from '../../document/graph/revision.ts';
 import {
   buildRevisionGraph,
   findRevisionGraphNode,
@@ -33,7 +33,7 @@ import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.
 export interface DeletedDocumentGrave {
   readonly idDigest: string;
   /** The tombstones with which the document ended. */
-  readonly leaves: readonly Revision[];
+  readonly leaves: readonly RevisionId[];
   /** The tombstones and their ancestors, as {@link trimGraphForGrave} shortens them. */
   readonly graph: RevisionGraph;
 }
@@ -53,7 +53,7 @@ export function createDocumentGrave(idDigest: string, graph: RevisionGraph): Del
 }
 
 /** A grave of which only the tombstones are known. */
-export function revisionGraphFromTombstones(tombstones: readonly Revision[]): RevisionGraph {
+export function revisionGraphFromTombstones(tombstones: readonly RevisionId[]): RevisionGraph {
   const falling = tombstones.toSorted((a, b) => compareRevisions(b, a));
   return buildRevisionGraph(falling.map((revision) => ({ revision, parents: [], deleted: true, stored: false })));
 }
@@ -69,13 +69,13 @@ export function mergeGraveGraphs(known: RevisionGraph, other: RevisionGraph): Re
 export interface RevisionAncestry {
   readonly deleted: boolean;
   readonly path: RevisionPath;
-  readonly parents?: readonly Revision[] | undefined;
+  readonly parents?: readonly RevisionId[] | undefined;
 }
 
 /** For a revision that the grave does not know; `tombstones` are those of the grave. */
-export function decideApplyOrQuarantine(
+export function decideRevisionQuarantine(
   arrival: RevisionAncestry,
-  tombstones: readonly Revision[],
+  tombstones: readonly RevisionId[],
 ): 'apply' | 'quarantine' {
   return arrival.deleted || isMadeFrom(arrival, tombstones) ? 'apply' : 'quarantine';
 }
@@ -86,7 +86,7 @@ export function decideApplyOrQuarantine(
  */
 export function dropResurrectedLeaves<Leaf extends RevisionAncestry>(
   leaves: readonly Leaf[],
-  tombstones: readonly Revision[],
+  tombstones: readonly RevisionId[],
 ): readonly Leaf[] {
   if (tombstones.length === 0) return leaves;
   const isRecreated = leaves.some((leaf) => !leaf.deleted && isMadeFrom(leaf, tombstones));
@@ -117,7 +117,7 @@ export function reconcileWithRemoteGrave(here: RevisionGraph, grave: RevisionGra
   return { kind: 'bury', live, grave: trimGraphForGrave(dead) };
 }
 
-function isMadeFrom({ path, parents = [] }: RevisionAncestry, tombstones: readonly Revision[]): boolean {
+function isMadeFrom({ path, parents = [] }: RevisionAncestry, tombstones: readonly RevisionId[]): boolean {
   return tombstones.some((tombstone) => {
     const back = path.start - generationOf(tombstone);
     return path.ids[back] === revisionDigestOf(tombstone) || parents.includes(tombstone);
@@ -125,8 +125,8 @@ function isMadeFrom({ path, parents = [] }: RevisionAncestry, tombstones: readon
 }
 
 /** Follows all parents. Children stand before their parents in a graph, so one pass finds all ancestors. */
-function descendsFrom(graph: RevisionGraph, leaf: RevisionGraphNode, ancestors: ReadonlySet<Revision>): boolean {
-  const reached = new Set<Revision>(leaf.parents);
+function descendsFrom(graph: RevisionGraph, leaf: RevisionGraphNode, ancestors: ReadonlySet<RevisionId>): boolean {
+  const reached = new Set<RevisionId>(leaf.parents);
   for (const { parents, revision } of graph.nodes) {
     if (reached.has(revision)) for (const parent of parents) reached.add(parent);
   }

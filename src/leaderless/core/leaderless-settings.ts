@@ -6,7 +6,7 @@
 export type LeaderlessPreset = 'dynamo' | 'riak' | 'cassandra' | 'voldemort';
 
 /** Strict: only owners count. Sloppy: a fallback node for an owner that does not answer counts too. */
-export type QuorumKind = 'strict' | 'sloppy';
+export type QuorumStrictness = 'strict' | 'sloppy';
 
 export interface LeaderlessSettings {
   /** The preset that supplied the defaults. */
@@ -24,7 +24,7 @@ export interface LeaderlessSettings {
   /** How many of them must be owners, not fallback nodes. */
   readonly pr: number;
   readonly pw: number;
-  readonly quorum: QuorumKind;
+  readonly quorum: QuorumStrictness;
   /** Whether siblings stay, or are resolved in the same way on every replica. */
   readonly resolver: 'siblings' | 'last-write-wins' | 'merge';
   /** Whether a write is kept for an owner that did not answer. */

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import {
   documentMerkleHash,
@@ -57,7 +57,7 @@ describe('sums of 128 bits', () => {
 });
 
 describe('what a document contributes', () => {
-  const leaves = ['2-b', '1-a', '2-a'] as Revision[];
+  const leaves = ['2-b', '1-a', '2-a'] as RevisionId[];
 
   it('does not depend on the order of its leaves, but on each of them and on its id', () => {
     const id = hashDocumentId('x', sha256Digest128);

@@ -17,7 +17,7 @@
  * overlook its own writes.
  */
 
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 
 export const merkleBucketCount = 65_536;
@@ -47,7 +47,7 @@ export function merkleBucketOf(idDigest: string): number {
  * Derived tombstones are left out, because one replica may store a tombstone that another one only derives
  * (document/graph/tree-projection.ts).
  */
-export function documentMerkleHash(idDigest: string, leaves: readonly Revision[], digest: DigestFunction): string {
+export function documentMerkleHash(idDigest: string, leaves: readonly RevisionId[], digest: DigestFunction): string {
   return digest(bytesOf(`${idDigest}\n${textOf(leaves)}`));
 }
 
@@ -55,11 +55,11 @@ export function documentMerkleHash(idDigest: string, leaves: readonly Revision[]
  * Digest of a document's leaves on one replica, 32 hex digits, which digest reads compare. Unlike a contribution it
  * does not cover the id: the request has named the document.
  */
-export function hashLeafRevisions(leaves: readonly Revision[], digest: DigestFunction): string {
+export function hashLeafRevisions(leaves: readonly RevisionId[], digest: DigestFunction): string {
   return digest(bytesOf(textOf(leaves)));
 }
 
-function textOf(leaves: readonly Revision[]): string {
+function textOf(leaves: readonly RevisionId[]): string {
   if (leaves.length === 1) return leaves[0]!;
   return leaves
     .filter((leaf) => !looksLikeDerivedTombstone(leaf))

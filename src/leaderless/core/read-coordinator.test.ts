@@ -4,8 +4,8 @@ import { sha256Digest128 } from '../../runtime/digest.ts';
 import { runWithoutPausing } from './pausable-work.ts';
 import {
   addQuorumReadReply as addingReply,
-  closeQuorumRead,
   discardReplicaReadReply,
+  endQuorumReadWait,
   decideQuorumRead as findingOutcome,
   planReadRepairs as findingRepairs,
   onReplicaReadReplyOverdue,
@@ -127,7 +127,7 @@ describe('a read whose replicas do not answer', () => {
 
   it('is never weaker than asked: too few in time is an outcome of its own, with their names', () => {
     const one = toldOf({}, fullReadReply('n1', v7));
-    expect(readOutcome(closeQuorumRead(one))).toEqual({ kind: 'unreached', from: ['n1'], during: 'read' });
+    expect(readOutcome(endQuorumReadWait(one))).toEqual({ kind: 'unreached', from: ['n1'], during: 'read' });
     const refused = ['n2', 'n3'].map((from) => ({ kind: 'refused' as const, from }));
     expect(readOutcome(toldOf({}, fullReadReply('n1', v7), ...refused)).kind).toBe('unreached');
   });
@@ -145,7 +145,7 @@ describe('a read whose replicas do not answer', () => {
 
   it('repairs those whose answers come after the read was answered', () => {
     const late = onReplicaReadReplyOverdue(toldOf({}, fullReadReply('n1', v7)), 'n2').state;
-    const done = closeQuorumRead(addReadReply(late, digestFrom('n3', v7)).state);
+    const done = endQuorumReadWait(addReadReply(late, digestFrom('n3', v7)).state);
     expect(readRepairs(addReadReply(done, digestFrom('n2', v6)).state)).toEqual([
       { to: 'n2', revisions: [v7], grave: [] },
     ]);
@@ -225,7 +225,7 @@ describe('read repair', () => {
     const blocking = { readRepair: 'blocking', digests: false } as const;
     const state = toldOf(blocking, fullReadReply('n1', v6), fullReadReply('n2', v7));
     expect(readOutcome(state).kind).toBe('open');
-    expect(readOutcome(closeQuorumRead(state))).toEqual({ kind: 'unreached', from: ['n2'], during: 'repair' });
+    expect(readOutcome(endQuorumReadWait(state))).toEqual({ kind: 'unreached', from: ['n2'], during: 'repair' });
     const done = addReadReply(state, { kind: 'repaired', from: 'n1', revisions: [v7], grave: [] }).state;
     expect(readOutcome(done)).toEqual({ kind: 'answered', leaves: [v7], grave: [], from: ['n1', 'n2'] });
     expect(readRepairs(done)).toEqual([]);

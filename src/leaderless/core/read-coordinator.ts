@@ -21,15 +21,15 @@
  *    The replica that holds it is told of the grave: until then a read of other replicas would give another answer.
  * 5. With blocking repair the answer waits until R replicas hold all of it, so that no later read can see less.
  *
- * Left out: bodies (types that extend `Leaf` add them), deadlines (the driver calls `onReplicaReadReplyOverdue` and `closeQuorumRead`), and the
+ * Left out: bodies (types that extend `Leaf` add them), deadlines (the driver calls `onReplicaReadReplyOverdue` and `endQuorumReadWait`), and the
  * transport of repairs.
  */
 
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { dropResurrectedLeaves } from './graves.ts';
-import type { LeaderlessSettings, QuorumKind } from './leaderless-settings.ts';
-import type { PausableWork } from './pausable-work.ts';
+import type { LeaderlessSettings, QuorumStrictness } from './leaderless-settings.ts';
+import type { PausableComputation } from './pausable-work.ts';
 import { findLeavesMissingOnReplica, type RevisionWithPath, unionReplicaLeaves } from './replica-leaves.ts';
 
 export interface QuorumReadPlan {
@@ -39,7 +39,7 @@ export interface QuorumReadPlan {
   readonly fallbackNodes: readonly string[];
   readonly r: number;
   readonly pr: number;
-  readonly quorum: QuorumKind;
+  readonly quorum: QuorumStrictness;
   readonly readRepair: LeaderlessSettings['readRepair'];
   /** Whether to ask all but the first for digests. Where replicas usually differ, asking all for their leaves is quicker. */
   readonly digests: boolean;
@@ -55,7 +55,7 @@ export type ReplicaReadReply<Leaf extends RevisionWithPath> =
       readonly from: string;
       readonly digest: string | undefined;
       readonly held: readonly Leaf[];
-      readonly grave?: readonly Revision[] | undefined;
+      readonly grave?: readonly RevisionId[] | undefined;
     }
   /** See hashLeafRevisions. Undefined: the replica does not know the document. */
   | { readonly kind: 'digest'; readonly from: string; readonly digest: string | undefined }
@@ -71,7 +71,7 @@ export interface ReplicaReadRequest {
 
 interface DocumentState<Leaf> {
   readonly held: readonly Leaf[];
-  readonly grave: readonly Revision[];
+  readonly grave: readonly RevisionId[];
 }
 
 interface ReplicaProgress<Leaf> {
@@ -105,7 +105,7 @@ export type QuorumReadOutcome<Leaf> =
   | {
       readonly kind: 'answered';
       readonly leaves: readonly Leaf[];
-      readonly grave: readonly Revision[];
+      readonly grave: readonly RevisionId[];
       readonly from: readonly string[];
     }
   /** Too few replicas answered, or, with blocking repair, too few have stored the answer. */
@@ -115,7 +115,7 @@ export interface ReadRepair<Leaf> {
   readonly to: string;
   readonly revisions: readonly Leaf[];
   /** Tombstones to bury the receiver's live revisions, which other replicas know to be dead. Otherwise empty. */
-  readonly grave: readonly Revision[];
+  readonly grave: readonly RevisionId[];
 }
 
 const notAnswered = { digest: undefined, documentState: undefined };
@@ -135,7 +135,7 @@ export function startQuorumRead<Leaf extends RevisionWithPath>(
 export function* addQuorumReadReply<Leaf extends RevisionWithPath>(
   state: QuorumReadState<Leaf>,
   reply: ReplicaReadReply<Leaf>,
-): PausableWork<QuorumReadStep<Leaf>> {
+): PausableComputation<QuorumReadStep<Leaf>> {
   const before = state.asked.get(reply.from);
   if (before === undefined) return { state, requests: [] };
   switch (reply.kind) {
@@ -189,7 +189,7 @@ export function discardReplicaReadReply<Leaf extends RevisionWithPath>(
 }
 
 /** Ends the read. Later answers are still taken, and lead to repairs. */
-export function closeQuorumRead<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): QuorumReadState<Leaf> {
+export function endQuorumReadWait<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): QuorumReadState<Leaf> {
   return { ...state, closed: true };
 }
 
@@ -201,7 +201,7 @@ function isQuorumMet<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>
 
 export function* decideQuorumRead<Leaf extends RevisionWithPath>(
   state: QuorumReadState<Leaf>,
-): PausableWork<QuorumReadOutcome<Leaf>> {
+): PausableComputation<QuorumReadOutcome<Leaf>> {
   const { plan, asked, closed } = state;
   const from = countedReplicas(state);
   if (!isQuorumMet(state)) {
@@ -224,7 +224,7 @@ export function* decideQuorumRead<Leaf extends RevisionWithPath>(
  */
 export function* planReadRepairs<Leaf extends RevisionWithPath>(
   state: QuorumReadState<Leaf>,
-): PausableWork<readonly ReadRepair<Leaf>[]> {
+): PausableComputation<readonly ReadRepair<Leaf>[]> {
   const { plan, asked, digest } = state;
   if (plan.readRepair === 'off' || !isQuorumMet(state)) return [];
   const answers = [...asked].filter(([, { status }]) => status === 'answered');
@@ -249,7 +249,7 @@ export function* planReadRepairs<Leaf extends RevisionWithPath>(
 }
 
 /** A grave knows its own tombstones. It does not need tombstones that only end the branches of a merge. */
-function isKnownDead<Leaf>(revision: Revision, documentState: DocumentState<Leaf> | undefined): boolean {
+function isKnownDead<Leaf>(revision: RevisionId, documentState: DocumentState<Leaf> | undefined): boolean {
   if (documentState === undefined || documentState.grave.length === 0) return false;
   return documentState.grave.includes(revision) || looksLikeDerivedTombstone(revision);
 }
@@ -266,7 +266,7 @@ function countedReplicas<Leaf extends RevisionWithPath>(state: QuorumReadState<L
 }
 
 /** Leaves out revisions that a grave declares dead: their replica was away when the others forgot the tombstone. */
-function* unionOf<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): PausableWork<readonly Leaf[]> {
+function* unionOf<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): PausableComputation<readonly Leaf[]> {
   const leaves = yield* unionReplicaLeaves(
     documentStatesIn(state).map(({ held }) => held),
     state.digest,
@@ -274,7 +274,7 @@ function* unionOf<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): 
   return dropResurrectedLeaves(leaves, graveIn(state));
 }
 
-function graveIn<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): readonly Revision[] {
+function graveIn<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): readonly RevisionId[] {
   return [...new Set(documentStatesIn(state).flatMap(({ grave }) => grave))];
 }
 
@@ -297,7 +297,7 @@ function* applyRepair<Leaf extends RevisionWithPath>(
   state: QuorumReadState<Leaf>,
   progress: ReplicaProgress<Leaf>,
   { grave, revisions }: Omit<ReadRepair<Leaf>, 'to'>,
-): PausableWork<ReplicaProgress<Leaf>> {
+): PausableComputation<ReplicaProgress<Leaf>> {
   const before = documentStateOf(state, progress) ?? noDocument;
   const held = yield* unionReplicaLeaves([before.held, revisions], state.digest);
   if (grave.length === 0) return { ...progress, want: 'full', documentState: { held, grave: before.grave } };

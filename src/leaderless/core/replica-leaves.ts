@@ -7,7 +7,7 @@
  */
 
 import type { RevisionPath } from '../../document/document.ts';
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../../document/graph/revision.ts';
 import {
   addRevision,
   buildRevisionGraph,
@@ -18,23 +18,23 @@ import {
 import { revisionPathToNodes, revisionsMissingFromGraph } from '../../document/graph/revision-path.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import { compareLeavesByWinnerRule } from '../../document/graph/winner.ts';
-import type { PausableWork } from './pausable-work.ts';
+import type { PausableComputation } from './pausable-work.ts';
 
 /** A revision with the data that joins it into a graph. Types that extend this add bodies and attachments. */
 export interface RevisionWithPath {
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   readonly deleted: boolean;
   /** From the revision back to its oldest known ancestor. */
   readonly path: RevisionPath;
   /** All parents of a merge, the parent in the tree first. A path names only that one. */
-  readonly parents?: readonly Revision[] | undefined;
+  readonly parents?: readonly RevisionId[] | undefined;
 }
 
 /** The graph that follows from these leaves and their paths. Graphs are joined in pairs, because a busy document has hundreds. */
 export function* buildRevisionGraphFromLeaves(
   held: readonly RevisionWithPath[],
   digest: DigestFunction,
-): PausableWork<RevisionGraph> {
+): PausableComputation<RevisionGraph> {
   const merged = new Set(held.flatMap(({ parents = [] }) => parents.slice(1)));
   const graphs: RevisionGraph[] = [];
   for (const { deleted, parents, path, revision } of held) {
@@ -62,7 +62,7 @@ export function* buildRevisionGraphFromLeaves(
 export function* unionReplicaLeaves<Leaf extends RevisionWithPath>(
   leavesByReplica: readonly (readonly Leaf[])[],
   digest: DigestFunction,
-): PausableWork<readonly Leaf[]> {
+): PausableComputation<readonly Leaf[]> {
   // The leaves of a single replica need no union.
   if (leavesByReplica.length === 1) return leavesByReplica[0]!.toSorted(compareLeavesByWinnerRule);
   const all = new Map(leavesByReplica.flat().map((held) => [held.revision, held] as const));
@@ -76,7 +76,7 @@ export function* findLeavesMissingOnReplica<Leaf extends RevisionWithPath>(
   leaves: readonly Leaf[],
   held: readonly RevisionWithPath[],
   digest: DigestFunction,
-): PausableWork<readonly Leaf[]> {
+): PausableComputation<readonly Leaf[]> {
   const revisions = leaves.map((leaf) => leaf.revision);
   const missingRevisions = new Set(
     revisionsMissingFromGraph(yield* buildRevisionGraphFromLeaves(held, digest), revisions, digest).missing,

@@ -2,9 +2,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   addQuorumWriteReply,
-  closeQuorumWrite,
   decideQuorumWrite,
   discardReplicaWriteAck,
+  endQuorumWriteWait,
   onReplicaWriteReplyOverdue,
   ownersNeedingHints,
   type QuorumWritePlan,
@@ -73,8 +73,8 @@ describe('a write with a strict quorum', () => {
   });
 
   it('is partial or unknown when time is up, by whether anybody has it', () => {
-    expect(decideQuorumWrite(closeQuorumWrite(toldOf({}, ['n1', 'durable']))).kind).toBe('partial');
-    expect(decideQuorumWrite(closeQuorumWrite(toldOf({}))).kind).toBe('unknown');
+    expect(decideQuorumWrite(endQuorumWriteWait(toldOf({}, ['n1', 'durable']))).kind).toBe('partial');
+    expect(decideQuorumWrite(endQuorumWriteWait(toldOf({}))).kind).toBe('unknown');
   });
 });
 
@@ -101,11 +101,11 @@ describe('hints', () => {
     const state = toldOf({ suspected: ['n2'] }, ['n1', 'durable']);
     expect(ownersNeedingHints(state)).toEqual(['n2']);
     expect(ownersNeedingHints(onReplicaWriteReplyOverdue(state, 'n3').state)).toEqual(['n2', 'n3']);
-    expect(ownersNeedingHints(closeQuorumWrite(toldOf({}, ['n1', 'durable'])))).toEqual(['n2', 'n3']);
+    expect(ownersNeedingHints(endQuorumWriteWait(toldOf({}, ['n1', 'durable'])))).toEqual(['n2', 'n3']);
   });
 
   it('are made needless by an owner that answers after all', () => {
-    const closed = closeQuorumWrite(toldOf({}, ['n1', 'durable'], ['n2', 'durable']));
+    const closed = endQuorumWriteWait(toldOf({}, ['n1', 'durable'], ['n2', 'durable']));
     expect(ownersNeedingHints(addQuorumWriteReply(closed, { from: 'n3', kind: 'durable' }).state)).toEqual([]);
   });
 });
@@ -135,7 +135,7 @@ describe('a write with a sloppy quorum', () => {
       receipt: { owners: ['n1'], fallbackNodes: ['n4'] },
     });
     expect(decideQuorumWrite(held(2))).not.toMatchObject({ kind: 'met' });
-    expect(ownersNeedingHints(closeQuorumWrite(held(2)))).toEqual(['n3']);
+    expect(ownersNeedingHints(endQuorumWriteWait(held(2)))).toEqual(['n3']);
   });
 
   it('counts an owner and its fallback node once', () => {
@@ -163,7 +163,7 @@ describe('any write', () => {
   type Happening = { readonly from: string; readonly kind: (typeof kinds)[number] };
 
   function applyHappening(state: QuorumWriteState, { from, kind }: Happening): QuorumWriteState {
-    if (kind === 'close') return closeQuorumWrite(state);
+    if (kind === 'close') return endQuorumWriteWait(state);
     if (kind === 'late') return onReplicaWriteReplyOverdue(state, from).state;
     return addQuorumWriteReply(state, { from, kind }).state;
   }
@@ -195,7 +195,7 @@ describe('any write', () => {
   it('leaves every owner, once it is over, with the write or with a hint, if anybody has it', () => {
     fc.assert(
       fc.property(plans, happenings, (chosen, list) => {
-        const state = closeQuorumWrite(list.reduce(applyHappening, startQuorumWrite(chosen).state));
+        const state = endQuorumWriteWait(list.reduce(applyHappening, startQuorumWrite(chosen).state));
         const durables = state.asked.filter(({ status }) => status === 'durable');
         const has = (owner: string) => durables.some(({ node }) => node === owner);
         const stoodFor = (owner: string) => durables.some((ask) => ask.owner === owner && ask.node !== owner);

@@ -18,11 +18,11 @@
  * 4. The confirmation of a node that is removed from the cluster is void, unless the client has its answer already.
  * 5. Only a write that is stored somewhere gets hints: a write that failed must not appear later.
  *
- * Left out: revisions and bodies, deadlines (the driver calls `onReplicaWriteReplyOverdue` and `closeQuorumWrite`), and the storage of hints
+ * Left out: revisions and bodies, deadlines (the driver calls `onReplicaWriteReplyOverdue` and `endQuorumWriteWait`), and the storage of hints
  * (hint-scheduler.ts).
  */
 
-import type { QuorumKind } from './leaderless-settings.ts';
+import type { QuorumStrictness } from './leaderless-settings.ts';
 
 export interface QuorumWritePlan {
   /** All N owners; see placement.ts. */
@@ -31,7 +31,7 @@ export interface QuorumWritePlan {
   readonly fallbackNodes: readonly string[];
   readonly w: number;
   readonly pw: number;
-  readonly quorum: QuorumKind;
+  readonly quorum: QuorumStrictness;
   /** Owners that probably do not answer. They are asked all the same, and their fallback nodes at once. */
   readonly suspected: readonly string[];
 }
@@ -130,7 +130,7 @@ export function discardReplicaWriteAck(state: QuorumWriteState, node: string): Q
 }
 
 /** Ends the write: owners that do not have it now get hints. Later answers are still taken, and make hints needless. */
-export function closeQuorumWrite(state: QuorumWriteState): QuorumWriteState {
+export function endQuorumWriteWait(state: QuorumWriteState): QuorumWriteState {
   return { ...state, closed: true };
 }
 

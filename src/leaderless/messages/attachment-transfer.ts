@@ -10,7 +10,7 @@ import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { peerMessageRegistry } from '../../peers/messages.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
@@ -28,7 +28,7 @@ interface Source {
   readonly database: Database;
 }
 
-export class AttachmentSender {
+export class PeerAttachmentSender {
   readonly #transport: Pick<PeerTransport, 'request'>;
   readonly #onDefect: (error: unknown) => void;
 
@@ -77,7 +77,7 @@ export class AttachmentSender {
   }
 }
 
-/** Stores one part of a content, durably. @throws MalformedMessageError, PeerRefusal */
+/** Stores one part of a content, durably. @throws MalformedMessageError, PeerRequestRefusal */
 export async function receiveAttachmentChunk(
   bytes: Uint8Array,
   databaseOf: (identity: string) => Database | undefined,
@@ -85,7 +85,7 @@ export async function receiveAttachmentChunk(
   const reader = new ByteReader(bytes);
   const part = reader.u8();
   const database = databaseOf(reader.utf8());
-  if (database === undefined) throw new PeerRefusal('the database is not here');
+  if (database === undefined) throw new PeerRequestRefusal('the database is not here');
   const chunkSet = reader.utf8();
   if (part === chunkPart) {
     const index = reader.u32();

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
-import { formatRevisionId, type Revision } from '../../document/graph/revision.ts';
+import { formatRevisionId, type RevisionId } from '../../document/graph/revision.ts';
 import { buildRevisionGraph } from '../../document/graph/revision-graph.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import { createDocumentGrave } from '../core/graves.ts';
@@ -47,7 +47,7 @@ const revision: fc.Arbitrary<RevisionWithHistory> = fc
   })
   .map(({ below, body, ids, isMerge, stamp, ...rest }) => {
     const start = ids.length + below;
-    const parents = ['4-a', '3-b'].map((parent) => parent as Revision);
+    const parents = ['4-a', '3-b'].map((parent) => parent as RevisionId);
     return {
       ...rest,
       revision: formatRevisionId(start, ids[0]!),
@@ -95,7 +95,7 @@ describe('frames between replicas', () => {
   });
 
   it('carry whole documents', () => {
-    const grave = fc.array(fc.constantFrom('4-a' as Revision, '5-b' as Revision), { maxLength: 2 });
+    const grave = fc.array(fc.constantFrom('4-a' as RevisionId, '5-b' as RevisionId), { maxLength: 2 });
     const held = fc.record({ revisions: fc.array(revision, { maxLength: 3 }), grave });
     const response = fc.oneof(held, fc.constantFrom('not_now' as const, 'no_database' as const));
     fc.assert(
@@ -107,7 +107,7 @@ describe('frames between replicas', () => {
   });
 
   it('carry graves with their ways back', () => {
-    const chain = ['4-d', '3-0123456789abcdef0123456789abcdef', '2-b'] as Revision[];
+    const chain = ['4-d', '3-0123456789abcdef0123456789abcdef', '2-b'] as RevisionId[];
     const graph = buildRevisionGraph(
       chain.map((each, at) => ({
         revision: each,

@@ -2,7 +2,7 @@
 
 import { DamagedRevisionGraphError } from '../../document/graph/graph-bytes.ts';
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import { declarePeerRequest } from '../../peers/typed-requests.ts';
@@ -11,7 +11,7 @@ import { createDocumentGrave, type DeletedDocumentGrave } from '../core/graves.t
 
 export type ReplicaControlRequest = DecodedValueOf<typeof replicaControlPeerRequest.request>;
 export type ReplicaControlResponse = DecodedValueOf<typeof replicaControlPeerRequest.response>;
-export type ReplicaReadinessReport = Omit<Extract<ReplicaControlResponse, { kind: 'standing' }>, 'kind'>;
+export type ReplicaCaughtUpStatus = Omit<Extract<ReplicaControlResponse, { kind: 'standing' }>, 'kind'>;
 type GraveJson = DecodedValueOf<typeof grave>;
 
 const identity = json.string;
@@ -56,7 +56,7 @@ export const replicaControlPeerRequest = declarePeerRequest('replicaControl', {
       /** The nodes that it counts as owners. */
       owners: json.strings.optional(),
     },
-    purged: { purged: json.array(json.tuple(json.string, json.array(json.stringOf<Revision>()))) },
+    purged: { purged: json.array(json.tuple(json.string, json.array(json.stringOf<RevisionId>()))) },
   }),
   timeoutMs: 5_000,
 });

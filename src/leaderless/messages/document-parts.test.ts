@@ -6,7 +6,7 @@ import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import type { Database } from '../../database/database.ts';
 import type { QuorumWriteReceipt } from '../../database/writing/write-path.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
-import { fetchDocumentInParts } from './document-parts.ts';
+import { fetchLeavesInBatches } from './document-parts.ts';
 
 afterEach(closeLeaderlessNodes);
 
@@ -72,7 +72,7 @@ describe('a document in parts', () => {
       { isLast: true, leaves: [revisions[0], revisions[2]], revisions: [c] },
     ] as never[];
     const asked: unknown[] = [];
-    const held = await fetchDocumentInParts(async (known) => {
+    const held = await fetchLeavesInBatches(async (known) => {
       asked.push(known);
       return parts.shift()!;
     });
@@ -82,10 +82,10 @@ describe('a document in parts', () => {
 
   it('is not asked for without end', async () => {
     const part = { isLast: false, leaves: [revisions[1]], revisions: [b] } as never;
-    await expect(fetchDocumentInParts(async () => part)).rejects.toThrow('a part of a document with nothing in it');
+    await expect(fetchLeavesInBatches(async () => part)).rejects.toThrow('a part of a document with nothing in it');
   });
 
   it('is not there when it goes away meanwhile', async () => {
-    expect(await fetchDocumentInParts(async () => 'no_database')).toBe('no_database');
+    expect(await fetchLeavesInBatches(async () => 'no_database')).toBe('no_database');
   });
 });

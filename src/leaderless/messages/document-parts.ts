@@ -15,7 +15,7 @@
  */
 
 import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import type { QualifiedDocumentId } from './response-codec.ts';
@@ -25,25 +25,25 @@ import {
   type ReplicaDocumentLeaves,
 } from './revision-codec.ts';
 
-export interface DocumentPartRequest extends QualifiedDocumentId {
+export interface LeafBatchRequest extends QualifiedDocumentId {
   /** Only a replica that may count for a read answers such a request. */
   readonly isRead: boolean;
-  readonly known: readonly Revision[];
+  readonly known: readonly RevisionId[];
 }
 
-export interface DocumentPartResponse {
+export interface LeafBatchResponse {
   readonly isLast: boolean;
   /** All leaves of the document. */
-  readonly leaves: readonly Revision[];
+  readonly leaves: readonly RevisionId[];
   /** Some of the leaves that the requester does not know. */
   readonly revisions: readonly RevisionWithHistory[];
 }
 
 /** @throws MalformedMessageError, and all errors of `requestPart` */
-export async function fetchDocumentInParts(
-  requestPart: (known: readonly Revision[]) => Promise<DocumentPartResponse | 'no_database'>,
+export async function fetchLeavesInBatches(
+  requestPart: (known: readonly RevisionId[]) => Promise<LeafBatchResponse | 'no_database'>,
 ): Promise<ReplicaDocumentLeaves | 'no_database'> {
-  const received = new Map<Revision, RevisionWithHistory>();
+  const received = new Map<RevisionId, RevisionWithHistory>();
   for (;;) {
     const before = received.size;
     const part = await requestPart([...received.keys()]);
@@ -54,7 +54,7 @@ export async function fetchDocumentInParts(
   }
 }
 
-export function encodeDocumentPartRequest({ id, identity, isRead, known }: DocumentPartRequest): Uint8Array {
+export function encodeLeafBatchRequest({ id, identity, isRead, known }: LeafBatchRequest): Uint8Array {
   const writer = new ByteWriter(8 + 3 * (identity.length + id.length) + bytesOfNames(known));
   writer
     .utf8(identity)
@@ -65,15 +65,15 @@ export function encodeDocumentPartRequest({ id, identity, isRead, known }: Docum
 }
 
 /** @throws MalformedMessageError */
-export function decodeDocumentPartRequest(bytes: Uint8Array): DocumentPartRequest {
+export function decodeLeafBatchRequest(bytes: Uint8Array): LeafBatchRequest {
   const reader = new ByteReader(bytes);
   const [identity, id, isRead] = [reader.utf8(), reader.utf8(), reader.u8() === 1];
-  const known: Revision[] = [];
-  while (!reader.isAtEnd) known.push(reader.utf8() as Revision);
+  const known: RevisionId[] = [];
+  while (!reader.isAtEnd) known.push(reader.utf8() as RevisionId);
   return { identity, id, isRead, known };
 }
 
-export function encodeDocumentPartResponse(part: DocumentPartResponse | 'no_database', isOldest = false): Uint8Array {
+export function encodeLeafBatchResponse(part: LeafBatchResponse | 'no_database', isOldest = false): Uint8Array {
   if (part === 'no_database') return Uint8Array.of(notHere);
   const { isLast, leaves, revisions } = part;
   const held = encodeReplicaDocumentResponses(
@@ -87,12 +87,12 @@ export function encodeDocumentPartResponse(part: DocumentPartResponse | 'no_data
 }
 
 /** @throws MalformedMessageError */
-export function decodeDocumentPartResponse(bytes: Uint8Array): DocumentPartResponse | 'no_database' {
+export function decodeLeafBatchResponse(bytes: Uint8Array): LeafBatchResponse | 'no_database' {
   const reader = new ByteReader(bytes);
   const code = reader.u8();
   if (code === notHere) return 'no_database';
-  const leaves: Revision[] = [];
-  for (let left = reader.u32(); left > 0; left--) leaves.push(reader.utf8() as Revision);
+  const leaves: RevisionId[] = [];
+  for (let left = reader.u32(); left > 0; left--) leaves.push(reader.utf8() as RevisionId);
   const revisions = decodeReplicaDocumentResponses(reader.rest()).flatMap((document) =>
     typeof document === 'string' ? [] : document.revisions,
   );
@@ -103,6 +103,6 @@ const notHere = 0;
 const more = 1;
 const last = 2;
 
-function bytesOfNames(revisions: readonly Revision[]): number {
+function bytesOfNames(revisions: readonly RevisionId[]): number {
   return revisions.reduce((sum, { length }) => sum + 2 + 3 * length, 0);
 }

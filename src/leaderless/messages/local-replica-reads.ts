@@ -9,12 +9,12 @@ import {
   readLeafRevisionsWithHistory,
 } from '../../database/reading/full-revisions.ts';
 import type { OpenRevisionsOptions } from '../../database/reading/reads.ts';
-import { formatRevisionId, type Revision } from '../../document/graph/revision.ts';
+import { formatRevisionId, type RevisionId } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { replicaMessageBatchBytesMax } from '../core/batches.ts';
 import { hashLeafRevisions } from '../core/merkle-buckets.ts';
-import type { PausableWork } from '../core/pausable-work.ts';
-import type { DocumentPartResponse } from './document-parts.ts';
+import type { PausableComputation } from '../core/pausable-work.ts';
+import type { LeafBatchResponse } from './document-parts.ts';
 import type { ReplicaDocumentLeaves } from './revision-codec.ts';
 import { estimateRevisionEncodingCost } from './revision-sender.ts';
 
@@ -24,7 +24,7 @@ const partLeavesMax = 1_000;
 const fullPathsMax = 16;
 
 /** Undefined when this replica knows nothing of the document. A grave has the digest of its tombstones. */
-export function localDocumentDigest(database: Database, id: string): string | undefined {
+export function replicaDocumentDigest(database: Database, id: string): string | undefined {
   const { digest } = leaderlessReadContextOf(database);
   const leaves = readLeafRevisionIds(leaderlessReadContextOf(database), id);
   const held = leaves.length > 0 ? leaves : tombstonesOf(database, id);
@@ -32,10 +32,10 @@ export function localDocumentDigest(database: Database, id: string): string | un
 }
 
 /** Reads one part in each step. The document may change in between, so the result has the leaves that the last part names. */
-export function* readLocalReplicaDocument(database: Database, id: string): PausableWork<ReplicaDocumentLeaves> {
-  const collected = new Map<Revision, RevisionWithHistory>();
+export function* readLocalReplicaDocument(database: Database, id: string): PausableComputation<ReplicaDocumentLeaves> {
+  const collected = new Map<RevisionId, RevisionWithHistory>();
   for (;;) {
-    const { isLast, leaves, revisions } = readLocalDocumentPart(database, id, collected);
+    const { isLast, leaves, revisions } = readReplicaLeafBatch(database, id, collected);
     for (const revision of revisions) collected.set(revision.revision, revision);
     if (isLast) {
       const grave = leaves.length > 0 ? [] : (tombstonesOf(database, id) ?? []);
@@ -46,16 +46,16 @@ export function* readLocalReplicaDocument(database: Database, id: string): Pausa
 }
 
 /** The next part of a document: leaves that the requester does not know, as many as fit together, and at least one. */
-export function readLocalDocumentPart(
+export function readReplicaLeafBatch(
   database: Database,
   id: string,
-  known: Pick<ReadonlySet<Revision>, 'has'>,
-): DocumentPartResponse {
+  known: Pick<ReadonlySet<RevisionId>, 'has'>,
+): LeafBatchResponse {
   const committed = leaderlessReadContextOf(database);
   const leaves = readLeafIdsWithDerivedTombstones(committed, id);
   const revisions: RevisionWithHistory[] = [];
   const last: OpenRevisionsOptions['last'] = {};
-  const sentRevisions = leaves.length > fullPathsMax ? new Set<Revision>() : undefined;
+  const sentRevisions = leaves.length > fullPathsMax ? new Set<RevisionId>() : undefined;
   let bytes = 0;
   for (const leaf of leaves) {
     if (known.has(leaf)) continue;
@@ -74,6 +74,6 @@ export function readLocalDocumentPart(
 }
 
 /** Tombstones of the grave, when only a grave is left of the document. */
-function tombstonesOf({ leaderless }: Database, id: string): readonly Revision[] | undefined {
+function tombstonesOf({ leaderless }: Database, id: string): readonly RevisionId[] | undefined {
   return leaderless?.grave(id)?.leaves.map(({ revision }) => revision);
 }

@@ -4,7 +4,7 @@
  * (docs/internals/decisions/0029).
  */
 
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 
@@ -27,7 +27,7 @@ export function restrictTransportToMembers(transport: Transport, isMember: (node
   };
 }
 
-/** @throws PeerRefusal */
+/** @throws PeerRequestRefusal */
 export function requireClusterMember(node: string, isMember: (node: string) => boolean): void {
-  if (!isMember(node)) throw new PeerRefusal(`${node}: ${reason}`);
+  if (!isMember(node)) throw new PeerRequestRefusal(`${node}: ${reason}`);
 }

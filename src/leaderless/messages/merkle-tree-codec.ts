@@ -11,7 +11,7 @@
  */
 
 import { encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import type { MerkleTreeRequest, MerkleTreeResponse } from '../core/anti-entropy.ts';
@@ -153,6 +153,6 @@ function readEntry(reader: ByteReader): MerkleBucketEntry {
     return { kind: 'grave', ...graveFromBytes(idDigest, reader.bytes(reader.u32())) };
   }
   const id = reader.utf8();
-  const leaves = reader.utf8s(reader.u16()) as Revision[];
+  const leaves = reader.utf8s(reader.u16()) as RevisionId[];
   return { kind: 'document', id, leaves };
 }

@@ -5,7 +5,7 @@ import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-re
 import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import { applyReplicatedRevisions } from '../../database/writing/apply-writes.ts';
 import { processInWriteBatches } from '../../database/writing/write-batch-cost.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { type PeerRequester, sendPeerRequest } from '../../peers/typed-requests.ts';
@@ -92,7 +92,7 @@ export class RemoteRevisionApplier {
     to: string,
     { database, identity }: ReplicaTarget,
     id: string,
-    tombstones: readonly Revision[],
+    tombstones: readonly RevisionId[],
   ): Promise<boolean> {
     const { log, self, transport } = this.#options;
     const grave = createDocumentGrave(

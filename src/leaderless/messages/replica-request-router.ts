@@ -4,18 +4,18 @@ import type { Database } from '../../database/database.ts';
 import { merkleTreeNotReadyMessage } from '../../database/leaderless/leaderless-replica.ts';
 import { applyPurgeRequest } from '../../database/writing/local-store-write-path.ts';
 import { TercetError } from '../../errors/errors.ts';
-import type { PeerInbox, PeerInboxRequestHandler, PeerRequestSpec } from '../../peers/inbox.ts';
+import type { PeerInbox, PeerInboxRequestHandler, PeerRequestRegistryRow } from '../../peers/inbox.ts';
 import { peerMessageRegistry } from '../../peers/messages.ts';
-import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal, toPeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import { handleMerkleTreeRequest } from '../anti-entropy/anti-entropy-round.ts';
 import { handleMerkleRootsRequest } from '../anti-entropy/merkle-roots.ts';
 import type { LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
-import { type AttachmentSender, receiveAttachmentChunk } from './attachment-transfer.ts';
+import { type PeerAttachmentSender, receiveAttachmentChunk } from './attachment-transfer.ts';
 import {
   graveFromJson,
+  type ReplicaCaughtUpStatus,
   type ReplicaControlRequest,
   type ReplicaControlResponse,
-  type ReplicaReadinessReport,
   replicaControlPeerRequest,
 } from './control-messages.ts';
 import { requireClusterMember } from './members-only.ts';
@@ -24,10 +24,10 @@ import type { ReplicaRpcServer } from './replica-rpc-server.ts';
 
 export interface ReplicaRequestRouterContext {
   readonly server: ReplicaRpcServer;
-  readonly attachments: AttachmentSender;
+  readonly attachments: PeerAttachmentSender;
   readonly sets: LeaderlessReplicaSetRegistry;
   /** @throws TercetError of the store */
-  readonly readiness: (identity: string) => Promise<ReplicaReadinessReport>;
+  readonly readiness: (identity: string) => Promise<ReplicaCaughtUpStatus>;
 }
 
 export class ReplicaRequestRouter {
@@ -40,7 +40,7 @@ export class ReplicaRequestRouter {
   listen(inbox: PeerInbox): void {
     const { server, sets } = this.#context;
     const isMember = (node: string) => sets.isMember(node);
-    const route = (message: PeerRequestSpec, handler: PeerInboxRequestHandler) =>
+    const route = (message: PeerRequestRegistryRow, handler: PeerInboxRequestHandler) =>
       inbox.handleRequest(message, (from, bytes, isOldest) => {
         requireClusterMember(from, isMember);
         return handler(from, bytes, isOldest);
@@ -66,7 +66,7 @@ export class ReplicaRequestRouter {
   async #compare(bytes: Uint8Array): Promise<Uint8Array> {
     const { identity, request } = decodeMerkleTreeRequest(bytes);
     const database = this.#databaseOf(identity);
-    if (database.leaderless?.isTreeStale === true) throw new PeerRefusal(merkleTreeNotReadyMessage);
+    if (database.leaderless?.isTreeStale === true) throw new PeerRequestRefusal(merkleTreeNotReadyMessage);
     return encodeMerkleTreeResponse(await handleMerkleTreeRequest({ database }, request));
   }
 
@@ -83,7 +83,7 @@ export class ReplicaRequestRouter {
       case 'bury': {
         const { leaderless } = this.#databaseOf(request.identity);
         await leaderless?.bury(request.graves.map(graveFromJson)).catch((error: unknown) => {
-          throw toPeerRefusal(error);
+          throw toPeerRequestRefusal(error);
         });
         return { kind: 'done' };
       }
@@ -98,16 +98,16 @@ export class ReplicaRequestRouter {
     }
   }
 
-  #readiness(identity: string): Promise<ReplicaReadinessReport> {
+  #readiness(identity: string): Promise<ReplicaCaughtUpStatus> {
     return this.#context.readiness(identity).catch((error: unknown) => {
-      if (error instanceof TercetError) throw new PeerRefusal(error.message);
+      if (error instanceof TercetError) throw new PeerRequestRefusal(error.message);
       throw error;
     });
   }
 
   #databaseOf(identity: string): Database {
     const database = this.#context.sets.databaseOf(identity);
-    if (database === undefined) throw new PeerRefusal('the database is not here');
+    if (database === undefined) throw new PeerRequestRefusal('the database is not here');
     return database;
   }
 }

@@ -7,7 +7,7 @@ import { peerMessageRegistry } from '../../peers/messages.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { countItemsInNextBatch, replicaMessageBatchBytesMax } from '../core/batches.ts';
-import { decodeDocumentPartResponse, encodeDocumentPartRequest, fetchDocumentInParts } from './document-parts.ts';
+import { decodeLeafBatchResponse, encodeLeafBatchRequest, fetchLeavesInBatches } from './document-parts.ts';
 import { type BatchedPeerReply, PeerCallBatcher } from './peer-call-batcher.ts';
 import {
   type DigestReadResponse,
@@ -131,9 +131,9 @@ export class ReplicaRpcClient {
     if (reply.kind === 'unanswered' || at < 0) return done(reply as BatchedPeerReply<ReplicaDocumentResponse>);
     const { isRead, names, peer } = request;
     const { id, identity } = names[at]!;
-    const parts = fetchDocumentInParts(async (known) => {
-      const bytes = encodeDocumentPartRequest({ identity, id, isRead, known });
-      return decodeDocumentPartResponse(await this.#request(peer, peerMessageRegistry.replicaPart.kind, bytes));
+    const parts = fetchLeavesInBatches(async (known) => {
+      const bytes = encodeLeafBatchRequest({ identity, id, isRead, known });
+      return decodeLeafBatchResponse(await this.#request(peer, peerMessageRegistry.replicaPart.kind, bytes));
     });
     parts.then(
       (document) => {

@@ -19,8 +19,8 @@ import { formatRevisionId } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { isDamagedDataError, readUnlessDamaged } from '../../store/damaged-values.ts';
-import { decodeDocumentPartRequest, encodeDocumentPartResponse } from './document-parts.ts';
-import { localDocumentDigest, readLocalDocumentPart, readLocalReplicaDocument } from './local-replica-reads.ts';
+import { decodeLeafBatchRequest, encodeLeafBatchResponse } from './document-parts.ts';
+import { readLocalReplicaDocument, readReplicaLeafBatch, replicaDocumentDigest } from './local-replica-reads.ts';
 import {
   type DigestReadResponse,
   decodeQualifiedDocumentIds,
@@ -159,16 +159,16 @@ export class ReplicaRpcServer {
   }
 
   part(from: string, bytes: Uint8Array, isOldest: boolean): Uint8Array {
-    const { id, identity, isRead, known } = decodeDocumentPartRequest(bytes);
+    const { id, identity, isRead, known } = decodeLeafBatchRequest(bytes);
     const database = isRead ? this.#readableDatabase(from, identity) : this.#context.databaseOf(identity);
-    const part = database === undefined ? 'no_database' : readLocalDocumentPart(database, id, new Set(known));
-    return encodeDocumentPartResponse(part, isOldest);
+    const part = database === undefined ? 'no_database' : readReplicaLeafBatch(database, id, new Set(known));
+    return encodeLeafBatchResponse(part, isOldest);
   }
 
   #digestOf(from: string, { identity, id }: QualifiedDocumentId): DigestReadResponse {
     const database = this.#readableDatabase(from, identity);
     if (database === undefined) return { kind: 'no_database' };
-    const found = readUnlessDamaged(() => ({ digest: localDocumentDigest(database, id) }));
+    const found = readUnlessDamaged(() => ({ digest: replicaDocumentDigest(database, id) }));
     if (found === undefined) return { kind: 'no_database' };
     return found.digest === undefined ? { kind: 'no_document' } : { kind: 'digest', digest: found.digest };
   }

@@ -13,11 +13,11 @@
 import {
   decodeWireRevision,
   encodeWireRevision,
-  prepareRevisionForEncoding,
-  type RevisionReadyToEncode,
+  prepareRevisionForPeerMessage,
+  type SizedRevisionForPeer,
 } from '../../cluster/revision-codec.ts';
 import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
 
@@ -49,7 +49,7 @@ export function encodeReplicaInserts(items: readonly ReplicaInsertItem[], isOlde
   for (const [index, { identity, owner }] of items.entries()) {
     writer.u16(indexes.get(identity) as number).u8(owner === undefined ? 0 : 1);
     if (owner !== undefined) writer.utf8(owner);
-    encodeWireRevision(writer, prepared[index] as RevisionReadyToEncode);
+    encodeWireRevision(writer, prepared[index] as SizedRevisionForPeer);
   }
   return writer.written();
 }
@@ -72,7 +72,7 @@ export function decodeReplicaInserts(bytes: Uint8Array): ReceivedReplicaInsert[]
 /** All leaves of a document, or the tombstones of its grave. */
 export interface ReplicaDocumentLeaves<Leaf = RevisionWithHistory> {
   readonly revisions: readonly Leaf[];
-  readonly grave: readonly Revision[];
+  readonly grave: readonly RevisionId[];
 }
 
 /** `not_now`: the answer was full, ask again. `no_database`: the database is not here or, for a read, still bootstrapping. */
@@ -104,7 +104,7 @@ export function encodeReplicaDocumentResponses(
     }
     writer.u32(response.revisions.length).u16(response.grave.length);
     for (const tombstone of response.grave) writer.utf8(tombstone);
-    for (const revision of prepared[index] as readonly RevisionReadyToEncode[]) encodeWireRevision(writer, revision);
+    for (const revision of prepared[index] as readonly SizedRevisionForPeer[]) encodeWireRevision(writer, revision);
   }
   return writer.written();
 }
@@ -128,15 +128,15 @@ const statuses = ['not_now', 'no_database', 'in_parts'] as const;
 
 /** Reads one revision at a time, so that a wrong count allocates no memory. */
 function readLeaves(reader: ByteReader, count: number): ReplicaDocumentLeaves {
-  const grave: Revision[] = [];
-  for (let left = reader.u16(); left > 0; left--) grave.push(reader.utf8() as Revision);
+  const grave: RevisionId[] = [];
+  for (let left = reader.u16(); left > 0; left--) grave.push(reader.utf8() as RevisionId);
   const revisions: RevisionWithHistory[] = [];
   while (revisions.length < count) revisions.push(decodeWireRevision(reader).revision);
   return { revisions, grave };
 }
 
-function prepare({ revision, hasFullPath = false }: ReplicaInsertItem, isOldest: boolean): RevisionReadyToEncode {
+function prepare({ revision, hasFullPath = false }: ReplicaInsertItem, isOldest: boolean): SizedRevisionForPeer {
   const { ids } = revision.path;
   const sent = hasFullPath || ids.length <= 2 * shortPathLength ? ids : ids.slice(0, shortPathLength);
-  return prepareRevisionForEncoding(revision, sent, isOldest);
+  return prepareRevisionForPeerMessage(revision, sent, isOldest);
 }

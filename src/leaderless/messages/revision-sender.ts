@@ -7,7 +7,7 @@ import type { Database } from '../../database/database.ts';
 import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import type { ReplicaWriteReply } from '../core/write-coordinator.ts';
 import type { LeaderlessDatabaseHandle, LeaderlessReplicaSet } from '../owners/replica-sets.ts';
-import type { AttachmentSender } from './attachment-transfer.ts';
+import type { PeerAttachmentSender } from './attachment-transfer.ts';
 import type { BatchedPeerReply } from './peer-call-batcher.ts';
 import type { ReplicaRpcClient } from './replica-rpc-client.ts';
 import type { ReplicaInsertResult } from './response-codec.ts';
@@ -58,9 +58,9 @@ const resendsMax = 2;
 
 export class ReplicaRevisionSender {
   readonly #caller: ReplicaRpcClient;
-  readonly #contents: AttachmentSender;
+  readonly #contents: PeerAttachmentSender;
 
-  constructor(caller: ReplicaRpcClient, contents: AttachmentSender) {
+  constructor(caller: ReplicaRpcClient, contents: PeerAttachmentSender) {
     this.#caller = caller;
     this.#contents = contents;
   }

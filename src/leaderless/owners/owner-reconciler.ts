@@ -21,7 +21,11 @@ import type { Clock } from '../../runtime/ports.ts';
 import { createThrottledLogger } from '../../runtime/throttled-logger.ts';
 import type { LeaderlessServices } from '../../services/leaderless-services.ts';
 import type { ClusterServices, LeaderlessOwnersService } from '../../services/node-services.ts';
-import { desiredReplicaCountOf, type OwnedDatabase, type VoterSeniorityFacts } from '../core/desired-replica-count.ts';
+import {
+  desiredReplicaCountOf,
+  type LeaderlessDatabaseOwners,
+  type VoterAgesForOwnerCount,
+} from '../core/desired-replica-count.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import { defaultReplicationFactor } from '../core/presets.ts';
 import {
@@ -36,7 +40,7 @@ const changedAtOnce = 64;
 
 /** The group, whose log lists the owners. */
 interface OwnersLog extends Pick<ClusterServices, 'leader' | 'replaceOwner' | 'status'> {
-  seniority(): VoterSeniorityFacts;
+  seniority(): VoterAgesForOwnerCount;
   changeOwners(
     name: string,
     change: { readonly nodes: readonly string[]; readonly settings: LeaderlessSettings },
@@ -44,7 +48,7 @@ interface OwnersLog extends Pick<ClusterServices, 'leader' | 'replaceOwner' | 's
   ): Promise<DatabaseReplicationConfig>;
 }
 
-export interface ReplicaOwnerReconcilerContext {
+export interface ReplicaPlacementReconcilerContext {
   readonly cluster: OwnersLog;
   readonly databases: Pick<Databases, 'follow' | 'names' | 'replication'>;
   readonly leaderless: Pick<LeaderlessServices, 'confirmRemoved' | 'placementOf' | 'readinessOfOwners'>;
@@ -55,20 +59,20 @@ export interface ReplicaOwnerReconcilerContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-interface DatabaseOwners extends OwnedDatabase {
+interface DatabaseOwners extends LeaderlessDatabaseOwners {
   readonly name: string;
   /** The source of these facts. The cluster refuses a change if it has another one by then. */
   readonly basis: DatabaseReplicationConfig;
 }
 
 /** The facts that all databases of one pass share. The status of the cluster costs too much to read it for each of them. */
-interface ReconcilePass extends VoterSeniorityFacts {
+interface ReconcilePass extends VoterAgesForOwnerCount {
   readonly members: readonly string[];
   readonly isAppliedEverywhere: () => Promise<boolean>;
 }
 
-export class ReplicaOwnerReconciler extends BackgroundTask implements LeaderlessOwnersService {
-  readonly #context: ReplicaOwnerReconcilerContext;
+export class ReplicaPlacementReconciler extends BackgroundTask implements LeaderlessOwnersService {
+  readonly #context: ReplicaPlacementReconcilerContext;
   /** Names of the databases that the next pass covers. */
   readonly #due = new Set<string>();
   readonly #stopFollowing: () => void;
@@ -76,7 +80,7 @@ export class ReplicaOwnerReconciler extends BackgroundTask implements Leaderless
   /** The members at the last pass; undefined while this node does not lead. */
   #members: string | undefined;
 
-  constructor(context: ReplicaOwnerReconcilerContext) {
+  constructor(context: ReplicaPlacementReconcilerContext) {
     const { clock, onDefect } = context;
     super({ clock, run: () => this.#reconcileAll(), onFailure: onDefect, pace: { beatMs: reconcileIntervalMs } });
     this.#context = context;

@@ -3,7 +3,7 @@
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { LeaderlessReplicaState } from '../../database/leaderless/leaderless-replica.ts';
-import type { DatabaseReplicationConfig, LeaderlessReplicaOwner } from '../../database/model.ts';
+import type { DatabaseReplicationConfig, LeaderlessOwnerNode } from '../../database/model.ts';
 import type { DigestFunction } from '../../document/graph/revision.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import { computeReplicaPlacement, type ReplicaPlacement } from '../core/placement.ts';
@@ -243,7 +243,7 @@ export class LeaderlessReplicaSetRegistry<Own extends LeaderlessDatabaseHandle =
   }
 
   /** A replica on its founding disk has caught up. On any other disk it has to bootstrap first. */
-  #isCaughtUp(own: LeaderlessReplicaOwner | undefined, { leaderless }: Own, since: string): boolean {
+  #isCaughtUp(own: LeaderlessOwnerNode | undefined, { leaderless }: Own, since: string): boolean {
     const disk = this.#options.renewedDisk?.() ?? this.#options.disk;
     if (own === undefined || (own.joined === undefined && own.disk === disk)) return true;
     return leaderless?.wholeSince() === since;

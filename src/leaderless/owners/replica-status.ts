@@ -5,9 +5,9 @@ import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { LeaderlessReplicaStatus, ReplicaBootstrapProgress } from '../../services/leaderless-services.ts';
 import type { ActiveTask } from '../../services/node-services.ts';
 import type { ActiveAntiEntropyRound } from '../anti-entropy/anti-entropy-scheduler.ts';
-import { requestReplicaReadiness } from '../anti-entropy/replica-bootstrapper.ts';
+import { requestCaughtUpStatus } from '../anti-entropy/replica-bootstrapper.ts';
 import type { LeaderlessStrategyComponents } from '../leaderless-strategy.ts';
-import type { ReplicaReadinessReport } from '../messages/control-messages.ts';
+import type { ReplicaCaughtUpStatus } from '../messages/control-messages.ts';
 import type { LeaderlessReplicaSet } from './replica-sets.ts';
 
 const readinessTimeoutMs = 1_000;
@@ -45,10 +45,10 @@ export function listReplicaStatuses(
  * What an owner reports of its own replica, after all earlier writes are durable: a comparison that follows finds them all. A
  * node without the database reports that it knows nothing. @throws TercetError of the store
  */
-export async function reportLocalReplicaReadiness(
+export async function reportLocalCaughtUpStatus(
   set: LeaderlessReplicaSet | undefined,
   { bootstrapper, members }: Pick<ReadinessComponents, 'bootstrapper' | 'members'>,
-): Promise<ReplicaReadinessReport> {
+): Promise<ReplicaCaughtUpStatus> {
   if (set === undefined) return { isWhole: false, members };
   await set.database.ensureFullCommit();
   const progress = bootstrapper.progress(set);
@@ -63,16 +63,16 @@ interface ReadinessComponents
 }
 
 /** Asks these nodes for the state of their replicas. Nodes that do not answer in time are left out. */
-export async function collectReplicaReadiness(
+export async function collectCaughtUpStatuses(
   set: LeaderlessReplicaSet,
   nodes: readonly string[],
   { liveness, members, bootstrapper, self, transport }: ReadinessComponents,
-): Promise<ReadonlyMap<string, ReplicaReadinessReport>> {
-  const requestReport = async (peer: string): Promise<ReplicaReadinessReport | undefined> => {
+): Promise<ReadonlyMap<string, ReplicaCaughtUpStatus>> {
+  const requestReport = async (peer: string): Promise<ReplicaCaughtUpStatus | undefined> => {
     if (peer !== self && liveness.isSuspected(peer)) return undefined;
     try {
-      if (peer === self) return await reportLocalReplicaReadiness(set, { bootstrapper, members });
-      return await requestReplicaReadiness(transport, { peer, identity: set.identity }, readinessTimeoutMs);
+      if (peer === self) return await reportLocalCaughtUpStatus(set, { bootstrapper, members });
+      return await requestCaughtUpStatus(transport, { peer, identity: set.identity }, readinessTimeoutMs);
     } catch (error) {
       if (error instanceof PeerRequestError || error instanceof TercetError) return undefined;
       throw error;

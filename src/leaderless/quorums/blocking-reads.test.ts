@@ -4,11 +4,11 @@ import { expect, it } from 'vitest';
 import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import { openLeaderlessDatabase, writeDocument } from '../../../test/support/memory-database.ts';
 import type { Database } from '../../database/database.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { runWithoutPausing } from '../core/pausable-work.ts';
-import { localDocumentDigest, readLocalReplicaDocument } from '../messages/local-replica-reads.ts';
+import { readLocalReplicaDocument, replicaDocumentDigest } from '../messages/local-replica-reads.ts';
 import { runQuorumRead } from './quorum-reads.ts';
 import type { QuorumReadPorts } from './read-round.ts';
 
@@ -35,13 +35,13 @@ async function readOf(
   there: Database,
   meanwhile: Partial<Record<'digest' | 'read', () => Promise<unknown>>>,
 ) {
-  const brought: Revision[] = [];
+  const brought: RevisionId[] = [];
   const replied = <Answer>(answer: Answer) => ({ kind: 'answered', answers: [answer], elapsedMs: 1 }) as const;
   const ports: QuorumReadPorts = {
     self: 'n1',
     digest: sha256Digest128,
     clock: systemClock,
-    localDigest: localDocumentDigest,
+    localDigest: replicaDocumentDigest,
     localDocument: readLocalReplicaDocument,
     isMember: () => true,
     onRepair: () => {},
@@ -50,7 +50,7 @@ async function readOf(
     caller: {
       async digest(_to, { id }, done) {
         await meanwhile.digest?.();
-        done(replied({ kind: 'digest', digest: localDocumentDigest(there, id)! }));
+        done(replied({ kind: 'digest', digest: replicaDocumentDigest(there, id)! }));
       },
       async read(_to, { id }, done) {
         await meanwhile.read?.();
@@ -84,7 +84,7 @@ async function readOf(
 
 it('brings the other replica what came here since it was asked, before that is shown', async () => {
   const { first, here, there } = await openTwo();
-  let second: Revision | undefined;
+  let second: RevisionId | undefined;
   const { brought, shown } = await readOf(here, there, {
     digest: async () => {
       second = await writeDocument(here, 'c1', { version: 7 }, first);

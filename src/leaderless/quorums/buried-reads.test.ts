@@ -8,17 +8,17 @@ import {
 } from '../../../test/support/leaderless-nodes.ts';
 import { documentEdit, encodeTestBody, writtenRevisionOf } from '../../../test/support/memory-database.ts';
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 
 afterEach(closeLeaderlessNodes);
 
 /** An edit of an old copy, made while the document was deleted elsewhere. */
-function editOf(old: Revision) {
+function editOf(old: RevisionId) {
   const ids = ['e'.repeat(32), old.slice(2)];
   const body = encodeTestBody({ phone: true });
   const path = { start: 2, ids };
-  return { id: 'c1', revision: `2-${ids[0]}` as Revision, path, deleted: false, attachments: [], body };
+  return { id: 'c1', revision: `2-${ids[0]}` as RevisionId, path, deleted: false, attachments: [], body };
 }
 
 /** Three replicas that know of a deletion; the first one has forgotten it. Only reads repair. */

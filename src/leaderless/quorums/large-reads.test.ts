@@ -10,7 +10,7 @@ import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
-import { localDocumentDigest, readLocalReplicaDocument } from '../messages/local-replica-reads.ts';
+import { readLocalReplicaDocument, replicaDocumentDigest } from '../messages/local-replica-reads.ts';
 import { runQuorumRead } from './quorum-reads.ts';
 import type { QuorumReadPorts } from './read-round.ts';
 
@@ -38,7 +38,7 @@ async function readBeside(
     self: 'n1',
     digest: sha256Digest128,
     clock: systemClock,
-    localDigest: localDocumentDigest,
+    localDigest: replicaDocumentDigest,
     localDocument: readLocalReplicaDocument,
     isMember: () => true,
     onRepair: () => {},

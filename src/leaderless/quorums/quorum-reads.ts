@@ -11,7 +11,7 @@ import { revisionsMissingFromGraph } from '../../document/graph/revision-path.ts
 import { failure } from '../../errors/errors.ts';
 import { runInTimeSlices } from '../../runtime/time-slices.ts';
 import type { QuorumReadResult } from '../../services/leaderless-services.ts';
-import type { PausableWork } from '../core/pausable-work.ts';
+import type { PausableComputation } from '../core/pausable-work.ts';
 import { buildRevisionGraphFromLeaves } from '../core/replica-leaves.ts';
 import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 import {
@@ -21,7 +21,7 @@ import {
   QuorumReadRound,
 } from './read-round.ts';
 
-export type JoinedQuorumReadResult = Omit<QuorumReadResult, 'n' | 'r'>;
+export type MergedQuorumReadResult = Omit<QuorumReadResult, 'n' | 'r'>;
 
 /**
  * Only an owner may call this.
@@ -30,7 +30,7 @@ export type JoinedQuorumReadResult = Omit<QuorumReadResult, 'n' | 'r'>;
 export async function runQuorumRead(
   ports: QuorumReadPorts,
   request: QuorumReadRequest,
-): Promise<JoinedQuorumReadResult> {
+): Promise<MergedQuorumReadResult> {
   const { set, settings } = request;
   const tenant = `database:${set.database.name}` as const;
   let isDecided = false;
@@ -39,7 +39,7 @@ export async function runQuorumRead(
       isDecided = true;
       resolve(outcome);
     };
-    const run = (steps: PausableWork<void>) =>
+    const run = (steps: PausableComputation<void>) =>
       void runInTimeSlices(tenant, steps).catch((cause: unknown) => {
         // After the decision only the core runs, which fails by a defect alone.
         if (isDecided) throw cause;
@@ -69,7 +69,7 @@ function* readerFor(
   { grave, leaves }: Extract<QuorumReadDecision, { kind: 'answered' }>,
   { id, set, settings }: QuorumReadRequest,
   { clock, digest }: QuorumReadPorts,
-): PausableWork<DocumentReader | undefined> {
+): PausableComputation<DocumentReader | undefined> {
   const { database } = set;
   // With blocking repair only the decided leaves are shown: newer ones here may not be on R replicas yet.
   const isExact = settings.readRepair === 'blocking' && grave.length === 0;

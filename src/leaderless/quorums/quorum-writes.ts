@@ -24,7 +24,7 @@ import type { BlobContent } from '../../database/storage/blobs.ts';
 import {
   applyDocumentEdits,
   applyReplicatedRevisions,
-  type WriteApplySettings,
+  type RevisionWriteSettings,
 } from '../../database/writing/apply-writes.ts';
 import { isDesignDocId, type WriteBatch } from '../../database/writing/write-batch.ts';
 import type {
@@ -252,7 +252,7 @@ export class QuorumWritePath implements DatabaseWritePath {
   }
 }
 
-type Apply<Write> = (batch: WriteBatch, writes: Iterable<Write>, settings: WriteApplySettings) => EditOutcome[];
+type Apply<Write> = (batch: WriteBatch, writes: Iterable<Write>, settings: RevisionWriteSettings) => EditOutcome[];
 
 interface WriteRequest {
   readonly set: LeaderlessReplicaSet;

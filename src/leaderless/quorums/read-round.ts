@@ -10,16 +10,16 @@
 
 import type { Database } from '../../database/database.ts';
 import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
-import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { DigestFunction, RevisionId } from '../../document/graph/revision.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import { hashLeafRevisions } from '../core/merkle-buckets.ts';
-import { type PausableWork, runWithoutPausing } from '../core/pausable-work.ts';
+import { type PausableComputation, runWithoutPausing } from '../core/pausable-work.ts';
 import {
   addQuorumReadReply,
-  closeQuorumRead,
   decideQuorumRead,
   discardReplicaReadReply,
+  endQuorumReadWait,
   onReplicaReadReplyOverdue,
   planReadRepairs,
   type QuorumReadOutcome,
@@ -71,7 +71,7 @@ export interface QuorumReadPorts<
   readonly isMember: (node: string) => boolean;
   /** The digest of the document on this replica. Undefined: the replica knows nothing of it. */
   readonly localDigest: (database: Own, id: string) => string | undefined;
-  readonly localDocument: (database: Own, id: string) => PausableWork<ReplicaDocumentLeaves<Leaf>>;
+  readonly localDocument: (database: Own, id: string) => PausableComputation<ReplicaDocumentLeaves<Leaf>>;
   readonly caller: ReplicaReadClient<Leaf>;
   readonly send: SendRevisionsToReplica<Leaf, Own>;
   readonly applyLocally: (
@@ -90,7 +90,7 @@ export interface QuorumReadPorts<
   readonly sendGrave: (
     to: string,
     set: LeaderlessReplicaSet<Own>,
-    grave: { readonly id: string; readonly tombstones: readonly Revision[] },
+    grave: { readonly id: string; readonly tombstones: readonly RevisionId[] },
     done: (isBuried: boolean) => void,
   ) => void;
   readonly onRepair: () => void;
@@ -122,9 +122,9 @@ export class QuorumReadRound<
   readonly #settings: LeaderlessSettings;
   readonly #id: string;
   readonly #onDecided: (decided: QuorumReadDecision<Leaf>) => void;
-  readonly #run: (steps: PausableWork<void>) => void;
+  readonly #run: (steps: PausableComputation<void>) => void;
   /** The work on the events that the core has yet to finish, the oldest first. */
-  readonly #events: PausableWork<void>[] = [];
+  readonly #events: PausableComputation<void>[] = [];
   readonly #ownDigest: string | undefined;
   /** Replicas with the same digest as this one, as long as no replica disagrees. */
   readonly #agreeing: string[];
@@ -141,7 +141,7 @@ export class QuorumReadRound<
     ports: QuorumReadPorts<Leaf, Own>,
     { set, settings, id }: QuorumReadRequest<Own>,
     onDecided: (decided: QuorumReadDecision<Leaf>) => void,
-    run: (steps: PausableWork<void>) => void = runWithoutPausing,
+    run: (steps: PausableComputation<void>) => void = runWithoutPausing,
   ) {
     this.#ports = ports;
     this.#set = set;
@@ -168,11 +168,11 @@ export class QuorumReadRound<
     this.#setTimer();
   }
 
-  #enqueue(event: PausableWork<void>): void {
+  #enqueue(event: PausableComputation<void>): void {
     if (this.#events.push(event) === 1) this.#run(this.#drainEvents());
   }
 
-  *#drainEvents(): PausableWork<void> {
+  *#drainEvents(): PausableComputation<void> {
     for (; this.#events.length > 0; this.#events.shift()) yield* this.#events[0]!;
   }
 
@@ -225,7 +225,7 @@ export class QuorumReadRound<
   }
 
   /** Hands the read over to the core, with all answers so far. */
-  *#handOver(reply?: ReplicaReadReply<Leaf>): PausableWork<void> {
+  *#handOver(reply?: ReplicaReadReply<Leaf>): PausableComputation<void> {
     if (this.#isDecided && this.#isAgreed) return;
     if (this.#isAgreed) {
       this.#isAgreed = false;
@@ -236,18 +236,18 @@ export class QuorumReadRound<
     if (reply !== undefined) yield* this.#add(reply);
   }
 
-  *#addLocalReply(): PausableWork<void> {
+  *#addLocalReply(): PausableComputation<void> {
     const { localDocument, self } = this.#ports;
     if (!this.#set.isCaughtUp) return yield* this.#add({ kind: 'refused', from: self });
     const held = yield* localDocument(this.#set.database, this.#id);
     yield* this.#add(this.#fullReply(self, held));
   }
 
-  *#add(reply: ReplicaReadReply<Leaf>): PausableWork<void> {
+  *#add(reply: ReplicaReadReply<Leaf>): PausableComputation<void> {
     yield* this.#applyStep(yield* addQuorumReadReply(this.#state, reply));
   }
 
-  *#applyStep(step: QuorumReadStep<Leaf>): PausableWork<void> {
+  *#applyStep(step: QuorumReadStep<Leaf>): PausableComputation<void> {
     const { requests, state } = this.#isDecided ? step : this.#withoutRemoved(step);
     this.#state = state;
     for (const request of requests) this.#sendRequest(request);
@@ -269,7 +269,7 @@ export class QuorumReadRound<
     return step;
   }
 
-  *#repair(): PausableWork<void> {
+  *#repair(): PausableComputation<void> {
     for (const repair of yield* planReadRepairs(this.#state)) {
       const { grave, revisions, to } = repair;
       const name = `${to} ${revisions.map(({ revision }) => revision).join()} ${grave.join()}`;
@@ -324,7 +324,7 @@ export class QuorumReadRound<
     });
   }
 
-  *#onLate(nodes: readonly string[]): PausableWork<void> {
+  *#onLate(nodes: readonly string[]): PausableComputation<void> {
     const answered = new Set(this.#agreeing);
     yield* this.#handOver();
     for (const node of nodes)
@@ -332,8 +332,8 @@ export class QuorumReadRound<
     if (!this.#isDecided) this.#setTimer();
   }
 
-  *#close(): PausableWork<void> {
+  *#close(): PausableComputation<void> {
     yield* this.#handOver();
-    yield* this.#applyStep({ state: closeQuorumRead(this.#state), requests: [] });
+    yield* this.#applyStep({ state: endQuorumReadWait(this.#state), requests: [] });
   }
 }

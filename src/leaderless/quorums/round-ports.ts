@@ -3,7 +3,7 @@
 import type { DigestFunction } from '../../document/graph/revision.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { HintedHandoff } from '../hints/hinted-handoff.ts';
-import { localDocumentDigest, readLocalReplicaDocument } from '../messages/local-replica-reads.ts';
+import { readLocalReplicaDocument, replicaDocumentDigest } from '../messages/local-replica-reads.ts';
 import type { RemoteRevisionApplier } from '../messages/remote-revision-applier.ts';
 import type { ReplicaRpcClient } from '../messages/replica-rpc-client.ts';
 import type { ReplicaRevisionSender } from '../messages/revision-sender.ts';
@@ -47,7 +47,7 @@ export function createQuorumReadPorts(
     clock,
     caller,
     liveness,
-    localDigest: localDocumentDigest,
+    localDigest: replicaDocumentDigest,
     localDocument: readLocalReplicaDocument,
     onRepair,
     send: delivery.send,

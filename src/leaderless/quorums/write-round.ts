@@ -15,9 +15,9 @@ import type { Clock } from '../../runtime/ports.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import {
   addQuorumWriteReply,
-  closeQuorumWrite,
   decideQuorumWrite,
   discardReplicaWriteAck,
+  endQuorumWriteWait,
   onReplicaWriteReplyOverdue,
   ownersNeedingHints,
   type QuorumWriteOutcome,
@@ -112,7 +112,7 @@ export class QuorumWriteRound<Leaf = RevisionWithHistory, Own extends Leaderless
 
   #close(): void {
     this.#mayNeedHints = this.#settings.hints;
-    this.#applyStep({ state: closeQuorumWrite(this.#state), sends: [] });
+    this.#applyStep({ state: endQuorumWriteWait(this.#state), sends: [] });
   }
 
   #applyStep({ state, sends }: QuorumWriteStep): void {

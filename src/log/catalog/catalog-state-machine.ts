@@ -12,9 +12,9 @@
  * entries change nothing the second time.
  */
 
-import { isLogReplicated, isPullReplicated } from '../../config/strategies.ts';
+import { usesLogReplication, usesPullReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
-import type { CreateDatabaseOptions, Databases, ReplacementDatabase } from '../../database/databases.ts';
+import type { CreateDatabaseOptions, Databases, DatabaseToSwapIn } from '../../database/databases.ts';
 import type { DatabaseReplicationConfig, ReplicationStrategyChoice } from '../../database/model.ts';
 import { assert } from '../../errors/errors.ts';
 import { clusterRaftGroupNumber } from '../group/group-numbers.ts';
@@ -31,7 +31,7 @@ import {
   prepareSetAsideAsNodeLocalDatabase,
   restrictToAdminsBeforeRename,
 } from './node-local-databases.ts';
-import type { DatabaseRef, RaftCommand, StrategySwitchRaftCommand } from './raft-commands.ts';
+import type { DatabaseRaftRef, RaftCommand, StrategySwitchRaftCommand } from './raft-commands.ts';
 import { decodeRaftCommand } from './raft-commands.ts';
 import {
   applyReplicaOwnerReplacement,
@@ -66,7 +66,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
    */
   readonly baseSequences = new Map<number, number>();
   readonly #context: CatalogStateMachineContext;
-  readonly #names = new Map<DatabaseRef, string>();
+  readonly #names = new Map<DatabaseRaftRef, string>();
   #forced: LogPosition | undefined;
 
   constructor(context: CatalogStateMachineContext) {
@@ -91,16 +91,16 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     });
   }
 
-  names(): ReadonlyMap<DatabaseRef, string> {
+  names(): ReadonlyMap<DatabaseRaftRef, string> {
     return this.#names;
   }
 
-  loggedNames(): ReadonlyMap<DatabaseRef, string> {
+  loggedNames(): ReadonlyMap<DatabaseRaftRef, string> {
     return new Map([...this.#names].filter(([reference]) => this.#isLogged(reference)));
   }
 
   logsContentOf(name: string): boolean {
-    return isLogReplicated(this.#context.databases.replication(name));
+    return usesLogReplication(this.#context.databases.replication(name));
   }
 
   snapshotInstalled(index: number): void {
@@ -115,12 +115,12 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     const known = this.#names.get(reference);
     if (known !== undefined && clusterWideDatabaseIdentityOf(databases, known) === identity) return known;
     // The replicas of a region are equal, so no other content can become one.
-    if (!isPullReplicated(choice) || this.#region() !== undefined || !databases.has(name)) return undefined;
+    if (!usesPullReplication(choice) || this.#region() !== undefined || !databases.has(name)) return undefined;
     return databases.replication(name).reference === undefined ? name : undefined;
   }
 
   createOptions({ choice, identity, reference }: CatalogDatabaseDescriptor): CreateDatabaseOptions {
-    const region = isPullReplicated(choice) ? this.#region() : undefined;
+    const region = usesPullReplication(choice) ? this.#region() : undefined;
     return {
       incarnation: deriveReplicaIncarnation(choice, { identity, diskOrRegion: region ?? this.#context.diskUuid }),
       replication: buildDatabaseReplicationConfig(choice, { reference, identity, region }),
@@ -159,7 +159,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
   }
 
   /** The node-local form of a dropped database that has to stay here; undefined: it may be deleted. */
-  async keepDroppedIfNeeded(name: string): Promise<ReplacementDatabase | undefined> {
+  async keepDroppedIfNeeded(name: string): Promise<DatabaseToSwapIn | undefined> {
     const { databases, keepsDropped } = this.#context;
     if (this.logsContentOf(name) || (await keepsDropped?.(name)) !== true) return undefined;
     return prepareSetAsideAsNodeLocalDatabase({ catalog: this, databases }, name);
@@ -211,7 +211,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
   }
 
   /** Undefined for a database that was dropped. */
-  database(reference: DatabaseRef): Database | undefined {
+  database(reference: DatabaseRaftRef): Database | undefined {
     const name = this.#names.get(reference);
     return name === undefined ? undefined : this.#context.databases.get(name);
   }
@@ -226,7 +226,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     // Either a crash repeated this entry, or two creations of one name were on their way at once. The first creation counts.
     if (databases.has(name) && databases.replication(name).reference !== undefined) return;
     if (this.replicaOf(descriptor) === undefined) {
-      await this.freeName(name, isPullReplicated(choice) && this.#region() !== undefined ? identity : undefined);
+      await this.freeName(name, usesPullReplication(choice) && this.#region() !== undefined ? identity : undefined);
       await databases.create(name, this.createOptions(descriptor));
     } else await this.#adopt(descriptor);
     this.#names.set(reference, name);
@@ -249,7 +249,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
    * Records in the same batch that everything up to this entry is applied. A crash must not repeat earlier entries without this
    * database: a second creation of its name, which lost to the first, would then win.
    */
-  async #drop(reference: DatabaseRef, position: LogPosition): Promise<void> {
+  async #drop(reference: DatabaseRaftRef, position: LogPosition): Promise<void> {
     const name = this.#names.get(reference);
     if (name === undefined) return;
     const { databases, onKept, store } = this.#context;
@@ -309,7 +309,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     await databases.configure(name, changed);
   }
 
-  #isLogged(reference: DatabaseRef): boolean {
+  #isLogged(reference: DatabaseRaftRef): boolean {
     const name = this.#names.get(reference);
     return name !== undefined && this.logsContentOf(name);
   }

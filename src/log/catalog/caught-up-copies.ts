@@ -5,10 +5,10 @@
  */
 
 import type { FeedPosition } from '../../replication/feed-position.ts';
-import { droppedDatabaseKey, strategySwitchCopyKey, strategySwitchCopyKeyRange } from '../../store/keys.ts';
+import { droppedDatabaseKey, strategySwitchCopyKeyRange, strategySwitchCopyRecordKey } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 
-export interface CaughtUpReplicaCopy {
+export interface StrategySwitchCopy {
   readonly name: string;
   /** The log indexes that identify the switch, and the attempt in which the copy was reported. */
   readonly prepared: number;
@@ -18,46 +18,46 @@ export interface CaughtUpReplicaCopy {
   readonly at: FeedPosition;
 }
 
-export function recordCaughtUpReplicaCopy(store: KeyValueStore, copy: CaughtUpReplicaCopy): Promise<void> {
+export function recordStrategySwitchCopy(store: KeyValueStore, copy: StrategySwitchCopy): Promise<void> {
   return store.commit([
     { kind: 'delete', key: droppedDatabaseKey(copy.number) },
-    { kind: 'put', key: strategySwitchCopyKey(copy.prepared), value: Buffer.from(JSON.stringify(copy)) },
+    { kind: 'put', key: strategySwitchCopyRecordKey(copy.prepared), value: Buffer.from(JSON.stringify(copy)) },
   ]);
 }
 
 /** Makes the number of the copy a reserved one again, unless the new database has taken it. */
-export async function releaseCaughtUpReplicaCopy(store: KeyValueStore, prepared: number): Promise<void> {
+export async function discardStrategySwitchCopy(store: KeyValueStore, prepared: number): Promise<void> {
   const copy = readCopy(store, prepared);
   if (copy === undefined) return;
   await store.commit([
     { kind: 'put', key: droppedDatabaseKey(copy.number), value: Buffer.from('reserved') },
-    { kind: 'delete', key: strategySwitchCopyKey(prepared) },
+    { kind: 'delete', key: strategySwitchCopyRecordKey(prepared) },
   ]);
 }
 
 /** The copy that is at this position. The operations belong into the batch that makes a replica of it. */
-export function findCaughtUpReplicaCopy(
+export function findStrategySwitchCopy(
   store: KeyValueStore,
   prepared: number,
   at: FeedPosition,
 ): { readonly number: number; readonly operations: readonly StoreOperation[] } | undefined {
   const copy = readCopy(store, prepared);
   if (copy?.at.incarnation !== at.incarnation || copy.at.place !== at.place) return undefined;
-  return { number: copy.number, operations: [{ kind: 'delete', key: strategySwitchCopyKey(prepared) }] };
+  return { number: copy.number, operations: [{ kind: 'delete', key: strategySwitchCopyRecordKey(prepared) }] };
 }
 
-export async function listCaughtUpReplicaCopies(store: KeyValueStore): Promise<readonly CaughtUpReplicaCopy[]> {
-  const copies: CaughtUpReplicaCopy[] = [];
+export async function listStrategySwitchCopies(store: KeyValueStore): Promise<readonly StrategySwitchCopy[]> {
+  const copies: StrategySwitchCopy[] = [];
   for await (const entries of store.scan(strategySwitchCopyKeyRange))
     for (const { value } of entries) copies.push(decode(value));
   return copies;
 }
 
-function readCopy(store: KeyValueStore, prepared: number): CaughtUpReplicaCopy | undefined {
-  const bytes = store.get(strategySwitchCopyKey(prepared));
+function readCopy(store: KeyValueStore, prepared: number): StrategySwitchCopy | undefined {
+  const bytes = store.get(strategySwitchCopyRecordKey(prepared));
   return bytes && decode(bytes);
 }
 
-function decode(bytes: Uint8Array): CaughtUpReplicaCopy {
-  return JSON.parse(Buffer.from(bytes).toString()) as CaughtUpReplicaCopy;
+function decode(bytes: Uint8Array): StrategySwitchCopy {
+  return JSON.parse(Buffer.from(bytes).toString()) as StrategySwitchCopy;
 }

@@ -7,7 +7,7 @@
 import type { Database } from '../../database/database.ts';
 import { putLocalDocument } from '../../database/local-documents.ts';
 import type { AttachmentEdit, EditOutcome, ReplicatedRevision } from '../../database/model.ts';
-import { applyReplicatedRevision, type WriteApplySettings } from '../../database/writing/apply-writes.ts';
+import { applyReplicatedRevision, type RevisionWriteSettings } from '../../database/writing/apply-writes.ts';
 import { applyDatabaseSettingsChange, applyPurgeRequest } from '../../database/writing/local-store-write-path.ts';
 import type { WriteBatch } from '../../database/writing/write-batch.ts';
 import { processInWriteBatches, takeUntilBatchFull } from '../../database/writing/write-batch-cost.ts';
@@ -15,7 +15,7 @@ import type { KeyValueStore, StoreCommitOptions } from '../../store/store.ts';
 import type { LogPosition } from '../group/raft/log-entry.ts';
 import { UnappliableLogEntryError } from '../group/state-machine.ts';
 import type { AppliedLogIndexTracker } from './applied-index-tracker.ts';
-import type { DatabaseRef, RaftCommand, RaftLoggedRevision } from './raft-commands.ts';
+import type { DatabaseRaftRef, RaftCommand, RaftLoggedRevision } from './raft-commands.ts';
 
 type BatchCommand = Extract<RaftCommand, { kind: 'write' | 'local' | 'purge' | 'settings' }>;
 export type AttachmentLogCommand = Extract<RaftCommand, { kind: 'chunk' | 'blob' }>;
@@ -52,14 +52,14 @@ export interface CommittedWriteApplierContext {
   readonly store: Pick<KeyValueStore, 'commit'>;
   readonly log: AppliedLogIndexTracker;
   /** Undefined for a database that was dropped. */
-  readonly database: (reference: DatabaseRef) => Database | undefined;
+  readonly database: (reference: DatabaseRaftRef) => Database | undefined;
   /** Whether this log carries the database's content. The database then knows its last entry, and skips repeated ones. */
-  readonly tracksAppliedIndex: (reference: DatabaseRef) => boolean;
+  readonly tracksAppliedIndex: (reference: DatabaseRaftRef) => boolean;
 }
 
 export class CommittedWriteApplier {
   readonly #context: CommittedWriteApplierContext;
-  readonly #waiting = new Map<DatabaseRef, PendingCommand[]>();
+  readonly #waiting = new Map<DatabaseRaftRef, PendingCommand[]>();
   readonly #blobWrites: Promise<void>[] = [];
 
   constructor(context: CommittedWriteApplierContext) {
@@ -94,7 +94,7 @@ export class CommittedWriteApplier {
     if (this.#blobWrites.length > 0) await Promise.all(this.#blobWrites.splice(0));
   }
 
-  async flush(reference: DatabaseRef): Promise<void> {
+  async flush(reference: DatabaseRaftRef): Promise<void> {
     const pending = this.#waiting.get(reference);
     this.#waiting.delete(reference);
     const database = this.#context.database(reference);
@@ -187,11 +187,11 @@ function unappliableError(
   );
 }
 
-type EverySetting = Record<keyof WriteApplySettings, unknown>;
+type EverySetting = Record<keyof RevisionWriteSettings, unknown>;
 
 function toReplicatedRevision(logged: RaftLoggedRevision): ReplicatedRevision {
   const { body, deleted, id, marks: fieldVersions, parents, path, revision, stamp } = logged;
-  const attachments = logged.attachments.map(loggedAttachmentStubToEdit);
+  const attachments = logged.attachments.map(attachmentEditFromRaftStub);
   return { id, revision, path, deleted, body, attachments, parents, stamp, marks: fieldVersions };
 }
 
@@ -221,7 +221,7 @@ function applyCommand(batch: WriteBatch, command: BatchCommand, { batchContext }
   }
 }
 
-export function loggedAttachmentStubToEdit(stub: RaftLoggedRevision['attachments'][number]): AttachmentEdit {
+export function attachmentEditFromRaftStub(stub: RaftLoggedRevision['attachments'][number]): AttachmentEdit {
   const { blob, contentType, digest, length, name, revpos } = stub;
   return { kind: 'stored', name, contentType, revpos, blob: { blob, digest, length } };
 }

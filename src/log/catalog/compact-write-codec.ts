@@ -12,7 +12,7 @@
  * parents or field versions, and revisions from elsewhere whose ids have another form.
  */
 
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { type HlcStamp, hlcCounterMax } from '../../document/hlc-stamp.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import type { RaftCommand, RaftLoggedRevision } from './raft-commands.ts';
@@ -102,7 +102,7 @@ function readRevision(reader: ByteReader, isOfRegion: boolean): RaftLoggedRevisi
   const start = reader.u48();
   const ids: string[] = [];
   for (let left = reader.u16(); left > 0; left -= 1) ids.push(reader.hex(digestBytes));
-  const revision = `${start}-${ids[0]}` as Revision;
+  const revision = `${start}-${ids[0]}` as RevisionId;
   const stamp = isOfRegion ? readStamp(reader) : undefined;
   const body = reader.bytes(reader.u32());
   return { id, revision, path: { start, ids }, deleted, attachments: [], body, ...(stamp && { stamp }) };

@@ -16,7 +16,7 @@ import type { RaftGroupLogPosition } from '../../services/node-services.ts';
 import { formerRaftLogsKey } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { LeaderEpoch } from '../group/raft/log-entry.ts';
-import type { DatabaseRef } from './raft-commands.ts';
+import type { DatabaseRaftRef } from './raft-commands.ts';
 
 /** A database as all its replicas know it, whatever index it has in a log. */
 export interface DatabaseNameAndIdentity {
@@ -32,11 +32,11 @@ export interface LogDivergenceRecord {
    * the log, and count as not shared.
    */
   readonly through: RaftGroupLogPosition;
-  readonly databases: readonly (readonly [DatabaseRef, DatabaseNameAndIdentity])[];
+  readonly databases: readonly (readonly [DatabaseRaftRef, DatabaseNameAndIdentity])[];
 }
 
 /** The operations belong in the batch that installs the snapshot. */
-export function putLogDivergenceOperations(
+export function buildLogDivergenceWrites(
   store: KeyValueStore,
   diverged: LogDivergenceRecord,
 ): readonly StoreOperation[] {
@@ -57,13 +57,13 @@ function readDivergedLogs(store: KeyValueStore): readonly LogDivergenceRecord[] 
   return bytes === undefined ? [] : (JSON.parse(Buffer.from(bytes).toString()) as LogDivergenceRecord[]);
 }
 
-export interface LogEpochHistory {
+export interface LeaderEpochHistory {
   readonly epochs: readonly LeaderEpoch[];
   readonly lastIndex: number;
 }
 
 /** Each term has one leader, so two logs are surely equal while both are in the same epoch. */
-export function findLastCommonLogPosition(left: LogEpochHistory, right: LogEpochHistory): RaftGroupLogPosition {
+export function findLastCommonLogPosition(left: LeaderEpochHistory, right: LeaderEpochHistory): RaftGroupLogPosition {
   const isSame = (one: LeaderEpoch, other: LeaderEpoch) =>
     one.term === other.term && one.leader === other.leader && one.firstIndex === other.firstIndex;
   const at = left.epochs.findLastIndex((epoch) => right.epochs.some((other) => isSame(epoch, other)));
@@ -75,6 +75,6 @@ export function findLastCommonLogPosition(left: LogEpochHistory, right: LogEpoch
 }
 
 /** The last entry that surely belongs to the epoch. A forced membership may stand one entry before the next epoch. */
-function lastIndexOfEpoch({ epochs, lastIndex }: LogEpochHistory, at: number): number {
+function lastIndexOfEpoch({ epochs, lastIndex }: LeaderEpochHistory, at: number): number {
   return (epochs[at + 1]?.firstIndex ?? lastIndex + 1) - 2;
 }

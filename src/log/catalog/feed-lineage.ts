@@ -12,37 +12,37 @@
  * for.
  */
 
-import { isLogReplicated } from '../../config/strategies.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import type { KeyValueStore } from '../../store/store.ts';
 import type { LogPosition } from '../group/raft/log-entry.ts';
-import type { DatabaseRef } from './raft-commands.ts';
+import type { DatabaseRaftRef } from './raft-commands.ts';
 import { clusterWideDatabaseIdentityOf } from './replication-choice.ts';
 
 interface DatabaseIdentity {
-  readonly reference: DatabaseRef;
+  readonly reference: DatabaseRaftRef;
   /** The identity in the log or of a replica. It may have a lineage already, as `5f1c….19b2…` does. */
   readonly identity: string;
   readonly choice: Pick<ReplicationStrategyChoice, 'strategy'>;
 }
 
 /** The identity with which a database was created. Both sides of a forced membership have it. */
-export function originalDatabaseIdentityOf(identity: string): string {
+export function databaseIdentityAtCreationOf(identity: string): string {
   return identity.split('.', 1)[0]!;
 }
 
 /** The group's database here that was created with this identity. Later lineages and switches do not matter. */
-export function findDatabaseRefByIdentity(
+export function findDatabaseRaftRefByIdentity(
   databases: Databases,
-  names: ReadonlyMap<DatabaseRef, string>,
+  names: ReadonlyMap<DatabaseRaftRef, string>,
   identity: string,
-): DatabaseRef | undefined {
+): DatabaseRaftRef | undefined {
   for (const [reference, name] of names) {
     if (!databases.has(name)) continue;
     const past = (databases.replication(name).past ?? []).map((earlier) => earlier.identity);
-    const originals = [clusterWideDatabaseIdentityOf(databases, name), ...past].map(originalDatabaseIdentityOf);
-    if (originals.includes(originalDatabaseIdentityOf(identity))) return reference;
+    const originals = [clusterWideDatabaseIdentityOf(databases, name), ...past].map(databaseIdentityAtCreationOf);
+    if (originals.includes(databaseIdentityAtCreationOf(identity))) return reference;
   }
   return undefined;
 }
@@ -55,7 +55,7 @@ export function databaseIdAfterForcedMembership(
   forced: LogPosition | undefined,
   { choice, identity, reference }: DatabaseIdentity,
 ): string {
-  if (forced === undefined || !isLogReplicated(choice) || reference > forced.index) return identity;
+  if (forced === undefined || !usesLogReplication(choice) || reference > forced.index) return identity;
   const [created, lineage = '0'] = identity.split('.');
   return forced.term > Number.parseInt(lineage, 16) ? `${created}.${forced.term.toString(16)}` : identity;
 }
@@ -63,7 +63,7 @@ export function databaseIdAfterForcedMembership(
 /** The changes feeds of these databases end and tell clients to try again, as when a snapshot is installed. */
 export async function renewFeedIdsAfterForcedMembership(
   { databases, store }: { readonly databases: Databases; readonly store: KeyValueStore },
-  names: ReadonlyMap<DatabaseRef, string>,
+  names: ReadonlyMap<DatabaseRaftRef, string>,
   forced: LogPosition,
 ): Promise<void> {
   const placed = [...names].flatMap(([reference, name]) => {

@@ -2,12 +2,12 @@
 
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import type { AppliedLogIndexTracker } from './applied-index-tracker.ts';
-import type { DatabaseRef } from './raft-commands.ts';
+import type { DatabaseRaftRef } from './raft-commands.ts';
 
 /** A database as a log or a snapshot describes it. */
 export interface CatalogDatabaseDescriptor {
   readonly name: string;
-  readonly reference: DatabaseRef;
+  readonly reference: DatabaseRaftRef;
   readonly identity: string;
   readonly choice: ReplicationStrategyChoice;
 }
@@ -15,9 +15,9 @@ export interface CatalogDatabaseDescriptor {
 export interface RaftGroupDatabases {
   readonly log: AppliedLogIndexTracker;
   /** The names that the group's databases have on this node. */
-  names(): ReadonlyMap<DatabaseRef, string>;
+  names(): ReadonlyMap<DatabaseRaftRef, string>;
   /** The names of the databases whose content the log carries. */
-  loggedNames(): ReadonlyMap<DatabaseRef, string>;
+  loggedNames(): ReadonlyMap<DatabaseRaftRef, string>;
   /** Whether the log carries the content of the database. Otherwise it carries only settings. */
   logsContentOf(name: string): boolean;
   /** The name of the database that is this node's replica of the given one, or can become it. Undefined: it has to be created. */

@@ -3,7 +3,7 @@
  * a replica. replication-choice.ts explains why replicas of one database may have different incarnations.
  */
 
-import { isLogReplicated } from '../../config/strategies.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 
@@ -17,6 +17,6 @@ export function deriveReplicaIncarnation(
   choice: ReplicationStrategyChoice,
   { identity, diskOrRegion }: { readonly identity: string; readonly diskOrRegion: string },
 ): string {
-  if (isLogReplicated(choice)) return identity;
+  if (usesLogReplication(choice)) return identity;
   return sha256Digest128(Buffer.from(`${identity} ${diskOrRegion}`)).slice(0, incarnationLength);
 }

@@ -6,7 +6,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { type Databases, isSystemDatabase, type ReplacementDatabase } from '../../database/databases.ts';
+import { type Databases, type DatabaseToSwapIn, isSystemDatabase } from '../../database/databases.ts';
 import { adminsOnlySecurity } from '../../database/settings.ts';
 import { applyDatabaseSettingsChange } from '../../database/writing/local-store-write-path.ts';
 import type { CatalogStateMachine } from './catalog-state-machine.ts';
@@ -32,7 +32,7 @@ export async function restrictToAdminsBeforeRename(database: Database): Promise<
 export async function prepareSetAsideAsNodeLocalDatabase(
   { catalog, databases }: { readonly catalog: CatalogStateMachine; readonly databases: Databases },
   name: string,
-): Promise<ReplacementDatabase> {
+): Promise<DatabaseToSwapIn> {
   await restrictToAdminsBeforeRename(databases.get(name));
   const identity = clusterWideDatabaseIdentityOf(databases, name);
   const wanted = nodeLocalDatabaseNameOf(name, identity);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { AttachmentStub } from '../../document/document.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { decodeCompactWriteCommand, encodeCompactWriteCommand } from './compact-write-codec.ts';
 import { decodeRaftCommand, encodeRaftCommand, type RaftCommand, type RaftLoggedRevision } from './raft-commands.ts';
 
@@ -20,7 +20,7 @@ const revision: fc.Arbitrary<RaftLoggedRevision> = fc
     attachments: fc.constantFrom([], [], [stub]),
     body: fc.uint8Array().map((bytes) => Uint8Array.from(bytes)),
   })
-  .map(({ start, ids, ...rest }) => ({ ...rest, path: { start, ids }, revision: `${start}-${ids[0]}` as Revision }));
+  .map(({ start, ids, ...rest }) => ({ ...rest, path: { start, ids }, revision: `${start}-${ids[0]}` as RevisionId }));
 
 const write = fc
   .record({
@@ -50,7 +50,7 @@ it('only ordinary writes go in the short format', () => {
   const id = 'a'.repeat(32);
   const ordinary: RaftLoggedRevision = {
     id: 'x',
-    revision: `2-${id}` as Revision,
+    revision: `2-${id}` as RevisionId,
     path: { start: 2, ids: [id] },
     deleted: false,
     attachments: [],

@@ -12,12 +12,12 @@
 import type {
   AckSettings,
   ActiveStrategySwitch,
-  LeaderlessReplicaOwner,
+  LeaderlessOwnerNode,
   ReplicationStrategyChoice,
 } from '../../database/model.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
 import type { AttachmentStub, RevisionPath } from '../../document/document.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import { parseLosslessJson, stringifyLosslessJson } from '../../document/json/lossless-json.ts';
 import { concatMessageBuffers, messageByteLength } from '../../peers/peer-frames.ts';
@@ -38,18 +38,18 @@ const AT_ONCE_BYTES = 2_000_000;
 const encoder = new TextEncoder();
 
 /** A database of the group, named by the index of the entry that created it: a name may be used again, an index never. */
-export type DatabaseRef = number;
+export type DatabaseRaftRef = number;
 
 export interface RaftLoggedRevision {
   readonly id: string;
-  readonly revision: Revision;
+  readonly revision: RevisionId;
   /** The path from the revision back at least to its parent. */
   readonly path: RevisionPath;
   readonly deleted: boolean;
   readonly attachments: readonly AttachmentStub[];
   readonly body: Uint8Array;
   /** All parents of a merge. The cluster's log has them only for the merges of a rule, also restored ones. */
-  readonly parents?: readonly Revision[] | undefined;
+  readonly parents?: readonly RevisionId[] | undefined;
   readonly stamp?: HlcStamp | undefined;
   /** The field versions. The key is part of the log's format. */
   readonly marks?: string | undefined;
@@ -69,7 +69,7 @@ interface WithChapter extends WithIdentity {
 /** A step of a database's switch to another strategy. */
 export interface StrategySwitchRaftCommand {
   readonly kind: 'switch';
-  readonly database: DatabaseRef;
+  readonly database: DatabaseRaftRef;
   readonly step: StrategySwitchCommand<ActiveStrategySwitch['to']>;
   /** By the leader's clock, for people to read. */
   readonly atMs: number;
@@ -88,20 +88,20 @@ export type RaftCommand =
       readonly incarnation: string;
       readonly replication: ReplicationStrategyChoice;
     }
-  | { readonly kind: 'drop'; readonly database: DatabaseRef }
+  | { readonly kind: 'drop'; readonly database: DatabaseRaftRef }
   /** Changes the settings of the replication. The strategy stays. */
-  | { readonly kind: 'configure'; readonly database: DatabaseRef; readonly replication: ReplicationStrategyChoice }
+  | { readonly kind: 'configure'; readonly database: DatabaseRaftRef; readonly replication: ReplicationStrategyChoice }
   /** An owner of a leaderless database that is gone for good is replaced by another node; see applyReplicaOwnerReplacement. */
   | {
       readonly kind: 'replace_owner';
-      readonly database: DatabaseRef;
+      readonly database: DatabaseRaftRef;
       readonly node: string;
-      readonly by: LeaderlessReplicaOwner;
+      readonly by: LeaderlessOwnerNode;
     }
-  | { readonly kind: 'settings'; readonly database: DatabaseRef; readonly change: Partial<DatabaseSettings> }
+  | { readonly kind: 'settings'; readonly database: DatabaseRaftRef; readonly change: Partial<DatabaseSettings> }
   | (WithChapter & {
       readonly kind: 'write';
-      readonly database: DatabaseRef;
+      readonly database: DatabaseRaftRef;
       readonly revisions: readonly RaftLoggedRevision[];
       /** A client may hear of this write before it is committed. A node that holds it alone must therefore not throw it away. */
       readonly isToldEarly?: true;
@@ -114,7 +114,7 @@ export type RaftCommand =
     })
   | (WithIdentity & {
       readonly kind: 'local';
-      readonly database: DatabaseRef;
+      readonly database: DatabaseRaftRef;
       readonly id: string;
       /** `0-N`: the revision that the write makes. */
       readonly revision: string;
@@ -123,19 +123,19 @@ export type RaftCommand =
     })
   | (WithChapter & {
       readonly kind: 'purge';
-      readonly database: DatabaseRef;
+      readonly database: DatabaseRaftRef;
       readonly request: readonly (readonly [id: string, revisions: readonly string[]])[];
     })
   | (WithIdentity & {
       readonly kind: 'chunk';
-      readonly database: DatabaseRef;
+      readonly database: DatabaseRaftRef;
       readonly chunkSet: string;
       readonly index: number;
       readonly bytes: Uint8Array;
     })
   | (WithIdentity & {
       readonly kind: 'blob';
-      readonly database: DatabaseRef;
+      readonly database: DatabaseRaftRef;
       readonly blob: string;
       readonly digest: string;
       readonly length: number;

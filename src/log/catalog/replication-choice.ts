@@ -11,11 +11,11 @@
  * would skip changes. All nodes know such a database by its identity.
  */
 
-import { isLogReplicated, isPullReplicated } from '../../config/strategies.ts';
+import { usesLogReplication, usesPullReplication } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
 import type {
   DatabaseReplicationConfig,
-  LeaderlessReplicaOwner,
+  LeaderlessOwnerNode,
   ReplicationStrategyChoice,
 } from '../../database/model.ts';
 import { failure } from '../../errors/errors.ts';
@@ -23,10 +23,10 @@ import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settin
 import type { ReplicaOwnerReplacement } from '../../services/node-services.ts';
 import { diskIdOfNodeId } from '../group/node-id.ts';
 import type { RaftMemberStatus } from '../group/raft-group.ts';
-import type { DatabaseRef } from './raft-commands.ts';
+import type { DatabaseRaftRef } from './raft-commands.ts';
 
 /** The settings on which all nodes agree, without those that each node derives. */
-export function toReplicationStrategyChoice(replication: DatabaseReplicationConfig): ReplicationStrategyChoice {
+export function toClusterWideStrategyChoice(replication: DatabaseReplicationConfig): ReplicationStrategyChoice {
   const { lastSwitch, past, switching } = replication;
   return {
     ...strategySettingsOf(replication),
@@ -51,12 +51,12 @@ function strategySettingsOf(replication: DatabaseReplicationConfig): Replication
 
 export function buildDatabaseReplicationConfig(
   choice: ReplicationStrategyChoice,
-  ids: { readonly reference: DatabaseRef; readonly identity: string; readonly region?: string | undefined },
+  ids: { readonly reference: DatabaseRaftRef; readonly identity: string; readonly region?: string | undefined },
 ): DatabaseReplicationConfig {
   const { reference, identity, region } = ids;
-  if (isLogReplicated(choice)) return { ...choice, reference };
+  if (usesLogReplication(choice)) return { ...choice, reference };
   const own = { reference, identity };
-  return isPullReplicated(choice) && region !== undefined ? { ...choice, ...own, region } : { ...choice, ...own };
+  return usesPullReplication(choice) && region !== undefined ? { ...choice, ...own, region } : { ...choice, ...own };
 }
 
 /** Chooses N of these nodes for a database of that identity, always the same ones. */
@@ -112,7 +112,7 @@ export function buildReplacementReplicaOwner(
   present: DatabaseReplicationConfig,
   { by, node }: ReplicaOwnerReplacement,
   { joined, members }: { readonly joined: string; readonly members: readonly RaftMemberStatus[] },
-): LeaderlessReplicaOwner {
+): LeaderlessOwnerNode {
   const { owners } = present;
   if (owners === undefined) {
     throw failure('bad_request', 'The database has no owners that were chosen: it follows the list of nodes.');
@@ -146,7 +146,7 @@ export function reassignReplicaOwners(
     throw failure('bad_request', 'The database has no owners that were chosen.');
   }
   const known = present.owners;
-  const owners = nodes.map((node): LeaderlessReplicaOwner => {
+  const owners = nodes.map((node): LeaderlessOwnerNode => {
     const owner = known.find((each) => each.node === node);
     if (owner !== undefined) return owner;
     const member = members.find((each) => each.name === node && canMemberOwnReplicas(each));
@@ -159,12 +159,12 @@ export function reassignReplicaOwners(
 /** Applies a replacement from the log. It changes nothing if the owner was replaced in the meantime. */
 export function applyReplicaOwnerReplacement(
   present: DatabaseReplicationConfig,
-  { by, node }: { readonly node: string; readonly by: LeaderlessReplicaOwner },
+  { by, node }: { readonly node: string; readonly by: LeaderlessOwnerNode },
 ): DatabaseReplicationConfig {
   if (present.owners === undefined) return present;
   const { owners } = present;
   if (owners.some((owner) => owner.node === by.node)) return present;
-  const replaced = (owner: LeaderlessReplicaOwner) => [...(owner.replaced ?? []), node];
+  const replaced = (owner: LeaderlessOwnerNode) => [...(owner.replaced ?? []), node];
   const changed = owners.map((owner) => (owner.node === node ? { ...by, replaced: replaced(owner) } : owner));
   return { ...present, owners: changed };
 }

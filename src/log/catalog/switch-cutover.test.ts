@@ -17,14 +17,14 @@ import {
 } from '../../../test/support/memory-database.ts';
 import type { ScriptedLogReplica } from '../../../test/support/scripted-log.ts';
 import { transferSnapshot } from '../../../test/support/state-transfer.ts';
-import { isLogReplicated } from '../../config/strategies.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import { DatabaseKeyBuilder, databaseKeyRange, stripDatabaseKeyPrefix } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import { asLogIndex, asRaftTerm } from '../group/raft/log-entry.ts';
 import type { CommittedLogEntry } from '../group/raft-group.ts';
 import { CatalogStateMachine } from './catalog-state-machine.ts';
-import { recordCaughtUpReplicaCopy } from './caught-up-copies.ts';
+import { recordStrategySwitchCopy } from './caught-up-copies.ts';
 import { encodeRaftCommand, type RaftCommand, type StrategySwitchRaftCommand } from './raft-commands.ts';
 
 const ownedBy = (...nodes: readonly string[]): ReplicationStrategyChoice => ({
@@ -122,7 +122,7 @@ test('a node that meets a switch late loses no write, and shows no replica that 
           node.databases.get('notes').gate.freeze();
         }
         if (takesPart && part === 'copied' && to !== 'standIn')
-          await recordCaughtUpReplicaCopy(node.store, {
+          await recordStrategySwitchCopy(node.store, {
             name: 'notes',
             prepared,
             closed,
@@ -145,13 +145,13 @@ test('a node that meets a switch late loses no write, and shows no replica that 
       expect([...ofBase, ...(isHolder ? here : []), ...moving]).toContain('of-node'); // Law 1.
 
       if (replica.needsBootstrap) expect(() => replica.read('of-base')).toThrow('is fetching it');
-      else if (isLogReplicated(replication) || replication.region !== undefined) expect(here).toEqual(ofBase); // Law 2.
+      else if (usesLogReplication(replication) || replication.region !== undefined) expect(here).toEqual(ofBase); // Law 2.
       if ('identity' in replication && replica.leaderless?.wholeSince() === replication.identity)
         expect(here).toEqual(ofBase); // Law 3.
       // A copy may be the only replica that is left.
       if (part === 'copied' && switches.length === 1 && isHolder) expect(here).toEqual(ofBase);
 
-      if (replica.needsBootstrap && isLogReplicated(replication)) {
+      if (replica.needsBootstrap && usesLogReplication(replication)) {
         await log({ kind: 'local', database, id: '_local/later', revision: '0-1', body: Buffer.from('{}') });
         await transferSnapshot({ from: base, to: node });
         expect(await idsIn(node, 'notes')).toEqual(ofBase);

@@ -16,16 +16,16 @@
  * into the successor.
  */
 
-import { isLogReplicated } from '../../config/strategies.ts';
-import type { Databases, ReplacementDatabase } from '../../database/databases.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
+import type { Databases, DatabaseToSwapIn } from '../../database/databases.ts';
 import { continueFeedAfterStrategySwitch } from '../../database/feed/pre-switch-history.ts';
 import { identityForInstanceStartTime } from '../../database/instance-start-time.ts';
 import type { ActiveStrategySwitch, EndedStrategySwitch, PreSwitchDatabase } from '../../database/model.ts';
 import {
   adminsOnlySecurity,
+  databaseSettingsFromResolver,
   decodeDatabaseSettings,
   encodeDatabaseSettings,
-  settingsForConflictResolver,
 } from '../../database/settings.ts';
 import { strategySwitchedError } from '../../database/write-gate.ts';
 import type { DatabaseCounters } from '../../database/writing/write-batch.ts';
@@ -35,11 +35,11 @@ import { isReplicaHolder, type SwitchCutoverCommand } from '../../replication/sw
 import { DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { CatalogStateMachine } from './catalog-state-machine.ts';
-import { findCaughtUpReplicaCopy } from './caught-up-copies.ts';
-import { originalDatabaseIdentityOf } from './feed-lineage.ts';
+import { findStrategySwitchCopy } from './caught-up-copies.ts';
+import { databaseIdentityAtCreationOf } from './feed-lineage.ts';
 import type { CatalogDatabaseDescriptor } from './group-databases.ts';
 import { nodeLocalDatabaseNameOf } from './node-local-databases.ts';
-import type { DatabaseRef } from './raft-commands.ts';
+import type { DatabaseRaftRef } from './raft-commands.ts';
 import { clusterWideDatabaseIdentityOf } from './replication-choice.ts';
 
 /** Late writes to a database that has switched more often than this do not find it. */
@@ -55,7 +55,7 @@ export interface StrategySwitchCutoverContext {
 export interface StrategySwitchCutover {
   readonly name: string;
   /** Those of the successor. */
-  readonly reference: DatabaseRef;
+  readonly reference: DatabaseRaftRef;
   readonly identity: string;
   readonly switching: ActiveStrategySwitch;
   readonly ended: EndedStrategySwitch;
@@ -90,7 +90,7 @@ export interface PreparedPostSwitchReplica {
   /** The number of the successor's records. */
   readonly number: number;
   /** The successor, and the old replica if that is set aside. */
-  readonly placed: readonly ReplacementDatabase[];
+  readonly placed: readonly DatabaseToSwapIn[];
   /** For the batch of the exchange. The old replica must be retired by then. */
   operations(): readonly StoreOperation[];
 }
@@ -101,8 +101,8 @@ export function findLocalPreSwitchDatabase(
   { choice, name }: CatalogDatabaseDescriptor,
 ): PreSwitchDatabase | undefined {
   if (!databases.has(name) || databases.replication(name).reference === undefined) return undefined;
-  const local = originalDatabaseIdentityOf(clusterWideDatabaseIdentityOf(databases, name));
-  return choice.past?.find(({ identity }) => originalDatabaseIdentityOf(identity) === local);
+  const local = databaseIdentityAtCreationOf(clusterWideDatabaseIdentityOf(databases, name));
+  return choice.past?.find(({ identity }) => databaseIdentityAtCreationOf(identity) === local);
 }
 
 /**
@@ -123,12 +123,12 @@ export async function preparePostSwitchReplica(
   const [old, former] = [databases.get(name), databases.replication(name)];
   const predecessor = findLocalPreSwitchDatabase(databases, successor)!;
   const { at } = predecessor;
-  const copy = former.switching && findCaughtUpReplicaCopy(store, former.switching.prepared, at);
+  const copy = former.switching && findStrategySwitchCopy(store, former.switching.prepared, at);
   const own = { incarnation: old.needsBootstrap ? '' : old.incarnation, place: old.place };
   const holds = isReplicaHolder(choice, self);
   const decided = planReplicaAfterStrategySwitch({ own, copy: copy && at, isHolder: holds }, predecessor);
   const options = catalog.createOptions(successor);
-  const hasLog = isLogReplicated(choice) || options.replication.region !== undefined;
+  const hasLog = usesLogReplication(choice) || options.replication.region !== undefined;
   const isDirect = predecessor === choice.past?.at(-1);
   const isEqual = isDirect && decided.takes !== 'nothing' && snapshotNumber === undefined;
   if (isEqual || (holds && !hasLog)) {
@@ -136,7 +136,7 @@ export async function preparePostSwitchReplica(
     if (isEqual) catalog.baseSequences.set(number, at.place);
     const operations = () => [
       ...(copy?.operations ?? []),
-      ...clearLastAppliedEntryOperations(store, number),
+      ...buildLastAppliedEntryReset(store, number),
       deleteNeedsBootstrapMarker(number),
       ...(isEqual ? continueReplicaOperations(store, number, successor, feeds) : []),
     ];
@@ -145,7 +145,7 @@ export async function preparePostSwitchReplica(
   const number = snapshotNumber ?? (await databases.reserve());
   const needsBootstrap = hasLog && snapshotNumber === undefined;
   // A replica whose gate is not frozen may be taking a write at this moment.
-  const takesNoWrites = isLogReplicated(former) || old.gate.isFrozen;
+  const takesNoWrites = usesLogReplication(former) || old.gate.isFrozen;
   const movesIn = !takesNoWrites || ('old' in decided && decided.old === 'moves_in');
   const nodeLocal = movesIn ? [keepReplacedReplica(context, successor, predecessor)] : [];
   return {
@@ -174,7 +174,7 @@ function keepReplacedReplica(
   { catalog, databases }: StrategySwitchCutoverContext,
   { identity, name }: CatalogDatabaseDescriptor,
   predecessor: PreSwitchDatabase,
-): ReplacementDatabase {
+): DatabaseToSwapIn {
   const incarnation = catalog.nodeLocalIncarnation(predecessor.identity);
   const number = databases.numberOf(name);
   const movesAfter = catalog.baseSequences.get(number) ?? 0;
@@ -233,12 +233,12 @@ function copySettingsOperation(
   { resolver }: ActiveStrategySwitch,
 ): StoreOperation {
   const present = decodeDatabaseSettings(store.get(singleKeyOf(numbers.from, 'settings')));
-  const value = encodeDatabaseSettings({ ...present, ...settingsForConflictResolver(resolver) });
+  const value = encodeDatabaseSettings({ ...present, ...databaseSettingsFromResolver(resolver) });
   return { kind: 'put', key: singleKeyOf(numbers.to, 'settings'), value };
 }
 
 /** Forgets which entry of another log changed the database last. Otherwise it would skip entries of the present one. */
-export function clearLastAppliedEntryOperations(store: KeyValueStore, number: number): readonly StoreOperation[] {
+export function buildLastAppliedEntryReset(store: KeyValueStore, number: number): readonly StoreOperation[] {
   const key = singleKeyOf(number, 'counters');
   const bytes = store.get(key);
   if (bytes === undefined) return [];

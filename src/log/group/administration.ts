@@ -6,10 +6,10 @@
 import type { NodeId } from '../../replication/replication-core.ts';
 import { sleepOnClock } from '../../runtime/sleep.ts';
 import { termForForcedLeadership } from './forced-term.ts';
-import type { LeaderPromotionOutcome, LeadershipTransferOutcome, MembershipChangeOutcome } from './raft/events.ts';
+import type { LeadershipTransferOutcome, MembershipChangeOutcome, RequestedElectionOutcome } from './raft/events.ts';
 import { asLogIndex, asRaftTerm, type LogPosition, type RaftMemberKind } from './raft/log-entry.ts';
-import type { VoteGrantingChange } from './raft/membership.ts';
-import type { RaftReplicaSupervisor } from './replica-supervisor.ts';
+import type { AddVotingMemberChange } from './raft/membership.ts';
+import type { RaftInstanceSupervisor } from './replica-supervisor.ts';
 import type { RaftGroupRpcEndpoint } from './rpc-endpoint.ts';
 import type { RaftHelloResponse } from './rpc-messages.ts';
 import type { RaftGroupSettings } from './settings.ts';
@@ -22,7 +22,7 @@ export interface NewRaftMember {
 }
 
 /** Other members, by name, that change when a node gets its vote. */
-export interface MemberChangesWithVoteGrant {
+export interface LearnerPromotionSideChanges {
   /** A silent member that loses its vote first. Only the leader can do that. */
   readonly replaced?: string | undefined;
   /** A learner that becomes a voter in the same change. */
@@ -50,10 +50,10 @@ export interface RaftMemberProbeResult {
 }
 
 export class RaftGroupAdministration {
-  readonly #supervisor: RaftReplicaSupervisor;
+  readonly #supervisor: RaftInstanceSupervisor;
   readonly #rpc: RaftGroupRpcEndpoint;
 
-  constructor(supervisor: RaftReplicaSupervisor, rpc: RaftGroupRpcEndpoint) {
+  constructor(supervisor: RaftInstanceSupervisor, rpc: RaftGroupRpcEndpoint) {
     this.#supervisor = supervisor;
     this.#rpc = rpc;
   }
@@ -67,7 +67,7 @@ export class RaftGroupAdministration {
   }
 
   /** Makes this node stand for leader. If another node leads, that one hands over first. */
-  async promote(): Promise<LeaderPromotionOutcome> {
+  async promote(): Promise<RequestedElectionOutcome> {
     const { requests, id, options, settings } = this.#supervisor;
     const { leader, role } = this.#supervisor.status();
     const needsTransfer = settings.raft.leaderChoice === 'elected' && leader !== undefined;
@@ -84,7 +84,7 @@ export class RaftGroupAdministration {
    * This node goes on with these nodes (and itself) although the majority is lost, which is then fenced out. Entries that only
    * the others had are given up until these come back.
    */
-  async forcePromotion(voters: readonly string[]): Promise<LeaderPromotionOutcome> {
+  async forcePromotion(voters: readonly string[]): Promise<RequestedElectionOutcome> {
     const { requests, id, options, record, removal } = this.#supervisor;
     // A removed node hears from no other, so it seems to be the last one. It may not have asked yet whether it was removed.
     if (record !== undefined) await removal.poll(record.founders);
@@ -112,7 +112,7 @@ export class RaftGroupAdministration {
   /** Takes a node in, whichever node leads. The new node must be reachable, also from here. */
   async addMember(
     { name, kind, url }: NewRaftMember,
-    accompanying: MemberChangesWithVoteGrant = {},
+    accompanying: LearnerPromotionSideChanges = {},
   ): Promise<AddRaftMemberOutcome> {
     if (this.#memberNamed(name) !== undefined) return 'already_so';
     const hello = await this.#awaitHello(name);
@@ -153,14 +153,14 @@ export class RaftGroupAdministration {
     );
   }
 
-  async promoteLearner(name: string, accompanying: MemberChangesWithVoteGrant = {}): Promise<MembershipChangeOutcome> {
+  async promoteLearner(name: string, accompanying: LearnerPromotionSideChanges = {}): Promise<MembershipChangeOutcome> {
     const node = this.#memberNamed(name);
     return node === undefined ? 'no_such_member' : this.#giveVote({ kind: 'promote_learner', node }, accompanying);
   }
 
   async #giveVote(
-    vote: VoteGrantingChange,
-    accompanying: MemberChangesWithVoteGrant,
+    vote: AddVotingMemberChange,
+    accompanying: LearnerPromotionSideChanges,
   ): Promise<MembershipChangeOutcome> {
     if (accompanying.partner !== undefined) {
       const partner = this.#memberNamed(accompanying.partner);

@@ -1,5 +1,5 @@
 /**
- * Paces how often RaftReplica applies committed entries, so that they form batches while writes come in a row. Applying ten
+ * Paces how often RaftInstance applies committed entries, so that they form batches while writes come in a row. Applying ten
  * entries at once costs little more than applying one, and the response to a write does not wait for it. A lone entry is applied
  * at once, and so is any entry that a caller waits for.
  */

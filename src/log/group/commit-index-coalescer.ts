@@ -1,6 +1,6 @@
 /**
  * Holds back a Raft leader's commit index updates while writes come in a row, because the next append carries the index too.
- * RaftReplica sends every message of its core through it.
+ * RaftInstance sends every message of its core through it.
  *
  *     a lone write      append 7 ─► commit 7
  *     writes in a row   append 7 ─► (commit 7 is held, and dropped) ─► append 8 with commit 7 ─► … 3 ms ─► commit 8
@@ -24,7 +24,7 @@ interface MemberChannel {
   held: { readonly message: RaftMessage; readonly cancel: () => void } | undefined;
 }
 
-export class CommitIndexCoalescer {
+export class CommitIndexSendDelayer {
   readonly #clock: Clock;
   readonly #send: Send;
   readonly #channels = new Map<NodeId, MemberChannel>();

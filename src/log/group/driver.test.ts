@@ -1,15 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import type {
-  NodeId,
-  ReplicationStateMachineEffect,
-  ReplicationStateMachineEvent,
-} from '../../replication/replication-core.ts';
-import { type DiskWriteCallback, ReplicationCoreDriver } from './driver.ts';
+import type { NodeId, RaftCoreInputEvent, RaftCoreOutputEffect } from '../../replication/replication-core.ts';
+import { type DiskWriteCallback, RaftCoreDriver } from './driver.ts';
 
 type Ask = { readonly kind: 'ask'; readonly what: string };
 type Told = { readonly kind: 'told'; readonly what: string };
-type Event = ReplicationStateMachineEvent<string, Ask>;
-type Effect = ReplicationStateMachineEffect<string, string, string, Told>;
+type Event = RaftCoreInputEvent<string, Ask>;
+type Effect = RaftCoreOutputEffect<string, string, string, Told>;
 
 const n2 = 'n2' as NodeId;
 
@@ -20,7 +16,7 @@ function driverOf(answers: (event: Event) => readonly Effect[]) {
   const applying: DiskWriteCallback[] = [];
   let nowMs = 0;
   const timers: (() => void)[] = [];
-  const driver: ReplicationCoreDriver<string, Ask, string, string, Told> = new ReplicationCoreDriver({
+  const driver: RaftCoreDriver<string, Ask, string, string, Told> = new RaftCoreDriver({
     tickMs: 10,
     core: {
       checkInvariants: () => {},

@@ -1,6 +1,6 @@
 /**
  * Drives a pure replication state machine such as the Raft core: it feeds the core with ticks, messages and requests, and carries
- * out its effects on disk and network. RaftReplica runs it in a node, and the simulator with simulated ports.
+ * out its effects on disk and network. RaftInstance runs it in a node, and the simulator with simulated ports.
  *
  *     event ──► core.step ──► persist   one batch on its way to the disk, the rest gathers for the next
  *                             send      at once
@@ -19,16 +19,16 @@
 import { assert } from '../../errors/errors.ts';
 import type {
   NodeId,
-  ReplicationStateMachine,
-  ReplicationStateMachineEffect,
-  ReplicationStateMachineEvent,
+  RaftCoreInputEvent,
+  RaftCoreOutputEffect,
+  RaftCoreStateMachine,
 } from '../../replication/replication-core.ts';
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
 
 /** `error` is undefined when everything became durable. */
 export type DiskWriteCallback = (error: Error | undefined) => void;
 
-export interface ReplicationDriverPorts<Message, Write, Entry, Notice> {
+export interface RaftCoreDriverPorts<Message, Write, Entry, Notice> {
   readonly clock: Clock;
   readonly random: RandomSource;
   /** For how many milliseconds the disk has not answered a write; undefined: it always answers. */
@@ -44,12 +44,12 @@ export interface ReplicationDriverPorts<Message, Write, Entry, Notice> {
   readonly failed: (error: Error) => void;
 }
 
-export interface ReplicationDriverOptions<Message, Request, Write, Entry, Notice> {
-  readonly core: ReplicationStateMachine<
-    ReplicationStateMachineEvent<Message, Request>,
-    ReplicationStateMachineEffect<Message, Write, Entry, Notice>
+export interface RaftCoreDriverOptions<Message, Request, Write, Entry, Notice> {
+  readonly core: RaftCoreStateMachine<
+    RaftCoreInputEvent<Message, Request>,
+    RaftCoreOutputEffect<Message, Write, Entry, Notice>
   >;
-  readonly ports: ReplicationDriverPorts<Message, Write, Entry, Notice>;
+  readonly ports: RaftCoreDriverPorts<Message, Write, Entry, Notice>;
   /** Milliseconds of monotonic time in one tick of the core. */
   readonly tickMs: number;
   /** The timer fires once in this many ticks while the core is idle, with no recent request, write or notice. Default: 1. */
@@ -70,18 +70,18 @@ interface Applying<Entry> {
   readonly entries: readonly Entry[];
 }
 
-export class ReplicationCoreDriver<
+export class RaftCoreDriver<
   Message,
   Request extends { readonly kind: string },
   Write,
   Entry,
   Notice extends { readonly kind: string },
 > {
-  readonly #core: ReplicationDriverOptions<Message, Request, Write, Entry, Notice>['core'];
-  readonly #ports: ReplicationDriverPorts<Message, Write, Entry, Notice>;
+  readonly #core: RaftCoreDriverOptions<Message, Request, Write, Entry, Notice>['core'];
+  readonly #ports: RaftCoreDriverPorts<Message, Write, Entry, Notice>;
   readonly #tickMs: number;
   readonly #idleTicks: number;
-  #events: QueuedEvent<ReplicationStateMachineEvent<Message, Request>, Write>[] = [];
+  #events: QueuedEvent<RaftCoreInputEvent<Message, Request>, Write>[] = [];
   #isStepping = false;
   #isStopped = false;
   #tick = -1;
@@ -97,7 +97,7 @@ export class ReplicationCoreDriver<
   #applying: Applying<Entry>[] = [];
   #isApplyBusy = false;
 
-  constructor(options: ReplicationDriverOptions<Message, Request, Write, Entry, Notice>) {
+  constructor(options: RaftCoreDriverOptions<Message, Request, Write, Entry, Notice>) {
     const { core, ports, tickMs, idleTicks = 1 } = options;
     this.#core = core;
     this.#ports = ports;
@@ -134,7 +134,7 @@ export class ReplicationCoreDriver<
     this.#enqueue(request, write);
   }
 
-  #enqueue(event: ReplicationStateMachineEvent<Message, Request>, write?: Write): void {
+  #enqueue(event: RaftCoreInputEvent<Message, Request>, write?: Write): void {
     if (this.#isStopped) return;
     this.#events.push({ event, write });
     // A port that is called during a step may tell the core something. That waits for the end of the step (1).
@@ -192,7 +192,7 @@ export class ReplicationCoreDriver<
     if (wasIdle && this.#timerTick > this.#tick + 1) this.#setTimer();
   }
 
-  #step(event: ReplicationStateMachineEvent<Message, Request>, write?: Write): void {
+  #step(event: RaftCoreInputEvent<Message, Request>, write?: Write): void {
     if (event.kind !== 'tick' && event.kind !== 'received') this.#endIdle();
     if (write !== undefined) this.#queue(write);
     for (const effect of this.#core.step(event)) {
@@ -204,7 +204,7 @@ export class ReplicationCoreDriver<
     this.#applyNext();
   }
 
-  #begin(effect: ReplicationStateMachineEffect<Message, Write, Entry, Notice>): void {
+  #begin(effect: RaftCoreOutputEffect<Message, Write, Entry, Notice>): void {
     if (!isOwn<Message, Write, Entry, Notice>(effect)) {
       this.#ports.notice(effect);
       return;
@@ -273,7 +273,7 @@ export class ReplicationCoreDriver<
 }
 
 function isOwn<Message, Write, Entry, Notice extends { readonly kind: string }>(
-  effect: ReplicationStateMachineEffect<Message, Write, Entry, Notice>,
-): effect is ReplicationStateMachineEffect<Message, Write, Entry, never> {
+  effect: RaftCoreOutputEffect<Message, Write, Entry, Notice>,
+): effect is RaftCoreOutputEffect<Message, Write, Entry, never> {
   return effect.kind === 'send' || effect.kind === 'persist' || effect.kind === 'apply';
 }

@@ -1,6 +1,6 @@
 /**
  * Decides which node founds a new Raft group, and stores and reads the group's record on disk. The group's maintenance task calls
- * it until the node knows a group, and RaftReplicaSupervisor reads the record when it starts a replica.
+ * it until the node knows a group, and RaftInstanceSupervisor reads the record when it starts a replica.
  *
  * Nodes of a new cluster start in any order and ask each other. The first node by name founds the group, once all others have
  * said that there is none. It writes down the founders, disk by disk, and the others learn of them when they ask again.
@@ -25,7 +25,7 @@ import {
   RaftLogWriter,
   type RaftStorageWrite,
   raftLogKeyRange,
-  type SnapshotStoreWrite,
+  type SnapshotInstallWrite,
   type StoredRaftLogBounds,
 } from './log-storage.ts';
 import { nodeNameOfNodeId } from './node-id.ts';
@@ -110,7 +110,7 @@ export async function initializeStoredRaftGroup(
   const beginsAfterSnapshot = hasState && !record.isJoining;
   const start = beginsAfterSnapshot ? { ...fresh.start, index: snapshotIndexOfPreRaftData } : fresh.start;
   const found = { start: start.index, last: start.index };
-  const recordWrite: SnapshotStoreWrite = {
+  const recordWrite: SnapshotInstallWrite = {
     kind: 'state',
     operations: [recordOperation(keyspace, record)],
     durable: () => {},

@@ -1,5 +1,5 @@
 /**
- * Routes peer messages to the Raft groups of a node, which share one transport. A node has one router, and each ReplicatedLog
+ * Routes peer messages to the Raft groups of a node, which share one transport. A node has one router, and each RaftLogSubsystem
  * registers its group there. A group has the same number on all its members.
  *
  *     group 1, the cluster's      n1  n2  n3  n4

@@ -13,7 +13,7 @@ import {
   type TestRaftCoreGroup,
   tickGroup,
 } from '../../../test/support/raft-cores.ts';
-import { decideNextRaftJoinStep, type JoiningNodesView, type RaftJoinStep } from './joining.ts';
+import { decideNextRaftJoinStep, type PendingClusterJoins, type RaftJoinStep } from './joining.ts';
 import { nodeNameOfNodeId } from './node-id.ts';
 import { currentMembershipOf } from './raft/log-changes.ts';
 import { asRaftTerm } from './raft/log-entry.ts';
@@ -26,7 +26,7 @@ const [n1, n2, n3, n4] = [disk('n1'), disk('n2'), disk('n3'), disk('n4')];
 const longTicks = 60;
 
 const requests = new Map<string, RaftJoinRequest>();
-const arrivals: JoiningNodesView = {
+const arrivals: PendingClusterJoins = {
   isExpected: (name) => name !== 'n3',
   joinRequests: requests,
   announced: [],
@@ -39,7 +39,7 @@ function ask(
   group: TestRaftCoreGroup,
   node: string,
   times: number,
-  facts: Partial<JoiningNodesView> = {},
+  facts: Partial<PendingClusterJoins> = {},
 ): RaftJoinStep | undefined {
   const id = nodeId(node);
   if (!group.replicas.has(id)) addRaftCore(group, id);

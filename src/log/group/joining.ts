@@ -26,9 +26,14 @@ import { nodeNameOfNodeId } from './node-id.ts';
 import type { MembershipChangeOutcome } from './raft/events.ts';
 import { currentMembershipOf, isMembershipCommitted } from './raft/log-changes.ts';
 import type { RaftMember, RaftMemberKind, RaftMembership } from './raft/log-entry.ts';
-import { findRaftMember, type MembershipChange, type VoteGrantingChange, votingMembersOf } from './raft/membership.ts';
 import {
-  isFollowerActiveAndJoined,
+  type AddVotingMemberChange,
+  findRaftMember,
+  type MembershipChange,
+  votingMembersOf,
+} from './raft/membership.ts';
+import {
+  isActiveFollowerWithMembership,
   isLearnerCaughtUp,
   isMemberRecentlyActive,
   mayRevokeSecondVoter,
@@ -44,7 +49,7 @@ export type RaftJoinStep =
     >;
 
 /** What a node knows of others that want to be taken in. */
-export interface JoiningNodesView {
+export interface PendingClusterJoins {
   /** Whether a node without an old disk becomes a voter. */
   readonly isExpected: (name: string) => boolean;
   /** The latest request of each node that has asked, by its name. */
@@ -60,7 +65,7 @@ export interface JoiningNodesView {
 export function decideNextRaftJoinStep(
   raft: RaftState,
   joinRequest: RaftJoinRequest,
-  joiningNodes: JoiningNodesView,
+  joiningNodes: PendingClusterJoins,
 ): RaftJoinStep {
   const { id, url } = joinRequest;
   const { role } = raft;
@@ -87,7 +92,7 @@ export function decideNextRaftJoinStep(
   const oldVoter = votingOldDisk(membership, id);
   if (oldVoter !== undefined) return { kind: 'leave_behind', node: oldVoter.id };
   if (wouldNeedNewcomer(raft, role, membership)) return 'no_majority';
-  const vote: VoteGrantingChange =
+  const vote: AddVotingMemberChange =
     member === undefined ? { kind: 'add_witness', ...newcomer } : { kind: 'promote_learner', node: id };
   if (votingMembersOf(membership).length > 1) return vote;
 
@@ -104,14 +109,14 @@ export function decideNextRaftJoinStep(
 function targetKindOf(
   membership: RaftMembership,
   { id, was }: RaftJoinRequest,
-  { isExpected, promotesAll }: JoiningNodesView,
+  { isExpected, promotesAll }: PendingClusterJoins,
 ): RaftMemberKind | undefined {
   if (promotesAll === true && findRaftMember(membership, id) !== undefined) return 'voter';
   return oldDisks(membership, id).before?.kind ?? was ?? (isExpected(nodeNameOfNodeId(id)) ? 'voter' : undefined);
 }
 
 /** The learners that have asked for a vote. */
-function votersToBe(membership: RaftMembership, joiningNodes: JoiningNodesView): readonly NodeId[] {
+function votersToBe(membership: RaftMembership, joiningNodes: PendingClusterJoins): readonly NodeId[] {
   return [...joiningNodes.joinRequests.values()]
     .filter(
       (each) =>
@@ -122,7 +127,11 @@ function votersToBe(membership: RaftMembership, joiningNodes: JoiningNodesView):
 }
 
 /** Whether another node could get its vote with this one. Two witnesses cannot, because one of a pair is a learner first. */
-function expectsThird(membership: RaftMembership, vote: VoteGrantingChange, joiningNodes: JoiningNodesView): boolean {
+function expectsThird(
+  membership: RaftMembership,
+  vote: AddVotingMemberChange,
+  joiningNodes: PendingClusterJoins,
+): boolean {
   const { leftBehind = [], lineage } = membership;
   const missing = leftBehind.filter(
     ({ kind }) => kind === 'voter' || (kind === 'witness' && vote.kind !== 'add_witness'),
@@ -148,7 +157,7 @@ function stepWithoutLeader(raft: RaftState, membership: RaftMembership, id: Node
 /** Rule 2. */
 function wouldNeedNewcomer(raft: RaftState, role: LeaderRole, membership: RaftMembership): boolean {
   const voting = votingMembersOf(membership);
-  const following = voting.filter(({ id }) => isFollowerActiveAndJoined(raft, role, id));
+  const following = voting.filter(({ id }) => isActiveFollowerWithMembership(raft, role, id));
   return voting.length > 1 && following.length < majoritySizeOf(voting.length + 1);
 }
 

@@ -1,6 +1,6 @@
 /**
  * Stores a Raft log in the key-value store: it turns the writes of a Raft core into store operations, and decodes the stored log
- * after a restart. RaftReplica and the simulator write through it.
+ * after a restart. RaftInstance and the simulator write through it.
  *
  *   R group …            everything of one group
  *     h                    hard state: term, vote, lineage (JSON)
@@ -50,11 +50,11 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** Commits one batch of operations; calls back in a later event. */
-export type CommitStoreBatch = (operations: readonly StoreOperation[], onDone: DiskWriteCallback) => void;
+export type StoreBatchCommitter = (operations: readonly StoreOperation[], onDone: DiskWriteCallback) => void;
 
 export interface RaftLogWriterOptions {
   readonly group: number;
-  readonly commit: CommitStoreBatch;
+  readonly commit: StoreBatchCommitter;
   /** The result of {@link decodeRaftLog}. */
   readonly bounds: StoredRaftLogBounds;
 }
@@ -65,17 +65,17 @@ export interface StoredRaftLogBounds {
 }
 
 /** A snapshot, which the node itself writes between the core's writes. */
-export interface SnapshotStoreWrite {
+export interface SnapshotInstallWrite {
   readonly kind: 'state';
   readonly operations: readonly StoreOperation[];
   readonly durable: () => void;
 }
 
-export type RaftStorageWrite = RaftLogWrite | SnapshotStoreWrite;
+export type RaftStorageWrite = RaftLogWrite | SnapshotInstallWrite;
 
 export class RaftLogWriter {
   readonly #group: number;
-  readonly #commit: CommitStoreBatch;
+  readonly #commit: StoreBatchCommitter;
   #start: number;
   #last: number;
   /** Entries that the next batch keeps, because it also removes them from the log. */

@@ -17,8 +17,8 @@ import { decideRaftGroupFounding, type RaftGroupFoundingRecord, toJoinedGroupRec
 import { nodeNameOfNodeId } from './node-id.ts';
 import { currentMembershipOf, isMembershipCommitted } from './raft/log-changes.ts';
 import { asLogIndex } from './raft/log-entry.ts';
-import type { RaftReplica } from './replica.ts';
-import type { RaftReplicaSupervisor } from './replica-supervisor.ts';
+import type { RaftInstance } from './replica.ts';
+import type { RaftInstanceSupervisor } from './replica-supervisor.ts';
 import type { RaftGroupRpcEndpoint } from './rpc-endpoint.ts';
 import { SplitClusterMonitor, type SplitClusterWarning } from './split-cluster.ts';
 import { encodeLogTruncationIndex, findLogTruncationIndex, RaftLogSizeMeter } from './truncation.ts';
@@ -26,14 +26,14 @@ import { encodeLogTruncationIndex, findLogTruncationIndex, RaftLogSizeMeter } fr
 /** An idle group has a round every half second, on the beat of the node's other work. */
 const idleFactor = 2.5;
 
-export class RaftGroupMaintenance extends BackgroundTask {
-  readonly #supervisor: RaftReplicaSupervisor;
+export class RaftGroupBackgroundTask extends BackgroundTask {
+  readonly #supervisor: RaftInstanceSupervisor;
   readonly #rpc: RaftGroupRpcEndpoint;
   readonly #meter = new RaftLogSizeMeter();
   readonly #splits: SplitClusterMonitor;
   #lastFailure = '';
 
-  constructor(supervisor: RaftReplicaSupervisor, rpc: RaftGroupRpcEndpoint) {
+  constructor(supervisor: RaftInstanceSupervisor, rpc: RaftGroupRpcEndpoint) {
     const { fetchMembership, clock, log, self } = supervisor.options;
     const { retryMs } = supervisor.settings;
     super({
@@ -87,7 +87,7 @@ export class RaftGroupMaintenance extends BackgroundTask {
   }
 
   /** A node that an operator removed stays out. One that a forced membership left behind returns as its former kind of member. */
-  async #join(replica: RaftReplica, record: RaftGroupFoundingRecord): Promise<void> {
+  async #join(replica: RaftInstance, record: RaftGroupFoundingRecord): Promise<void> {
     const { id, options } = this.#supervisor;
     const { fencedOut, leftBehind = [], members } = this.#supervisor.status();
     const member = members.find((each) => each.id === id);
@@ -125,7 +125,7 @@ export class RaftGroupMaintenance extends BackgroundTask {
     if (hasArrived || wasRemoved) await this.#supervisor.changeRecord(toJoinedGroupRecord(record));
   }
 
-  async #pollMembership(replica: RaftReplica, { founders }: RaftGroupFoundingRecord): Promise<void> {
+  async #pollMembership(replica: RaftInstance, { founders }: RaftGroupFoundingRecord): Promise<void> {
     const { log, onNewerMembers } = this.#supervisor.options;
     const before = this.#supervisor.statusSummary().removal;
     await this.#supervisor.removal.pollIfDue(founders);
@@ -146,13 +146,13 @@ export class RaftGroupMaintenance extends BackgroundTask {
   }
 
   /** Tells the others where to reach this member. A member alone has no other to tell. */
-  async #announceAddress({ raft }: RaftReplica): Promise<void> {
+  async #announceAddress({ raft }: RaftInstance): Promise<void> {
     const { id, options } = this.#supervisor;
     const change = ownUrlChangeToAnnounce(currentMembershipOf(raft), { id, url: options.urlOf?.(options.self) });
     if (change !== undefined) await this.#rpc.callLeader({ op: 'change', change });
   }
 
-  #truncate(replica: RaftReplica): void {
+  #truncate(replica: RaftInstance): void {
     const { transport } = this.#supervisor.options;
     const { raft, appliedIndex } = replica;
     const through = findLogTruncationIndex(raft, appliedIndex, this.#supervisor.settings, this.#meter);

@@ -5,8 +5,8 @@ import { TestClock } from '../../../test/support/test-clock.ts';
 import type { NodeId } from '../../replication/replication-core.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { LogApplyPacer } from './apply-pacer.ts';
-import { CommitIndexCoalescer } from './commit-index-coalescer.ts';
-import { ReplicationCoreDriver } from './driver.ts';
+import { CommitIndexSendDelayer } from './commit-index-coalescer.ts';
+import { RaftCoreDriver } from './driver.ts';
 import type { RaftMessage } from './raft/messages.ts';
 
 const n2 = 'n2' as NodeId;
@@ -16,7 +16,7 @@ describe('a resting driver', () => {
     const clock = new TestClock();
     const ticks: string[] = [];
     const [send, persist, apply, notice, failed] = [vi.fn(), vi.fn(), vi.fn(), vi.fn(), vi.fn()];
-    const driver = new ReplicationCoreDriver<string, { kind: 'ask' }, never, never, never>({
+    const driver = new RaftCoreDriver<string, { kind: 'ask' }, never, never, never>({
       tickMs: 10,
       idleTicks: 5,
       ports: { clock, random: systemRandom, send, persist, apply, notice, failed },
@@ -68,7 +68,7 @@ describe('updates of the commit index', () => {
   ])('%s', (_, given, expected) => {
     const clock = new TestClock();
     let sent = '';
-    const coalescer = new CommitIndexCoalescer(clock, (_to, message) => {
+    const coalescer = new CommitIndexSendDelayer(clock, (_to, message) => {
       sent += Object.keys(messages).find((letter) => messages[letter] === message);
     });
     for (const letter of given) {

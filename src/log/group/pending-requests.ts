@@ -1,6 +1,6 @@
 /**
  * Turns requests to the Raft core (proposals, reads, changes of leader or members) into promises, and completes each when the
- * core's notice with its number arrives. RaftReplicaSupervisor owns it, and RaftGroup makes its requests through it.
+ * core's notice with its number arrives. RaftInstanceSupervisor owns it, and RaftGroup makes its requests through it.
  *
  * Proposals of one tick of the event loop go to the core as one event, so that they become one write and one message.
  */
@@ -10,12 +10,12 @@ import { runAtEndOfTick } from '../../runtime/tick-end.ts';
 import { nodeNameOfNodeId } from './node-id.ts';
 import type { AckPolicyWithTimeout } from './raft/ack-policy.ts';
 import type {
-  LeaderPromotionOutcome,
   LeadershipTransferOutcome,
+  LocalRaftRequest,
   MembershipChangeOutcome,
   RaftNotice,
   RaftProposal,
-  RaftRequest,
+  RequestedElectionOutcome,
 } from './raft/events.ts';
 import type { MembershipChange } from './raft/membership.ts';
 import type { ConfirmedReadIndex, RaftProposalResult } from './raft-group.ts';
@@ -43,16 +43,16 @@ class PendingResults<Result> {
 
 export class PendingRaftRequests {
   /** Hands a request to the core; undefined while there is none. */
-  readonly #replica: () => { request(request: RaftRequest): void } | undefined;
+  readonly #replica: () => { request(request: LocalRaftRequest): void } | undefined;
   readonly #proposals = new PendingResults<RaftProposalResult>();
   readonly #reads = new PendingResults<ReadIndexResult>();
   readonly #transfers = new PendingResults<LeadershipTransferOutcome>();
-  readonly #promotions = new PendingResults<LeaderPromotionOutcome>();
+  readonly #promotions = new PendingResults<RequestedElectionOutcome>();
   readonly #changes = new PendingResults<MembershipChangeOutcome>();
   #batch: RaftProposal[] = [];
   #lastId = 0;
 
-  constructor(replica: () => { request(request: RaftRequest): void } | undefined) {
+  constructor(replica: () => { request(request: LocalRaftRequest): void } | undefined) {
     this.#replica = replica;
   }
 
@@ -72,11 +72,11 @@ export class PendingRaftRequests {
     return this.#submit(this.#transfers, (id) => ({ kind: 'transfer', id, to }), 'not_leader');
   }
 
-  promote(): Promise<LeaderPromotionOutcome> {
+  promote(): Promise<RequestedElectionOutcome> {
     return this.#submit(this.#promotions, (id) => ({ kind: 'promote', id }), 'no_voter');
   }
 
-  force(forced: Omit<Extract<RaftRequest, { kind: 'force' }>, 'id' | 'kind'>): Promise<LeaderPromotionOutcome> {
+  force(forced: Omit<Extract<LocalRaftRequest, { kind: 'force' }>, 'id' | 'kind'>): Promise<RequestedElectionOutcome> {
     return this.#submit(this.#promotions, (id) => ({ kind: 'force', id, ...forced }), 'no_voter');
   }
 
@@ -133,7 +133,11 @@ export class PendingRaftRequests {
     else for (const { id } of proposals) this.#proposals.complete(id, noGroup);
   }
 
-  #submit<Result>(pending: PendingResults<Result>, make: (id: number) => RaftRequest, none: Result): Promise<Result> {
+  #submit<Result>(
+    pending: PendingResults<Result>,
+    make: (id: number) => LocalRaftRequest,
+    none: Result,
+  ): Promise<Result> {
     const replica = this.#replica();
     if (replica === undefined) return Promise.resolve(none);
     const id = this.#nextId();

@@ -1,6 +1,6 @@
 /**
  * The interface through which a node uses a Raft group: one log of entries in one order, on the disks of all its members.
- * ReplicatedLog opens one group for the cluster, and one for the node's region.
+ * RaftLogSubsystem opens one group for the cluster, and one for the node's region.
  *
  *   const group = await openRaftGroup({ store, diskUuid, self: 'n1', peers: ['n2', 'n3'], transport, stateMachine, … });
  *   const result = await group.propose(bytes, ack);           // on the leader; elsewhere 'rejected', with its name
@@ -24,9 +24,9 @@ import type { Clock, RandomSource } from '../../runtime/ports.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import { RaftGroupAdministration } from './administration.ts';
 import { decodeRaftEnvelope } from './envelope-codec.ts';
-import { RaftGroupMaintenance } from './maintenance.ts';
+import { RaftGroupBackgroundTask } from './maintenance.ts';
 import type { AckPolicyWithTimeout, ProposalAckOutcome, ProposalAckReceipt } from './raft/ack-policy.ts';
-import type { ProposalRejectionReason, RaftRoleName, SnapshotScope } from './raft/events.ts';
+import type { ProposalRejectionReason, RaftRoleName, SnapshotDeltaOrFull } from './raft/events.ts';
 import { snapshotMetadataAtIndex } from './raft/log-changes.ts';
 import {
   asLogIndex,
@@ -39,7 +39,7 @@ import {
 } from './raft/log-entry.ts';
 import type { CommittedMembership, MemberRemovalNotice } from './removal.ts';
 import type { FetchedSnapshot, LogPersistObserver } from './replica.ts';
-import { RaftReplicaSupervisor } from './replica-supervisor.ts';
+import { RaftInstanceSupervisor } from './replica-supervisor.ts';
 import { RaftGroupRpcEndpoint } from './rpc-endpoint.ts';
 import { type RaftGroupSettings, raftGroupDefaults } from './settings.ts';
 import type { SplitClusterWarning } from './split-cluster.ts';
@@ -161,7 +161,7 @@ export interface RaftGroup extends Pick<RaftGroupAdministration, keyof RaftGroup
   committedMembership(): CommittedMembership | undefined;
   /** The metadata for a snapshot of the entries through `index`; undefined: it is not known here. */
   snapshotMetadataAt(index: number): RaftSnapshotMetadata | undefined;
-  /** See RaftReplica.installSnapshot. */
+  /** See RaftInstance.installSnapshot. */
   installSnapshot(snapshot: FetchedSnapshot, operations: readonly StoreOperation[]): Promise<(() => void) | undefined>;
   /** Call this when the machine of that node says that no process listens there any more. */
   peerGone(name: string): void;
@@ -182,7 +182,7 @@ export interface SnapshotFetchRequest {
   /** The snapshot must include at least this index. */
   readonly atLeast: number;
   /** `whole`: the state that is applied here is not the group's. */
-  readonly scope: SnapshotScope;
+  readonly scope: SnapshotDeltaOrFull;
   /** References of databases that the disk damaged. They come in full, although the log reaches back to this node. */
   readonly damaged?: readonly number[];
 }
@@ -239,7 +239,7 @@ export interface RaftGroupOptions {
 
 /** Opens the group that the store holds. Founding or joining one goes on in the background. */
 export async function openRaftGroup(options: RaftGroupOptions): Promise<RaftGroup> {
-  const supervisor = new RaftReplicaSupervisor(options, { ...raftGroupDefaults, ...options.settings });
+  const supervisor = new RaftInstanceSupervisor(options, { ...raftGroupDefaults, ...options.settings });
   await supervisor.open();
   const group = new LocalRaftGroup(supervisor, new RaftGroupRpcEndpoint(supervisor));
   await group.start();
@@ -247,19 +247,19 @@ export async function openRaftGroup(options: RaftGroupOptions): Promise<RaftGrou
 }
 
 class LocalRaftGroup extends RaftGroupAdministration implements RaftGroup {
-  readonly #supervisor: RaftReplicaSupervisor;
+  readonly #supervisor: RaftInstanceSupervisor;
   readonly #rpc: RaftGroupRpcEndpoint;
-  readonly #maintenance: RaftGroupMaintenance;
+  readonly #maintenance: RaftGroupBackgroundTask;
   /** The peers whose process has ended, and that have not been heard since. */
   readonly #gone = new Set<string>();
   #onGone: (() => void) | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(supervisor: RaftReplicaSupervisor, rpc: RaftGroupRpcEndpoint) {
+  constructor(supervisor: RaftInstanceSupervisor, rpc: RaftGroupRpcEndpoint) {
     super(supervisor, rpc);
     this.#supervisor = supervisor;
     this.#rpc = rpc;
-    this.#maintenance = new RaftGroupMaintenance(supervisor, this.#rpc);
+    this.#maintenance = new RaftGroupBackgroundTask(supervisor, this.#rpc);
   }
 
   /** A node without peers needs no other node's answer: it founds its group and leads it at once. */

@@ -26,7 +26,7 @@ import { buildNodeId, diskIdHexDigits, nodeNameOfNodeId } from './node-id.ts';
 import { PendingRaftRequests } from './pending-requests.ts';
 import type { RaftNotice } from './raft/events.ts';
 import { lastLogIndex } from './raft/in-memory-log.ts';
-import { isReplicaFencedOut } from './raft/log-changes.ts';
+import { isFencedByForcedMembership } from './raft/log-changes.ts';
 import { asLogIndex, asRaftTerm, type LogPosition } from './raft/log-entry.ts';
 import type { RaftMessage } from './raft/messages.ts';
 import type { RaftGroupOptions, RaftNodeStatus } from './raft-group.ts';
@@ -37,7 +37,7 @@ import {
   MemberRemovalMonitor,
   type MemberRemovalNotice,
 } from './removal.ts';
-import { RaftReplica } from './replica.ts';
+import { RaftInstance } from './replica.ts';
 import type { RaftGroupSettings } from './settings.ts';
 import { UnappliableLogEntryError } from './state-machine.ts';
 import {
@@ -51,7 +51,7 @@ import { TruncatedEntryRecovery } from './truncated-entry-recovery.ts';
 
 type Listener = (status: RaftNodeStatus) => void;
 
-export class RaftReplicaSupervisor {
+export class RaftInstanceSupervisor {
   readonly options: RaftGroupOptions;
   readonly settings: RaftGroupSettings;
   readonly requests: PendingRaftRequests;
@@ -61,7 +61,7 @@ export class RaftReplicaSupervisor {
   readonly #lag: ReplicationLagEstimator;
   readonly #listeners = new Set<Listener>();
   #record: RaftGroupFoundingRecord | undefined;
-  #replica: RaftReplica | undefined;
+  #replica: RaftInstance | undefined;
   #replicaStopped: Promise<void> = Promise.resolve();
   #isBroken = false;
   /** Whether another id is being written down. */
@@ -123,7 +123,7 @@ export class RaftReplicaSupervisor {
     return this.#record;
   }
 
-  get replica(): RaftReplica | undefined {
+  get replica(): RaftInstance | undefined {
     return this.#replica;
   }
 
@@ -167,7 +167,7 @@ export class RaftReplicaSupervisor {
     const { stateMachine, store, clock, random } = this.options;
     const { raft, tickMs } = this.settings;
     this.recovered.found(stored.log.recovered);
-    this.#replica = new RaftReplica({
+    this.#replica = new RaftInstance({
       group: this.#keyspace.group,
       self: this.id,
       raft,
@@ -230,7 +230,7 @@ export class RaftReplicaSupervisor {
   /** Only asked while this node knows no leader. A node that waits to be taken in does not count as removed. */
   readonly #removal = (): MemberRemovalNotice | undefined => {
     const raft = this.#replica?.raft;
-    if (raft === undefined || this.#record?.isJoining !== false || isReplicaFencedOut(raft)) return undefined;
+    if (raft === undefined || this.#record?.isJoining !== false || isFencedByForcedMembership(raft)) return undefined;
     return this.removal.removal(raft);
   };
 

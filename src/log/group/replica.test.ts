@@ -13,7 +13,7 @@ import {
   type RaftSnapshotMetadata,
 } from './raft/log-entry.ts';
 import { raftDefaults } from './raft/state.ts';
-import { type RaftLogWithDurableState, RaftReplica } from './replica.ts';
+import { RaftInstance, type RaftLogWithDurableState } from './replica.ts';
 
 const [self, other] = ['n1#00000001', 'n2#00000001'] as NodeId[] as [NodeId, NodeId];
 const lineage = asRaftTerm(1_000_000);
@@ -44,7 +44,7 @@ function startReplica() {
     gate.open = resolve;
   });
   const store = createMemoryStore({ sync: async () => (gate.isOpen ? undefined : opened) });
-  const replica = new RaftReplica({
+  const replica = new RaftInstance({
     group: clusterRaftGroupNumber,
     self,
     raft: raftDefaults,
@@ -77,7 +77,7 @@ const forced: RaftSnapshotMetadata = {
   epochs: [],
 };
 
-function fence(replica: RaftReplica): void {
+function fence(replica: RaftInstance): void {
   const stamp = { term: lineage, lineage };
   replica.receive(other, { kind: 'heartbeat_request', ...stamp, commit: asLogIndex(0), round: 0 });
 }

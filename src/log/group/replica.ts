@@ -1,11 +1,11 @@
 /**
- * Wires a Raft core and its driver to the node's store and state machine. RaftReplicaSupervisor creates one such replica at the
+ * Wires a Raft core and its driver to the node's store and state machine. RaftInstanceSupervisor creates one such replica at the
  * start, and another one after each failure of the disk.
  *
  *     requests, messages ──► driver ──► core
  *                               ├── persist ──► RaftLogWriter ──► store
  *                               ├── apply   ──► state machine
- *                               └── notice  ──► RaftReplicaSupervisor
+ *                               └── notice  ──► RaftInstanceSupervisor
  *
  * A replica ends when it is stopped, when the disk refuses something (`failed`), or when the core breaks an invariant of its own
  * (`broken`). After a refusal nobody knows what the disk holds, so the next replica reads it again.
@@ -16,10 +16,10 @@ import type { NodeId } from '../../replication/replication-core.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { StoreHealth, StoreOperation } from '../../store/store.ts';
 import { LogApplyPacer } from './apply-pacer.ts';
-import { CommitIndexCoalescer } from './commit-index-coalescer.ts';
-import { type DiskWriteCallback, ReplicationCoreDriver } from './driver.ts';
+import { CommitIndexSendDelayer } from './commit-index-coalescer.ts';
+import { type DiskWriteCallback, RaftCoreDriver } from './driver.ts';
 import { type DecodedRaftLog, RaftLogWriter, type RaftStorageWrite } from './log-storage.ts';
-import type { RaftNotice, RaftRequest, SnapshotScope } from './raft/events.ts';
+import type { LocalRaftRequest, RaftNotice, SnapshotDeltaOrFull } from './raft/events.ts';
 import { mayInstallSnapshot } from './raft/follower.ts';
 import { forcedMembershipPosition } from './raft/log-changes.ts';
 import type { LogPosition, RaftLogEntry, RaftSnapshotMetadata } from './raft/log-entry.ts';
@@ -39,7 +39,7 @@ export type LogPersistObserver = (
   onDone: DiskWriteCallback,
 ) => DiskWriteCallback;
 
-export interface RaftReplicaOptions extends Pick<RaftGroupOptions, 'store' | 'stateMachine' | 'clock' | 'random'> {
+export interface RaftInstanceOptions extends Pick<RaftGroupOptions, 'store' | 'stateMachine' | 'clock' | 'random'> {
   /** See {@link RaftGroupOptions.number}. */
   readonly group: number;
   readonly self: NodeId;
@@ -62,16 +62,16 @@ export interface RaftReplicaOptions extends Pick<RaftGroupOptions, 'store' | 'st
 export interface FetchedSnapshot {
   readonly point: RaftSnapshotMetadata;
   /** The scope with which the snapshot was asked for. */
-  readonly scope: SnapshotScope;
+  readonly scope: SnapshotDeltaOrFull;
 }
 
-export class RaftReplica {
+export class RaftInstance {
   /** For reading only. */
   readonly raft: RaftState;
-  readonly #options: RaftReplicaOptions;
-  readonly #driver: ReplicationCoreDriver<RaftMessage, RaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>;
+  readonly #options: RaftInstanceOptions;
+  readonly #driver: RaftCoreDriver<RaftMessage, LocalRaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>;
   readonly #log: RaftLogWriter;
-  readonly #coalescer: CommitIndexCoalescer;
+  readonly #coalescer: CommitIndexSendDelayer;
   readonly #pacer: LogApplyPacer;
   readonly #commits = new Set<Promise<void>>();
   readonly #applies = new Set<Promise<void>>();
@@ -80,7 +80,7 @@ export class RaftReplica {
   #isInstalling = false;
   #isOver = false;
 
-  constructor(options: RaftReplicaOptions) {
+  constructor(options: RaftInstanceOptions) {
     const { self, raft, tickMs, stateMachine, random, read } = options;
     this.#options = options;
     this.#applied = Math.max(stateMachine.appliedIndex(), read.bounds.start);
@@ -91,14 +91,14 @@ export class RaftReplica {
       durable: { ...read.durable, applied: asLogIndex(this.#applied) },
       now: Math.floor(options.clock.monotonic() / tickMs),
     });
-    this.#coalescer = new CommitIndexCoalescer(options.clock, options.send);
+    this.#coalescer = new CommitIndexSendDelayer(options.clock, options.send);
     this.#pacer = new LogApplyPacer(options.clock, options.isApplyAwaited);
     this.#log = new RaftLogWriter({
       group: options.group,
       commit: (operations, onDone) => this.#commit(operations, onDone),
       bounds: read.bounds,
     });
-    this.#driver = new ReplicationCoreDriver<RaftMessage, RaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>({
+    this.#driver = new RaftCoreDriver<RaftMessage, LocalRaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>({
       core: wrapRaftForDriver(this.raft),
       tickMs,
       idleTicks: idleHeartbeatTicksOf(raft),
@@ -140,7 +140,7 @@ export class RaftReplica {
     this.#guard(() => this.#driver.start());
   }
 
-  request(request: RaftRequest): void {
+  request(request: LocalRaftRequest): void {
     this.#guard(() => this.#driver.request(request));
   }
 

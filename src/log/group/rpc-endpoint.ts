@@ -3,15 +3,15 @@
  * leader for them. The group's maintenance task and the operator's commands call it.
  */
 
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { sendPeerRequest, servePeerRequest } from '../../peers/typed-requests.ts';
 import { sleepOnClock } from '../../runtime/sleep.ts';
-import { decideNextRaftJoinStep, type JoiningNodesView } from './joining.ts';
+import { decideNextRaftJoinStep, type PendingClusterJoins } from './joining.ts';
 import { nodeNameOfNodeId } from './node-id.ts';
 import type { MembershipChangeOutcome } from './raft/events.ts';
 import { lastLogPosition } from './raft/in-memory-log.ts';
-import type { RaftReplicaSupervisor } from './replica-supervisor.ts';
+import type { RaftInstanceSupervisor } from './replica-supervisor.ts';
 import {
   type RaftGroupRpcRequest,
   type RaftGroupRpcResponse,
@@ -34,13 +34,13 @@ const transientOutcomes: readonly MembershipChangeOutcome[] = [
 export class RaftGroupRpcEndpoint {
   /** All nodes, this one included, in order. */
   readonly names: readonly string[];
-  readonly #supervisor: RaftReplicaSupervisor;
+  readonly #supervisor: RaftInstanceSupervisor;
   readonly #joinRequests = new Map<string, RaftJoinRequest>();
   /** Since when a node that has caught up waits for its vote, by the monotonic clock. */
   #waitingSince: number | undefined;
   #mayAnswerHello = true;
 
-  constructor(supervisor: RaftReplicaSupervisor) {
+  constructor(supervisor: RaftInstanceSupervisor) {
     const { self, peers } = supervisor.options;
     this.#supervisor = supervisor;
     this.names = [self, ...peers].sort();
@@ -113,7 +113,7 @@ export class RaftGroupRpcEndpoint {
 
   #ownHello(): RaftHelloResponse {
     const { id, record, replica } = this.#supervisor;
-    if (record === undefined && !this.#mayAnswerHello) throw new PeerRefusal('it is about to belong to a group');
+    if (record === undefined && !this.#mayAnswerHello) throw new PeerRequestRefusal('it is about to belong to a group');
     const last = replica === undefined ? undefined : lastLogPosition(replica.raft.log);
     return { id, names: this.names, founders: record?.founders, last };
   }
@@ -129,7 +129,7 @@ export class RaftGroupRpcEndpoint {
     return { kind: 'change', outcome: typeof step === 'string' ? step : await requests.change(step) };
   }
 
-  #joiningNodes(): JoiningNodesView {
+  #joiningNodes(): PendingClusterJoins {
     const { arriving, clock, isExpected, mayFound, peers, promotesAll } = this.#supervisor.options;
     // A node that may not found a group was given no names by an operator. It has only learned which nodes there are, and not
     // what they are to be.

@@ -1,11 +1,11 @@
-/** Builds a Raft group's status (role, leader, members, lag) from the state of the core, for RaftReplicaSupervisor. */
+/** Builds a Raft group's status (role, leader, members, lag) from the state of the core, for RaftInstanceSupervisor. */
 
 import type { NodeId } from '../../replication/replication-core.ts';
 import { nodeNameOfNodeId } from './node-id.ts';
 import { knownLeaderOf } from './raft/announcements.ts';
 import { lastLogIndex, lastLogPosition } from './raft/in-memory-log.ts';
 import { leaderEpochAtIndex } from './raft/leader-epochs.ts';
-import { currentMembershipOf, isReplicaFencedOut } from './raft/log-changes.ts';
+import { currentMembershipOf, isFencedByForcedMembership } from './raft/log-changes.ts';
 import { asLogIndex, asRaftTerm, type LogPosition, type RaftMember } from './raft/log-entry.ts';
 import type { RaftState } from './raft/state.ts';
 import type { RaftMemberStatus, RaftNodeStatus } from './raft-group.ts';
@@ -89,7 +89,7 @@ export function buildRaftNodeStatus(
     leftBehind: membership?.leftBehind?.map(({ id, url }) => ({ id, name: nodeNameOfNodeId(id), url })),
     leaderReady: isLeaderReady(source),
     lineage: raft.lineage,
-    fencedOut: isReplicaFencedOut(raft),
+    fencedOut: isFencedByForcedMembership(raft),
     removal: leader === undefined ? context.removal() : undefined,
   };
 }

@@ -1,6 +1,6 @@
 /**
  * Keeps entries that were truncated from this node's Raft log, until a leader has taken them: clients may count on some of them.
- * RaftReplicaSupervisor adds the entries, and the group's maintenance task offers them.
+ * RaftInstanceSupervisor adds the entries, and the group's maintenance task offers them.
  *
  * The log has moved these entries aside on the disk, and a later start finds them there again. Whenever there is a leader, the
  * entries of one epoch are offered together, one epoch at a time. The caller that opened the group brings them to the leader.

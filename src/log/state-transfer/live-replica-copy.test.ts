@@ -13,7 +13,7 @@ import { failure } from '../../errors/errors.ts';
 import { databaseKeyRange, databaseNumberOfKey, storeKeyToString, stripDatabaseKeyPrefix } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { KeyValueStore } from '../../store/store.ts';
-import { findCaughtUpReplicaCopy } from '../catalog/caught-up-copies.ts';
+import { findStrategySwitchCopy } from '../catalog/caught-up-copies.ts';
 import { LiveReplicaCopier } from './live-replica-copy.ts';
 
 type Records = Map<string, string>;
@@ -170,8 +170,8 @@ describe('a copy of a replica that is being written', () => {
     // Closing waits for the removal that the start has begun.
     await (await openTestDatabases(store)).close();
     const at = { incarnation: base.database.incarnation, place: 1 };
-    expect(findCaughtUpReplicaCopy(store, 5, at)?.number).toBe(outlives ? number : undefined);
-    expect(findCaughtUpReplicaCopy(store, 5, { ...at, place: 2 })).toBeUndefined();
+    expect(findStrategySwitchCopy(store, 5, at)?.number).toBe(outlives ? number : undefined);
+    expect(findStrategySwitchCopy(store, 5, { ...at, place: 2 })).toBeUndefined();
     expect(await recordsIn(store, number)).toEqual(outlives ? await recordsOf(base) : new Map());
   });
 });

@@ -16,19 +16,19 @@ import type { Poller } from '../../runtime/poller.ts';
 import { DatabaseKeyBuilder } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
 import {
-  type CaughtUpReplicaCopy,
-  recordCaughtUpReplicaCopy,
-  releaseCaughtUpReplicaCopy,
+  discardStrategySwitchCopy,
+  recordStrategySwitchCopy,
+  type StrategySwitchCopy,
 } from '../catalog/caught-up-copies.ts';
-import type { ReplicaStreamPiece } from './replica-stream-codec.ts';
+import type { ReplicaCopyStreamPiece } from './replica-stream-codec.ts';
 import {
-  type RemoteReplicaSelector,
-  ReplicaStreamReader,
-  type ReplicaStreamReaderContext,
+  type RemoteReplicaAddress,
+  ReplicaCopyStreamClient,
+  type ReplicaCopyStreamClientContext,
 } from './replica-stream-reader.ts';
 import { readDatabaseCounters } from './snapshot-delta.ts';
 
-export interface LiveReplicaCopierContext extends ReplicaStreamReaderContext {
+export interface LiveReplicaCopierContext extends ReplicaCopyStreamClientContext {
   readonly databases: Databases;
 }
 
@@ -43,22 +43,22 @@ export interface LiveReplicaCopyProgress {
   readonly blocker: string | undefined;
 }
 
-type CutoverAttempt = Pick<CaughtUpReplicaCopy, 'closed' | 'prepared'>;
+type CutoverAttempt = Pick<StrategySwitchCopy, 'closed' | 'prepared'>;
 
 export class LiveReplicaCopier {
-  readonly replica: RemoteReplicaSelector;
+  readonly replica: RemoteReplicaAddress;
   readonly #databases: Databases;
-  readonly #reader: ReplicaStreamReader;
+  readonly #reader: ReplicaCopyStreamClient;
   #poller: Poller;
   #number: number | undefined;
   #counters: DatabaseCounters | undefined;
   #bytes = 0;
   #heldFor: CutoverAttempt | undefined;
 
-  constructor(context: LiveReplicaCopierContext, replica: RemoteReplicaSelector) {
+  constructor(context: LiveReplicaCopierContext, replica: RemoteReplicaAddress) {
     this.replica = replica;
     this.#databases = context.databases;
-    this.#reader = new ReplicaStreamReader(context, replica, {
+    this.#reader = new ReplicaCopyStreamClient(context, replica, {
       beginAnew: () => this.#remove(),
       take: (piece) => this.#store(piece),
     });
@@ -92,7 +92,7 @@ export class LiveReplicaCopier {
     const [counters, number, { incarnation, name }] = [this.#counters, this.#number, this.replica];
     if (counters === undefined || number === undefined) return;
     const at = { incarnation, place: counters.lastSequence };
-    await recordCaughtUpReplicaCopy(this.#databases.store, { ...attempt, name, number, at });
+    await recordStrategySwitchCopy(this.#databases.store, { ...attempt, name, number, at });
   }
 
   /** Follows again, unless the copy is held for the attempt that closed at this index. */
@@ -115,7 +115,7 @@ export class LiveReplicaCopier {
   }
 
   async #release(): Promise<void> {
-    if (this.#heldFor !== undefined) await releaseCaughtUpReplicaCopy(this.#databases.store, this.#heldFor.prepared);
+    if (this.#heldFor !== undefined) await discardStrategySwitchCopy(this.#databases.store, this.#heldFor.prepared);
     this.#heldFor = undefined;
   }
 
@@ -124,7 +124,7 @@ export class LiveReplicaCopier {
     [this.#number, this.#counters, this.#bytes] = [undefined, undefined, 0];
   }
 
-  async #store({ hasAllRecords, records }: Pick<ReplicaStreamPiece, 'hasAllRecords' | 'records'>): Promise<void> {
+  async #store({ hasAllRecords, records }: Pick<ReplicaCopyStreamPiece, 'hasAllRecords' | 'records'>): Promise<void> {
     const { store } = this.#databases;
     this.#number ??= await this.#databases.reserve();
     const keys = new DatabaseKeyBuilder(this.#number);

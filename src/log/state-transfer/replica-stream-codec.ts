@@ -1,16 +1,16 @@
 /**
- * The wire format by which a node streams a replica to another during a strategy switch, between ReplicaStreamServer and
- * ReplicaStreamReader. A request is JSON. A response is empty if the session is over, and otherwise
+ * The wire format by which a node streams a replica to another during a strategy switch, between ReplicaCopyStreamServer and
+ * ReplicaCopyStreamClient. A request is JSON. A response is empty if the session is over, and otherwise
  *
  *   u8 flags (1 ends a batch, 2 has all records) │ u32 number of deletions │ a piece of snapshot-codec.ts, which has the deletions first
  */
 
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { copiedBytesCodec, declarePeerRequest } from '../../peers/typed-requests.ts';
+import { byteCopyingCodec, declarePeerRequest } from '../../peers/typed-requests.ts';
 import { decodeSnapshotPiece, encodeSnapshotPiece } from './snapshot-codec.ts';
 
-export const replicaStreamPeerRequest = declarePeerRequest('replicaStream', {
+export const replicaCopyStreamPeerRequest = declarePeerRequest('replicaStream', {
   request: json.object({
     name: json.string,
     incarnation: json.string,
@@ -20,22 +20,22 @@ export const replicaStreamPeerRequest = declarePeerRequest('replicaStream', {
     session: json.string,
     piece: json.number,
   }),
-  response: copiedBytesCodec,
+  response: byteCopyingCodec,
   timeoutMs: 30_000,
 });
 
-export type ReplicaStreamRequest = DecodedValueOf<typeof replicaStreamPeerRequest.request>;
-export type ReplicaStreamSelector = Omit<ReplicaStreamRequest, 'session' | 'piece'>;
+export type ReplicaCopyStreamRequest = DecodedValueOf<typeof replicaCopyStreamPeerRequest.request>;
+export type ReplicaCopyStreamSelector = Omit<ReplicaCopyStreamRequest, 'session' | 'piece'>;
 
-export interface ReplicaStreamRecord {
+export interface ReplicaCopyStreamRecord {
   readonly suffix: Uint8Array;
   /** Undefined: the record is deleted. */
   readonly value: Uint8Array | undefined;
 }
 
-export interface ReplicaStreamPiece {
+export interface ReplicaCopyStreamPiece {
   /** No two have the same key. */
-  readonly records: readonly ReplicaStreamRecord[];
+  readonly records: readonly ReplicaCopyStreamRecord[];
   /** False: the next piece has the rest of a batch. */
   readonly endsBatch: boolean;
   /** Whether the reader has all records now. */
@@ -48,9 +48,9 @@ const headerBytes = 5;
 const [endsBatchFlag, allRecordsFlag] = [1, 2];
 const noBytes = new Uint8Array(0);
 
-export const replicaStreamEndedResponse = noBytes;
+export const replicaCopyStreamEndedResponse = noBytes;
 
-export function encodeReplicaStreamPiece(piece: ReplicaStreamPiece): Uint8Array {
+export function encodeReplicaCopyStreamPiece(piece: ReplicaCopyStreamPiece): Uint8Array {
   const { endsBatch, hasMore, hasAllRecords, records } = piece;
   const deleted = records.filter(({ value }) => value === undefined);
   const ordered = [...deleted, ...records.filter(({ value }) => value !== undefined)];
@@ -65,7 +65,7 @@ export function encodeReplicaStreamPiece(piece: ReplicaStreamPiece): Uint8Array 
 }
 
 /** Undefined: the session is over. The records are views of `bytes`. @throws MalformedMessageError */
-export function decodeReplicaStreamPiece(bytes: Uint8Array): ReplicaStreamPiece | undefined {
+export function decodeReplicaCopyStreamPiece(bytes: Uint8Array): ReplicaCopyStreamPiece | undefined {
   if (bytes.length === 0) return undefined;
   const header = new ByteReader(bytes);
   const [flags, deletions] = [header.u8(), header.u32()];

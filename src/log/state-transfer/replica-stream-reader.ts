@@ -1,5 +1,5 @@
 /**
- * The client of ReplicaStreamServer: it reads all records of a replica at another node, and then each batch that the replica
+ * The client of ReplicaCopyStreamServer: it reads all records of a replica at another node, and then each batch that the replica
  * commits. A strategy switch uses it to copy a database (LiveReplicaCopier) and to gather revisions from multi-leader replicas.
  */
 
@@ -10,44 +10,44 @@ import { Poller } from '../../runtime/poller.ts';
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
 import { awaitUnlessAborted } from '../../runtime/timeouts.ts';
 import {
-  decodeReplicaStreamPiece,
-  type ReplicaStreamPiece,
-  type ReplicaStreamRecord,
-  type ReplicaStreamSelector,
-  replicaStreamPeerRequest,
+  decodeReplicaCopyStreamPiece,
+  type ReplicaCopyStreamPiece,
+  type ReplicaCopyStreamRecord,
+  type ReplicaCopyStreamSelector,
+  replicaCopyStreamPeerRequest,
 } from './replica-stream-codec.ts';
 
-export interface ReplicaStreamReaderContext {
+export interface ReplicaCopyStreamClientContext {
   readonly transport: PeerRequester;
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly onDefect: (error: unknown) => void;
 }
 
-export interface RemoteReplicaSelector extends ReplicaStreamSelector {
+export interface RemoteReplicaAddress extends ReplicaCopyStreamSelector {
   /** The node that has the replica. */
   readonly from: string;
 }
 
-export interface ReplicaStreamSink {
+export interface ReplicaCopyStreamSink {
   /** The records that were taken so far may be outdated. All records follow again. */
   beginAnew(): void;
   /** Takes whole batches, whose records count in their order. The same ones come again if it rejects. */
-  take(piece: Pick<ReplicaStreamPiece, 'hasAllRecords' | 'records'>): Promise<void>;
+  take(piece: Pick<ReplicaCopyStreamPiece, 'hasAllRecords' | 'records'>): Promise<void>;
 }
 
-export class ReplicaStreamReader {
-  readonly #context: ReplicaStreamReaderContext;
-  readonly #replica: RemoteReplicaSelector;
-  readonly #sink: ReplicaStreamSink;
+export class ReplicaCopyStreamClient {
+  readonly #context: ReplicaCopyStreamClientContext;
+  readonly #replica: RemoteReplicaAddress;
+  readonly #sink: ReplicaCopyStreamSink;
   #session: string;
   #piece = 0;
   /** The first records of a batch that did not fit into a piece. */
-  #partialBatch: readonly ReplicaStreamRecord[] = [];
+  #partialBatch: readonly ReplicaCopyStreamRecord[] = [];
   /** Whether the present piece was asked for already. The source then repeats its answer, which knows of no later batch. */
   #wasRequested = false;
 
-  constructor(context: ReplicaStreamReaderContext, replica: RemoteReplicaSelector, sink: ReplicaStreamSink) {
+  constructor(context: ReplicaCopyStreamClientContext, replica: RemoteReplicaAddress, sink: ReplicaCopyStreamSink) {
     this.#context = context;
     this.#replica = replica;
     this.#sink = sink;
@@ -71,7 +71,7 @@ export class ReplicaStreamReader {
     this.#wasRequested = true;
     const bytes = await awaitUnlessAborted(signal, () => this.#requestPiece());
     if (bytes === undefined) return 'more';
-    const piece = decodeReplicaStreamPiece(bytes);
+    const piece = decodeReplicaCopyStreamPiece(bytes);
     if (piece === undefined) {
       [this.#session, this.#piece, this.#partialBatch] = [this.#context.random.hex(8), 0, []];
       this.#sink.beginAnew();
@@ -88,6 +88,6 @@ export class ReplicaStreamReader {
   #requestPiece(): Promise<Uint8Array> {
     const { from, ...replica } = this.#replica;
     const request = { ...replica, session: this.#session, piece: this.#piece };
-    return sendPeerRequest(this.#context.transport, from, replicaStreamPeerRequest, request);
+    return sendPeerRequest(this.#context.transport, from, replicaCopyStreamPeerRequest, request);
   }
 }

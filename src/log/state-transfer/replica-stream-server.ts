@@ -1,6 +1,6 @@
 /**
  * Streams the records of one replica to a peer while writes go on, and then every batch that the replica commits. It serves the
- * ReplicaStreamReader of a node that copies the database for a strategy switch.
+ * ReplicaCopyStreamClient of a node that copies the database for a strategy switch.
  *
  *     scan      a … f │       │ g … m │ n … z │       │
  *     batches         │ 41 42 │       │ 43    │ 44 45 │ 46         one piece after the other
@@ -16,7 +16,7 @@
 
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
-import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal, toPeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import {
   DatabaseKeyBuilder,
@@ -29,47 +29,47 @@ import {
 import { fullValueOfStorePut } from '../../store/large-values.ts';
 import type { StoreKeyRange, StoreOperation } from '../../store/store.ts';
 import {
-  encodeReplicaStreamPiece,
-  type ReplicaStreamRecord,
-  type ReplicaStreamRequest,
-  replicaStreamEndedResponse,
+  encodeReplicaCopyStreamPiece,
+  type ReplicaCopyStreamRecord,
+  type ReplicaCopyStreamRequest,
+  replicaCopyStreamEndedResponse,
 } from './replica-stream-codec.ts';
 import type { SnapshotServerSettings } from './snapshot-server.ts';
 
 /** A piece ends within a batch only when it has so many times its usual size. */
 const oversizeMax = 16;
 
-export interface ReplicaStreamServerContext {
+export interface ReplicaCopyStreamServerContext {
   readonly databases: Databases;
   readonly clock: Clock;
   readonly settings: SnapshotServerSettings;
 }
 
-export class ReplicaStreamServer {
-  readonly #context: ReplicaStreamServerContext;
+export class ReplicaCopyStreamServer {
+  readonly #context: ReplicaCopyStreamServerContext;
   /** A peer that asks anew for the same records has given up its earlier session. */
   readonly #sessions = new Map<string, Session>();
 
-  constructor(context: ReplicaStreamServerContext) {
+  constructor(context: ReplicaCopyStreamServerContext) {
     this.#context = context;
   }
 
-  /** @throws PeerRefusal */
-  async serve(from: string, request: ReplicaStreamRequest): Promise<Uint8Array> {
+  /** @throws PeerRequestRefusal */
+  async serve(from: string, request: ReplicaCopyStreamRequest): Promise<Uint8Array> {
     const { databases } = this.#context;
     const { incarnation, name, only, piece } = request;
     if (!databases.has(name) || databases.get(name).incarnation !== incarnation)
-      throw new PeerRefusal(`it has another replica of ${name}, or none`);
+      throw new PeerRequestRefusal(`it has another replica of ${name}, or none`);
     const key = JSON.stringify([from, name, only]);
     if (piece === 0 && this.#sessions.get(key)?.id !== request.session) {
       this.#sessions.get(key)?.end();
       this.#sessions.set(key, new Session(this.#context, request, () => this.#sessions.delete(key)));
     }
     const session = this.#sessions.get(key);
-    if (session?.id !== request.session) return replicaStreamEndedResponse;
+    if (session?.id !== request.session) return replicaCopyStreamEndedResponse;
     return session.answer(piece).catch((cause: unknown) => {
       session.end();
-      throw toPeerRefusal(cause);
+      throw toPeerRequestRefusal(cause);
     });
   }
 
@@ -78,7 +78,7 @@ export class ReplicaStreamServer {
   }
 }
 
-interface CommittedRecord extends ReplicaStreamRecord {
+interface CommittedRecord extends ReplicaCopyStreamRecord {
   /** The content of a chunk never changes, so it is read when it is sent. A large upload then takes no memory here. */
   readonly isLeftOnDisk: boolean;
   endsBatch: boolean;
@@ -86,7 +86,7 @@ interface CommittedRecord extends ReplicaStreamRecord {
 
 class Session {
   readonly id: string;
-  readonly #context: ReplicaStreamServerContext;
+  readonly #context: ReplicaCopyStreamServerContext;
   readonly #database: Database;
   readonly #keys: DatabaseKeyBuilder;
   readonly #range: StoreKeyRange;
@@ -104,7 +104,11 @@ class Session {
   #cancelTimer: () => void = () => {};
   #isEnded = false;
 
-  constructor(context: ReplicaStreamServerContext, { name, only, session }: ReplicaStreamRequest, onEnd: () => void) {
+  constructor(
+    context: ReplicaCopyStreamServerContext,
+    { name, only, session }: ReplicaCopyStreamRequest,
+    onEnd: () => void,
+  ) {
     const { databases } = context;
     const number = databases.numberOf(name);
     this.id = session;
@@ -125,7 +129,7 @@ class Session {
     const response = this.#last?.piece === piece ? await this.#last.answer : undefined;
     // An exchange of databases writes records of which no watcher hears.
     if (response === undefined || databases.get(this.#database.name) !== this.#database) this.end();
-    return this.#isEnded || response === undefined ? replicaStreamEndedResponse : response;
+    return this.#isEnded || response === undefined ? replicaCopyStreamEndedResponse : response;
   }
 
   end(): void {
@@ -156,16 +160,16 @@ class Session {
     const { store } = this.#context.databases;
     // Commits end in their order. So the scan sees all commits that began before the watcher.
     if (piece === 0) await store.commit([]);
-    const records = new Map<string, ReplicaStreamRecord>();
+    const records = new Map<string, ReplicaCopyStreamRecord>();
     const endsBatch = this.#takeCommitted(records);
     if (this.#completeAfter === undefined && this.#unsent.length === 0) await this.#scan(records);
     const hasAllRecords = this.#completeAfter !== undefined && this.#sent >= this.#completeAfter;
     const hasMore = !hasAllRecords || this.#unsent.length > 0;
-    return encodeReplicaStreamPiece({ endsBatch, hasMore, hasAllRecords, records: [...records.values()] });
+    return encodeReplicaCopyStreamPiece({ endsBatch, hasMore, hasAllRecords, records: [...records.values()] });
   }
 
   /** Returns whether the records end with a batch. */
-  #takeCommitted(records: Map<string, ReplicaStreamRecord>): boolean {
+  #takeCommitted(records: Map<string, ReplicaCopyStreamRecord>): boolean {
     const { databases, settings } = this.#context;
     let [bytes, count, endsBatch] = [0, 0, true];
     for (const committed of this.#unsent) {
@@ -183,7 +187,7 @@ class Session {
     return endsBatch;
   }
 
-  async #scan(records: Map<string, ReplicaStreamRecord>): Promise<void> {
+  async #scan(records: Map<string, ReplicaCopyStreamRecord>): Promise<void> {
     const { databases, settings } = this.#context;
     let bytes = 0;
     for await (const entries of databases.store.scan({ from: this.#cursor, to: this.#range.to })) {
@@ -202,6 +206,6 @@ class Session {
   }
 }
 
-function bytesOf({ suffix, value }: ReplicaStreamRecord): number {
+function bytesOf({ suffix, value }: ReplicaCopyStreamRecord): number {
   return suffix.length + (value?.length ?? 0);
 }

@@ -17,11 +17,11 @@
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { copiedBytesCodec, declarePeerRequest } from '../../peers/typed-requests.ts';
-import type { DatabaseRef } from '../catalog/raft-commands.ts';
+import { byteCopyingCodec, declarePeerRequest } from '../../peers/typed-requests.ts';
+import type { DatabaseRaftRef } from '../catalog/raft-commands.ts';
 import { snapshotMetadataShape } from '../group/group-shapes.ts';
 
-export type SnapshotDeltaStartPosition = DecodedValueOf<typeof position>;
+export type DeltaSnapshotStartPosition = DecodedValueOf<typeof position>;
 export type SnapshotManifestEntry = DecodedValueOf<typeof offered>;
 export type SnapshotManifest = DecodedValueOf<typeof snapshotManifestShape>;
 export type SnapshotTransferRequest = DecodedValueOf<typeof request>;
@@ -57,25 +57,25 @@ export const snapshotManifestShape = json.object({
   databases: json.array(offered),
 });
 
-const declaration = { request, response: copiedBytesCodec, timeoutMs: 30_000 };
+const declaration = { request, response: byteCopyingCodec, timeoutMs: 30_000 };
 export const clusterSnapshotPeerRequest = declarePeerRequest('clusterSnapshot', declaration);
 export const regionSnapshotPeerRequest = declarePeerRequest('regionSnapshot', declaration);
 
-export interface SnapshotRecord {
-  readonly reference: DatabaseRef;
+export interface SnapshotKeyValue {
+  readonly reference: DatabaseRaftRef;
   readonly suffix: Uint8Array;
   readonly value: Uint8Array;
 }
 
 export interface SnapshotPiece {
   readonly isLast: boolean;
-  readonly records: readonly SnapshotRecord[];
+  readonly records: readonly SnapshotKeyValue[];
 }
 
 const pieceHeaderBytes = 5;
 const recordHeaderBytes = 14;
 
-export function snapshotRecordByteLength({ suffix, value }: SnapshotRecord): number {
+export function snapshotRecordByteLength({ suffix, value }: SnapshotKeyValue): number {
   return recordHeaderBytes + suffix.length + value.length;
 }
 
@@ -92,7 +92,7 @@ export function encodeSnapshotPiece({ isLast, records }: SnapshotPiece): Uint8Ar
 export function decodeSnapshotPiece(bytes: Uint8Array): SnapshotPiece {
   const reader = new ByteReader(bytes);
   const isLast = reader.u8() === 1;
-  const records: SnapshotRecord[] = [];
+  const records: SnapshotKeyValue[] = [];
   for (let left = reader.u32(); left > 0; left -= 1) {
     const reference = reader.u48();
     const suffix = reader.bytes(reader.u32());

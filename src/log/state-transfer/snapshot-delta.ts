@@ -15,16 +15,21 @@ import { type DocumentHead, decodeChangesFeedRecord, decodeDocumentHead } from '
 import { type DatabaseCounters, emptyDatabaseCounters } from '../../database/writing/write-batch.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import type { DatabaseKeyBuilder } from '../../store/keys.ts';
-import { databaseKeyKinds, stripDatabaseKeyPrefix, successorKey, trailingNumberOfStoreKey } from '../../store/keys.ts';
+import {
+  databaseKeyKinds,
+  sequenceOrBucketOfStoreKey,
+  stripDatabaseKeyPrefix,
+  successorKey,
+} from '../../store/keys.ts';
 import type { KeyValueStore } from '../../store/store.ts';
-import type { DatabaseRef } from '../catalog/raft-commands.ts';
-import { type SnapshotDeltaStartPosition, type SnapshotRecord, snapshotRecordByteLength } from './snapshot-codec.ts';
+import type { DatabaseRaftRef } from '../catalog/raft-commands.ts';
+import { type DeltaSnapshotStartPosition, type SnapshotKeyValue, snapshotRecordByteLength } from './snapshot-codec.ts';
 
 /** A compaction may take a body away between two reads of one document, but not again and again. */
 const readsMax = 5;
 
 export interface SnapshotSourceDatabase {
-  readonly reference: DatabaseRef;
+  readonly reference: DatabaseRaftRef;
   readonly keys: DatabaseKeyBuilder;
   readonly keepsFieldVersions?: boolean;
 }
@@ -39,15 +44,15 @@ export function databaseCountersFingerprint({ documents, purgeSequence, tombston
   return `${documents} ${tombstones} ${purgeSequence}`;
 }
 
-export class SnapshotDeltaCollector {
+export class DeltaSnapshotCollector {
   readonly #store: KeyValueStore;
   readonly #database: SnapshotSourceDatabase;
   readonly #purgeSequence: number;
-  readonly #documents = new Map<string, readonly SnapshotRecord[]>();
+  readonly #documents = new Map<string, readonly SnapshotKeyValue[]>();
   #sequence: number;
   #bytes = 0;
 
-  constructor(store: KeyValueStore, database: SnapshotSourceDatabase, since: SnapshotDeltaStartPosition) {
+  constructor(store: KeyValueStore, database: SnapshotSourceDatabase, since: DeltaSnapshotStartPosition) {
     this.#store = store;
     this.#database = database;
     this.#sequence = since.sequence;
@@ -71,7 +76,7 @@ export class SnapshotDeltaCollector {
   }
 
   /** All records of the documents that changed. */
-  *records(): Iterable<SnapshotRecord> {
+  *records(): Iterable<SnapshotKeyValue> {
     for (const records of this.#documents.values()) yield* records;
   }
 
@@ -83,7 +88,7 @@ export class SnapshotDeltaCollector {
     for await (const entries of this.#store.scan(keys.range(databaseKeyKinds.sequence, from))) {
       for (const { key, value } of entries) {
         this.#read(decodeChangesFeedRecord(value).id);
-        this.#sequence = trailingNumberOfStoreKey(key);
+        this.#sequence = sequenceOrBucketOfStoreKey(key);
       }
       if (this.#bytes > bytesMax) return;
     }
@@ -99,7 +104,7 @@ export class SnapshotDeltaCollector {
   }
 
   /** Empty for a document that was purged. */
-  #recordsOf(id: string): readonly SnapshotRecord[] {
+  #recordsOf(id: string): readonly SnapshotKeyValue[] {
     const { keys, reference } = this.#database;
     const headKey = keys.ofText(databaseKeyKinds.head, id);
     for (let reads = 0; reads < readsMax; reads += 1) {
@@ -121,7 +126,7 @@ export class SnapshotDeltaCollector {
     throw new Error(`the bodies of a document of database ${reference} are missing`);
   }
 
-  #fieldVersionRecordsOf({ graph, id }: DocumentHead): readonly SnapshotRecord[] {
+  #fieldVersionRecordsOf({ graph, id }: DocumentHead): readonly SnapshotKeyValue[] {
     const { keepsFieldVersions, keys, reference } = this.#database;
     return (keepsFieldVersions === true ? graph.nodes : [])
       .map(({ revision }) => keys.fieldVersions(id, revision))
@@ -135,7 +140,7 @@ export class SnapshotDeltaCollector {
 }
 
 function hasValue(
-  record: Omit<SnapshotRecord, 'value'> & { readonly value: Uint8Array | undefined },
-): record is SnapshotRecord {
+  record: Omit<SnapshotKeyValue, 'value'> & { readonly value: Uint8Array | undefined },
+): record is SnapshotKeyValue {
   return record.value !== undefined;
 }

@@ -1,5 +1,5 @@
 /**
- * Fetches and installs a snapshot of the databases when the leader's Raft log no longer reaches back to this node. ReplicatedLog
+ * Fetches and installs a snapshot of the databases when the leader's Raft log no longer reaches back to this node. RaftLogSubsystem
  * runs it for the Raft core, and for the repair of damaged databases.
  *
  *     the core needs it ─► open ─► pieces ─► missing contents ─► nothing is applied ─► one batch ─► the core goes on
@@ -28,8 +28,8 @@ import type { AppliedLogIndexTracker } from '../catalog/applied-index-tracker.ts
 import type { RaftGroupDatabases } from '../catalog/group-databases.ts';
 import type { RaftGroup, SnapshotFetchRequest } from '../group/raft-group.ts';
 import {
+  type DeltaSnapshotStartPosition,
   decodeSnapshotPiece,
-  type SnapshotDeltaStartPosition,
   type SnapshotManifest,
   type SnapshotTransferRequest,
   snapshotManifestShape,
@@ -144,7 +144,7 @@ export class SnapshotFetcher extends BackgroundTask {
     return fencedOut || isWitness ? 'whole' : 'changes';
   }
 
-  #positions(damaged: readonly number[]): SnapshotDeltaStartPosition[] {
+  #positions(damaged: readonly number[]): DeltaSnapshotStartPosition[] {
     const { catalog, databases, store } = this.#context;
     const known = [...catalog.loggedNames()].filter(
       ([reference, name]) => !damaged.includes(reference) && !databases.namesNeedingBootstrap.has(name),

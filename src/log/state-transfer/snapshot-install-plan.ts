@@ -3,18 +3,18 @@
  * SnapshotFetcher asks for the plan once all records have arrived.
  */
 
-import { isLogReplicated } from '../../config/strategies.ts';
-import type { Databases, ReplacementDatabase } from '../../database/databases.ts';
+import { usesLogReplication } from '../../config/strategies.ts';
+import type { Databases, DatabaseToSwapIn } from '../../database/databases.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { DatabaseKeyBuilder } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { CatalogStateMachine } from '../catalog/catalog-state-machine.ts';
 import {
+  buildLogDivergenceWrites,
   findLastCommonLogPosition,
   type LogDivergenceRecord,
-  putLogDivergenceOperations,
 } from '../catalog/diverged-log.ts';
-import { originalDatabaseIdentityOf } from '../catalog/feed-lineage.ts';
+import { databaseIdentityAtCreationOf } from '../catalog/feed-lineage.ts';
 import { prepareSetAsideAsNodeLocalDatabase } from '../catalog/node-local-databases.ts';
 import { clusterWideDatabaseIdentityOf } from '../catalog/replication-choice.ts';
 import {
@@ -25,7 +25,7 @@ import {
 } from '../catalog/switch-cutover.ts';
 import type { RaftSnapshotMetadata } from '../group/raft/log-entry.ts';
 import type { RaftGroup, SnapshotFetchRequest } from '../group/raft-group.ts';
-import type { SnapshotManifestEntry, SnapshotRecord } from './snapshot-codec.ts';
+import type { SnapshotKeyValue, SnapshotManifestEntry } from './snapshot-codec.ts';
 import { readDatabaseCounters } from './snapshot-delta.ts';
 
 /** A database of a snapshot, and where its records are or will be. */
@@ -35,7 +35,7 @@ export interface ReceivedSnapshotDatabase {
   /** The name of the database here whose content stays. */
   readonly kept: string | undefined;
   /** Records that wait in memory. Those of a database that comes in full are on the disk already. */
-  readonly records: readonly SnapshotRecord[];
+  readonly records: readonly SnapshotKeyValue[];
 }
 
 export interface ReceivedSnapshot {
@@ -46,7 +46,7 @@ export interface ReceivedSnapshot {
 }
 
 export interface SnapshotInstallPlan {
-  readonly placed: readonly ReplacementDatabase[];
+  readonly placed: readonly DatabaseToSwapIn[];
   readonly dropped: readonly string[];
   /** Further operations for the batch that exchanges the databases. They follow the fetched records. */
   operations(): readonly StoreOperation[];
@@ -97,7 +97,7 @@ export async function planClusterSnapshotInstall(
     operations: () => [
       ...successors.flatMap((successor) => successor.operations()),
       ...needingBootstrap.map(({ number }) => putNeedsBootstrapMarker(number)),
-      ...(diverged === undefined ? [] : putLogDivergenceOperations(store, diverged)),
+      ...(diverged === undefined ? [] : buildLogDivergenceWrites(store, diverged)),
     ],
     installed: () => {
       // A successor may have kept records of its own. Numbers that are in use are not swept.
@@ -138,7 +138,7 @@ async function freeNames(
   for (const { offered } of received) if (!kept.has(offered.name)) await catalog.freeName(offered.name);
   if (scope === 'changes') return;
   for (const name of catalog.names().values()) {
-    if (!isLogReplicated(databases.replication(name)) && !kept.has(name)) await catalog.renameToNodeLocal(name);
+    if (!usesLogReplication(databases.replication(name)) && !kept.has(name)) await catalog.renameToNodeLocal(name);
   }
 }
 
@@ -146,8 +146,8 @@ async function freeNames(
 async function keepDroppedWithWrites(
   { catalog }: SnapshotInstallPlanContext,
   kept: ReadonlySet<string | undefined>,
-): Promise<ReplacementDatabase[]> {
-  const nodeLocal: ReplacementDatabase[] = [];
+): Promise<DatabaseToSwapIn[]> {
+  const nodeLocal: DatabaseToSwapIn[] = [];
   for (const name of catalog.names().values()) {
     const dropped = kept.has(name) ? undefined : await catalog.keepDroppedIfNeeded(name);
     if (dropped !== undefined) nodeLocal.push(dropped);
@@ -163,15 +163,15 @@ async function keepDatabasesWithLostWrites(
   context: SnapshotInstallPlanContext,
   received: readonly ReceivedSnapshotDatabase[],
   { databases, through }: LogDivergenceRecord,
-): Promise<ReplacementDatabase[]> {
-  const identities = new Set(received.map(({ offered }) => originalDatabaseIdentityOf(offered.identity)));
+): Promise<DatabaseToSwapIn[]> {
+  const identities = new Set(received.map(({ offered }) => databaseIdentityAtCreationOf(offered.identity)));
   const past = received.flatMap(({ offered }) => offered.choice.past ?? []);
-  const ended = new Set(past.map(({ identity }) => originalDatabaseIdentityOf(identity)));
-  const nodeLocal: ReplacementDatabase[] = [];
+  const ended = new Set(past.map(({ identity }) => databaseIdentityAtCreationOf(identity)));
+  const nodeLocal: DatabaseToSwapIn[] = [];
   for (const [reference, { identity, name }] of databases) {
-    if (ended.has(originalDatabaseIdentityOf(identity))) continue;
+    if (ended.has(databaseIdentityAtCreationOf(identity))) continue;
     // The group once had a database from before the two logs parted. If the group lacks it now, it was dropped, and is not kept.
-    const isLost = identities.has(originalDatabaseIdentityOf(identity))
+    const isLost = identities.has(databaseIdentityAtCreationOf(identity))
       ? isOlderThanLog(context, name, through.index)
       : reference > through.index;
     if (isLost) nodeLocal.push(await prepareSetAsideAsNodeLocalDatabase(context, name));
@@ -207,10 +207,10 @@ function isOlderThanLog(
 function toReplacementDatabase(
   { catalog, databases }: SnapshotInstallPlanContext,
   { kept, number, offered }: ReceivedSnapshotDatabase,
-): ReplacementDatabase {
+): DatabaseToSwapIn {
   const { incarnation, replication } = catalog.createOptions(offered);
   // Replicas of a single-leader database share the leader's incarnation, which a forced membership may have changed.
-  const isShared = kept === undefined || isLogReplicated(replication);
+  const isShared = kept === undefined || usesLogReplication(replication);
   const own = isShared ? incarnation : databases.get(kept).incarnation;
   return { name: offered.name, number, incarnation: own, replication };
 }

@@ -1,5 +1,5 @@
 /**
- * Serves a snapshot of a Raft group's databases to a peer that is too far behind for the log. ReplicatedLog passes it the
+ * Serves a snapshot of a Raft group's databases to a peer that is too far behind for the log. RaftLogSubsystem passes it the
  * requests of that peer's SnapshotFetcher.
  *
  *     collect what changed, while writes go on     ─┐
@@ -12,24 +12,24 @@
  * much memory.
  */
 
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { DatabaseKeyBuilder, databaseKeyKinds, databaseKeyRange, stripDatabaseKeyPrefix } from '../../store/keys.ts';
 import type { KeyValueStore, StoreEntry, StoreKeyRange } from '../../store/store.ts';
 import type { RaftGroupDatabases } from '../catalog/group-databases.ts';
-import { clusterWideDatabaseIdentityOf, toReplicationStrategyChoice } from '../catalog/replication-choice.ts';
+import { clusterWideDatabaseIdentityOf, toClusterWideStrategyChoice } from '../catalog/replication-choice.ts';
 import type { RaftGroup } from '../group/raft-group.ts';
-import type { ReplicaStreamServerContext } from './replica-stream-server.ts';
+import type { ReplicaCopyStreamServerContext } from './replica-stream-server.ts';
 import {
+  type DeltaSnapshotStartPosition,
   encodeSnapshotPiece,
-  type SnapshotDeltaStartPosition,
+  type SnapshotKeyValue,
   type SnapshotManifestEntry,
-  type SnapshotRecord,
   type SnapshotTransferRequest,
   snapshotManifestShape,
   snapshotRecordByteLength,
 } from './snapshot-codec.ts';
-import { SnapshotDeltaCollector, type SnapshotSourceDatabase } from './snapshot-delta.ts';
+import { DeltaSnapshotCollector, type SnapshotSourceDatabase } from './snapshot-delta.ts';
 
 export interface SnapshotServerSettings {
   /** Limits the changes of all databases that are held in memory for one peer. */
@@ -66,7 +66,7 @@ const singleKinds = {
   changes: [databaseKeyKinds.counters, databaseKeyKinds.logChapters, databaseKeyKinds.settings],
 } as const;
 
-export interface SnapshotServerContext extends ReplicaStreamServerContext {
+export interface SnapshotServerContext extends ReplicaCopyStreamServerContext {
   readonly store: KeyValueStore;
   readonly catalog: RaftGroupDatabases;
   readonly group: () => Pick<RaftGroup, 'snapshotMetadataAt'>;
@@ -98,7 +98,7 @@ export class SnapshotServer {
     this.#context = context;
   }
 
-  /** @throws PeerRefusal */
+  /** @throws PeerRequestRefusal */
   async serve(from: string, request: SnapshotTransferRequest): Promise<Uint8Array> {
     switch (request.op) {
       case 'open':
@@ -122,10 +122,11 @@ export class SnapshotServer {
     return catalog.log.runExclusive(async () => {
       const index = catalog.log.index;
       const point = index < atLeast ? undefined : this.#context.group().snapshotMetadataAt(index);
-      if (point === undefined) throw new PeerRefusal(`it has applied through ${index} only`);
+      if (point === undefined) throw new PeerRequestRefusal(`it has applied through ${index} only`);
       const { namesNeedingBootstrap } = this.#context.databases;
       const needingBootstrap = [...namesNeedingBootstrap].find((name) => catalog.logsContentOf(name));
-      if (needingBootstrap !== undefined) throw new PeerRefusal(`it has yet to fetch ${needingBootstrap} itself`);
+      if (needingBootstrap !== undefined)
+        throw new PeerRequestRefusal(`it has yet to fetch ${needingBootstrap} itself`);
       await this.#updateDeltas(changes);
       const databases = [...catalog.names()].map(([reference, name]) => this.#offer(reference, name, changes));
       await this.#end(from);
@@ -136,14 +137,14 @@ export class SnapshotServer {
     });
   }
 
-  async #collectDeltas(have: readonly SnapshotDeltaStartPosition[]): Promise<Map<number, SnapshotDeltaCollector>> {
+  async #collectDeltas(have: readonly DeltaSnapshotStartPosition[]): Promise<Map<number, DeltaSnapshotCollector>> {
     const { catalog, store } = this.#context;
     const names = catalog.names();
-    const changes = new Map<number, SnapshotDeltaCollector>();
+    const changes = new Map<number, DeltaSnapshotCollector>();
     for (const position of have) {
       const name = names.get(position.reference);
       if (name === undefined) continue;
-      const delta = new SnapshotDeltaCollector(store, this.#onDisk(position.reference, name), position);
+      const delta = new DeltaSnapshotCollector(store, this.#onDisk(position.reference, name), position);
       changes.set(position.reference, delta);
     }
     for (let round = 0; round < roundsMax; round += 1) {
@@ -155,7 +156,7 @@ export class SnapshotServer {
   }
 
   /** Collects the latest changes, and takes out databases that have to be sent in full. */
-  async #updateDeltas(changes: Map<number, SnapshotDeltaCollector>): Promise<void> {
+  async #updateDeltas(changes: Map<number, DeltaSnapshotCollector>): Promise<void> {
     const { catalog, settings } = this.#context;
     const names = catalog.names();
     let bytes = [...changes.values()].reduce((sum, delta) => sum + delta.bytes, 0);
@@ -171,14 +172,14 @@ export class SnapshotServer {
 
   #offer(reference: number, name: string, changes: ReadonlyMap<number, unknown>): SnapshotManifestEntry {
     const { catalog, databases } = this.#context;
-    const choice = toReplicationStrategyChoice(databases.replication(name));
+    const choice = toClusterWideStrategyChoice(databases.replication(name));
     const contentScope = changes.has(reference) ? 'changes' : 'whole';
     const scope = catalog.logsContentOf(name) ? contentScope : 'settings';
     return { reference, name, identity: clusterWideDatabaseIdentityOf(databases, name), choice, scope };
   }
 
   /** All scans begin here, in one tick of the event loop. */
-  #begin(databases: readonly SnapshotManifestEntry[], changes: ReadonlyMap<number, SnapshotDeltaCollector>): Session {
+  #begin(databases: readonly SnapshotManifestEntry[], changes: ReadonlyMap<number, DeltaSnapshotCollector>): Session {
     const { settings } = this.#context;
     const singles = databases.flatMap((database) => this.#singlesOf(database));
     const scans = databases.flatMap((database) => this.#scansOf(database));
@@ -193,7 +194,7 @@ export class SnapshotServer {
     };
   }
 
-  #singlesOf({ reference, name, scope }: SnapshotManifestEntry): SnapshotRecord[] {
+  #singlesOf({ reference, name, scope }: SnapshotManifestEntry): SnapshotKeyValue[] {
     const { keys } = this.#onDisk(reference, name);
     return singleKinds[scope].flatMap((kind) => {
       const key = keys.single(kind);
@@ -224,7 +225,7 @@ export class SnapshotServer {
   ): Promise<Uint8Array> {
     const session = this.#sessions.get(from);
     if (session?.number !== number || session.next !== piece)
-      throw new PeerRefusal('that state is not on its way any more');
+      throw new PeerRequestRefusal('that state is not on its way any more');
     session.next += 1;
     // The timer also ends a session whose piece cannot be read.
     this.#restartIdleTimer(from, session);
@@ -241,7 +242,7 @@ export class SnapshotServer {
   #readChunks({ reference, keys }: Extract<SnapshotTransferRequest, { op: 'contents' }>): Uint8Array {
     const { catalog, store } = this.#context;
     const name = catalog.names().get(reference);
-    if (name === undefined) throw new PeerRefusal('the database is gone');
+    if (name === undefined) throw new PeerRequestRefusal('the database is gone');
     const database = this.#onDisk(reference, name);
     const records = keys.flatMap((hex) => {
       const suffix = Buffer.from(hex, 'hex');
@@ -284,10 +285,10 @@ export class SnapshotServer {
 
 /** The records come in lists, because a promise for each would cost more than reading it. */
 async function* recordsOf(
-  changes: readonly SnapshotDeltaCollector[],
-  singles: readonly SnapshotRecord[],
+  changes: readonly DeltaSnapshotCollector[],
+  singles: readonly SnapshotKeyValue[],
   scans: readonly DatabaseScan[],
-): AsyncGenerator<Iterable<SnapshotRecord>> {
+): AsyncGenerator<Iterable<SnapshotKeyValue>> {
   for (const delta of changes) yield delta.records();
   yield singles;
   for (const { reference, scan } of scans) {
@@ -297,10 +298,10 @@ async function* recordsOf(
 }
 
 async function* encodeInPieces(
-  lists: AsyncIterable<Iterable<SnapshotRecord>>,
+  lists: AsyncIterable<Iterable<SnapshotKeyValue>>,
   pieceBytes: number,
 ): AsyncGenerator<Uint8Array> {
-  let records: SnapshotRecord[] = [];
+  let records: SnapshotKeyValue[] = [];
   let bytes = 0;
   for await (const list of lists) {
     for (const record of list) {

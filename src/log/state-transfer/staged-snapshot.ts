@@ -25,8 +25,8 @@ import {
 } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { RaftGroupDatabases } from '../catalog/group-databases.ts';
-import type { DatabaseRef } from '../catalog/raft-commands.ts';
-import type { SnapshotManifestEntry, SnapshotRecord } from './snapshot-codec.ts';
+import type { DatabaseRaftRef } from '../catalog/raft-commands.ts';
+import type { SnapshotKeyValue, SnapshotManifestEntry } from './snapshot-codec.ts';
 import { readDatabaseCounters } from './snapshot-delta.ts';
 import type { ReceivedSnapshotDatabase } from './snapshot-install-plan.ts';
 
@@ -44,20 +44,20 @@ export interface StagedSnapshotContext {
 
 /** Fetches the records of these chunks, by their suffixes. Chunks that are gone are left out. */
 export type FetchAttachmentChunks = (
-  reference: DatabaseRef,
+  reference: DatabaseRaftRef,
   suffixes: readonly Uint8Array[],
-) => Promise<readonly SnapshotRecord[]>;
+) => Promise<readonly SnapshotKeyValue[]>;
 
 interface StagedDatabase extends ReceivedSnapshotDatabase {
   readonly keys: DatabaseKeyBuilder;
-  readonly records: SnapshotRecord[];
+  readonly records: SnapshotKeyValue[];
   /** The suffixes of chunks that are not here. */
   readonly missing: Uint8Array[];
 }
 
 export class StagedSnapshot {
   readonly #context: StagedSnapshotContext;
-  readonly #databases = new Map<DatabaseRef, StagedDatabase>();
+  readonly #databases = new Map<DatabaseRaftRef, StagedDatabase>();
 
   constructor(context: StagedSnapshotContext) {
     this.#context = context;
@@ -91,7 +91,7 @@ export class StagedSnapshot {
     return name;
   }
 
-  async take(records: readonly SnapshotRecord[]): Promise<void> {
+  async take(records: readonly SnapshotKeyValue[]): Promise<void> {
     const operations: StoreOperation[] = [];
     for (const record of records) {
       const database = this.#databases.get(record.reference);
@@ -153,9 +153,9 @@ export class StagedSnapshot {
   }
 
   async #installChunks(
-    reference: DatabaseRef,
+    reference: DatabaseRaftRef,
     keys: DatabaseKeyBuilder,
-    records: readonly SnapshotRecord[],
+    records: readonly SnapshotKeyValue[],
   ): Promise<void> {
     const { catalog, databases } = this.#context;
     const name = catalog.names().get(reference);

@@ -7,7 +7,7 @@
  */
 
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
-import type { DatabaseRef, RaftCommand } from '../catalog/raft-commands.ts';
+import type { DatabaseRaftRef, RaftCommand } from '../catalog/raft-commands.ts';
 
 /** A tagged write cannot have the compact format, so tags repeat only this often, for a replica that was just upgraded. */
 const repeatMs = 1_000;
@@ -23,7 +23,7 @@ export class FeedChapterTagger {
   readonly #random: RandomSource;
   #chapter: { readonly term: number; readonly tag: string } | undefined;
   /** The databases whose log entries have named the chapter since `#announcedSinceMs`. */
-  #announced = new Set<DatabaseRef>();
+  #announced = new Set<DatabaseRaftRef>();
   #announcedSinceMs = 0;
 
   constructor({ clock, random }: { readonly clock: Clock; readonly random: RandomSource }) {
@@ -39,7 +39,7 @@ export class FeedChapterTagger {
     }
     if (this.#chapter?.term !== term) this.#chapter = { term, tag: this.#random.hex(4) };
     const [announced, chapter] = [this.#announced, this.#chapter.tag];
-    const databases: DatabaseRef[] = [];
+    const databases: DatabaseRaftRef[] = [];
     const tagged = commands.map((command) => {
       if ((command.kind !== 'write' && command.kind !== 'purge') || announced.has(command.database)) return command;
       databases.push(command.database);

@@ -16,7 +16,7 @@ import { FeedChapterTagger } from './chapter-tagger.ts';
 import { requireEnoughFollowersForAck } from './enough-followers.ts';
 
 /** The ack settings for changes of the catalog and for recovered writes, whatever the policy of the database. */
-export const catalogAckSettings: AckSettings = {
+export const catalogWriteAckSettings: AckSettings = {
   policy: 'semi-sync',
   followers: 'majority',
   onTimeout: 'fail',
@@ -31,7 +31,7 @@ export function mayAckBeforeCommit(settings: AckSettings, { ack }: DatabaseWrite
 /** The options with which a client is told only of a committed write, whatever the database or the request would allow. */
 export function withAckOnlyAfterCommit(settings: AckSettings, options: DatabaseWriteOptions): DatabaseWriteOptions {
   const { followers, onTimeout = settings.onTimeout, policy = settings.policy, timeoutMs } = options.ack ?? {};
-  const who = policy === 'async' ? catalogAckSettings : { policy, followers };
+  const who = policy === 'async' ? catalogWriteAckSettings : { policy, followers };
   return { ...options, ack: { ...who, timeoutMs, onTimeout: onTimeout === 'degrade' ? 'fail' : onTimeout } };
 }
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { documentEdit, readBodyValue, writeDocument } from '../../../test/support/memory-database.ts';
 import { ScriptedRaftLog } from '../../../test/support/scripted-log.ts';
 import type { AckSettings, EditOutcome } from '../../database/model.ts';
-import type { WriteAckReceipt } from '../../database/writing/write-path.ts';
+import type { SingleLeaderAckReceipt } from '../../database/writing/write-path.ts';
 import { decodeRaftCommand } from '../catalog/raft-commands.ts';
 import { splitWritesIntoLogEntries } from './edit-batcher.ts';
 
@@ -29,8 +29,8 @@ describe('Edits that arrive together', () => {
   it('are one entry of the log, and each is told where it is', async () => {
     const { ledger, log } = await opened();
     const before = log.entries.length;
-    const receipts: WriteAckReceipt[] = [];
-    const onReceipt = (receipt: WriteAckReceipt) => receipts.push(receipt);
+    const receipts: SingleLeaderAckReceipt[] = [];
+    const onReceipt = (receipt: SingleLeaderAckReceipt) => receipts.push(receipt);
     const edits = ['a', 'b', 'c'].map((id) => ledger.edit([documentEdit(id, { id })], { onReceipt }));
     expect(kinds(await Promise.all(edits))).toEqual(['written', 'written', 'written']);
     expect(written(log, before)).toEqual([['a', 'b', 'c']]);

@@ -1,6 +1,6 @@
 /**
  * Batches single-document edits that reach the leader together into one Raft log entry, so that the log, the other nodes and
- * their disks work only once. RaftLogWritePath sends every small edit through it.
+ * their disks work only once. RaftDatabaseWritePath sends every small edit through it.
  *
  *     PUT a ─┐
  *     PUT b ─┼─► check each ─► log [a b] as one entry ─► acknowledged: each is told its own
@@ -13,7 +13,7 @@
  */
 
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
-import type { DatabaseWriteOptions, WriteAckReceipt } from '../../database/writing/write-path.ts';
+import type { DatabaseWriteOptions, SingleLeaderAckReceipt } from '../../database/writing/write-path.ts';
 import type { RevisionPath } from '../../document/document.ts';
 import { Batcher } from '../../runtime/batcher.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
@@ -149,7 +149,7 @@ export class LeaderEditBatcher {
 
   async #log(entry: readonly CheckedEdit[]): Promise<void> {
     const { ack } = entry[0]!.options;
-    const onReceipt = (receipt: WriteAckReceipt) => {
+    const onReceipt = (receipt: SingleLeaderAckReceipt) => {
       for (const { options } of entry) options.onReceipt?.(receipt);
     };
     try {

@@ -4,10 +4,10 @@ import { documentEdit, readBodyValue } from '../../../test/support/memory-databa
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import { closeClusterNodes, startClusterNode, waitForLeaderAmong } from '../../../test/support/single-leader-nodes.ts';
 import type { AckSettings, DocumentEdit, EditOutcome } from '../../database/model.ts';
-import type { DatabaseWriteOptions, WriteAckReceipt } from '../../database/writing/write-path.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { DatabaseWriteOptions, SingleLeaderAckReceipt } from '../../database/writing/write-path.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { failure } from '../../errors/errors.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { DocumentBusy } from './edit-batcher.ts';
 import { DocumentEditForwarder, type DocumentEditForwarderContext } from './edit-forwarder.ts';
@@ -24,7 +24,7 @@ const admin = { name: undefined, roles: ['_admin'], isAdmin: true };
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'fail', timeoutMs: 10_000 };
 const names = ['n1', 'n2', 'n3'];
-const revision = `1-${'a'.repeat(32)}` as Revision;
+const revision = `1-${'a'.repeat(32)}` as RevisionId;
 
 afterEach(closeClusterNodes);
 
@@ -36,8 +36,8 @@ describe('Edits that a follower forwards', () => {
     const follower = nodes.find((node) => node !== leader)!;
     await retryUntilPassing(() => expect(follower.databases.has('ledger')).toBe(true));
     const ledger = follower.databases.get('ledger');
-    const receipts: WriteAckReceipt[] = [];
-    const options = { onBehalfOf: 'kim', onReceipt: (receipt: WriteAckReceipt) => receipts.push(receipt) };
+    const receipts: SingleLeaderAckReceipt[] = [];
+    const options = { onBehalfOf: 'kim', onReceipt: (receipt: SingleLeaderAckReceipt) => receipts.push(receipt) };
     const first = documentEdit('é/1', { n: 'é' });
     const [written] = await ledger.edit([first], options);
     expect(written).toMatchObject({ kind: 'written', id: 'é/1' });
@@ -201,7 +201,7 @@ describe('A leader that is brought edits in one frame', () => {
 
   it('did not begin where it leads no more, which it says of all or of each', async () => {
     const lost = failure('not_leader');
-    await expect(served({ a: throws(lost), b: throws(lost) })).rejects.toThrow(PeerRefusal);
+    await expect(served({ a: throws(lost), b: throws(lost) })).rejects.toThrow(PeerRequestRefusal);
     const { answers } = await served({ a: done('a'), b: throws(lost) });
     expect(answers).toMatchObject([{ kind: 'done' }, { kind: 'refused', error: { code: 'not_leader' } }]);
   });

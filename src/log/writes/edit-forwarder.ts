@@ -1,6 +1,6 @@
 /**
- * Forwards a client's document edits from a Raft follower to the leader, and serves them there. RaftLogWritePath calls it,
- * through ReplicatedLog, on a node that does not lead. The follower reads the request, and the leader decides.
+ * Forwards a client's document edits from a Raft follower to the leader, and serves them there. RaftDatabaseWritePath calls it,
+ * through RaftLogSubsystem, on a node that does not lead. The follower reads the request, and the leader decides.
  *
  *   client ──► follower: who asks, what does it say? ──► leader: may they, is it a leaf? ──► the log
  *                  └────────────── status, headers ◄── revision or conflict, receipt ◄──────────┘
@@ -16,15 +16,15 @@
 
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
-import type { AckSettings, DocumentEdit, EditOutcome, WriteAuthor } from '../../database/model.ts';
-import type { DatabaseWriteOptions, WriteAckReceipt } from '../../database/writing/write-path.ts';
+import type { AckSettings, DocumentEdit, EditOutcome, WriteUserContext } from '../../database/model.ts';
+import type { DatabaseWriteOptions, SingleLeaderAckReceipt } from '../../database/writing/write-path.ts';
 import { assert, failure, TercetError } from '../../errors/errors.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { Batcher } from '../../runtime/batcher.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import type { DatabaseRef } from '../catalog/raft-commands.ts';
+import type { DatabaseRaftRef } from '../catalog/raft-commands.ts';
 import { DocumentBusy } from './edit-batcher.ts';
 import {
   decodeForwardedEditResponses,
@@ -55,12 +55,12 @@ export interface DocumentEditForwarderContext {
   readonly onLeaderChange: (listener: () => void) => () => void;
   readonly onDefect: (error: unknown) => void;
   /** Returns the author of the edits. @throws TercetError `unauthorized`, `forbidden` */
-  readonly requireWriter: (onBehalfOf: string, database: Database) => WriteAuthor;
+  readonly requireWriter: (onBehalfOf: string, database: Database) => WriteUserContext;
 }
 
 export interface EditsToForwardToLeader {
   readonly name: string;
-  readonly reference: DatabaseRef;
+  readonly reference: DatabaseRaftRef;
   readonly settings: AckSettings;
   readonly edits: readonly DocumentEdit[];
 }
@@ -170,7 +170,7 @@ export class DocumentEditForwarder {
       return encodeForwardedEditResponses(responses);
     } catch (error) {
       if (!(error instanceof TercetError)) throw error;
-      if (error.code === 'not_leader') throw new PeerRefusal(error.reason, { cause: error });
+      if (error.code === 'not_leader') throw new PeerRequestRefusal(error.reason, { cause: error });
       return encodeForwardedEditsRefusal(error);
     }
   }
@@ -180,8 +180,8 @@ export class DocumentEditForwarder {
     edit: DocumentEdit,
     { ack, mayNotWait }: DatabaseWriteOptions,
   ): Promise<ForwardedEditResponse> {
-    let receipt: WriteAckReceipt | undefined;
-    const onReceipt = (given: WriteAckReceipt): void => {
+    let receipt: SingleLeaderAckReceipt | undefined;
+    const onReceipt = (given: SingleLeaderAckReceipt): void => {
       receipt = given;
     };
     try {
@@ -200,7 +200,7 @@ export class DocumentEditForwarder {
   #databaseOf(name: string, reference: number): Database {
     const databases = this.#context.databases();
     if (!databases.has(name) || databases.replication(name).reference !== reference)
-      throw new PeerRefusal('this node does not have that database');
+      throw new PeerRequestRefusal('this node does not have that database');
     return databases.get(name);
   }
 
@@ -240,7 +240,7 @@ function parseRequest(bytes: Uint8Array): ForwardedEditsRequest {
   try {
     return decodeForwardedEdits(bytes);
   } catch (error) {
-    if (error instanceof MalformedMessageError) throw new PeerRefusal(error.message, { cause: error });
+    if (error instanceof MalformedMessageError) throw new PeerRequestRefusal(error.message, { cause: error });
     throw error;
   }
 }

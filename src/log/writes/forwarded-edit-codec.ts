@@ -13,15 +13,15 @@
  */
 
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
-import type { RequestedAckSettings, WriteAckReceipt } from '../../database/writing/write-path.ts';
-import { parseRevision, type Revision } from '../../document/graph/revision.ts';
+import type { RequestedAckSettings, SingleLeaderAckReceipt } from '../../database/writing/write-path.ts';
+import { parseRevision, type RevisionId } from '../../document/graph/revision.ts';
 import { failure, isErrorCode, type TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
-import type { DatabaseRef } from '../catalog/raft-commands.ts';
+import type { DatabaseRaftRef } from '../catalog/raft-commands.ts';
 
 export interface ForwardedEditsRequest {
-  readonly reference: DatabaseRef;
+  readonly reference: DatabaseRaftRef;
   readonly name: string;
   readonly onBehalfOf: string;
   readonly ack: RequestedAckSettings | undefined;
@@ -38,7 +38,7 @@ export type ForwardedEditResponse =
       readonly kind: 'done';
       readonly outcome: EditOutcome;
       /** Edits that were logged together share one receipt. */
-      readonly receipt: WriteAckReceipt | undefined;
+      readonly receipt: SingleLeaderAckReceipt | undefined;
     }
   | { readonly kind: 'refused'; readonly error: TercetError }
   | { readonly kind: 'busy' };
@@ -95,7 +95,7 @@ function readEdit(reader: ByteReader): DocumentEdit {
 }
 
 export function encodeForwardedEditResponses(responses: readonly ForwardedEditResponse[]): Uint8Array {
-  const receipts: WriteAckReceipt[] = [];
+  const receipts: SingleLeaderAckReceipt[] = [];
   let bytesMax = fixedBytes;
   for (const response of responses) {
     bytesMax += fixedBytes + bytesPerUnit * textOf(response).length;
@@ -118,7 +118,7 @@ function textOf(response: ForwardedEditResponse): string {
   return response.outcome.kind === 'written' ? response.outcome.revision : response.outcome.error.reason;
 }
 
-function writeReceipt(writer: ByteWriter, receipt: WriteAckReceipt): void {
+function writeReceipt(writer: ByteWriter, receipt: SingleLeaderAckReceipt): void {
   const { met, policy, term, index, elapsedMs, durableOn } = receipt;
   writer
     .u8(met ? 1 : 0)
@@ -133,7 +133,7 @@ function writeReceipt(writer: ByteWriter, receipt: WriteAckReceipt): void {
 function writeResponse(
   writer: ByteWriter,
   response: ForwardedEditResponse,
-  receipts: readonly WriteAckReceipt[],
+  receipts: readonly SingleLeaderAckReceipt[],
 ): void {
   if (response.kind === 'busy') writer.u8(responseKinds.busy);
   else if (response.kind === 'refused') writeError(writer.u8(responseKinds.refused), response.error);
@@ -158,7 +158,7 @@ export function decodeForwardedEditResponses(
 ): ForwardedEditResponse[] {
   const reader = new ByteReader(bytes);
   if (reader.u8() === 0) throw readError(reader);
-  const receipts: WriteAckReceipt[] = [];
+  const receipts: SingleLeaderAckReceipt[] = [];
   for (let left = reader.u16(); left > 0; left -= 1) receipts.push(readReceipt(reader));
   if (reader.u16() !== edits.length) throw new MalformedMessageError('an answer to other edits');
   const responses = edits.map(({ id }) => readResponse(reader, id, receipts));
@@ -166,7 +166,11 @@ export function decodeForwardedEditResponses(
   return responses;
 }
 
-function readResponse(reader: ByteReader, id: string, receipts: readonly WriteAckReceipt[]): ForwardedEditResponse {
+function readResponse(
+  reader: ByteReader,
+  id: string,
+  receipts: readonly SingleLeaderAckReceipt[],
+): ForwardedEditResponse {
   const kind = reader.u8();
   if (kind === responseKinds.written) {
     const outcome = { kind: 'written', id, revision: revisionIn(reader.utf8()) } as const;
@@ -182,7 +186,7 @@ function readResponse(reader: ByteReader, id: string, receipts: readonly WriteAc
   return { kind: 'done', outcome: { kind: 'failed', id, error }, receipt: undefined };
 }
 
-function readReceipt(reader: ByteReader): WriteAckReceipt {
+function readReceipt(reader: ByteReader): SingleLeaderAckReceipt {
   const [met, policy, term] = [reader.u8() === 1, reader.utf8(), reader.u48()];
   const [index, elapsedMs] = [reader.u48(), reader.f64()];
   const durableOn = reader.utf8s(reader.u8());
@@ -204,7 +208,7 @@ function followersIn(byte: number): RequestedAckSettings['followers'] {
   return byte === majorityOfFollowers ? 'majority' : byte;
 }
 
-function revisionIn(text: string): Revision {
+function revisionIn(text: string): RevisionId {
   const revision = parseRevision(text);
   if (revision === undefined) throw new MalformedMessageError('a text that is no revision');
   return revision;

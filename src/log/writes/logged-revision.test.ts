@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { openTestDatabases, replicatedRevision } from '../../../test/support/memory-database.ts';
 import { applyReplicatedRevision } from '../../database/writing/apply-writes.ts';
-import { type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import { type RevisionId, revisionDigestOf } from '../../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
@@ -11,7 +11,7 @@ test('the log of a region has a tombstone that only tells from what a merged bra
   const databases = await openTestDatabases(createMemoryStore());
   const replica = await databases.create('replica');
   const [a, b, c, d, e, m] = ['a', 'b', 'c', 'd', 'e', 'f'].map((letter) => letter.repeat(32)) as [string, ...string[]];
-  const parents = [`3-${d}`, `3-${m}`] as Revision[];
+  const parents = [`3-${d}`, `3-${m}`] as RevisionId[];
   await replica.insert([
     replicatedRevision('x', 2, [c!, a]),
     { ...replicatedRevision('x', 4, [e!, d!, b!, a]), parents },

@@ -1,10 +1,10 @@
-/** Extracts the revisions that a checked write makes, in the form of a Raft log entry. The leader's RaftLogWritePath calls it. */
+/** Extracts the revisions that a checked write makes, in the form of a Raft log entry. The leader's RaftDatabaseWritePath calls it. */
 
 import type { DocumentEdit } from '../../database/model.ts';
 import { readRevisionBodyInBatch } from '../../database/writing/edited-revision.ts';
 import type { WriteBatch } from '../../database/writing/write-batch.ts';
 import type { RevisionPath } from '../../document/document.ts';
-import { type DigestFunction, generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import { type DigestFunction, generationOf, type RevisionId, revisionDigestOf } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
@@ -18,7 +18,7 @@ import type { RaftLoggedRevision } from '../catalog/raft-commands.ts';
 export function toRaftLoggedRevisions(
   batch: WriteBatch,
   id: string,
-  revision: Revision,
+  revision: RevisionId,
   path: RevisionPath | undefined,
   namesParents: boolean,
 ): readonly RaftLoggedRevision[] {

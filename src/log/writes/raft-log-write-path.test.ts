@@ -11,7 +11,7 @@ import {
 import { applyEntriesInBatches, openScriptedFollower, ScriptedRaftLog } from '../../../test/support/scripted-log.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
-import type { WriteAckReceipt } from '../../database/writing/write-path.ts';
+import type { SingleLeaderAckReceipt } from '../../database/writing/write-path.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
@@ -260,7 +260,7 @@ describe('Writes through a log', () => {
       rules.push(`${rule.policy.kind} ${rule.onTimeout} ${rule.timeoutTicks}`);
       return { ...answer(entry, rule), outcome: 'degraded' } as ReturnType<typeof answer>;
     };
-    const receipts: WriteAckReceipt[] = [];
+    const receipts: SingleLeaderAckReceipt[] = [];
     const requestedAck = { policy: 'sync', followers: undefined, onTimeout: 'degrade', timeoutMs: 500 } as const;
     await ledger.edit([documentEdit('x', {})], { ack: requestedAck, onReceipt: (receipt) => receipts.push(receipt) });
     const counted = { ...requestedAck, policy: 'semi-sync', followers: 2 } as const;

@@ -14,7 +14,7 @@
  */
 
 import { setImmediate as nextTick } from 'node:timers/promises';
-import type { Indexed } from '../../database/admission/write-validator.ts';
+import type { WriteWithIndex } from '../../database/admission/write-validator.ts';
 import { idsToMergeAfterReplication, mergeReplicatedConflict } from '../../database/conflicts/in-batch-resolution.ts';
 import type { Database } from '../../database/database.ts';
 import { applyLocalDocumentUpdate } from '../../database/local-documents.ts';
@@ -47,10 +47,10 @@ import { keptBranchGenerationsMin } from '../../document/graph/old-branches.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { idsLockedByTransaction } from '../../replication/transaction.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { DatabaseRef, RaftCommand, RaftLoggedRevision } from '../catalog/raft-commands.ts';
+import type { DatabaseRaftRef, RaftCommand, RaftLoggedRevision } from '../catalog/raft-commands.ts';
 import {
   type CommandProposalResult,
-  catalogAckSettings,
+  catalogWriteAckSettings,
   mayAckBeforeCommit,
   needsAcksBeyondCommit,
   type RaftCommandProposer,
@@ -78,7 +78,7 @@ interface AnyWrite {
 
 /** Checks and logs as many of the first writes as a replica can apply in one batch, and reports their number first. */
 type LogPart<Write> = (
-  part: readonly Indexed<Write>[],
+  part: readonly WriteWithIndex<Write>[],
   onChecked: (count: number) => void,
 ) => Promise<ResultWithProposal<undefined>>;
 
@@ -87,9 +87,9 @@ interface ResultWithProposal<Result> {
   readonly logged: CommandProposalResult;
 }
 
-export interface RaftLogWritePathContext {
+export interface RaftDatabaseWritePathContext {
   readonly database: Database;
-  readonly reference: DatabaseRef;
+  readonly reference: DatabaseRaftRef;
   readonly ack: () => AckSettings;
   readonly log: RaftCommandProposer;
   /** Takes edits to the leader, where this node does not lead. */
@@ -111,12 +111,12 @@ export interface RaftLogWritePathContext {
   readonly acksAfterApply?: boolean;
 }
 
-export class RaftLogWritePath implements DatabaseWritePath {
-  readonly #context: RaftLogWritePathContext;
+export class RaftDatabaseWritePath implements DatabaseWritePath {
+  readonly #context: RaftDatabaseWritePathContext;
   readonly #locks = new DocumentIdLocks();
   readonly #batcher: LeaderEditBatcher;
 
-  constructor(context: RaftLogWritePathContext) {
+  constructor(context: RaftDatabaseWritePathContext) {
     this.#context = context;
     this.#batcher = new LeaderEditBatcher({
       locks: this.#locks,
@@ -317,7 +317,8 @@ export class RaftLogWritePath implements DatabaseWritePath {
   /** Uses the ack settings of the catalog: access rights must not be lost with a leader, even if documents may be. */
   async changeSettings(change: Partial<DatabaseSettings>): Promise<void> {
     if (this.#context.region !== undefined) return this.#context.region.changeSettings(change);
-    const log = () => this.#propose(undefined, this.#command({ kind: 'settings', change }), {}, catalogAckSettings);
+    const log = () =>
+      this.#propose(undefined, this.#command({ kind: 'settings', change }), {}, catalogWriteAckSettings);
     await this.#locked(['_settings'], log, 'applied');
   }
 
@@ -422,7 +423,7 @@ export class RaftLogWritePath implements DatabaseWritePath {
    * once would say nothing for so long that the others replaced it.
    */
   async #writeInParts<Write extends AnyWrite>(
-    writes: Iterable<Indexed<Write>>,
+    writes: Iterable<WriteWithIndex<Write>>,
     options: DatabaseWriteOptions,
     logPart: LogPart<Write>,
   ): Promise<void> {
@@ -431,7 +432,7 @@ export class RaftLogWritePath implements DatabaseWritePath {
     const unacknowledged = new Set<string>();
     let hasFailed = false;
     /** Resolves with the number of writes that are on their way, once the next ones may be checked. */
-    const begin = async (part: readonly Indexed<Write>[]): Promise<number> => {
+    const begin = async (part: readonly WriteWithIndex<Write>[]): Promise<number> => {
       if (parts.length > 0) await nextTick();
       const ids = [...new Set(part.map(({ write }) => write.id))];
       // A part that is not acknowledged keeps its locks. The request has to fail then, and must not wait for these locks.

@@ -12,9 +12,9 @@
 
 import { assert } from '../../errors/errors.ts';
 import type { FeedPosition } from '../../replication/feed-position.ts';
-import type { ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import type { MultiLeaderRevisionCounts } from '../../replication/stream-progress.ts';
 import type {
-  ChangeBatchFetchMode,
+  ChangeBatchSizeClass,
   ChangeFeedBatch,
   DatabaseFeedUpdate,
   MultiLeaderStreamCheckpoint,
@@ -23,10 +23,10 @@ import type {
 
 export interface BufferedChangeBatch<Rows> {
   readonly batch: ChangeFeedBatch<Rows>;
-  readonly kind: ChangeBatchFetchMode;
+  readonly kind: ChangeBatchSizeClass;
 }
 
-export const zeroReplicatedRevisionCounts: ReplicatedRevisionCounts = {
+export const zeroMultiLeaderRevisionCounts: MultiLeaderRevisionCounts = {
   checked: 0,
   missing: 0,
   written: 0,
@@ -39,7 +39,7 @@ export class DatabasePullState<Rows> {
   committed: SourceFeedCursor | undefined;
   /** The first one is being written. */
   batches: readonly BufferedChangeBatch<Rows>[] = [];
-  counts: ReplicatedRevisionCounts;
+  counts: MultiLeaderRevisionCounts;
   /** The task that reads the next batch. */
   reading: number | undefined;
   /** The source may have changes after `received`. */
@@ -58,7 +58,7 @@ export class DatabasePullState<Rows> {
     this.database = database;
     this.saved = reach;
     this.committed = reach;
-    this.counts = passedOver === 0 ? zeroReplicatedRevisionCounts : { ...zeroReplicatedRevisionCounts, passedOver };
+    this.counts = passedOver === 0 ? zeroMultiLeaderRevisionCounts : { ...zeroMultiLeaderRevisionCounts, passedOver };
   }
 
   get received(): SourceFeedCursor | undefined {
@@ -115,7 +115,7 @@ export class DatabasePullState<Rows> {
   }
 
   /** The first batch is committed here. */
-  commit({ checked, missing, passedOver, written }: ReplicatedRevisionCounts): void {
+  commit({ checked, missing, passedOver, written }: MultiLeaderRevisionCounts): void {
     const [first, ...rest] = this.batches;
     assert(first !== undefined, 'only a received batch is written (2)');
     const before = this.counts;

@@ -4,7 +4,7 @@
  */
 
 import type { FeedPosition } from '../../replication/feed-position.ts';
-import type { ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import type { MultiLeaderRevisionCounts } from '../../replication/stream-progress.ts';
 
 /** The range of a source's list of changed databases that a reader has been told; see changed-database-list.ts. */
 export interface ChangedDatabasesCursor {
@@ -91,7 +91,7 @@ export type MultiLeaderStreamEvent<Rows> =
   | { readonly kind: 'replaced'; readonly database: string }
   /** Without a batch: the source does not have the database. */
   | { readonly kind: 'read'; readonly task: number; readonly batch: ChangeFeedBatch<Rows> | undefined }
-  | { readonly kind: 'written'; readonly task: number; readonly counts: ReplicatedRevisionCounts }
+  | { readonly kind: 'written'; readonly task: number; readonly counts: MultiLeaderRevisionCounts }
   | { readonly kind: 'saved'; readonly task: number }
   | { readonly kind: 'failed'; readonly task: number; readonly reason: string };
 
@@ -117,11 +117,11 @@ export type MultiLeaderStreamEffect<Rows> =
     };
 
 /** A batch came along with updates, or was read in one of two sizes. */
-export type ChangeBatchFetchMode = 'carried' | ChangeBatchRequest['size'];
+export type ChangeBatchSizeClass = 'carried' | ChangeBatchRequest['size'];
 
 export interface MultiLeaderStreamPacing {
   /** The batches of all databases that may be on their way or in memory. */
-  readonly batchesMax: Readonly<Record<ChangeBatchFetchMode, number>>;
+  readonly batchesMax: Readonly<Record<ChangeBatchSizeClass, number>>;
   readonly batchesOfOneMax: number;
   readonly savesMax: number;
   /** The pause after updates, in which writes collect that then share a message and an fsync. */

@@ -21,10 +21,10 @@
  */
 
 import { assert } from '../../errors/errors.ts';
-import type { MultiLeaderCopyProgress, ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
-import { type BufferedChangeBatch, DatabasePullState, zeroReplicatedRevisionCounts } from './database-copy-state.ts';
+import type { MultiLeaderCopyProgress, MultiLeaderRevisionCounts } from '../../replication/stream-progress.ts';
+import { type BufferedChangeBatch, DatabasePullState, zeroMultiLeaderRevisionCounts } from './database-copy-state.ts';
 import type {
-  ChangeBatchFetchMode,
+  ChangeBatchSizeClass,
   ChangedDatabasesCursor,
   ChangeFeedBatch,
   FeedUpdatesResponse,
@@ -43,7 +43,7 @@ export interface MultiLeaderStreamReaderOptions {
 }
 
 type Task<Rows> = { readonly copy: DatabasePullState<Rows> } & (
-  | { readonly kind: 'read' | 'write'; readonly holds: ChangeBatchFetchMode }
+  | { readonly kind: 'read' | 'write'; readonly holds: ChangeBatchSizeClass }
   | { readonly kind: 'save'; readonly reach: SourceFeedCursor | undefined }
 );
 
@@ -53,7 +53,7 @@ export class MultiLeaderStreamReader<Rows> {
   readonly #options: MultiLeaderStreamReaderOptions;
   readonly #copies = new Map<string, DatabasePullState<Rows>>();
   readonly #tasks = new Map<number, Task<Rows>>();
-  readonly #batchSlotsUsed: Record<ChangeBatchFetchMode, number> = { carried: 0, short: 0, long: 0 };
+  readonly #batchSlotsUsed: Record<ChangeBatchSizeClass, number> = { carried: 0, short: 0, long: 0 };
   readonly #timers = new Set<MultiLeaderStreamTimer>();
   /** Queues: a set keeps the order in which its items came. */
   readonly #toRead = new Set<DatabasePullState<Rows>>();
@@ -100,7 +100,7 @@ export class MultiLeaderStreamReader<Rows> {
       pending: isSure ? (copy?.pending ?? 0) : undefined,
       lagMs: now - Math.min(this.#unsureSince ?? now, copy?.behindSince ?? now),
       error: this.#updatesFailure?.reason ?? copy?.error,
-      counts: copy?.counts ?? zeroReplicatedRevisionCounts,
+      counts: copy?.counts ?? zeroMultiLeaderRevisionCounts,
     };
   }
 
@@ -218,7 +218,7 @@ export class MultiLeaderStreamReader<Rows> {
   #onBatchRead(
     copy: DatabasePullState<Rows>,
     batch: ChangeFeedBatch<Rows> | undefined,
-    kind: ChangeBatchFetchMode,
+    kind: ChangeBatchSizeClass,
   ): void {
     // A source without the database will tell when it gets one.
     if (batch === undefined) copy.error = undefined;
@@ -238,7 +238,7 @@ export class MultiLeaderStreamReader<Rows> {
     this.#effects.push({ kind: 'write', task, database: copy.database, batch: next.batch });
   }
 
-  #onBatchWritten(copy: DatabasePullState<Rows>, counts: ReplicatedRevisionCounts): void {
+  #onBatchWritten(copy: DatabasePullState<Rows>, counts: MultiLeaderRevisionCounts): void {
     copy.commit(counts);
     if (copy.error !== undefined && !this.#toRetry.has(copy)) {
       copy.error = undefined;

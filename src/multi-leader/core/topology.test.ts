@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { ReplicationTopology } from '../../config/config.ts';
-import { type PeerRegionConnectivity, SourceRegionSelector } from './topology.ts';
+import { type PeerRegionConnectivity, SourceRegionChooser } from './topology.ts';
 
 const fallbackDelayMs = 10_000;
 
@@ -16,7 +16,7 @@ test('in a ring each region has one source, in a star the center has all and is 
   const sources = (topology: ReplicationTopology) =>
     names.map((self) => {
       const others = names.filter((name) => name !== self);
-      return new SourceRegionSelector(topology).choose(self, inTouch(others, topology), 0).names.join('');
+      return new SourceRegionChooser(topology).choose(self, inTouch(others, topology), 0).names.join('');
     });
   expect(sources('all')).toEqual(['bcd', 'acd', 'abd', 'abc']);
   expect(sources('ring')).toEqual(['d', 'a', 'b', 'c']);
@@ -26,7 +26,7 @@ test('in a ring each region has one source, in a star the center has all and is 
 });
 
 test('a region that is away for a moment changes no links, and everybody helps out when it stays away', () => {
-  const sources = new SourceRegionSelector('ring', fallbackDelayMs);
+  const sources = new SourceRegionChooser('ring', fallbackDelayMs);
   const [b, c, d] = inTouch(['b', 'c', 'd'], 'ring');
   const away = { ...d!, passesOn: false };
   const chosen = (others: readonly PeerRegionConnectivity[], now: number) => sources.choose('a', others, now).names;
@@ -43,7 +43,7 @@ test.each([
   ['star:x', [{ name: 'b', topology: 'star:x', passesOn: true }], 'there is no region x'],
   ['ring', [{ name: 'b', topology: 'all', passesOn: true }], 'b has another --topology'],
 ] as const)('why %s does not hold is told', (topology, others, reason) => {
-  const sources = new SourceRegionSelector(topology, fallbackDelayMs);
+  const sources = new SourceRegionChooser(topology, fallbackDelayMs);
   sources.choose('a', others, 0);
   expect(sources.choose('a', others, fallbackDelayMs).reason).toBe(reason);
 });
@@ -69,7 +69,7 @@ test('every change reaches all regions, whichever lines are cut and whatever the
             topology: configured[names.indexOf(name)],
             passesOn: hears(self, name) && othersOf(name).every((other) => hears(name, other)),
           }));
-          const sources = new SourceRegionSelector(configured[at]!, fallbackDelayMs);
+          const sources = new SourceRegionChooser(configured[at]!, fallbackDelayMs);
           sources.choose(self, others, 0);
           const { names: chosen } = sources.choose(self, others, fallbackDelayMs);
           return [self, chosen.filter((name) => hears(self, name))] as const;

@@ -34,7 +34,7 @@ export interface ChosenSourceRegions {
   readonly reason: string | undefined;
 }
 
-export class SourceRegionSelector {
+export class SourceRegionChooser {
   readonly #topology: ReplicationTopology;
   readonly #fallbackDelayMs: number;
   /** Since when the topology has not been possible. */

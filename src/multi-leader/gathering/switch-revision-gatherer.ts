@@ -16,12 +16,12 @@ import {
   isNewerLocalDocument,
   previousLocalDocumentRevision,
 } from '../../database/local-documents.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { failure } from '../../errors/errors.ts';
-import type { ReplicaStreamRecord } from '../../log/state-transfer/replica-stream-codec.ts';
+import type { ReplicaCopyStreamRecord } from '../../log/state-transfer/replica-stream-codec.ts';
 import {
-  ReplicaStreamReader,
-  type ReplicaStreamReaderContext,
+  ReplicaCopyStreamClient,
+  type ReplicaCopyStreamClientContext,
 } from '../../log/state-transfer/replica-stream-reader.ts';
 import type { FeedPosition } from '../../replication/feed-position.ts';
 import type { RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
@@ -33,7 +33,7 @@ import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { documentIdOfKey } from '../../store/keys.ts';
 import type { SourceFeedCursor } from '../core/stream-model.ts';
 import { MultiLeaderStreamClient } from '../stream/stream-client.ts';
-import { writeChangeBatch } from '../stream/write-changes.ts';
+import { applyChangeBatch } from '../stream/write-changes.ts';
 
 const responseMsMax = 30_000;
 /** So many local documents share an fsync. */
@@ -45,13 +45,13 @@ export interface StrategySwitchBaseReplica {
 }
 
 export class SwitchBaseReplicaGatherer implements StrategySwitchRevisionGatherer {
-  readonly #context: ReplicaStreamReaderContext;
+  readonly #context: ReplicaCopyStreamClientContext;
   readonly #base: StrategySwitchBaseReplica;
   /** By incarnation. */
   readonly #feeds = new Map<string, GatheredFeed>();
   #latestSources: readonly ChangesFeedSource[] = [];
 
-  constructor(context: ReplicaStreamReaderContext, base: StrategySwitchBaseReplica) {
+  constructor(context: ReplicaCopyStreamClientContext, base: StrategySwitchBaseReplica) {
     this.#context = context;
     this.#base = base;
   }
@@ -108,7 +108,7 @@ class GatheredFeed {
   #hasAllLocals = false;
 
   constructor(
-    context: ReplicaStreamReaderContext,
+    context: ReplicaCopyStreamClientContext,
     base: StrategySwitchBaseReplica,
     { incarnation, node }: ChangesFeedSource,
     reach: SourceFeedCursor | undefined,
@@ -119,7 +119,7 @@ class GatheredFeed {
     this.#clock = clock;
     this.#base = base;
     this.#source = new MultiLeaderStreamClient(transport, node, this.#stopping.signal, responseMsMax);
-    const reader = new ReplicaStreamReader(
+    const reader = new ReplicaCopyStreamClient(
       context,
       { from: node, name: base.replica.name, incarnation, only: 'local' },
       {
@@ -166,7 +166,7 @@ class GatheredFeed {
     const refused: RevisionSkippedByReplication[] = [];
     const { signal } = this.#stopping;
     const onRefused = (refusal: RevisionSkippedByReplication) => refused.push(refusal);
-    await writeChangeBatch({
+    await applyChangeBatch({
       source,
       database,
       replica,
@@ -186,11 +186,11 @@ class GatheredFeed {
 
 /** Such a revision is on the base, where an operator decides on it. */
 function isInQuarantine({ leaderless }: Database, { id, revision }: RevisionSkippedByReplication): boolean {
-  return leaderless?.quarantined({ id, revision: revision as Revision }) !== undefined;
+  return leaderless?.quarantined({ id, revision: revision as RevisionId }) !== undefined;
 }
 
 /** Of two versions the base keeps the one that was written more often, as nodes do for a client that changes between them. */
-async function takeLocal(replica: Database, { suffix, value }: ReplicaStreamRecord): Promise<void> {
+async function takeLocal(replica: Database, { suffix, value }: ReplicaCopyStreamRecord): Promise<void> {
   if (value === undefined) return;
   const { body, id, revision } = decodeLocalDocument(
     documentIdOfKey(replica.batchContext.keys.ofSuffix(suffix)),

@@ -12,7 +12,7 @@ import {
 } from '../../replicator/scheduler.ts';
 import { MultiLeaderReplicationStream, type MultiLeaderStreamContext } from '../stream/leader-stream.ts';
 import {
-  buildPullReplicationRequest,
+  buildPullReplicationJobSpec,
   type DatabasePullProgress,
   type ReplicationPeer,
   replicationLinkNameOf,
@@ -53,7 +53,7 @@ export class ReplicationLink {
   }
 
   #requestFor(database: string): ReplicationRequest {
-    return buildPullReplicationRequest(this.#context.peer, database, this.#context.into);
+    return buildPullReplicationJobSpec(this.#context.peer, database, this.#context.into);
   }
 
   pullProgress(identity: string, database: string): DatabasePullProgress {

@@ -19,7 +19,7 @@ export function replicationLinkNameOf({ name, region }: ReplicationPeer): string
  * stored checkpoint of the stream.
  * @param into the region for which this node pulls. Its next leader goes on from the same checkpoints
  */
-export function buildPullReplicationRequest(
+export function buildPullReplicationJobSpec(
   peer: ReplicationPeer,
   database: string,
   into?: string,

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
 import { putNeedsBootstrapMarker } from '../../log/catalog/switch-cutover.ts';
 import type { RaftNodeStatus } from '../../log/group/raft-group.ts';
-import type { ReplicatedLogContext } from '../../log/replicated-log.ts';
+import type { RaftLogSubsystemContext } from '../../log/replicated-log.ts';
 import { PeerInbox } from '../../peers/inbox.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
@@ -50,7 +50,7 @@ test.each([
     const context = { ...leader, self: 'n1', transport: { request }, log: { info: () => {} } };
     const status = () => ({ term, members: [{ name: 'n1' }, { name: 'n2' }] }) as unknown as RaftNodeStatus;
     expect(
-      await initReplicasMissedInStrategySwitch(context as unknown as ReplicatedLogContext, { status }, (work) =>
+      await initReplicasMissedInStrategySwitch(context as unknown as RaftLogSubsystemContext, { status }, (work) =>
         work(),
       ),
     ).toBe(begins);

@@ -14,7 +14,7 @@ import type { AppliedLogIndexTracker } from '../../log/catalog/applied-index-tra
 import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-choice.ts';
 import { deleteNeedsBootstrapMarker } from '../../log/catalog/switch-cutover.ts';
 import type { RaftGroup } from '../../log/group/raft-group.ts';
-import type { ReplicatedLogContext } from '../../log/replicated-log.ts';
+import type { RaftLogSubsystemContext } from '../../log/replicated-log.ts';
 import { json } from '../../peers/json-shapes.ts';
 import { declarePeerRequest, trySendPeerRequest } from '../../peers/typed-requests.ts';
 
@@ -28,7 +28,7 @@ const regionLacksPeerRequest = declarePeerRequest('regionLacks', {
 export function answerWhichReplicasAreMissing({
   databases,
   inbox,
-}: Pick<ReplicatedLogContext, 'databases' | 'inbox'>): void {
+}: Pick<RaftLogSubsystemContext, 'databases' | 'inbox'>): void {
   inbox.handleRequest(regionLacksPeerRequest, (_, { identities }) => ({
     identities: identities.filter((identity) => isReplicaMissing(databases, identity)),
   }));
@@ -46,7 +46,7 @@ function isReplicaMissing(databases: Databases, identity: string): boolean {
  * @param runExclusive runs work while no log changes the databases of this node
  */
 export async function initReplicasMissedInStrategySwitch(
-  { databases, log, self, store, transport }: ReplicatedLogContext,
+  { databases, log, self, store, transport }: RaftLogSubsystemContext,
   group: Pick<RaftGroup, 'status'>,
   runExclusive: AppliedLogIndexTracker['runExclusive'],
 ): Promise<boolean> {

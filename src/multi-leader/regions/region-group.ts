@@ -5,7 +5,7 @@ import type { CatalogStateMachine } from '../../log/catalog/catalog-state-machin
 import { waitForReplicaRepairToStart } from '../../log/damaged-replica-refetcher.ts';
 import { regionRaftGroupNumber } from '../../log/group/group-numbers.ts';
 import type { RaftGroup, RaftGroupOptions } from '../../log/group/raft-group.ts';
-import type { ReplicatedLog, ReplicatedLogContext } from '../../log/replicated-log.ts';
+import type { RaftLogSubsystem, RaftLogSubsystemContext } from '../../log/replicated-log.ts';
 import type { KeyValueStore } from '../../store/store.ts';
 import { initReplicasMissedInStrategySwitch } from './missed-switches.ts';
 import type { RegionMembershipRecord } from './region-record.ts';
@@ -20,7 +20,7 @@ export interface ClusterCatalogAndRaftGroup {
 
 /** What the group needs of the region around it. */
 interface RegionGroupHooks extends Pick<RaftGroupOptions, 'fetchMembership'> {
-  readonly replicated: ReplicatedLog;
+  readonly replicated: RaftLogSubsystem;
   /** The nodes that name this group as theirs. Its leader may have entered after this node wrote its record. */
   readonly contacts: () => readonly string[];
   /** Whether the node is in the region, so that the group takes it in. */
@@ -45,7 +45,7 @@ export interface OpenedRegionRaftGroup {
 }
 
 export async function openRegionRaftGroup(
-  context: ReplicatedLogContext,
+  context: RaftLogSubsystemContext,
   { catalog, group: cluster }: ClusterCatalogAndRaftGroup,
   record: RegionMembershipRecord,
   { arriving, fetchMembership, clusterApplied, contacts, isExpected, onChange, replicated }: RegionGroupHooks,

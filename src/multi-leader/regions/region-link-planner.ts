@@ -8,7 +8,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { ClusterMember } from '../../services/node-services.ts';
 import type { RegionStatus } from '../core/region-formation.ts';
-import { SourceRegionSelector } from '../core/topology.ts';
+import { SourceRegionChooser } from '../core/topology.ts';
 import type { ReplicationPeer } from '../links/replication-peer.ts';
 
 /** How long a link stays that somebody asked for. */
@@ -46,7 +46,7 @@ interface Neighbour {
 
 export class RegionLinkPlanner {
   readonly #context: RegionLinkPlannerContext;
-  readonly #selector: SourceRegionSelector;
+  readonly #selector: SourceRegionChooser;
   /** The node from which this one pulls, for each other region. */
   readonly #pulledFrom = new Map<string, string>();
   /** Until when a node is pulled from although the topology does not name its region. */
@@ -57,7 +57,7 @@ export class RegionLinkPlanner {
 
   constructor(context: RegionLinkPlannerContext) {
     this.#context = context;
-    this.#selector = new SourceRegionSelector(context.topology);
+    this.#selector = new SourceRegionChooser(context.topology);
   }
 
   /** Why the region copied from all others at the last call of {@link sources}, although it was told otherwise. */

@@ -18,7 +18,7 @@ import { buildNodeId } from '../../log/group/node-id.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { RegionStatus } from '../core/region-formation.ts';
-import { putRegionMembershipOperation } from './region-record.ts';
+import { buildRegionMembershipStoreWrite } from './region-record.ts';
 import { applyRegionLogTailToDatabase } from './region-replicas.ts';
 
 const nodes: RegionTestNode[] = [];
@@ -236,7 +236,7 @@ async function openWaiting() {
   const store = createStore();
   const group = buildNodeId('n2', 'b'.repeat(32));
   const record = { cluster: 'c'.repeat(32), name: 'seoul', group, member: 'a'.repeat(32), through: ['n2'] };
-  await store.commit([putRegionMembershipOperation(record)]);
+  await store.commit([buildRegionMembershipStoreWrite(record)]);
   await initializeStoredRaftGroup({ store, group: regionRaftGroupNumber }, { founders: [group], isJoining: true });
   const node = await open(store, 'seoul');
   expect(node.region.regionStatus().group).toBe(group);

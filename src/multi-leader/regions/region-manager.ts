@@ -10,8 +10,8 @@
  */
 
 import type { NodeAddressBook } from '../../cluster/address-book.ts';
-import type { NodeRegionRaftGroupInfo } from '../../cluster/copy-progress-tracker.ts';
-import { didOperationSucceed } from '../../cluster/readiness/node-bootstrapper.ts';
+import type { RegionVotersAndLeader } from '../../cluster/copy-progress-tracker.ts';
+import { resolvesWithoutTercetError } from '../../cluster/readiness/node-bootstrapper.ts';
 import type { ReadinessStageTracker } from '../../cluster/readiness/stage-tracker.ts';
 import { limits, type ReplicationTopology } from '../../config/config.ts';
 import type { WritePathFactory } from '../../database/databases.ts';
@@ -21,10 +21,10 @@ import { failure, TercetError } from '../../errors/errors.ts';
 import { buildNodeId } from '../../log/group/node-id.ts';
 import { RaftLeaderTracker } from '../../log/leader-tracker.ts';
 import { toPublicClusterStatus } from '../../log/public-status.ts';
-import { ReplicatedLog, type ReplicatedLogContext } from '../../log/replicated-log.ts';
-import { catalogAckSettings, type RaftCommandProposer } from '../../log/writes/command-proposer.ts';
-import { RaftLogWritePath } from '../../log/writes/raft-log-write-path.ts';
-import { isBootstrapStage, mayStartMultiLeaderPull, type RegionJoinState } from '../../replication/readiness.ts';
+import { RaftLogSubsystem, type RaftLogSubsystemContext } from '../../log/replicated-log.ts';
+import { catalogWriteAckSettings, type RaftCommandProposer } from '../../log/writes/command-proposer.ts';
+import { RaftDatabaseWritePath } from '../../log/writes/raft-log-write-path.ts';
+import { isNodeBootstrapStage, mayStartMultiLeaderPull, type RegionJoinState } from '../../replication/readiness.ts';
 import type {
   ClusterMember,
   LeadershipServices,
@@ -48,7 +48,7 @@ import {
 } from './region-group.ts';
 import { type LocalRegionIdentity, RegionLinkPlanner } from './region-link-planner.ts';
 import {
-  putRegionMembershipOperation,
+  buildRegionMembershipStoreWrite,
   type RegionMembershipRecord,
   readRegionMembershipRecord,
 } from './region-record.ts';
@@ -67,7 +67,7 @@ const strandedMs = 30_000;
 const groupChangeDelayMs = 5_000;
 const clusterAppliedMsMax = 5_000;
 
-export interface RegionManagerContext extends ReplicatedLogContext {
+export interface RegionManagerContext extends RaftLogSubsystemContext {
   /** See `--region`. */
   readonly name: string | undefined;
   /** See `--topology`. Default: each region copies from all. */
@@ -86,7 +86,7 @@ export interface RegionManagerContext extends ReplicatedLogContext {
 export class RegionManager implements RegionServices {
   readonly leadership: LeadershipServices;
   readonly #context: RegionManagerContext;
-  readonly #replicated: ReplicatedLog;
+  readonly #replicated: RaftLogSubsystem;
   readonly #statusPoller: RegionStatusPoller;
   readonly #listeners = new Set<() => void>();
   readonly #linkPlanner: RegionLinkPlanner;
@@ -103,7 +103,7 @@ export class RegionManager implements RegionServices {
   constructor(context: RegionManagerContext) {
     this.#context = context;
     const { addresses, clock, inbox, transport } = context;
-    this.#replicated = new ReplicatedLog('region', context);
+    this.#replicated = new RaftLogSubsystem('region', context);
     answerWhichReplicasAreMissing(context);
     this.leadership = new RaftLeaderTracker({ ...context, group: () => this.#replicated.group });
     this.#linkPlanner = new RegionLinkPlanner({
@@ -167,14 +167,14 @@ export class RegionManager implements RegionServices {
   ): DatabaseWritePath | undefined => {
     if (replication.region === undefined) return undefined;
     const { identity, reference } = replication;
-    return new RaftLogWritePath({
+    return new RaftDatabaseWritePath({
       database,
       reference,
       local,
       log: this.#replicated.commands,
-      ack: () => catalogAckSettings,
+      ack: () => catalogWriteAckSettings,
       forward: (edits, options) =>
-        this.#replicated.forward({ name: database.name, reference, settings: catalogAckSettings, edits }, options),
+        this.#replicated.forward({ name: database.name, reference, settings: catalogWriteAckSettings, edits }, options),
       region: {
         identity,
         revisionsLimit: () =>
@@ -302,7 +302,7 @@ export class RegionManager implements RegionServices {
   }
 
   /** The region whose replicas this node has. */
-  ofNode(): NodeRegionRaftGroupInfo | undefined {
+  ofNode(): RegionVotersAndLeader | undefined {
     const group = this.id();
     if (group === undefined) return undefined;
     const members = this.#opened?.group.status().members ?? [];
@@ -390,7 +390,7 @@ export class RegionManager implements RegionServices {
           // The last answer of a removed node may name a group that has ended.
           others: new Map([...others].filter(([name]) => this.isPresent(name) || this.#isMember(name))),
           hasWaitTimedOut,
-          isBootstrapping: isBootstrapStage(this.#context.stage.current),
+          isBootstrapping: isNodeBootstrapStage(this.#context.stage.current),
         });
         if (decision.kind === 'found') await this.#found(region);
         else if (decision.kind === 'join') await this.#join(region, decision);
@@ -435,7 +435,7 @@ export class RegionManager implements RegionServices {
   async #join(region: string, { group, members: through }: KnownRegionRaftGroup): Promise<void> {
     const { clusterUuid: cluster, log, random, store } = this.#context;
     const record: RegionMembershipRecord = { cluster, name: region, group, member: random.hex(16), through };
-    await store.commit([putRegionMembershipOperation(record)]);
+    await store.commit([buildRegionMembershipStoreWrite(record)]);
     log.info({ region, group }, 'joins the group of its region');
     await this.#enter(record);
   }
@@ -459,7 +459,7 @@ export class RegionManager implements RegionServices {
   async #canApplyLogTail(): Promise<boolean> {
     if (!this.#context.transport.takesPeers || !(await regionLogHasUnknownDatabases(this.#replicasContext)))
       return true;
-    if (await didOperationSucceed(this.#clusterParts.group.readBarrier())) return true;
+    if (await resolvesWithoutTercetError(this.#clusterParts.group.readBarrier())) return true;
     this.#logWaitReason('the node has writes of its former region to databases that the cluster has to name first');
     return false;
   }
@@ -535,7 +535,7 @@ export class RegionManager implements RegionServices {
   /** Resolves once the cluster's log is applied here through this index, or the node closes. */
   async #clusterApplied(index: number): Promise<void> {
     while (!this.#isClosing) {
-      if (await didOperationSucceed(this.#clusterParts.group.appliedThrough(index, clusterAppliedMsMax))) return;
+      if (await resolvesWithoutTercetError(this.#clusterParts.group.appliedThrough(index, clusterAppliedMsMax))) return;
       this.#logWaitReason(`waits for the cluster's log, which has a database that the region writes to`);
     }
     throw failure('service_unavailable', 'The node is closing.');

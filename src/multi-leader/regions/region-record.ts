@@ -1,6 +1,6 @@
 /** Stores on disk which region's Raft group a node has joined, so that `RegionManager` resumes after a restart. */
 
-import { regionRecordKey } from '../../store/keys.ts';
+import { ownRegionRecordKey } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 
 export interface RegionMembershipRecord {
@@ -20,10 +20,10 @@ export interface RegionMembershipRecord {
 }
 
 export function readRegionMembershipRecord(store: Pick<KeyValueStore, 'get'>): RegionMembershipRecord | undefined {
-  const bytes = store.get(regionRecordKey);
+  const bytes = store.get(ownRegionRecordKey);
   return bytes === undefined ? undefined : (JSON.parse(Buffer.from(bytes).toString()) as RegionMembershipRecord);
 }
 
-export function putRegionMembershipOperation(record: RegionMembershipRecord): StoreOperation {
-  return { kind: 'put', key: regionRecordKey, value: Buffer.from(JSON.stringify(record)) };
+export function buildRegionMembershipStoreWrite(record: RegionMembershipRecord): StoreOperation {
+  return { kind: 'put', key: ownRegionRecordKey, value: Buffer.from(JSON.stringify(record)) };
 }

@@ -9,8 +9,8 @@
  * One batch changes all replicas. Readers of their feeds begin again after it, because the replicas then count differently.
  */
 
-import { isPullReplicated } from '../../config/strategies.ts';
-import type { Databases, ReplacementDatabase } from '../../database/databases.ts';
+import { usesPullReplication } from '../../config/strategies.ts';
+import type { Databases, DatabaseToSwapIn } from '../../database/databases.ts';
 import type { DatabaseReplicationConfig } from '../../database/model.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { AppliedLogIndexTracker } from '../../log/catalog/applied-index-tracker.ts';
@@ -18,8 +18,8 @@ import type { CatalogStateMachine } from '../../log/catalog/catalog-state-machin
 import { CommittedWriteApplier, isDatabaseContentCommand } from '../../log/catalog/committed-write-applier.ts';
 import { deriveReplicaIncarnation } from '../../log/catalog/incarnation.ts';
 import { nodeLocalDatabaseNameOf } from '../../log/catalog/node-local-databases.ts';
-import { type DatabaseRef, decodeRaftCommand } from '../../log/catalog/raft-commands.ts';
-import { clearLastAppliedEntryOperations } from '../../log/catalog/switch-cutover.ts';
+import { type DatabaseRaftRef, decodeRaftCommand } from '../../log/catalog/raft-commands.ts';
+import { buildLastAppliedEntryReset } from '../../log/catalog/switch-cutover.ts';
 import { snapshotIndexOfPreRaftData } from '../../log/group/founding.ts';
 import { regionRaftGroupNumber } from '../../log/group/group-numbers.ts';
 import { decodeStoredLogEntry, raftLogKeyRange } from '../../log/group/log-storage.ts';
@@ -35,11 +35,11 @@ import {
   appliedLogPositionKey,
   DatabaseKeyBuilder,
   databaseKeyKinds,
+  ownRegionRecordKey,
   raftGroupRecordKey,
-  regionRecordKey,
 } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
-import { putRegionMembershipOperation, type RegionMembershipRecord } from './region-record.ts';
+import { buildRegionMembershipStoreWrite, type RegionMembershipRecord } from './region-record.ts';
 import { RegionStateMachine } from './region-state-machine.ts';
 
 export interface RegionReplicasContext {
@@ -57,7 +57,7 @@ type PulledReplication = Extract<
 function replicasHere({ catalog, databases }: Pick<RegionReplicasContext, 'catalog' | 'databases'>) {
   return [...catalog.names()].flatMap(([reference, name]) => {
     const replication = databases.replication(name);
-    const isShared = isPullReplicated(replication) && 'identity' in replication;
+    const isShared = usesPullReplication(replication) && 'identity' in replication;
     return isShared ? [{ reference, name, replication: replication as PulledReplication }] : [];
   });
 }
@@ -78,8 +78,13 @@ export function createRegionFromOwnReplicas(
     }));
     const begin = { index: snapshotIndexOfPreRaftData, term: asRaftTerm(0) };
     await databases.exchange({ placed, dropped: [] }, async (operations) => {
-      const counted = placed.flatMap(({ number }) => clearLastAppliedEntryOperations(store, number));
-      await store.commit([...operations, ...counted, putRegionMembershipOperation(record), applied.operation(begin)]);
+      const counted = placed.flatMap(({ number }) => buildLastAppliedEntryReset(store, number));
+      await store.commit([
+        ...operations,
+        ...counted,
+        buildRegionMembershipStoreWrite(record),
+        applied.operation(begin),
+      ]);
       return true;
     });
   });
@@ -100,11 +105,11 @@ export async function detachReplicasFromRegion(context: RegionReplicasContext, r
         incarnation: random.hex(8),
         replication,
       }));
-    const keys = [regionRecordKey, appliedLogPositionKey(group), raftGroupRecordKey(group)];
+    const keys = [ownRegionRecordKey, appliedLogPositionKey(group), raftGroupRecordKey(group)];
     for await (const entries of store.scan(raftLogKeyRange(group), { keysOnly: true }))
       keys.push(...entries.map(({ key }) => key));
     await databases.exchange({ placed, dropped: [] }, async (operations) => {
-      const counted = placed.flatMap(({ number }) => clearLastAppliedEntryOperations(store, number));
+      const counted = placed.flatMap(({ number }) => buildLastAppliedEntryReset(store, number));
       const kinds = [databaseKeyKinds.chapters, databaseKeyKinds.needsBootstrap];
       const ofRegion = placed.flatMap(({ number }) => kinds.map((kind) => new DatabaseKeyBuilder(number).single(kind)));
       const gone = [...keys, ...ofRegion].map((key): StoreOperation => ({ kind: 'delete', key }));
@@ -197,8 +202,8 @@ export async function planRegionSnapshotInstall(
     here.get(offered.reference)?.replication.identity === offered.identity;
   const known = arrived.filter(isHere);
   const dropped = arrived.filter((database) => !isHere(database));
-  const numbers = new Map<DatabaseRef, number>(known.map(({ number, offered }) => [offered.reference, number]));
-  const placed: ReplacementDatabase[] = [];
+  const numbers = new Map<DatabaseRaftRef, number>(known.map(({ number, offered }) => [offered.reference, number]));
+  const placed: DatabaseToSwapIn[] = [];
   const settings: StoreOperation[] = [];
   for (const [reference, { name, replication }] of here) {
     const isOwn = replication.region === undefined;
@@ -221,7 +226,7 @@ export async function planRegionSnapshotInstall(
 }
 
 /** The own replica of a database, under another name, until its documents are in the region's one. */
-function renameOwnReplica(databases: Databases, name: string, identity: string): ReplacementDatabase {
+function renameOwnReplica(databases: Databases, name: string, identity: string): DatabaseToSwapIn {
   const { incarnation } = databases.get(name);
   return {
     name: nodeLocalDatabaseNameOf(name, incarnation),

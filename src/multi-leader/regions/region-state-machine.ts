@@ -15,7 +15,7 @@ import {
   isDatabaseContentCommand,
 } from '../../log/catalog/committed-write-applier.ts';
 import type { RaftGroupDatabases } from '../../log/catalog/group-databases.ts';
-import { type DatabaseRef, decodeRaftCommand } from '../../log/catalog/raft-commands.ts';
+import { type DatabaseRaftRef, decodeRaftCommand } from '../../log/catalog/raft-commands.ts';
 import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-choice.ts';
 import type { LogPosition } from '../../log/group/raft/log-entry.ts';
 import type { CommittedLogEntry } from '../../log/group/raft-group.ts';
@@ -43,11 +43,11 @@ export class RegionStateMachine implements RaftStateMachine, RaftGroupDatabases 
   }
 
   /** The databases whose replica here is that of the region. */
-  names(): ReadonlyMap<DatabaseRef, string> {
+  names(): ReadonlyMap<DatabaseRaftRef, string> {
     return new Map([...this.#context.catalog.names()].filter(([, name]) => this.logsContentOf(name)));
   }
 
-  loggedNames(): ReadonlyMap<DatabaseRef, string> {
+  loggedNames(): ReadonlyMap<DatabaseRaftRef, string> {
     return this.names();
   }
 

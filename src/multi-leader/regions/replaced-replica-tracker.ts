@@ -4,7 +4,7 @@
  */
 
 import type { Databases } from '../../database/databases.ts';
-import { originalDatabaseIdentityOf } from '../../log/catalog/feed-lineage.ts';
+import { databaseIdentityAtCreationOf } from '../../log/catalog/feed-lineage.ts';
 import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-choice.ts';
 
 interface Move {
@@ -50,7 +50,7 @@ export class ReplacedReplicaTracker {
     const { past = [] } = this.#databases.replication(into);
     const identities = [clusterWideDatabaseIdentityOf(this.#databases, into), ...past.map((former) => former.identity)];
     return identity === undefined ||
-      identities.some((each) => originalDatabaseIdentityOf(each) === originalDatabaseIdentityOf(identity))
+      identities.some((each) => databaseIdentityAtCreationOf(each) === databaseIdentityAtCreationOf(identity))
       ? into
       : undefined;
   }

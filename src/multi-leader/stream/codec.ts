@@ -7,12 +7,12 @@
  *                    u8 1 │ revision                     the leaf comes with its body; see cluster/revision-codec.ts
  */
 
-import { feedPositionJsonFields } from '../../cluster/feed-position-fields.ts';
+import { feedPositionFieldSchemas } from '../../cluster/feed-position-fields.ts';
 import {
   decodeWireRevision,
   encodeWireRevision,
-  prepareRevisionForEncoding,
-  type RevisionReadyToEncode,
+  prepareRevisionForPeerMessage,
+  type SizedRevisionForPeer,
 } from '../../cluster/revision-codec.ts';
 import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import { type DecodedValueOf, type JsonShape, json, type MessageCodec } from '../../peers/json-shapes.ts';
@@ -28,7 +28,7 @@ export type LeafRevisionRef = readonly [id: string, revision: string];
 /** The most bytes of an answer with revisions or with a content, unless one document has more. */
 export const revisionFetchResponseBytesMax = 1_048_576;
 
-const [database, end] = [json.string, json.object(feedPositionJsonFields)];
+const [database, end] = [json.string, json.object(feedPositionFieldSchemas)];
 const namedLeaves = json.array(json.tuple(json.string, json.string));
 const position = json.object({ run: json.string, after: json.number, through: json.number });
 const reach = json.object({ place: json.number, sequence: json.string, end, entry: json.number.optional() });
@@ -114,7 +114,7 @@ export class ChangeRowsEncoder {
   hasBodies = false;
   readonly #isOldest: boolean;
   readonly #parts: Uint8Array[] = [];
-  #leaves: (LeafRevisionRef | RevisionReadyToEncode)[] = [];
+  #leaves: (LeafRevisionRef | SizedRevisionForPeer)[] = [];
   #bytesInParts = 0;
   #bytesMaxOfLeaves = 0;
 
@@ -134,7 +134,7 @@ export class ChangeRowsEncoder {
   }
 
   addRevision(revision: RevisionWithHistory): void {
-    const prepared = prepareRevisionForEncoding(revision, revision.path.ids, this.#isOldest);
+    const prepared = prepareRevisionForPeerMessage(revision, revision.path.ids, this.#isOldest);
     this.#leaves.push(prepared);
     this.#bytesMaxOfLeaves += 1 + prepared.bytesMax;
     this.hasBodies = true;

@@ -13,7 +13,7 @@ import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import { PeerInbox } from '../../peers/inbox.ts';
 import { peerMessageRegistry } from '../../peers/messages.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import { concatMessageBuffers } from '../../peers/peer-frames.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { Clock } from '../../runtime/ports.ts';
@@ -74,7 +74,9 @@ const transport: MultiLeaderStreamContext['transport'] = {
     asked.push(kind);
     await beforeAnswer(kind);
     return Promise.resolve(inbox.onRequest('n2', kind, concatMessageBuffers(bytes))).catch((error: unknown) => {
-      throw error instanceof PeerRefusal ? new PeerRequestError('refused', 'not_delivered', error.message) : error;
+      throw error instanceof PeerRequestRefusal
+        ? new PeerRequestError('refused', 'not_delivered', error.message)
+        : error;
     });
   },
 };

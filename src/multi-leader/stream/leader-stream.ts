@@ -5,7 +5,7 @@ import type { Database } from '../../database/database.ts';
 import { assert, TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import type { MultiLeaderCopyProgress, ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import type { MultiLeaderCopyProgress, MultiLeaderRevisionCounts } from '../../replication/stream-progress.ts';
 import { classifyReplicationError, type RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import {
@@ -20,7 +20,7 @@ import { readMultiLeaderStreamCheckpoint, writeMultiLeaderStreamCheckpoint } fro
 import type { EncodedChangeRows } from './codec.ts';
 import type { MultiLeaderReplicaRegistry } from './replica-registry.ts';
 import { MultiLeaderStreamClient } from './stream-client.ts';
-import { type ChangeBatchWriteOptions, writeChangeBatch } from './write-changes.ts';
+import { applyChangeBatch, type ChangeBatchApplyOptions } from './write-changes.ts';
 
 export interface MultiLeaderStreamContext {
   readonly peer: string;
@@ -35,7 +35,7 @@ export interface MultiLeaderStreamContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-export interface FullReplicaComparisonCallbacks extends Pick<ChangeBatchWriteOptions, 'onRefused'> {
+export interface FullReplicaComparisonCallbacks extends Pick<ChangeBatchApplyOptions, 'onRefused'> {
   /** Called after each batch with the number of changes that are still to compare. */
   readonly onPending: (changes: number) => void;
 }
@@ -163,9 +163,9 @@ export class MultiLeaderReplicationStream {
     return { kind: 'written', task, counts };
   }
 
-  #write(work: Omit<ChangeBatchWriteOptions, 'clock' | 'signal' | 'source'>): Promise<ReplicatedRevisionCounts> {
+  #write(work: Omit<ChangeBatchApplyOptions, 'clock' | 'signal' | 'source'>): Promise<MultiLeaderRevisionCounts> {
     const { clock } = this.#context;
-    return writeChangeBatch({ source: this.#source, clock, signal: this.#closing.signal, ...work });
+    return applyChangeBatch({ source: this.#source, clock, signal: this.#closing.signal, ...work });
   }
 
   #replica(identity: string): Database {

@@ -27,7 +27,7 @@ const carriedShareMax = 1 / 4;
 /** So is a document with more leaves. Most of them end merged branches, which the reader knows, and each has a long path. */
 const carriedLeavesMax = 8;
 
-export interface ChangeBatchReadOptions {
+export interface ChangeFeedBatchReadOptions {
   readonly after: number;
   readonly bytesMax: number;
   /** Bodies come along unless these nodes wrote them. Undefined: no body comes along. */
@@ -50,16 +50,16 @@ export function feedEndPositionOf(database: Database): FeedPosition {
 }
 
 /** Whether the feed still has everything that it had when it ended there. */
-export async function feedContainsPosition(database: Database, end: FeedPosition): Promise<boolean> {
+export async function isFeedIntactUpToPosition(database: Database, end: FeedPosition): Promise<boolean> {
   const hasEnd = () => database.feed.readThrough(formatFeedPosition(end)) === end.place;
   // Another node of the region may have shown changes that this one has not applied yet.
   if (end.incarnation === database.incarnation && !hasEnd()) await database.ensureFullCommit();
   return hasEnd();
 }
 
-export async function readChangeBatch(
+export async function readChangeFeedBatch(
   database: Database,
-  options: ChangeBatchReadOptions,
+  options: ChangeFeedBatchReadOptions,
 ): Promise<EncodedChangeBatch> {
   const { after, bytesMax, ids } = options;
   const end = feedEndPositionOf(database);
@@ -107,7 +107,7 @@ function validationDesignsOf(database: Database): LeafRevisionRef[] {
 function inlineRevisionsOf(
   database: Database,
   row: ChangeRow,
-  { bodiesExceptOf, bytesMax }: ChangeBatchReadOptions,
+  { bodiesExceptOf, bytesMax }: ChangeFeedBatchReadOptions,
 ): readonly RevisionWithHistory[] | undefined {
   if (bodiesExceptOf === undefined || row.revisions.length > carriedLeavesMax) return undefined;
   const carried: RevisionWithHistory[] = [];

@@ -11,7 +11,7 @@ import {
 } from '../../replicator/replication-endpoint.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { decodeLeafRevisions } from './codec.ts';
-import { fetchRevisionsFromPeer, type PeerDatabaseHandle } from './write-changes.ts';
+import { fetchRevisionsFromPeer, type RemoteDatabaseHandle } from './write-changes.ts';
 
 interface RepairRequest {
   readonly replica: Database;
@@ -21,7 +21,7 @@ interface RepairRequest {
 
 /** Documents that the peer cannot read count as documents that it does not have. */
 export async function* fetchRepairCopiesFromPeer(
-  remote: PeerDatabaseHandle,
+  remote: RemoteDatabaseHandle,
   { ids, replica, signal }: RepairRequest,
 ): AsyncIterable<ReplicatedRevision> {
   for await (const { reach, rows } of remote.source.feed(remote.database, ids)) {

@@ -1,6 +1,6 @@
 /** Finds a node's multi-leader replicas by identity, and tells both ends of the replication stream of changes. */
 
-import { isPullReplicated } from '../../config/strategies.ts';
+import { usesPullReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 
@@ -59,7 +59,7 @@ export class MultiLeaderReplicaRegistry {
   #currentIdentity(name: string): string | undefined {
     const replication = this.#databases.replication(name);
     // With a copied `_replicator`, every replication would run on every node.
-    if (!this.#databases.has(name) || !isPullReplicated(replication) || name === '_replicator') return undefined;
+    if (!this.#databases.has(name) || !usesPullReplication(replication) || name === '_replicator') return undefined;
     if ('identity' in replication) return replication.identity;
     // Databases that nodes have created each by itself have only their name in common.
     return 'movesInto' in replication ? undefined : `/${name}`;

@@ -3,7 +3,7 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import type { Database } from '../../database/database.ts';
 import type { PeerInbox } from '../../peers/inbox.ts';
-import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal, toPeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import type { PeerRequestDeclaration } from '../../peers/typed-requests.ts';
 import type { LifecycleComponent } from '../../runtime/lifecycle.ts';
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
@@ -16,12 +16,12 @@ import {
   multiLeaderStreamPeerRequests,
 } from './codec.ts';
 import {
-  type ChangeBatchReadOptions,
+  type ChangeFeedBatchReadOptions,
   type EncodedChangeBatch,
-  feedContainsPosition,
   feedEndPositionOf,
+  isFeedIntactUpToPosition,
   readAttachmentChunk,
-  readChangeBatch,
+  readChangeFeedBatch,
   readRequestedRevisions,
 } from './read-changes.ts';
 import type { MultiLeaderReplicaRegistry } from './replica-registry.ts';
@@ -90,7 +90,7 @@ export class MultiLeaderStreamServer implements LifecycleComponent {
       } catch (cause) {
         // The store may close while a batch is being read.
         this.#throwIfClosed();
-        throw toPeerRefusal(cause);
+        throw toPeerRequestRefusal(cause);
       }
     });
   }
@@ -100,7 +100,7 @@ export class MultiLeaderStreamServer implements LifecycleComponent {
     isOldest: boolean,
   ): Promise<MultiLeaderStreamResponse<'streamUpdates'>> {
     if (mayWait && !this.#changed.hasChangesSince(known)) await this.#nextChange();
-    if (!this.#context.isCurrent()) throw new PeerRefusal('its region has no leader');
+    if (!this.#context.isCurrent()) throw new PeerRequestRefusal('its region has no leader');
     const { databases: changed, hasMore, position } = this.#changed.since(known, databasesPerUpdateMax);
     const databases: DatabaseFeedUpdate<number>[] = [];
     const parts: Uint8Array[] = [];
@@ -134,11 +134,11 @@ export class MultiLeaderStreamServer implements LifecycleComponent {
   ): Promise<MultiLeaderStreamResponse<'streamBatch'>> {
     const replica = this.#context.copied.readable(database);
     if (replica === undefined) return { json: { batch: undefined }, parts: [] };
-    const known = since !== undefined && (await feedContainsPosition(replica, since.end)) ? since.place : 0;
+    const known = since !== undefined && (await isFeedIntactUpToPosition(replica, since.end)) ? since.place : 0;
     // A request for no document only asks where the feed ends.
     const after = ids?.length === 0 ? replica.place : known;
     const bodiesExceptOf = wantsBodies ? [] : undefined;
-    const { batch, parts } = await readChangeBatch(replica, {
+    const { batch, parts } = await readChangeFeedBatch(replica, {
       after,
       bytesMax: bytesMax[size],
       bodiesExceptOf,
@@ -154,29 +154,29 @@ export class MultiLeaderStreamServer implements LifecycleComponent {
   ): Promise<MultiLeaderStreamResponse<'streamRevisions'>> {
     const replica = this.#replica(database);
     // The reader would take revisions that an emptied node lacks for purged ones, although the node's region has them.
-    if (!(await feedContainsPosition(replica, end)))
-      throw new PeerRefusal(`its replica of ${replica.name} was replaced`);
+    if (!(await isFeedIntactUpToPosition(replica, end)))
+      throw new PeerRequestRefusal(`its replica of ${replica.name} was replaced`);
     return readRequestedRevisions(replica, leaves, isOldest);
   }
 
   #replica(identity: string): Database {
     const replica = this.#context.copied.readable(identity);
-    if (replica === undefined) throw new PeerRefusal('the database was deleted there');
+    if (replica === undefined) throw new PeerRequestRefusal('the database was deleted there');
     return replica;
   }
 
   #throwIfClosed(): void {
-    if (this.#isClosed) throw new PeerRefusal('the node is closing');
+    if (this.#isClosed) throw new PeerRequestRefusal('the node is closing');
   }
 }
 
 /** The batch that goes along with an update, if the changes are few. */
 async function lastChanges(
   replica: Database,
-  options: ChangeBatchReadOptions,
+  options: ChangeFeedBatchReadOptions,
 ): Promise<EncodedChangeBatch | undefined> {
   const count = replica.place - options.after;
   if (count <= 0 || count > carriedRowsMax || options.bytesMax <= 0) return undefined;
   // A fault of one database must not end the updates of all. The reader asks for the batch by itself, and then gets the error.
-  return readChangeBatch(replica, options).catch(() => undefined);
+  return readChangeFeedBatch(replica, options).catch(() => undefined);
 }

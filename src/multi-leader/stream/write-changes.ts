@@ -8,7 +8,7 @@ import type { Database } from '../../database/database.ts';
 import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import { exceedsJsonDepth } from '../../document/json/nesting.ts';
 import type { FeedPosition } from '../../replication/feed-position.ts';
-import type { ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import type { MultiLeaderRevisionCounts } from '../../replication/stream-progress.ts';
 import {
   fetchDocumentsWithRetries,
   type ReplicationDocumentRetryContext,
@@ -31,14 +31,14 @@ import type { MultiLeaderStreamClient } from './stream-client.ts';
 const partsAtOnce = 3;
 const pauses = { firstMs: 500, maxMs: 5_000 } as const;
 
-export interface PeerDatabaseHandle {
+export interface RemoteDatabaseHandle {
   readonly source: MultiLeaderStreamClient;
   /** The identity of the database. */
   readonly database: string;
 }
 
-export interface ChangeBatchWriteOptions
-  extends PeerDatabaseHandle,
+export interface ChangeBatchApplyOptions
+  extends RemoteDatabaseHandle,
     Pick<ReplicationDocumentRetryContext, 'clock' | 'onRefused' | 'signal'> {
   readonly replica: Database;
   readonly batch: ChangeFeedBatch<EncodedChangeRows>;
@@ -47,7 +47,7 @@ export interface ChangeBatchWriteOptions
 }
 
 /** Resolves when each revision of the batch is committed here, or was passed over. */
-export async function writeChangeBatch(options: ChangeBatchWriteOptions): Promise<ReplicatedRevisionCounts> {
+export async function applyChangeBatch(options: ChangeBatchApplyOptions): Promise<MultiLeaderRevisionCounts> {
   const { batch, clock, isGathered, replica, signal } = options;
   const counts = { checked: 0, missing: 0, written: 0, passedOver: 0 };
   const retryContext: ReplicationDocumentRetryContext = {
@@ -110,7 +110,7 @@ function* compareLeaves(replica: Database, part: EncodedChangeRows[number]) {
 
 /** @param end that of the feed which named the revisions */
 export async function* fetchRevisionsFromPeer(
-  remote: PeerDatabaseHandle,
+  remote: RemoteDatabaseHandle,
   end: FeedPosition,
   wanted: RevisionsByDocumentId,
 ): AsyncIterable<FetchedRevisionsChunk> {
@@ -123,7 +123,7 @@ export async function* fetchRevisionsFromPeer(
 function toFetchedChunk(
   revisions: readonly RevisionWithHistory[],
   failed: readonly RevisionSkippedByReplication[],
-  { database, source }: PeerDatabaseHandle,
+  { database, source }: RemoteDatabaseHandle,
 ): FetchedRevisionsChunk {
   const documents: RevisionInTransit[] = [];
   const refused: RevisionSkippedByReplication[] = [];

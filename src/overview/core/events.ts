@@ -39,7 +39,7 @@ export function clusterEventKeyOf(fact: ClusterEventPayload): string {
 }
 
 /** Whether the fact holds of a subject that nobody has mentioned. It is an event only after another fact. */
-export function isClusterEventOfInitialState(fact: ClusterEventPayload): boolean {
+export function isClusterEventOfDefaultState(fact: ClusterEventPayload): boolean {
   switch (fact.kind) {
     case 'role':
       return fact.term === 0;

@@ -11,7 +11,7 @@ import {
   nodeNamesOf,
   type ObservedClusterState,
   unmetAckRequirements,
-  writableNodesIn,
+  writableClusterNodes,
 } from './observed-cluster-state.ts';
 import type { ClusterOverviewNode, DatabaseCountAndNames, WriteAckRequirement } from './overview.ts';
 import type { ReplicaShortfalls } from './replica-shortfalls.ts';
@@ -235,7 +235,7 @@ function lacksLeader({ group, view }: ObservedClusterState): boolean {
 /** The node to promote. The dry run names one that knows still more. */
 function promotionCandidate(state: ObservedClusterState): string {
   const rank = ({ cluster }: NodeWithStatusReport) => Number(cluster.kind === 'voter');
-  const [best] = writableNodesIn(state).toSorted(
+  const [best] = writableClusterNodes(state).toSorted(
     (left, right) => rank(right) - rank(left) || right.cluster.commit - left.cluster.commit,
   );
   return best?.name ?? 'NODE';

@@ -15,7 +15,7 @@ import {
   type ObservedClusterState,
   observedClusterStateOf,
   unmetAckRequirements,
-  writableNodesIn,
+  writableClusterNodes,
 } from './observed-cluster-state.ts';
 import type { ClusterOverview, DatabaseCountAndNames } from './overview.ts';
 import { findReplicaShortfalls, formatDatabaseNames, type ReplicaShortfalls } from './replica-shortfalls.ts';
@@ -132,7 +132,7 @@ function singleCopiesOf(shortfalls: ReplicaShortfalls, messages: ClusterHealthTe
 /** The writes that go on without a leader of the cluster. */
 function remainingWritesOf(state: ObservedClusterState, messages: ClusterHealthTexts): readonly string[] {
   const { asked, catalog, group, regions } = state;
-  const isWriter = writableNodesIn(state).includes(asked) && !asked.cluster.filling;
+  const isWriter = writableClusterNodes(state).includes(asked) && !asked.cluster.filling;
   const goOn = isWriter && catalog?.databases['multi-leader'] && regions.every(({ leader }) => leader);
   return group.leader === undefined && goOn ? [messages.multiLeaderWrites(asked.name)] : [];
 }
@@ -141,7 +141,9 @@ function writeAvailabilityOf(state: ObservedClusterState, messages: ClusterHealt
   const { answering, catalog, group } = state;
   if (catalog === undefined) return messages.hasLeader;
   const keepers = answering.filter(({ cluster }) => cluster.kind !== 'witness');
-  const ready = writableNodesIn(state).filter(({ cluster }) => !cluster.filling && cluster.leader === group.leader);
+  const ready = writableClusterNodes(state).filter(
+    ({ cluster }) => !cluster.filling && cluster.leader === group.leader,
+  );
   if (ready.length === 0) return messages.hasLeader;
   const writes = ready.length < keepers.length ? messages.writesAt(nodeNamesOf(ready).join(', ')) : messages.writes;
   return group.spare === 0 && group.missing.length > 0 ? `${writes} ${messages.noSpare}` : writes;

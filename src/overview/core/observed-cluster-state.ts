@@ -62,7 +62,7 @@ export function observedClusterStateOf({ node, nodes }: ClusterOverview): Observ
     view,
     catalog: answering
       .flatMap(({ health }) => health ?? [])
-      .toSorted((left, right) => totalDatabaseCount(right) - totalDatabaseCount(left))[0],
+      .toSorted((left, right) => nodeDatabaseCount(right) - nodeDatabaseCount(left))[0],
     group: groupOf(view.nodes, leading?.has_quorum ? leading.node : null, voting),
     regions: latestRegionStatuses(answering).map(({ leader, name, nodes: members, term }) => ({
       ...groupOf(members, leader, votingInRegions),
@@ -85,14 +85,14 @@ function groupOf(
 }
 
 /** The nodes that can store a document now. */
-export function writableNodesIn({ answering }: ObservedClusterState): readonly NodeWithStatusReport[] {
+export function writableClusterNodes({ answering }: ObservedClusterState): readonly NodeWithStatusReport[] {
   return answering.filter(({ cluster: { disk, kind } }) => !disk && (kind === 'voter' || kind === 'learner'));
 }
 
 /** The databases whose writes wait for more nodes than can confirm them. */
 export function unmetAckRequirements(state: ObservedClusterState): readonly AckRequirementWithDatabaseCount[] {
   const { catalog, group, view } = state;
-  const writers = nodeNamesOf(writableNodesIn(state));
+  const writers = nodeNamesOf(writableClusterNodes(state));
   const present = (names: readonly string[]) => names.filter((name) => writers.includes(name)).length;
   const voters = nodeNamesOf(view.nodes.filter(({ kind }) => kind === 'voter'));
   const confirming = voters.filter((name) => !group.missing.includes(name)).length;
@@ -110,7 +110,7 @@ export function nodeNamesOf(nodes: readonly { readonly name: string }[]): readon
   return nodes.map(({ name }) => name);
 }
 
-export function totalDatabaseCount({ databases }: NodeHealth): number {
+export function nodeDatabaseCount({ databases }: NodeHealth): number {
   return Object.values(databases).reduce((sum, count) => sum + count, 0);
 }
 

@@ -62,7 +62,7 @@ export interface NodeHealth {
   readonly databases: Readonly<Partial<Record<ReplicationStrategyName, number>>>;
   readonly needs: readonly AckRequirementWithDatabaseCount[];
   /** Where the leaderless databases are. Nodes before 0.5.0 send neither this nor the fields below. */
-  readonly placements?: readonly DatabasesWithSameOwners[];
+  readonly placements?: readonly DatabasesWithSameOwnerNodes[];
   /** The databases that this node has outside of the cluster's catalog. */
   readonly local?: DatabaseCountAndNames;
   /** The databases that refuse their users until a restore is complete. */
@@ -77,7 +77,7 @@ export interface DatabaseCountAndNames {
 }
 
 /** The leaderless databases that have the same owners and counts. */
-export interface DatabasesWithSameOwners extends DatabaseCountAndNames {
+export interface DatabasesWithSameOwnerNodes extends DatabaseCountAndNames {
   readonly owners: readonly string[];
   /** The number of owners that they get when the cluster has enough voters. */
   readonly wanted: number;

@@ -12,7 +12,7 @@ import {
   type ObservedClusterState,
   observedClusterStateOf,
 } from './observed-cluster-state.ts';
-import type { ClusterOverview, DatabaseCountAndNames, DatabasesWithSameOwners, NodeHealth } from './overview.ts';
+import type { ClusterOverview, DatabaseCountAndNames, DatabasesWithSameOwnerNodes, NodeHealth } from './overview.ts';
 
 /**
  * - `unreachable`: no owner answers.
@@ -100,7 +100,7 @@ function latestOf<Key extends keyof NodeHealth>(answering: readonly NodeWithStat
 function bootstrappingOn(
   answering: readonly NodeWithStatusReport[],
   node: string,
-  { owners, r, wanted }: DatabasesWithSameOwners,
+  { owners, r, wanted }: DatabasesWithSameOwnerNodes,
 ) {
   const own = answering.find(({ name }) => name === node)?.health?.placements;
   const same = own?.find((each) => each.owners.join() === owners.join() && each.r === r && each.wanted === wanted);

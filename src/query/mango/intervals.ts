@@ -14,7 +14,7 @@ import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { isJsonObject, isJsonPrimitive, type JsonObject } from '../../document/json/json-values.ts';
 import { compareCodeUnits } from '../code-units.ts';
 import { type CollationMode, compareCollated, compareCollatedWithTieBreak } from '../collation.ts';
-import { type SelectorCondition, selectorConditionOf } from './normal-selector.ts';
+import { type SelectorCondition, selectorRootConditionOf } from './normal-selector.ts';
 
 /** Both ends are JSON values. Without `high` the interval has no upper end. */
 export interface FieldValueInterval {
@@ -51,7 +51,7 @@ export function selectorIntervalsForField(
   field: string,
   order: CollationMode,
 ): FieldValueIntervals {
-  const condition = selectorConditionOf(selector);
+  const condition = selectorRootConditionOf(selector);
   switch (condition.kind) {
     case 'anything':
       return everything;

@@ -82,7 +82,7 @@ export type SelectorCondition =
   | { readonly kind: 'all' | 'any'; readonly of: readonly JsonObject[] }
   | { readonly kind: 'field'; readonly field: string; readonly operator: string; readonly argument: unknown };
 
-export function selectorConditionOf(normal: JsonObject): SelectorCondition {
+export function selectorRootConditionOf(normal: JsonObject): SelectorCondition {
   const [entry] = Object.entries(normal);
   if (entry === undefined) return { kind: 'anything' };
   const [name, inner] = entry;
@@ -95,12 +95,12 @@ export function selectorConditionOf(normal: JsonObject): SelectorCondition {
 
 /** The conditions that must all hold. */
 export function selectorConjuncts(normal: JsonObject): readonly JsonObject[] {
-  const condition = selectorConditionOf(normal);
+  const condition = selectorRootConditionOf(normal);
   return condition.kind === 'all' ? condition.of.flatMap(selectorConjuncts) : [normal];
 }
 
 export function fieldsReadBySelector(normal: JsonObject): readonly string[] {
-  const condition = selectorConditionOf(normal);
+  const condition = selectorRootConditionOf(normal);
   switch (condition.kind) {
     case 'anything':
       return [];
@@ -113,7 +113,7 @@ export function fieldsReadBySelector(normal: JsonObject): readonly string[] {
 
 /** Whether only documents with this field can match. */
 export function selectorRequiresField(normal: JsonObject, field: string): boolean {
-  const condition = selectorConditionOf(normal);
+  const condition = selectorRootConditionOf(normal);
   switch (condition.kind) {
     case 'anything':
       return false;

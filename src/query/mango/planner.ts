@@ -24,9 +24,9 @@ import {
 import { buildIndexKeyRanges, type IndexKeyRange } from './key-ranges.ts';
 import {
   fieldsReadBySelector,
-  selectorConditionOf,
   selectorConjuncts,
   selectorRequiresField,
+  selectorRootConditionOf,
 } from './normal-selector.ts';
 
 export interface MangoIndex {
@@ -117,14 +117,14 @@ function isInOrder(selector: JsonObject, fields: readonly string[], sort: readon
 /** The fields of the conditions that must all hold and have one of these operators. */
 function fieldsWithOperator(selector: JsonObject, operators: readonly string[]): readonly string[] {
   return selectorConjuncts(selector).flatMap((part) => {
-    const condition = selectorConditionOf(part);
+    const condition = selectorRootConditionOf(part);
     return condition.kind === 'field' && operators.includes(condition.operator) ? [condition.field] : [];
   });
 }
 
 /** In CouchDB a selector that is only an empty list matches nothing. */
 function asksForNothing(selector: JsonObject): boolean {
-  const condition = selectorConditionOf(selector);
+  const condition = selectorRootConditionOf(selector);
   return (condition.kind === 'all' || condition.kind === 'any') && condition.of.length === 0;
 }
 
@@ -182,7 +182,7 @@ function scanOrNothing({ index, ranges }: IndexScan): QueryPlan {
 function unionOf(selector: JsonObject, indexes: readonly MangoIndex[]): readonly IndexScan[] | undefined {
   const parts = selectorConjuncts(selector);
   for (const part of parts) {
-    const condition = selectorConditionOf(part);
+    const condition = selectorRootConditionOf(part);
     if (condition.kind !== 'any' || condition.of.length > alternativesMax) continue;
     const others = parts.filter((other) => other !== part);
     const scans = condition.of.map((side) => boundedScan({ $and: [side, ...others] }, indexes));
@@ -213,7 +213,7 @@ export function suggestIndexFieldsForQuery({
   const fields = [...new Set([...constant, ...behind])].filter((field) => field !== '_id');
   if (fields.length > 0) return [fields];
   const alternatives = selectorConjuncts(selector)
-    .map(selectorConditionOf)
+    .map(selectorRootConditionOf)
     .find(({ kind }) => kind === 'any');
   if (alternatives?.kind !== 'any') return [];
   const each = alternatives.of.map((side) => suggestIndexFieldsForQuery({ selector: side, sort }));

@@ -2,14 +2,19 @@
 
 import { assert } from '../../errors/errors.ts';
 import { commonCheckpointHistory, compareCheckpoints } from './checkpoint.ts';
-import type { ReplicationRun, ReplicatorEffect, ReplicatorEvent, ReplicatorState } from './replicator-model.ts';
+import type {
+  ReplicationAttemptState,
+  ReplicationJobCoreEvent,
+  ReplicationJobCoreState,
+  ReplicationJobEffect,
+} from './replicator-model.ts';
 
 /** Every attempt begins by reading both checkpoints. */
 export function beginReplicationAttempt(
-  state: ReplicatorState,
+  state: ReplicationJobCoreState,
   now: number,
-  effects: ReplicatorEffect[],
-): ReplicatorState {
+  effects: ReplicationJobEffect[],
+): ReplicationJobCoreState {
   const attempt = state.attempt + 1;
   effects.push({ kind: 'read_checkpoints', attempt });
   return { ...state, attempt, phase: { kind: 'reading_checkpoints', since: now } };
@@ -17,9 +22,9 @@ export function beginReplicationAttempt(
 
 /** Starts the run at the latest sequence that both checkpoints confirm. */
 export function resumeFromCheckpoints(
-  state: ReplicatorState,
-  event: Extract<ReplicatorEvent, { readonly kind: 'checkpoints_read' }>,
-): ReplicatorState {
+  state: ReplicationJobCoreState,
+  event: Extract<ReplicationJobCoreEvent, { readonly kind: 'checkpoints_read' }>,
+): ReplicationJobCoreState {
   assert(state.phase.kind === 'reading_checkpoints', 'checkpoints are read at the start of an attempt');
   const { options } = state;
   const comparison = compareCheckpoints(event.source, event.target);
@@ -30,7 +35,7 @@ export function resumeFromCheckpoints(
       ? shared
       : (options.since ?? shared)
     : (state.reached ?? options.since ?? '0');
-  const run: ReplicationRun = {
+  const run: ReplicationAttemptState = {
     attempt: state.attempt,
     startedFrom: since,
     batches: [],
@@ -52,17 +57,17 @@ export function resumeFromCheckpoints(
 
 /** Ends the replication for good, or waits before the next attempt. */
 export function failReplicationAttempt(
-  state: ReplicatorState,
-  event: Extract<ReplicatorEvent, { readonly kind: 'failed' }>,
-  effects: ReplicatorEffect[],
-): ReplicatorState {
+  state: ReplicationJobCoreState,
+  event: Extract<ReplicationJobCoreEvent, { readonly kind: 'failed' }>,
+  effects: ReplicationJobEffect[],
+): ReplicationJobCoreState {
   const failures = state.failures + 1;
   const { backOff, failuresMax } = state.options;
   effects.push({ kind: 'abandon' });
   if (event.fault === 'fatal' || (failuresMax !== undefined && failures >= failuresMax)) {
     const outcome = { kind: 'failed', fault: event.fault, reason: event.reason } as const;
     effects.push({ kind: 'end', outcome });
-    return { ...state, failures, phase: { kind: 'ended', outcome, run: replicationRunOf(state) } };
+    return { ...state, failures, phase: { kind: 'ended', outcome, run: replicationAttemptStateOf(state) } };
   }
   assert(event.random >= 0 && event.random < 1, 'jitter is a number in [0, 1)');
   const longest = Math.min(backOff.maxMs, backOff.firstMs * 2 ** Math.min(failures - 1, 30));
@@ -80,6 +85,6 @@ export function failReplicationAttempt(
 }
 
 /** The present run, or the last one of a replication that has ended. */
-export function replicationRunOf(state: ReplicatorState): ReplicationRun | undefined {
+export function replicationAttemptStateOf(state: ReplicationJobCoreState): ReplicationAttemptState | undefined {
   return state.phase.kind === 'running' || state.phase.kind === 'ended' ? state.phase.run : undefined;
 }

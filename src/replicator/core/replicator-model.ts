@@ -2,7 +2,7 @@
 
 import type { CheckpointHistoryEntry, ReplicationCheckpoint } from './checkpoint.ts';
 
-export interface ReplicatorOptions {
+export interface ReplicationJobCoreOptions {
   /** Whether to wait for more changes at the end of the feed, instead of ending. */
   readonly continuous: boolean;
   /** The rows of the changes feed in one batch. */
@@ -21,7 +21,7 @@ export interface ReplicatorOptions {
 }
 
 /** Counts of the whole session, including repeated work. */
-export interface ReplicatorStatistics {
+export interface ReplicationJobStats {
   readonly revisionsChecked: number;
   readonly missingRevisionsFound: number;
   readonly documentsRead: number;
@@ -34,13 +34,13 @@ export interface ReplicatorStatistics {
  * event answers. Trying again does not help after a `fatal` fault, for example a missing database or refused
  * credentials.
  */
-export type ReplicatorEvent =
+export type ReplicationJobCoreEvent =
   | { readonly kind: 'start'; readonly now: number }
   | { readonly kind: 'stop'; readonly now: number }
   | { readonly kind: 'tick'; readonly now: number }
-  | (ReplicatorEffectResult & { readonly attempt: number; readonly now: number });
+  | (ReplicationJobEffectResult & { readonly attempt: number; readonly now: number });
 
-export type ReplicatorEffectResult =
+export type ReplicationJobEffectResult =
   | {
       readonly kind: 'checkpoints_read';
       readonly source: ReplicationCheckpoint | undefined;
@@ -88,13 +88,13 @@ export type ReplicatorEffectResult =
       readonly random: number;
     };
 
-export type ReplicationOutcome =
+export type ReplicationEndReason =
   | { readonly kind: 'completed' }
   | { readonly kind: 'stopped' }
   | { readonly kind: 'failed'; readonly fault: 'fatal' | 'transient'; readonly reason: string };
 
 /** The driver answers every effect that has an `attempt` by one event with the same attempt, or by `failed`. */
-export type ReplicatorEffect =
+export type ReplicationJobEffect =
   /** Check that both databases exist (and create the target if that was requested), then read both checkpoints. */
   | { readonly kind: 'read_checkpoints'; readonly attempt: number }
   | {
@@ -115,7 +115,7 @@ export type ReplicatorEffect =
   | { readonly kind: 'tick_after'; readonly delayMs: number }
   /** Cancel what is under way and forget all batches. */
   | { readonly kind: 'abandon' }
-  | { readonly kind: 'end'; readonly outcome: ReplicationOutcome };
+  | { readonly kind: 'end'; readonly outcome: ReplicationEndReason };
 
 /** The progress of a batch. A batch in the past tense waits for its next step. */
 export type ReplicationBatchStage = 'read' | 'comparing' | 'compared' | 'fetching' | 'fetched' | 'writing' | 'finished';
@@ -129,7 +129,7 @@ export interface ReplicationBatch {
 }
 
 /** One attempt that has begun to read changes. Sequences are the source's. */
-export interface ReplicationRun {
+export interface ReplicationAttemptState {
   readonly attempt: number;
   readonly startedFrom: string;
   readonly batches: readonly ReplicationBatch[];
@@ -149,8 +149,8 @@ export interface ReplicationRun {
   readonly olderHistory: readonly CheckpointHistoryEntry[];
 }
 
-export interface ReplicatorState {
-  readonly options: ReplicatorOptions;
+export interface ReplicationJobCoreState {
+  readonly options: ReplicationJobCoreOptions;
   readonly sessionId: string;
   readonly startedAt: number;
   readonly attempt: number;
@@ -158,14 +158,18 @@ export interface ReplicatorState {
   readonly failures: number;
   /** The number of checkpoints that this session has written. */
   readonly ordinal: number;
-  readonly statistics: ReplicatorStatistics;
+  readonly statistics: ReplicationJobStats;
   /** The end of the finished prefix of the latest run. Without checkpoints, the next attempt continues there. */
   readonly reached: string | undefined;
   readonly phase:
     | { readonly kind: 'idle' }
     | { readonly kind: 'reading_checkpoints'; readonly since: number }
-    | { readonly kind: 'running'; readonly run: ReplicationRun }
+    | { readonly kind: 'running'; readonly run: ReplicationAttemptState }
     | { readonly kind: 'backing_off'; readonly until: number; readonly reason: string }
     /** Has the last run, if there was one. */
-    | { readonly kind: 'ended'; readonly outcome: ReplicationOutcome; readonly run: ReplicationRun | undefined };
+    | {
+        readonly kind: 'ended';
+        readonly outcome: ReplicationEndReason;
+        readonly run: ReplicationAttemptState | undefined;
+      };
 }

@@ -1,13 +1,18 @@
 import { describe, expect, test } from 'vitest';
 import {
   buildReplicationReport,
-  checkReplicatorInvariants,
-  createReplicatorState,
-  stepReplicator,
+  checkReplicationJobInvariants,
+  createReplicationJobCoreState,
+  stepReplicationJob,
 } from './replicator.ts';
-import type { ReplicatorEffect, ReplicatorEvent, ReplicatorOptions, ReplicatorState } from './replicator-model.ts';
+import type {
+  ReplicationJobCoreEvent,
+  ReplicationJobCoreOptions,
+  ReplicationJobCoreState,
+  ReplicationJobEffect,
+} from './replicator-model.ts';
 
-const options: ReplicatorOptions = {
+const options: ReplicationJobCoreOptions = {
   continuous: false,
   batchRows: 10,
   batchesInFlightMax: 4,
@@ -24,53 +29,53 @@ const nothingSpecial = { goalReached: false, documentWriteFailures: 0 };
 
 /** Feeds events to a replicator and records the effects of each. */
 class Harness {
-  state: ReplicatorState;
-  effects: readonly ReplicatorEffect[] = [];
+  state: ReplicationJobCoreState;
+  effects: readonly ReplicationJobEffect[] = [];
   now = 0;
 
-  constructor(changed: Partial<ReplicatorOptions> = {}) {
-    this.state = createReplicatorState({ ...options, ...changed }, 'session', 0);
+  constructor(changed: Partial<ReplicationJobCoreOptions> = {}) {
+    this.state = createReplicationJobCoreState({ ...options, ...changed }, 'session', 0);
   }
 
-  tell(event: ReplicatorEvent): readonly ReplicatorEffect[] {
-    const { state, effects } = stepReplicator(this.state, event);
+  tell(event: ReplicationJobCoreEvent): readonly ReplicationJobEffect[] {
+    const { state, effects } = stepReplicationJob(this.state, event);
     this.state = state;
     this.effects = effects;
     return effects;
   }
 
   /** Answers an effect of the current attempt. */
-  reply(event: Record<string, unknown> & { readonly kind: string }): readonly ReplicatorEffect[] {
-    return this.tell({ attempt: this.state.attempt, now: this.now, ...event } as ReplicatorEvent);
+  reply(event: Record<string, unknown> & { readonly kind: string }): readonly ReplicationJobEffect[] {
+    return this.tell({ attempt: this.state.attempt, now: this.now, ...event } as ReplicationJobCoreEvent);
   }
 
-  begin(): readonly ReplicatorEffect[] {
+  begin(): readonly ReplicationJobEffect[] {
     this.tell({ kind: 'start', now: this.now });
     return this.reply({ kind: 'checkpoints_read', source: undefined, target: undefined });
   }
 
-  read(batch: number, lastSequence: string, pending: number): readonly ReplicatorEffect[] {
+  read(batch: number, lastSequence: string, pending: number): readonly ReplicationJobEffect[] {
     return this.reply({ kind: 'changes_read', batch, rows: 10, lastSequence, pending, ...nothingSpecial });
   }
 
-  compare(batch: number, revisionsMissing = 10): readonly ReplicatorEffect[] {
+  compare(batch: number, revisionsMissing = 10): readonly ReplicationJobEffect[] {
     return this.reply({ kind: 'compared', batch, revisionsChecked: 10, revisionsMissing });
   }
 
-  fetch(batch: number): readonly ReplicatorEffect[] {
+  fetch(batch: number): readonly ReplicationJobEffect[] {
     return this.reply({ kind: 'fetched', batch, documentsRead: 10, documentsWritten: 0, documentWriteFailures: 0 });
   }
 
-  write(batch: number): readonly ReplicatorEffect[] {
+  write(batch: number): readonly ReplicationJobEffect[] {
     return this.reply({ kind: 'written', batch, documentsWritten: 10, documentWriteFailures: 0 });
   }
 
-  fail(fault: 'fatal' | 'transient' = 'transient', random = 0): readonly ReplicatorEffect[] {
+  fail(fault: 'fatal' | 'transient' = 'transient', random = 0): readonly ReplicationJobEffect[] {
     return this.reply({ kind: 'failed', fault, reason: 'no route', random });
   }
 }
 
-function kinds(effects: readonly ReplicatorEffect[]): readonly string[] {
+function kinds(effects: readonly ReplicationJobEffect[]): readonly string[] {
   return effects.map((effect) => ('batch' in effect ? `${effect.kind} ${effect.batch}` : effect.kind));
 }
 
@@ -244,9 +249,9 @@ describe('invariants', () => {
     ],
   ])('%s is noticed', (_name, broken, message) => {
     const { state, run } = runningState();
-    checkReplicatorInvariants(state);
+    checkReplicationJobInvariants(state);
     expect(() =>
-      checkReplicatorInvariants({ ...state, phase: { kind: 'running', run: { ...run, ...broken } } }),
+      checkReplicationJobInvariants({ ...state, phase: { kind: 'running', run: { ...run, ...broken } } }),
     ).toThrow(message);
   });
 });

@@ -35,21 +35,21 @@ import { buildReplicationCheckpoint, type CheckpointHistoryEntry, type Replicati
 import {
   beginReplicationAttempt,
   failReplicationAttempt,
-  replicationRunOf,
+  replicationAttemptStateOf,
   resumeFromCheckpoints,
 } from './replicator-attempt.ts';
 import type {
+  ReplicationAttemptState,
   ReplicationBatch,
   ReplicationBatchStage,
-  ReplicationRun,
-  ReplicatorEffect,
-  ReplicatorEvent,
-  ReplicatorOptions,
-  ReplicatorState,
-  ReplicatorStatistics,
+  ReplicationJobCoreEvent,
+  ReplicationJobCoreOptions,
+  ReplicationJobCoreState,
+  ReplicationJobEffect,
+  ReplicationJobStats,
 } from './replicator-model.ts';
 
-const noStatistics: ReplicatorStatistics = {
+const noStatistics: ReplicationJobStats = {
   revisionsChecked: 0,
   missingRevisionsFound: 0,
   documentsRead: 0,
@@ -58,7 +58,11 @@ const noStatistics: ReplicatorStatistics = {
 };
 
 /** A replication that has not begun. `sessionId` must be new for every replicator. */
-export function createReplicatorState(options: ReplicatorOptions, sessionId: string, now: number): ReplicatorState {
+export function createReplicationJobCoreState(
+  options: ReplicationJobCoreOptions,
+  sessionId: string,
+  now: number,
+): ReplicationJobCoreState {
   return {
     options,
     sessionId,
@@ -73,21 +77,25 @@ export function createReplicatorState(options: ReplicatorOptions, sessionId: str
 }
 
 /** The next state, and the effects for the driver. The effects of one step are independent of each other. */
-export function stepReplicator(
-  state: ReplicatorState,
-  event: ReplicatorEvent,
-): { readonly state: ReplicatorState; readonly effects: readonly ReplicatorEffect[] } {
+export function stepReplicationJob(
+  state: ReplicationJobCoreState,
+  event: ReplicationJobCoreEvent,
+): { readonly state: ReplicationJobCoreState; readonly effects: readonly ReplicationJobEffect[] } {
   if (state.phase.kind === 'ended') return { state, effects: [] }; // Invariant 6.
   if ('attempt' in event && event.attempt !== state.attempt) return { state, effects: [] }; // Invariant 5.
-  const effects: ReplicatorEffect[] = [];
+  const effects: ReplicationJobEffect[] = [];
   const recorded = recordEvent(state, event, effects);
   const next = recorded.phase.kind === 'running' ? evaluate(recorded, event.now, effects) : recorded;
-  checkReplicatorInvariants(next);
+  checkReplicationJobInvariants(next);
   return { state: next, effects };
 }
 
 /** Records an event. {@link evaluate} decides what follows from it. */
-function recordEvent(state: ReplicatorState, event: ReplicatorEvent, effects: ReplicatorEffect[]): ReplicatorState {
+function recordEvent(
+  state: ReplicationJobCoreState,
+  event: ReplicationJobCoreEvent,
+  effects: ReplicationJobEffect[],
+): ReplicationJobCoreState {
   switch (event.kind) {
     case 'start':
       assert(state.phase.kind === 'idle', 'a replication starts once');
@@ -98,7 +106,10 @@ function recordEvent(state: ReplicatorState, event: ReplicatorEvent, effects: Re
       return failReplicationAttempt(state, event, effects);
     case 'stop':
       effects.push({ kind: 'abandon' }, { kind: 'end', outcome: { kind: 'stopped' } });
-      return { ...state, phase: { kind: 'ended', outcome: { kind: 'stopped' }, run: replicationRunOf(state) } };
+      return {
+        ...state,
+        phase: { kind: 'ended', outcome: { kind: 'stopped' }, run: replicationAttemptStateOf(state) },
+      };
     case 'tick':
       return wake(state, event.now, effects);
     default:
@@ -111,7 +122,7 @@ function recordEvent(state: ReplicatorState, event: ReplicatorEvent, effects: Re
  * Timers may fire a little early, and the clock may be set back. After an early tick, the rest of the pause is requested
  * again. When the remaining pause is longer than any pause can be, the clock was set back, and the pause ends.
  */
-function wake(state: ReplicatorState, now: number, effects: ReplicatorEffect[]): ReplicatorState {
+function wake(state: ReplicationJobCoreState, now: number, effects: ReplicationJobEffect[]): ReplicationJobCoreState {
   if (state.phase.kind === 'running') {
     const { run } = state.phase;
     return run.wakeAt === undefined ? state : withRun(state, { ...run, wakeAt: undefined });
@@ -124,11 +135,15 @@ function wake(state: ReplicatorState, now: number, effects: ReplicatorEffect[]):
 }
 
 type ProgressEvent = Exclude<
-  ReplicatorEvent,
+  ReplicationJobCoreEvent,
   { readonly kind: 'start' | 'checkpoints_read' | 'failed' | 'stop' | 'tick' }
 >;
 
-function recordProgress(state: ReplicatorState, run: ReplicationRun, event: ProgressEvent): ReplicatorState {
+function recordProgress(
+  state: ReplicationJobCoreState,
+  run: ReplicationAttemptState,
+  event: ProgressEvent,
+): ReplicationJobCoreState {
   switch (event.kind) {
     case 'changes_read':
       return addStatistics(withRun(state, recordChanges(state.options, run, event)), event);
@@ -156,17 +171,17 @@ function recordProgress(state: ReplicatorState, run: ReplicationRun, event: Prog
   }
 }
 
-function addStatistics(state: ReplicatorState, counts: Partial<ReplicatorStatistics>): ReplicatorState {
+function addStatistics(state: ReplicationJobCoreState, counts: Partial<ReplicationJobStats>): ReplicationJobCoreState {
   const statistics = { ...state.statistics };
-  for (const name of Object.keys(statistics) as (keyof ReplicatorStatistics)[]) statistics[name] += counts[name] ?? 0;
+  for (const name of Object.keys(statistics) as (keyof ReplicationJobStats)[]) statistics[name] += counts[name] ?? 0;
   return { ...state, statistics };
 }
 
 function recordChanges(
-  options: ReplicatorOptions,
-  run: ReplicationRun,
-  event: Extract<ReplicatorEvent, { readonly kind: 'changes_read' }>,
-): ReplicationRun {
+  options: ReplicationJobCoreOptions,
+  run: ReplicationAttemptState,
+  event: Extract<ReplicationJobCoreEvent, { readonly kind: 'changes_read' }>,
+): ReplicationAttemptState {
   assert(run.reading !== undefined && run.reading.batch === event.batch, 'changes answer the read under way');
   const atEnd = event.pending === undefined ? event.rows < options.batchRows : event.pending === 0;
   const batch: ReplicationBatch = {
@@ -190,14 +205,18 @@ function recordChanges(
 }
 
 /** Decides from the state alone which work should be under way now. */
-function evaluate(state: ReplicatorState, now: number, effects: ReplicatorEffect[]): ReplicatorState {
+function evaluate(
+  state: ReplicationJobCoreState,
+  now: number,
+  effects: ReplicationJobEffect[],
+): ReplicationJobCoreState {
   assert(state.phase.kind === 'running', 'only a running attempt is evaluated');
   let run = withoutFinishedPrefix(state.phase.run);
   run = startStage(state, run, effects, 'read', 'comparing');
   run = startStage(state, run, effects, 'compared', 'fetching');
   run = startStage(state, run, effects, 'fetched', 'writing');
   run = startReading(state.options, run, effects);
-  let next: ReplicatorState = {
+  let next: ReplicationJobCoreState = {
     ...withRun(state, run),
     reached: run.finishedThrough,
     // Being up to date counts as a success. Otherwise a quiet feed whose connection breaks once a day would add up failures.
@@ -207,7 +226,7 @@ function evaluate(state: ReplicatorState, now: number, effects: ReplicatorEffect
   return endWhenDone(next, effects);
 }
 
-function withoutFinishedPrefix(run: ReplicationRun): ReplicationRun {
+function withoutFinishedPrefix(run: ReplicationAttemptState): ReplicationAttemptState {
   const unfinished = run.batches.findIndex((batch) => batch.stage !== 'finished');
   const finished = unfinished === -1 ? run.batches : run.batches.slice(0, unfinished);
   const last = finished.at(-1);
@@ -219,12 +238,12 @@ type WorkStage = 'comparing' | 'fetching' | 'writing';
 const effectKindOfStage = { comparing: 'compare', fetching: 'fetch', writing: 'write' } as const;
 
 function startStage(
-  state: ReplicatorState,
-  run: ReplicationRun,
-  effects: ReplicatorEffect[],
+  state: ReplicationJobCoreState,
+  run: ReplicationAttemptState,
+  effects: ReplicationJobEffect[],
   waitingAt: ReplicationBatchStage,
   stage: WorkStage,
-): ReplicationRun {
+): ReplicationAttemptState {
   let atWork = run.batches.filter((batch) => batch.stage === stage).length;
   const batches = run.batches.map((batch) => {
     if (batch.stage !== waitingAt || atWork >= state.options.atWorkMax[stage]) return batch;
@@ -235,7 +254,11 @@ function startStage(
   return { ...run, batches };
 }
 
-function startReading(options: ReplicatorOptions, run: ReplicationRun, effects: ReplicatorEffect[]): ReplicationRun {
+function startReading(
+  options: ReplicationJobCoreOptions,
+  run: ReplicationAttemptState,
+  effects: ReplicationJobEffect[],
+): ReplicationAttemptState {
   if (run.reading !== undefined || run.batches.length >= options.batchesInFlightMax) return run;
   if (run.feed === 'caught_up' && !options.continuous) return run;
   const batch = run.nextBatch;
@@ -252,11 +275,11 @@ function startReading(options: ReplicatorOptions, run: ReplicationRun, effects: 
 
 /** Commits the target and then writes a checkpoint, when the last one is old enough or all work is done. */
 function checkpointIfDue(
-  state: ReplicatorState,
-  run: ReplicationRun,
+  state: ReplicationJobCoreState,
+  run: ReplicationAttemptState,
   now: number,
-  effects: ReplicatorEffect[],
-): ReplicatorState {
+  effects: ReplicationJobEffect[],
+): ReplicationJobCoreState {
   const { options } = state;
   if (!options.useCheckpoints) return state;
   if (run.saving.kind === 'committed') {
@@ -279,11 +302,11 @@ function checkpointIfDue(
   return withRun(state, { ...run, saving: { kind: 'committing', sequence: run.finishedThrough } });
 }
 
-function isDrained(run: ReplicationRun): boolean {
+function isDrained(run: ReplicationAttemptState): boolean {
   return run.feed === 'caught_up' && run.batches.length === 0;
 }
 
-function endWhenDone(state: ReplicatorState, effects: ReplicatorEffect[]): ReplicatorState {
+function endWhenDone(state: ReplicationJobCoreState, effects: ReplicationJobEffect[]): ReplicationJobCoreState {
   assert(state.phase.kind === 'running', 'only a running attempt can be done');
   const { run } = state.phase;
   const isSaved = !state.options.useCheckpoints || run.saved === run.finishedThrough;
@@ -293,11 +316,11 @@ function endWhenDone(state: ReplicatorState, effects: ReplicatorEffect[]): Repli
 }
 
 function moveBatch(
-  run: ReplicationRun,
+  run: ReplicationAttemptState,
   number: number,
   from: ReplicationBatchStage,
   to: ReplicationBatchStage,
-): ReplicationRun {
+): ReplicationAttemptState {
   let moved = false;
   const batches = run.batches.map((batch) => {
     if (batch.number !== number) return batch;
@@ -309,21 +332,21 @@ function moveBatch(
   return { ...run, batches };
 }
 
-function withRun(state: ReplicatorState, run: ReplicationRun): ReplicatorState {
+function withRun(state: ReplicationJobCoreState, run: ReplicationAttemptState): ReplicationJobCoreState {
   return { ...state, phase: { kind: 'running', run } };
 }
 
 /** The session so far, in the form of a checkpoint, for people. Undefined before the session has read changes. */
-export function buildReplicationReport(state: ReplicatorState, now: number): ReplicationCheckpoint | undefined {
-  const run = replicationRunOf(state);
+export function buildReplicationReport(state: ReplicationJobCoreState, now: number): ReplicationCheckpoint | undefined {
+  const run = replicationAttemptStateOf(state);
   if (run === undefined) return undefined;
   const entry = historyEntry(state, run, { sequence: run.finishedThrough, ordinal: state.ordinal, now });
   return buildReplicationCheckpoint(entry, run.olderHistory);
 }
 
 function historyEntry(
-  state: ReplicatorState,
-  run: ReplicationRun,
+  state: ReplicationJobCoreState,
+  run: ReplicationAttemptState,
   at: { readonly sequence: string; readonly ordinal: number; readonly now: number },
 ): CheckpointHistoryEntry {
   const { statistics, options } = state;
@@ -344,7 +367,7 @@ function historyEntry(
 }
 
 /** Checks the invariants of the header that a state can show. @throws Error when one is broken */
-export function checkReplicatorInvariants(state: ReplicatorState): void {
+export function checkReplicationJobInvariants(state: ReplicationJobCoreState): void {
   if (state.phase.kind !== 'running') return;
   const { run } = state.phase;
   const { options } = state;

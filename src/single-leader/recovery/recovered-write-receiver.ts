@@ -7,12 +7,12 @@ import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import { strategySwitchedError } from '../../database/write-gate.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import type { CatalogStateMachine } from '../../log/catalog/catalog-state-machine.ts';
-import { loggedAttachmentStubToEdit } from '../../log/catalog/committed-write-applier.ts';
-import { findDatabaseRefByIdentity } from '../../log/catalog/feed-lineage.ts';
+import { attachmentEditFromRaftStub } from '../../log/catalog/committed-write-applier.ts';
+import { findDatabaseRaftRefByIdentity } from '../../log/catalog/feed-lineage.ts';
 import type { RaftLoggedRevision } from '../../log/catalog/raft-commands.ts';
-import { catalogAckSettings, type RaftCommandProposer } from '../../log/writes/command-proposer.ts';
+import { catalogWriteAckSettings, type RaftCommandProposer } from '../../log/writes/command-proposer.ts';
 import { RecoveredRevisionJournal, type RecoveredRevisionRecord } from './recovered-revision-journal.ts';
 import type { DeposedLeaderWrite, DeposedLeaderWriteResponse, RecoveredRevisionRejection } from './recovery-codec.ts';
 
@@ -34,7 +34,7 @@ export class RecoveredWriteReceiver {
   async take({ command, epoch, identity }: DeposedLeaderWrite): Promise<DeposedLeaderWriteResponse> {
     const { catalog, databases, log } = this.#context;
     log.requireLeading();
-    const reference = findDatabaseRefByIdentity(databases, catalog.names(), identity);
+    const reference = findDatabaseRaftRefByIdentity(databases, catalog.names(), identity);
     const database = reference === undefined ? undefined : catalog.database(reference);
     if (reference === undefined || database === undefined) return { kind: 'unknown_database' };
     // This node may not write such a database. The deposed leader takes another way once it has heard of the switch.
@@ -43,7 +43,7 @@ export class RecoveredWriteReceiver {
     try {
       if (command.kind === 'write')
         return { kind: 'taken', except: await this.#join(database, epoch, command.revisions) };
-      const { applied } = await log.propose([{ ...command, database: reference }], catalogAckSettings, {});
+      const { applied } = await log.propose([{ ...command, database: reference }], catalogWriteAckSettings, {});
       // A write that names a content is checked against applied state. The chunks are applied before this record.
       if (command.kind === 'blob') await applied;
       return { kind: 'taken', except: [] };
@@ -58,10 +58,10 @@ export class RecoveredWriteReceiver {
     epoch: number,
     revisions: readonly RaftLoggedRevision[],
   ): Promise<readonly RecoveredRevisionRejection[]> {
-    const keptBy = new Map<string, Revision>();
+    const keptBy = new Map<string, RevisionId>();
     const arrivals = revisions.map((revision) => ({
       ...revision,
-      attachments: revision.attachments.map(loggedAttachmentStubToEdit),
+      attachments: revision.attachments.map(attachmentEditFromRaftStub),
     }));
     const failures = await database.insert(arrivals, {
       onOvertaken: (overtaken) => keptBy.set(overtaken.id, overtaken.keptBy),

@@ -14,9 +14,9 @@
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { CatalogStateMachine } from '../../log/catalog/catalog-state-machine.ts';
-import { type AttachmentLogCommand, loggedAttachmentStubToEdit } from '../../log/catalog/committed-write-applier.ts';
+import { type AttachmentLogCommand, attachmentEditFromRaftStub } from '../../log/catalog/committed-write-applier.ts';
 import { type DatabaseNameAndIdentity, findLogDivergenceRecord } from '../../log/catalog/diverged-log.ts';
-import { findDatabaseRefByIdentity } from '../../log/catalog/feed-lineage.ts';
+import { findDatabaseRaftRefByIdentity } from '../../log/catalog/feed-lineage.ts';
 import { nodeLocalDatabaseNameOf } from '../../log/catalog/node-local-databases.ts';
 import type { RaftLoggedRevision } from '../../log/catalog/raft-commands.ts';
 import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-choice.ts';
@@ -186,7 +186,7 @@ class RecoveryBatch {
 
   #replica(): Database | undefined {
     const { catalog, databases } = this.#context;
-    const reference = findDatabaseRefByIdentity(databases, catalog.names(), this.#options.target.identity);
+    const reference = findDatabaseRaftRefByIdentity(databases, catalog.names(), this.#options.target.identity);
     return reference === undefined ? undefined : catalog.database(reference);
   }
 
@@ -212,7 +212,7 @@ class RecoveryBatch {
     }
     const arrivals = revisions.map((revision) => {
       const attachments = revision.attachments.filter(({ blob }) => blobs.willBeNamed(blob));
-      return { ...revision, attachments: attachments.map(loggedAttachmentStubToEdit) };
+      return { ...revision, attachments: attachments.map(attachmentEditFromRaftStub) };
     });
     for (const failed of await nodeLocal.insert(arrivals)) {
       // Another try would not help, and would hold up the other writes.

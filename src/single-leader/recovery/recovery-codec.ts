@@ -10,7 +10,7 @@
 import { decodeRaftCommand, encodeRaftCommand, type RaftCommand } from '../../log/catalog/raft-commands.ts';
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import { declarePeerRequest } from '../../peers/typed-requests.ts';
 
 export interface DeposedLeaderWrite {
@@ -44,13 +44,13 @@ export function encodeDeposedLeaderWrite({ command, epoch, identity }: DeposedLe
   return new ByteWriter(bytesMax).u48(epoch).utf8(identity).bytes(data).written();
 }
 
-/** The command is a view of `bytes`. @throws MalformedMessageError, PeerRefusal */
+/** The command is a view of `bytes`. @throws MalformedMessageError, PeerRequestRefusal */
 export function decodeDeposedLeaderWrite(bytes: Uint8Array): DeposedLeaderWrite {
   const reader = new ByteReader(bytes);
   const epoch = reader.u48();
   const identity = reader.utf8();
   const command = decodeRaftCommand(reader.rest());
   if (command.kind !== 'write' && command.kind !== 'chunk' && command.kind !== 'blob')
-    throw new PeerRefusal(`a ${command.kind} is no late write`);
+    throw new PeerRequestRefusal(`a ${command.kind} is no late write`);
   return { epoch, identity, command };
 }

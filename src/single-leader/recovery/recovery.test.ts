@@ -12,7 +12,7 @@ import { applyEntriesInBatches, openScriptedFollower, ScriptedRaftLog } from '..
 import { closeClusterNodes, startClusterNode, waitForLeaderAmong } from '../../../test/support/single-leader-nodes.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { putLogDivergenceOperations } from '../../log/catalog/diverged-log.ts';
+import { buildLogDivergenceWrites } from '../../log/catalog/diverged-log.ts';
 import {
   decodeRaftCommand,
   encodeRaftCommand,
@@ -279,7 +279,7 @@ describe('Late writes on their way', () => {
       return { kind: 'write', database: 1, revisions: [plainRevision(id)], isToldEarly: true };
     });
     const note = (lineage: number, term: number) =>
-      store.commit(putLogDivergenceOperations(store, { lineage, through: { term, index: 1 }, databases }));
+      store.commit(buildLogDivergenceWrites(store, { lineage, through: { term, index: 1 }, databases }));
     await note(epoch + 2, epoch);
     await bringBack(now, entriesOf(commands));
     expect([winnerOf(now.ledger, 'x'), winnerOf(now.ledger, 'y')]).toMatchObject(['missing', { id: 'y' }]);

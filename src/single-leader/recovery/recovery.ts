@@ -18,7 +18,7 @@
 
 import { failure } from '../../errors/errors.ts';
 import {
-  type DatabaseRef,
+  type DatabaseRaftRef,
   decodeRaftCommand,
   type RaftCommand,
   type RaftLoggedRevision,
@@ -27,7 +27,7 @@ import type { CommittedLogEntry } from '../../log/group/raft-group.ts';
 
 /** Revisions of one database, each of another document. */
 export interface RecoverableRevisionBatch {
-  readonly database: DatabaseRef;
+  readonly database: DatabaseRaftRef;
   readonly revisions: readonly RaftLoggedRevision[];
   /** The revisions are those of transactions, or were made from such. */
   readonly staysHere?: true;
@@ -50,8 +50,8 @@ export function selectRevisionsToRecover(
 ): readonly RecoverableRevisionBatch[] {
   if (lineage === undefined) throw failure('no_leader');
   const inOrder = entries.toSorted((left, right) => left.index - right.index);
-  const databases = new Map<DatabaseRef, LastRevisions>();
-  const staying = new Map<DatabaseRef, LastRevisions>();
+  const databases = new Map<DatabaseRaftRef, LastRevisions>();
+  const staying = new Map<DatabaseRaftRef, LastRevisions>();
   for (const command of inOrder.map(({ data }) => decodeRaftCommand(data))) {
     // The client may have heard of the write before it was committed, or a forced membership may have given it up after that.
     const isOwed = command.kind === 'write' && (command.isToldEarly === true || epoch < lineage);
@@ -68,7 +68,7 @@ export function selectRevisionsToRecover(
   return [...batchesOf(databases), ...batchesOf(staying).map((batch) => ({ ...batch, staysHere: true as const }))];
 }
 
-function batchesOf(databases: ReadonlyMap<DatabaseRef, LastRevisions>): readonly RecoverableRevisionBatch[] {
+function batchesOf(databases: ReadonlyMap<DatabaseRaftRef, LastRevisions>): readonly RecoverableRevisionBatch[] {
   return [...databases].flatMap(([database, last]) =>
     inBatches([...last.values()]).map((revisions) => ({ database, revisions })),
   );

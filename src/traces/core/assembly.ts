@@ -14,7 +14,7 @@ import {
   type NodeTraceRecord,
   type TimedTraceStep,
   type TracedMessageKind,
-  tracedEditIdPrefix,
+  tracedPendingWritePrefix,
   type WriteTrace,
   type WriteTraceEvent,
 } from './trace.ts';
@@ -79,8 +79,8 @@ function ownWrite(seen: readonly NodeStep[]): Partial<Record<'edit' | 'revision'
   const only = (some: readonly string[]) => (some.length === 1 ? some[0] : undefined);
   const isRefused = answer.status >= 400 && answer.status < 500;
   return {
-    edit: only(writes.filter((write) => write.startsWith(tracedEditIdPrefix))),
-    revision: isRefused ? undefined : only(writes.filter((write) => !write.startsWith(tracedEditIdPrefix))),
+    edit: only(writes.filter((write) => write.startsWith(tracedPendingWritePrefix))),
+    revision: isRefused ? undefined : only(writes.filter((write) => !write.startsWith(tracedPendingWritePrefix))),
   };
 }
 

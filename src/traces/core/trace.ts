@@ -32,13 +32,13 @@ export type WriteTraceStep =
 export type TimedTraceStep = WriteTraceStep & {
   readonly at: number;
   /**
-   * Which write of the document the step belongs to: a revision, or {@link tracedEditIdPrefix} and the digest of an edit that has made
+   * Which write of the document the step belongs to: a revision, or {@link tracedPendingWritePrefix} and the digest of an edit that has made
    * none. Undefined: the traced request itself.
    */
   readonly write: string | undefined;
 };
 
-export const tracedEditIdPrefix = 'edit ';
+export const tracedPendingWritePrefix = 'edit ';
 
 export interface TracedDocument {
   readonly database: string;

@@ -5,7 +5,7 @@ import { type NodeOptions, openNode, type TercetNode } from '../../../src/node.t
 import type { Logger } from '../../../src/runtime/logger.ts';
 import { createMemoryStore, type MemoryStore } from '../../../src/store/memory-store.ts';
 import type { StoreEntry } from '../../../src/store/store.ts';
-import { withHostMachine } from '../../../src/wiring/host-machine.ts';
+import { withNodePlatform } from '../../../src/wiring/host-machine.ts';
 import { clocksDifferMsMax } from '../model/documents.ts';
 import type { HeldTime } from './held-time.ts';
 import type { Network } from './network.ts';
@@ -73,7 +73,7 @@ export class Host {
       openStore: async () => Object.assign(store, { identity }),
     };
     const node = openNode(
-      withHostMachine(machine, {
+      withNodePlatform(machine, {
         ...options,
         name,
         listen: new URL(url).host,

@@ -7,7 +7,7 @@ import { Agent } from 'node:http';
 import { Duplex } from 'node:stream';
 import type { SeededRandom } from '../../../simulation/random.ts';
 import type { Clock } from '../../../src/runtime/ports.ts';
-import type { HostMachine } from '../../../src/wiring/host-machine.ts';
+import type { NodePlatform } from '../../../src/wiring/host-machine.ts';
 
 type Packet = Buffer | 'open' | 'end' | 'reset';
 
@@ -36,7 +36,7 @@ export class Network {
   }
 
   /** The network of one process. When the process has `ended`, its connections close, and it reaches nobody. */
-  attach(host: string, ended: AbortSignal): NonNullable<HostMachine['network']> {
+  attach(host: string, ended: AbortSignal): NonNullable<NodePlatform['network']> {
     const dialled = new Set<Socket>();
     const createConnection = ({ host: to, timeout = 0 }: { readonly host: string; readonly timeout?: number }) => {
       const socket = keptIn(dialled, this.#socket(host, to)).setTimeout(timeout);

@@ -1,6 +1,6 @@
 /** Replicas with the production rounds of reads and writes. The first N nodes are owners, and the others forward requests. */
 
-import type { Revision } from '../../../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../../../src/document/graph/revision.ts';
 import { LeaderlessCluster } from '../../../leaderless/cluster.ts';
 import type { LeaderlessNode } from '../../../leaderless/leaderless-node.ts';
 import type { ToldRevision } from '../../../leaderless/messages.ts';
@@ -35,7 +35,7 @@ export class LeaderlessStage implements StrategyStage {
   readonly #values = new ValueTextTable();
   readonly #view: LeaderlessView;
   /** The revisions that each client got with its last answer. */
-  readonly #seen = new Map<string, readonly Revision[]>();
+  readonly #seen = new Map<string, readonly RevisionId[]>();
 
   constructor({ lines, setup, world }: StageContext) {
     const { hasHints = true, isSloppy, preset = 'dynamo', quorum, showsGraphs = false } = setup.settings;
@@ -121,6 +121,6 @@ export class LeaderlessStage implements StrategyStage {
   }
 }
 
-function revisionsOf(leaves: readonly ToldRevision[]): Revision[] {
+function revisionsOf(leaves: readonly ToldRevision[]): RevisionId[] {
   return live(leaves).map(({ revision }) => revision);
 }

@@ -3,7 +3,7 @@
  * greet each other, which tells the core whether changes still pass through all of them.
  */
 
-import { SourceRegionSelector } from '../../../../src/multi-leader/core/topology.ts';
+import { SourceRegionChooser } from '../../../../src/multi-leader/core/topology.ts';
 import type { SimulatedReplication } from '../../../regions/replication.ts';
 import type { NodeProcess } from '../../../simulated-node.ts';
 import type { LabStrategySettings } from '../../setup.ts';
@@ -24,14 +24,14 @@ interface LinksOptions {
 
 export class InboundReplications {
   readonly #options: LinksOptions;
-  readonly #sources: SourceRegionSelector;
+  readonly #sources: SourceRegionChooser;
   readonly #pulls = new Map<string, SimulatedReplication>();
   readonly #greetings = new Map<string, { readonly atMs: number; readonly hearsAll: boolean }>();
   #cancelTimer = () => {};
 
   constructor(options: LinksOptions) {
     this.#options = options;
-    this.#sources = new SourceRegionSelector(options.topology, fallbackDelayMs);
+    this.#sources = new SourceRegionChooser(options.topology, fallbackDelayMs);
     this.#tend();
   }
 

@@ -3,7 +3,7 @@
  * node. Revision graphs, winners and merges are production code, too.
  */
 
-import type { Revision } from '../../../../src/document/graph/revision.ts';
+import type { RevisionId } from '../../../../src/document/graph/revision.ts';
 import type { ReplicationEndpointNames, SimulatedEdit, SimulatedReplicaContent } from '../../../regions/content.ts';
 import { RegionCommandLedger } from '../../../regions/ledger.ts';
 import { replicatorOptions } from '../../../regions/pace.ts';
@@ -37,7 +37,7 @@ export class MultiLeaderStage implements StrategyStage {
   readonly #links = new Map<string, InboundReplications>();
   readonly #phones = new Map<string, PhoneMachine>();
   /** The sides that each client got with its last read. */
-  readonly #seen = new Map<string, readonly Revision[]>();
+  readonly #seen = new Map<string, readonly RevisionId[]>();
 
   constructor(surroundings: StageContext) {
     this.#surroundings = surroundings;

@@ -1,6 +1,6 @@
 /** A group with the production Raft core and driver. As in production, a node forwards writes, and waits a while for a leader. */
 
-import type { JoiningNodesView } from '../../../../src/log/group/joining.ts';
+import type { PendingClusterJoins } from '../../../../src/log/group/joining.ts';
 import { nodeNameOfNodeId } from '../../../../src/log/group/node-id.ts';
 import type { AckPolicy } from '../../../../src/log/group/raft/ack-policy.ts';
 import type { NodeId } from '../../../../src/replication/replication-core.ts';
@@ -30,7 +30,7 @@ const policies: Readonly<Record<LabAckPolicy, AckPolicy>> = {
 const leaderWait = microsecondsOf(3_000);
 const retryTime = microsecondsOf(20);
 const joiningTime = microsecondsOf(300);
-const expectsAll: JoiningNodesView = {
+const expectsAll: PendingClusterJoins = {
   isExpected: () => true,
   joinRequests: new Map(),
   announced: [],

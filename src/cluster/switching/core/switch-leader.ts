@@ -31,10 +31,10 @@ import {
 import {
   chooseStrategySwitchBaseReplica,
   type FeedEndPosition,
-  findStrategySwitchBaseNode,
+  findNodeServingBaseReplica,
   findStrategySwitchBlockers,
+  nodePositionInBaseReplicaFeed,
   nodesRequiredForStrategySwitch,
-  positionInStrategySwitchBaseFeed,
   type StrategySwitchStatusByNode,
   type StrategySwitchStepRequest,
   type StrategySwitchTopology,
@@ -193,7 +193,7 @@ function* equalize<To extends ReplicationStrategyAndOwners>(
   if ('kind' in shut) return shut;
   const ended = yield* round(everyone, { op: 'end', closed });
   if ('kind' in ended) return ended;
-  const baseNode = findStrategySwitchBaseNode(ended, base);
+  const baseNode = findNodeServingBaseReplica(ended, base);
   if (baseNode === undefined) return setback('No node answers for the replica that the others copy.');
 
   const ends = endsOf(ended).filter(({ incarnation }) => incarnation !== base);
@@ -205,7 +205,7 @@ function* equalize<To extends ReplicationStrategyAndOwners>(
   const reached = yield* round(holders, { op: 'reach', closed, at });
   if ('kind' in reached) return reached;
   for (const [node, status] of reached) {
-    const position = positionInStrategySwitchBaseFeed(status, base);
+    const position = nodePositionInBaseReplicaFeed(status, base);
     if (position === undefined || position.place < at.place) return setback(`${node} lacks the last changes.`);
     if (position.place > at.place || position.counters !== counters)
       return { ...setback(`The copy of ${node} differs from that of ${baseNode}.`), isCopyWrong: true };

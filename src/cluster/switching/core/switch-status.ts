@@ -64,7 +64,7 @@ export interface StrategySwitchNodeStatus {
 /** By the name of the node. A node that did not answer is missing. */
 export type StrategySwitchStatusByNode = ReadonlyMap<string, StrategySwitchNodeStatus>;
 
-export interface StrategySwitchMember {
+export interface NodeSwitchCapabilities {
   readonly name: string;
   readonly hasDocuments: boolean;
   /** False: the node runs a release that does not know the commands of a switch. */
@@ -75,7 +75,7 @@ export interface StrategySwitchTopology {
   readonly from: ReplicationStrategyAndOwners;
   readonly to: ReplicationStrategyAndOwners;
   readonly leader: string;
-  readonly members: readonly StrategySwitchMember[];
+  readonly members: readonly NodeSwitchCapabilities[];
 }
 
 export interface StrategySwitchBlocker {
@@ -96,7 +96,7 @@ export function nodesRequiredForStrategySwitch({
 }
 
 /** The node that answers for the base. Of the replicas of a single-leader database it is the most advanced one. */
-export function findStrategySwitchBaseNode(statuses: StrategySwitchStatusByNode, base: string): string | undefined {
+export function findNodeServingBaseReplica(statuses: StrategySwitchStatusByNode, base: string): string | undefined {
   const candidates = [...statuses].filter(([, { isFollower, own }]) => own.incarnation === base && !isFollower);
   return candidates.sort(([, left], [, right]) => right.own.place - left.own.place)[0]?.[0];
 }
@@ -130,7 +130,7 @@ export function nodesNeedingStrategySwitchCopy(
 }
 
 /** The position of the node's replica or of its copy, whichever has the base's feed. Undefined: neither has. */
-export function positionInStrategySwitchBaseFeed(
+export function nodePositionInBaseReplicaFeed(
   { copy, own }: Pick<StrategySwitchNodeStatus, 'own' | 'copy'>,
   base: string,
 ): ReplicaPositionAndCounts | undefined {
@@ -143,14 +143,14 @@ export function strategySwitchBacklogByNode(
   statuses: StrategySwitchStatusByNode,
   base: string,
 ): ReadonlyMap<string, number> {
-  const baseNode = findStrategySwitchBaseNode(statuses, base);
+  const baseNode = findNodeServingBaseReplica(statuses, base);
   if (baseNode === undefined) return new Map();
   const { changesToGather = 0, own } = statuses.get(baseNode)!;
   const holders = nodesRequiredForStrategySwitch(topology).filter(
     (node) => statuses.has(node) && isReplicaHolder(topology.to, node),
   );
   const toCopy = (node: string) =>
-    Math.max(0, own.place - (positionInStrategySwitchBaseFeed(statuses.get(node)!, base)?.place ?? 0));
+    Math.max(0, own.place - (nodePositionInBaseReplicaFeed(statuses.get(node)!, base)?.place ?? 0));
   return new Map([...holders.map((node) => [node, toCopy(node)] as const), [baseNode, changesToGather]]);
 }
 
@@ -177,7 +177,7 @@ export function findStrategySwitchBlockers(
     else if (status.isFull) add('no_room', node, 'has a full disk');
     else if (status.hindrance !== undefined) add('busy', node, status.hindrance);
   }
-  const baseNode = base === undefined ? undefined : findStrategySwitchBaseNode(statuses, base);
+  const baseNode = base === undefined ? undefined : findNodeServingBaseReplica(statuses, base);
   if (base === undefined || baseNode === undefined) return found;
   const { bytes } = statuses.get(baseNode)!;
   for (const node of nodesNeedingStrategySwitchCopy(topology, statuses, base)) {

@@ -1,10 +1,10 @@
 /** Emits a notice for each change of role, term, leader or members in the Raft core. `stepRaft` calls it after each event. */
 
-import { isReplicaFencedOut } from './log-changes.ts';
+import { isFencedByForcedMembership } from './log-changes.ts';
 import { emitRaftNotice } from './outbox.ts';
-import type { AnnouncedRaftState, RaftState } from './state.ts';
+import type { NotifiedRaftState, RaftState } from './state.ts';
 
-export const initialAnnouncedRaftState: AnnouncedRaftState = {
+export const initialNotifiedRaftState: NotifiedRaftState = {
   role: 'follower',
   term: undefined,
   leader: undefined,
@@ -13,7 +13,7 @@ export const initialAnnouncedRaftState: AnnouncedRaftState = {
 };
 
 /** Called as the last part of a step, before its effects are taken. */
-export function announceRaftStateChanges(raft: RaftState): void {
+export function emitRaftStateChangeNotices(raft: RaftState): void {
   const before = raft.announced;
   const now = stateToAnnounce(raft);
   raft.announced = now;
@@ -25,14 +25,14 @@ export function announceRaftStateChanges(raft: RaftState): void {
     emitRaftNotice(raft, { kind: 'role', role, term: raft.term, leader, commit: raft.commit });
 }
 
-function stateToAnnounce(raft: RaftState): AnnouncedRaftState {
+function stateToAnnounce(raft: RaftState): NotifiedRaftState {
   const { role } = raft;
   return {
     role: role.kind,
     term: raft.term,
     leader: knownLeaderOf(raft),
     membership: raft.memberships.at(-1),
-    isFencedOut: isReplicaFencedOut(raft),
+    isFencedOut: isFencedByForcedMembership(raft),
   };
 }
 

@@ -15,7 +15,7 @@
 
 import { tallyVotes } from '../../../replication/quorum.ts';
 import type { NodeId } from '../../../replication/replication-core.ts';
-import type { LeaderPromotionOutcome, RaftRequest } from './events.ts';
+import type { LocalRaftRequest, RequestedElectionOutcome } from './events.ts';
 import { isCandidateLogUpToDate, lastLogPosition } from './in-memory-log.ts';
 import { becomeLeader } from './leader.ts';
 import { appendEntryInCurrentTerm, currentMembershipOf } from './log-changes.ts';
@@ -60,7 +60,7 @@ function campaignsByItself(raft: RaftState): boolean {
  * The leader's process or machine seems gone, so there is no need to wait for its silence. This is only a hint: a pre-vote is won only if a
  * majority has no leader either. It is ignored with leases, which rely on the silence.
  */
-export function handleLeaderGoneHint(raft: RaftState, node: NodeId): void {
+export function handleLeaderReportedDown(raft: RaftState, node: NodeId): void {
   const { options, role } = raft;
   if (role.kind !== 'follower' || role.leader !== node) return;
   if (options.leaseTicks > 0 || options.leaderChoice !== 'elected') return;
@@ -77,7 +77,7 @@ export function startRequestedElection(raft: RaftState, id: number): void {
   else startPreVote(raft, raft.options.leaderChoice === 'appointed' ? 'appointment' : 'timeout', id);
 }
 
-function promotionBlockerOf(raft: RaftState): LeaderPromotionOutcome | undefined {
+function promotionBlockerOf(raft: RaftState): RequestedElectionOutcome | undefined {
   if (raft.role.kind === 'leader') return 'already_leader';
   if (isForcingLeadership(raft.role)) return 'not_elected';
   if (!isEligibleToLead(raft)) return 'no_voter';
@@ -143,7 +143,7 @@ export function isForcingLeadership(role: RaftRoleState): boolean {
   return role.kind === 'candidate' && role.reason === 'force';
 }
 
-type ForceRequest = Extract<RaftRequest, { kind: 'force' }>;
+type ForceRequest = Extract<LocalRaftRequest, { kind: 'force' }>;
 
 function otherVotingMembers(raft: RaftState): NodeId[] {
   const membership = currentMembershipOf(raft);
@@ -152,7 +152,7 @@ function otherVotingMembers(raft: RaftState): NodeId[] {
 }
 
 export function receivePreVoteRequest(raft: RaftState, from: NodeId, request: PreVoteRequest): void {
-  const mayVote = !refusesVoteForLiveLeader(raft, request) && isAbleToVote(raft) && !isDiskUnresponsive(raft);
+  const mayVote = !refusesVoteWhileLeaderAlive(raft, request) && isAbleToVote(raft) && !isDiskUnresponsive(raft);
   const granted = mayVote && isCandidateLogUpToDate(request.last, lastLogPosition(raft.log));
   sendRaftMessage(raft, from, { kind: 'pre_vote_response', standingFor: asRaftTerm(request.term + 1), granted });
   if (granted && raft.goneLeader !== undefined && from < raft.self) yieldElection(raft);
@@ -167,7 +167,7 @@ function yieldElection(raft: RaftState): void {
 }
 
 /** Whether a leader was heard lately, and the candidate has no permission to stand against it. */
-export function refusesVoteForLiveLeader(raft: RaftState, { reason }: PreVoteRequest | VoteRequest): boolean {
+export function refusesVoteWhileLeaderAlive(raft: RaftState, { reason }: PreVoteRequest | VoteRequest): boolean {
   if (reason === 'transfer') return false;
   if (reason === 'appointment' && raft.options.leaderChoice === 'appointed') return false;
   return isLeaderAlive(raft);

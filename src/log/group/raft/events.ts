@@ -1,10 +1,6 @@
 /** The input and output types of the Raft core: the requests that its driver sends, and the writes and notices it gets. */
 
-import type {
-  NodeId,
-  ReplicationStateMachineEffect,
-  ReplicationStateMachineEvent,
-} from '../../../replication/replication-core.ts';
+import type { NodeId, RaftCoreInputEvent, RaftCoreOutputEffect } from '../../../replication/replication-core.ts';
 import type { AckPolicyWithTimeout, ProposalAckOutcome, ProposalAckReceipt } from './ack-policy.ts';
 import type {
   LeaderEpoch,
@@ -26,7 +22,7 @@ export interface RaftProposal {
   readonly ack: AckPolicyWithTimeout;
 }
 
-export type RaftRequest =
+export type LocalRaftRequest =
   /** Each proposal is answered by `proposal_rejected`, or by `acknowledged`. */
   | { readonly kind: 'propose'; readonly proposals: readonly RaftProposal[] }
   /** Any replica takes reads. Answered by `read_ready` or `read_refused`. */
@@ -55,7 +51,7 @@ export type RaftRequest =
    */
   | { readonly kind: 'state_installed'; readonly point: RaftSnapshotMetadata };
 
-export type RaftEvent = ReplicationStateMachineEvent<RaftMessage, RaftRequest>;
+export type RaftEvent = RaftCoreInputEvent<RaftMessage, LocalRaftRequest>;
 
 export interface RaftHardState {
   readonly term: RaftTerm;
@@ -92,7 +88,7 @@ export type RaftRoleName = 'follower' | 'pre_candidate' | 'candidate' | 'leader'
 export type ProposalRejectionReason = 'not_leader' | 'transferring' | 'overloaded';
 export type ReadIndexRefusalReason = 'no_leader' | 'leadership_lost' | 'timed_out' | 'witness';
 export type LeadershipTransferOutcome = 'done' | 'timed_out' | 'not_leader' | 'no_such_voter' | 'already_transferring';
-export type LeaderPromotionOutcome = 'elected' | 'not_elected' | 'already_leader' | 'leader_alive' | 'no_voter';
+export type RequestedElectionOutcome = 'elected' | 'not_elected' | 'already_leader' | 'leader_alive' | 'no_voter';
 export type MembershipChangeOutcome =
   | 'committed'
   | 'not_leader'
@@ -111,7 +107,7 @@ export type MembershipChangeOutcome =
   | 'unknown';
 
 /** What a snapshot contains: the changes since the applied index, or everything, if the data here is no basis for changes. */
-export type SnapshotScope = 'changes' | 'whole';
+export type SnapshotDeltaOrFull = 'changes' | 'whole';
 
 export type RaftNotice =
   /** The proposal did not happen. `leader` is the replica to ask, if known. */
@@ -133,7 +129,7 @@ export type RaftNotice =
   | { readonly kind: 'read_ready'; readonly id: number; readonly index: LogIndex; readonly by: 'quorum' | 'lease' }
   | { readonly kind: 'read_refused'; readonly id: number; readonly reason: ReadIndexRefusalReason }
   | { readonly kind: 'transfer_ended'; readonly id: number; readonly outcome: LeadershipTransferOutcome }
-  | { readonly kind: 'promotion_ended'; readonly id: number; readonly outcome: LeaderPromotionOutcome }
+  | { readonly kind: 'promotion_ended'; readonly id: number; readonly outcome: RequestedElectionOutcome }
   | { readonly kind: 'membership_change_ended'; readonly id: number; readonly outcome: MembershipChangeOutcome }
   /** This membership is in force here from now on; it may not be committed yet. */
   | { readonly kind: 'membership'; readonly index: LogIndex; readonly membership: RaftMembership }
@@ -163,6 +159,11 @@ export type RaftNotice =
    * `atLeast`, and then to answer with `state_installed`. `changes`: the changes since the applied index are enough. `whole`: the
    * state that is applied here is not a beginning of the group's, and has to be dropped.
    */
-  | { readonly kind: 'state_needed'; readonly from: NodeId; readonly atLeast: LogIndex; readonly scope: SnapshotScope };
+  | {
+      readonly kind: 'state_needed';
+      readonly from: NodeId;
+      readonly atLeast: LogIndex;
+      readonly scope: SnapshotDeltaOrFull;
+    };
 
-export type RaftEffect = ReplicationStateMachineEffect<RaftMessage, RaftLogWrite, RaftLogEntry, RaftNotice>;
+export type RaftEffect = RaftCoreOutputEffect<RaftMessage, RaftLogWrite, RaftLogEntry, RaftNotice>;

@@ -16,13 +16,13 @@
 
 import { assert } from '../../../errors/errors.ts';
 import type { NodeId } from '../../../replication/replication-core.ts';
-import type { SnapshotScope } from './events.ts';
+import type { SnapshotDeltaOrFull } from './events.ts';
 import { lastLogIndex, lastPossiblyMatchingLogPosition, logContainsPosition } from './in-memory-log.ts';
 import { lastCommonLeaderEpoch } from './leader-epochs.ts';
 import {
   appendToRaftLog,
   currentMembershipOf,
-  isReplicaFencedOut,
+  isFencedByForcedMembership,
   resetLogToSnapshot,
   truncateConflictingEntries,
 } from './log-changes.ts';
@@ -169,8 +169,8 @@ function requestSnapshot(raft: RaftState, from: NodeId, atLeast: LogIndex): void
  * The scope of snapshot that this replica could build upon now. It may change during a fetch: the replica may be fenced out, or
  * catch up by the log of another leader.
  */
-function neededSnapshotScope(raft: RaftState): SnapshotScope {
-  return isReplicaFencedOut(raft) || isWitness(currentMembershipOf(raft), raft.self) ? 'whole' : 'changes';
+function neededSnapshotScope(raft: RaftState): SnapshotDeltaOrFull {
+  return isFencedByForcedMembership(raft) || isWitness(currentMembershipOf(raft), raft.self) ? 'whole' : 'changes';
 }
 
 /**
@@ -181,7 +181,7 @@ function neededSnapshotScope(raft: RaftState): SnapshotScope {
  */
 export function mayInstallSnapshot(
   raft: RaftState,
-  scope: SnapshotScope,
+  scope: SnapshotDeltaOrFull,
   { membership }: RaftSnapshotMetadata,
 ): boolean {
   if (scope !== neededSnapshotScope(raft)) return false;
@@ -206,7 +206,7 @@ function isWitness(membership: RaftMembership | undefined, id: NodeId): boolean 
 /** Records that the applied state includes everything through `point`. */
 export function restoreRaftFromSnapshot(raft: RaftState, point: RaftSnapshotMetadata): void {
   // A witness can stay a witness from any position on.
-  const replacesState = isReplicaFencedOut(raft) || !isWitness(point.membership, raft.self);
+  const replacesState = isFencedByForcedMembership(raft) || !isWitness(point.membership, raft.self);
   const isFullReset = neededSnapshotScope(raft) === 'whole' && replacesState;
   raft.requestedSnapshot = undefined;
   // The group may have gone on to another term while the snapshot was on its way.

@@ -18,7 +18,7 @@ import {
   type TestRaftCoreGroup,
   tickGroup,
 } from '../../../../test/support/raft-cores.ts';
-import { currentMembershipOf, isReplicaFencedOut } from './log-changes.ts';
+import { currentMembershipOf, isFencedByForcedMembership } from './log-changes.ts';
 import { asRaftTerm, type RaftMembership } from './log-entry.ts';
 import { applyMembershipChange, buildForcedMembership } from './membership.ts';
 
@@ -75,7 +75,7 @@ describe('two sides that know nothing of each other', () => {
     healPartitions(group);
     tickGroup(group, 40);
     expect(leadersOf(group)).toEqual(['n3']);
-    expect(three.filter((name) => isReplicaFencedOut(raftCoreNamed(group, name).raft))).toEqual(['n1', 'n2']);
+    expect(three.filter((name) => isFencedByForcedMembership(raftCoreNamed(group, name).raft))).toEqual(['n1', 'n2']);
   });
 
   it('hear of each other although the leader is asked for reads all the time', () => {

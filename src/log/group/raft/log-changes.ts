@@ -66,7 +66,7 @@ export function forcedMembershipPosition(raft: RaftState): LogPosition | undefin
  * Whether a membership was forced without this replica. Until it is taken in again, its state is not the one with which the group
  * goes on.
  */
-export function isReplicaFencedOut(raft: RaftState): boolean {
+export function isFencedByForcedMembership(raft: RaftState): boolean {
   const membership = currentMembershipOf(raft);
   return membership !== undefined && !isMembershipOfCurrentLineage(membership, raft.lineage);
 }

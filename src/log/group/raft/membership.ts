@@ -41,7 +41,7 @@ export type MembershipChange =
   | { readonly kind: 'remove'; readonly node: NodeId };
 
 /** A change that gives a node its vote. */
-export type VoteGrantingChange = Extract<MembershipChange, { kind: 'add_witness' | 'promote_learner' }>;
+export type AddVotingMemberChange = Extract<MembershipChange, { kind: 'add_witness' | 'promote_learner' }>;
 
 /** The membership after a change, or the reason why there is none. */
 export type MembershipAfterChange =

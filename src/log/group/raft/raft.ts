@@ -1,5 +1,5 @@
 /**
- * The entry to the Raft core, a state machine without I/O: `stepRaft` takes one event and returns effects. RaftReplica and the
+ * The entry to the Raft core, a state machine without I/O: `stepRaft` takes one event and returns effects. RaftInstance and the
  * simulator drive it. With Raft, replicas agree on one order of entries, and keep agreeing while some are down or cut off.
  *
  * One replica leads a term. It gives every entry an index and sends it to the others. Once a majority has the entry on disk, it
@@ -30,13 +30,13 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import type { ClockTickEvent, NodeId, ReplicationStateMachine } from '../../../replication/replication-core.ts';
-import { announceRaftStateChanges, initialAnnouncedRaftState } from './announcements.ts';
+import type { NodeId, RaftClockTickEvent, RaftCoreStateMachine } from '../../../replication/replication-core.ts';
+import { emitRaftStateChangeNotices, initialNotifiedRaftState } from './announcements.ts';
 import {
   evaluateElectionVotes,
   evaluatePreVotes,
   forceLeadership,
-  handleLeaderGoneHint,
+  handleLeaderReportedDown,
   startRequestedElection,
   tickElectionTimer,
 } from './candidate.ts';
@@ -106,7 +106,7 @@ export function createRaftState({ self, options, durable, now, random }: CreateR
     requestedSnapshot: undefined,
     nextReadRequest: Math.floor(random * 2 ** 40),
     outbox: createRaftOutbox(),
-    announced: initialAnnouncedRaftState,
+    announced: initialNotifiedRaftState,
     effects: [],
   };
   resetElectionTimer(raft);
@@ -127,7 +127,7 @@ function checkOptions(options: RaftOptions): void {
 export function stepRaft(raft: RaftState, event: RaftEvent): readonly RaftEffect[] {
   record(raft, event);
   evaluate(raft);
-  announceRaftStateChanges(raft);
+  emitRaftStateChangeNotices(raft);
   return takeRaftStepEffects(raft);
 }
 
@@ -165,7 +165,7 @@ function record(raft: RaftState, event: RaftEvent): void {
       proposeMembershipChange(raft, event.id, event.change);
       return;
     case 'gone':
-      handleLeaderGoneHint(raft, event.node);
+      handleLeaderReportedDown(raft, event.node);
       return;
     case 'truncate_prefix':
       truncateAppliedLogPrefix(raft, minLogIndex(event.through, raft.log.persisted));
@@ -176,7 +176,7 @@ function record(raft: RaftState, event: RaftEvent): void {
   }
 }
 
-function tick(raft: RaftState, { diskSilence = 0, missed = 0, now, random }: ClockTickEvent): void {
+function tick(raft: RaftState, { diskSilence = 0, missed = 0, now, random }: RaftClockTickEvent): void {
   assert(now >= raft.now, 'monotonic time does not go back');
   raft.now = now;
   raft.random = random;
@@ -265,6 +265,6 @@ function checkLeader(raft: RaftState, role: LeaderRole): void {
 }
 
 /** The replica as a driver holds it. */
-export function wrapRaftForDriver(raft: RaftState): ReplicationStateMachine<RaftEvent, RaftEffect> {
+export function wrapRaftForDriver(raft: RaftState): RaftCoreStateMachine<RaftEvent, RaftEffect> {
   return { step: (event) => stepRaft(raft, event), checkInvariants: () => checkRaftInvariants(raft) };
 }

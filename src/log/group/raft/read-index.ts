@@ -24,13 +24,13 @@
 import { highestValueAtQuorum, majoritySizeOf } from '../../../replication/quorum.ts';
 import type { NodeId } from '../../../replication/replication-core.ts';
 import type { ReadIndexRefusalReason } from './events.ts';
-import { currentMembershipOf, isReplicaFencedOut } from './log-changes.ts';
+import { currentMembershipOf, isFencedByForcedMembership } from './log-changes.ts';
 import type { LogIndex } from './log-entry.ts';
 import { findRaftMember, votingMembersOf } from './membership.ts';
 import { emitRaftNotice, sendRaftMessage } from './outbox.ts';
 import type { FollowerRole, LeaderRole, RaftState } from './state.ts';
 
-export type LinearizableReadProof = 'quorum' | 'lease';
+export type LinearizableReadMode = 'quorum' | 'lease';
 
 type ReadOrigin =
   | { readonly kind: 'here'; readonly id: number }
@@ -103,7 +103,7 @@ function isMajorityWith(raft: RaftState, follower: NodeId): boolean {
   return all.filter(({ id }) => id === raft.self || id === follower).length >= majoritySizeOf(all.length);
 }
 
-function respond(raft: RaftState, origin: ReadOrigin, index: LogIndex, by: LinearizableReadProof): void {
+function respond(raft: RaftState, origin: ReadOrigin, index: LogIndex, by: LinearizableReadMode): void {
   if (origin.kind === 'here') emitRaftNotice(raft, { kind: 'read_ready', id: origin.id, index, by });
   else sendRaftMessage(raft, origin.node, { kind: 'read_index_response', request: origin.request, index, by });
 }
@@ -165,7 +165,7 @@ export function startReadIndexOnFollower(raft: RaftState, role: FollowerRole, id
     return;
   }
   // A forced membership went on without this replica. Its state does not count until it has fetched the group's.
-  if (isReplicaFencedOut(raft)) {
+  if (isFencedByForcedMembership(raft)) {
     emitRaftNotice(raft, { kind: 'read_refused', id, reason: 'no_leader' });
     return;
   }
@@ -195,7 +195,7 @@ function sendReadIndexRequest(raft: RaftState, reads: FollowerReadIndexState, le
 export function receiveReadIndexResponse(
   raft: RaftState,
   role: FollowerRole,
-  { request, index, by }: { readonly request: number; readonly index: LogIndex; readonly by: LinearizableReadProof },
+  { request, index, by }: { readonly request: number; readonly index: LogIndex; readonly by: LinearizableReadMode },
 ): void {
   const { reads } = role;
   if (reads.requested === undefined || request > reads.requested.request) return;

@@ -8,7 +8,7 @@ import {
   receiveTimeoutNow,
   receiveVoteRequest,
   receiveVoteResponse,
-  refusesVoteForLiveLeader,
+  refusesVoteWhileLeaderAlive,
 } from './candidate.ts';
 import { receiveAppendEntries, receiveLeaderHeartbeat, receiveSnapshotOffer } from './follower.ts';
 import type { RaftTerm } from './log-entry.ts';
@@ -42,7 +42,7 @@ export function receiveRaftMessage(raft: RaftState, from: NodeId, message: RaftM
     return;
   }
   if (message.term > raft.term) {
-    if (message.kind === 'vote_request' && refusesVoteForLiveLeader(raft, message)) return;
+    if (message.kind === 'vote_request' && refusesVoteWhileLeaderAlive(raft, message)) return;
     // A request for a pre-vote must not change the term yet (thesis §9.6).
     if (message.kind !== 'pre_vote_request') becomeFollower(raft, message.term, undefined);
   }

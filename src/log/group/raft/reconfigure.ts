@@ -115,7 +115,7 @@ export function isLearnerCaughtUp(raft: RaftState, role: LeaderRole, id: NodeId)
 }
 
 /** Whether a member takes part. A member that stopped a moment ago still seems to be in touch, but confirms no change. */
-export function isFollowerActiveAndJoined(raft: RaftState, role: LeaderRole, id: NodeId): boolean {
+export function isActiveFollowerWithMembership(raft: RaftState, role: LeaderRole, id: NodeId): boolean {
   return isMemberRecentlyActive(raft, role, id) && hasMembership(raft, role, id);
 }
 

@@ -2,7 +2,7 @@
 
 import type { NodeId } from '../../../replication/replication-core.ts';
 import type { AckPolicyWithTimeout, LogDurabilityState } from './ack-policy.ts';
-import type { RaftEffect, RaftRoleName, SnapshotScope } from './events.ts';
+import type { RaftEffect, RaftRoleName, SnapshotDeltaOrFull } from './events.ts';
 import type { InMemoryRaftLog } from './in-memory-log.ts';
 import type { LeaderEpoch, LogIndex, LogPosition, RaftTerm } from './log-entry.ts';
 import type { LoggedMembership } from './membership.ts';
@@ -72,7 +72,7 @@ export function idleHeartbeatTicksOf({ electionTicksMin }: RaftOptions): number 
 interface RequestedSnapshot {
   readonly from: NodeId;
   readonly atTick: number;
-  readonly scope: SnapshotScope;
+  readonly scope: SnapshotDeltaOrFull;
 }
 
 export interface FollowerRole {
@@ -144,7 +144,7 @@ export interface LeaderRole {
 
 export type RaftRoleState = FollowerRole | PreCandidateRole | CandidateRole | LeaderRole;
 
-export interface AnnouncedRaftState {
+export interface NotifiedRaftState {
   readonly role: RaftRoleName;
   readonly term: RaftTerm | undefined;
   readonly leader: NodeId | undefined;
@@ -188,7 +188,7 @@ export interface RaftState {
   nextReadRequest: number;
   readonly outbox: RaftOutbox;
   /** The facts that the node around the core was told last, so that it is told only changes. */
-  announced: AnnouncedRaftState;
+  announced: NotifiedRaftState;
   /** Effects of the step under way. */
   effects: RaftEffect[];
 }
