@@ -20,7 +20,6 @@ export interface ServerDatabaseContext {
   readonly name: string;
   readonly incarnation: string;
   readonly keys: DatabaseKeyBuilder;
-  /** All keys of the database. */
   readonly range: StoreKeyRange;
   readonly store: KeyValueStore;
   readonly holds: CompactionHolds;

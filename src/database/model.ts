@@ -14,7 +14,6 @@ import type { Tenant } from '../runtime/time-slices.ts';
 import type { ConflictResolverSetting } from './settings.ts';
 import type { CrdtStatePreparer } from './text/crdt-state-preparer.ts';
 
-/** One stored revision of a document. */
 export interface DocumentRevision {
   readonly id: string;
   readonly revision: RevisionId;
@@ -116,7 +115,6 @@ export interface ValidatableWrite {
 /** The functions that are in force at one moment. Every change makes a new array, so two are compared by identity. */
 export type ValidationFunctions = readonly DesignDocumentText[];
 
-/** A design document, from which its functions are made. */
 export interface DesignDocumentText {
   readonly id: string;
   /** Identifies the text. */
@@ -347,7 +345,6 @@ export interface PreSwitchDatabase
   readonly instance: string;
 }
 
-/** A node that holds a leaderless database. */
 export interface LeaderlessOwnerNode {
   readonly node: string;
   /** The disk id with which the node became an owner. With another disk, the node started without the database. */

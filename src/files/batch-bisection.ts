@@ -4,7 +4,6 @@ export interface BatchBisectionOptions<Row, Result> {
   readonly send: (rows: readonly Row[]) => Promise<readonly Result[]>;
   /** Whether other rows, or fewer, might pass. Any other error ends the work. */
   readonly isCausedByRows: (error: unknown) => boolean | Promise<boolean>;
-  /** The results for a row that is refused even alone. */
   readonly onRowRefused: (row: Row, error: Error) => readonly Result[] | Promise<readonly Result[]>;
 }
 

@@ -31,7 +31,6 @@ export type DesignFunctionRequest =
 
 export interface SerializedDesignDocument {
   readonly id: string;
-  /** Digest of the text. */
   readonly digest: string;
   /** The document in the form that clients see. */
   readonly text: string;

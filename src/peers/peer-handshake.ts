@@ -55,7 +55,6 @@ export type PeerAuthFailure =
 export interface PeerHandshakeParameters {
   readonly from: string;
   readonly to: string;
-  /** The cluster's uuid. */
   readonly cluster: string;
   /** Identifies the present run of the dialling node. */
   readonly process: string;

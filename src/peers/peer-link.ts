@@ -82,7 +82,6 @@ export class PeerRequestError extends Error {
 /** The options that the dialling end and the accepting end have in common. */
 export interface PeerEndpointOptions {
   readonly self: string;
-  /** The cluster's uuid. */
   readonly cluster: string;
   readonly prover: PeerAuthenticator;
   readonly clock: Clock;

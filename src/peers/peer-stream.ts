@@ -49,7 +49,6 @@ const fragmentsBytesMax = 262_144;
 
 /** A frame on its way out. Its sender can read from it how far it is. */
 export interface QueuedPeerFrame extends OutgoingPeerFrame {
-  /** Bytes of the body. */
   readonly bytes: number;
   isHanded: boolean;
 }

@@ -42,7 +42,6 @@ import type { PeerFrameDeliveryOrder } from './peer-stream.ts';
 import { heartbeatOnlyPeerProtocol } from './peer-versions.ts';
 
 export interface PeerTransportOptions extends Omit<PeerEndpointOptions, 'limits'> {
-  /** All nodes but this one. */
   readonly peers: readonly PeerNode[];
   readonly random: Pick<RandomSource, 'next' | 'hex'>;
   /** May throw MalformedMessageError, which closes the stream. The bytes are a view of what arrived. */

@@ -16,7 +16,6 @@ export interface RegexCharacterSet {
   readonly property?: RegExp;
 }
 
-/** Matches one character. */
 export interface RegexCharacterClassNode {
   readonly kind: 'set';
   readonly sets: readonly RegexCharacterSet[];

@@ -22,7 +22,6 @@ export interface ReplicationDocumentRetryContext {
   readonly target: Pick<ReplicationEndpoint, 'writeDocuments'>;
   readonly clock: Clock;
   readonly pauses: { readonly firstMs: number; readonly maxMs: number };
-  /** Called for every revision that is skipped. */
   readonly onRefused: (refusal: RevisionSkippedByReplication) => void;
   readonly signal: AbortSignal;
 }

@@ -57,7 +57,6 @@ export interface ReplicationJobOptions {
   readonly onDefect: (error: unknown) => void;
   /** Called for every fault. The core decides what follows. */
   readonly onFault: (fault: ClassifiedReplicationError) => void;
-  /** Called for every revision that is skipped. */
   readonly onRefused: (refusal: RevisionSkippedByReplication) => void;
 }
 

@@ -116,7 +116,6 @@ export function toClusterReplicationRequest(
   return { ...request, source: named(request.source), target: named(request.target), ofCluster: { nodeIdentities } };
 }
 
-/** The name of a node among all clusters. */
 export function clusterQualifiedNodeName(clusterUuid: string, node: string): string {
   return `${clusterUuid}/${node}`;
 }

@@ -46,7 +46,6 @@ export class FairThreadQueue {
   readonly #memory = new MemoryLedger();
   /** By tenant: the number of its requests in the thread. */
   readonly #running = new Map<string, number>();
-  /** The requesters who have a request in the thread. */
   readonly #activeRequesters = new Set<string | undefined>();
   /** By tenant or requester: the time until which it is slow. */
   readonly #slowUntil = new Map<string, number>();

@@ -43,7 +43,6 @@ export function decodeStoreCommitRecord(stored: Uint8Array, mayBeFormat1: boolea
   return { number: storeCommitNumberOf(bytes), noChecksumFrom };
 }
 
-/** The commit number of a record of either format. */
 export function storeCommitNumberOf(record: Uint8Array): bigint {
   return new DataView(record.buffer, record.byteOffset).getBigUint64(0);
 }

@@ -220,7 +220,6 @@ class LevelDbBackedStore implements LevelDbStore {
    * Undefined: readers see the newest state.
    */
   #view: LevelDbReadView | undefined;
-  /** The last acknowledged commit. */
   #lastCommit: StoreCommitRecord;
   /** The values that an unanswered write replaced. They are restored if the log cannot be cut before it. */
   #replaced: readonly Stored[] | undefined;

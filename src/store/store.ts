@@ -96,7 +96,6 @@ export interface KeyValueStore {
   expectNewKeys?(range: StoreKeyRange, count: number): void;
   health(): StoreHealth;
   damage(): StoreDamage;
-  /** The approximate bytes that a range takes on disk. */
   approximateBytes(range: StoreKeyRange): Promise<number>;
   /** Asks the store to give the space of deleted entries in a range back to the disk. */
   reclaim(range: StoreKeyRange): Promise<void>;

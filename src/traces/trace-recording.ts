@@ -20,7 +20,6 @@ export class ActiveWriteTrace {
   readonly #steps: TimedTraceStep[] = [];
   /** The position of each revision in a log, and the peers that were told of its progress or have told of it. */
   readonly #logged = new Map<string, TracedLogPosition & { readonly notified: Set<string> }>();
-  /** The revision that each forwarded edit has made. */
   readonly #revisionByEdit = new Map<string | undefined, string>();
   #present: ReadonlySet<string>;
 

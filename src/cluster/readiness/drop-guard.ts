@@ -39,7 +39,6 @@ export interface DropDataLossGuardContext {
   readonly transport: Pick<PeerTransport, 'request'>;
   readonly clock: Clock;
   readonly peers: () => readonly string[];
-  /** The read barrier of the cluster's log. */
   readonly readBarrier: () => Promise<unknown>;
   /** Whether this node takes writes although it knows no leader of the cluster. */
   readonly isCutOff: () => boolean;

@@ -29,7 +29,6 @@ import {
 } from './merkle-tree.ts';
 import { WriteBatchQuarantine } from './quarantine.ts';
 
-/** Counters of databases that are leaderless, or once were. */
 export interface LeaderlessDatabaseCounters {
   /** The highest stamp made or seen here. New ones are above it, even when the clock goes back or the node restarts. */
   readonly seen: HlcTime;

@@ -93,7 +93,6 @@ export interface DatabaseRecountResult {
 interface RecountContext {
   readonly keys: DatabaseKeyBuilder;
   readonly digest: DigestFunction;
-  /** The keys of all values that are known to be lost. */
   readonly lostKeys: readonly Uint8Array[];
   readonly onIds?: (ids: readonly string[]) => Promise<void>;
 }

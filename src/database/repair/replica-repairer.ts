@@ -135,7 +135,6 @@ export class DiskDamageRepairer {
   #known: ReadonlySet<string> = new Set();
   /** Chunk set → the blob that it belongs to, for chunk sets with a lost chunk. */
   #owners: ReadonlyMap<string, string> = new Map();
-  /** Document → the lost blobs that it names. */
   #lostBlobsByDocument: ReadonlyMap<string, readonly string[]> = new Map();
 
   constructor(context: ServerDatabaseContext, database: Database) {

@@ -567,7 +567,6 @@ export class WriteBatch {
     this.#hasListedConflict = true;
   }
 
-  /** A document's entry in the by-sequence index. */
   #changeOf({ deleted, graph, id, sequence, winner }: DocumentHead): StoreOperation {
     const { keys, digest } = this.#context;
     const isWide = mayExceedLeafCount(graph, changeRecordLeavesMax);

@@ -7,7 +7,7 @@ import { parseRevision, type RevisionId } from './revision.ts';
 export class DamagedRevisionGraphError extends Error {
   constructor(detail: string) {
     super(`damaged revision graph: ${detail}`);
-    this.name = 'DamagedGraphError';
+    this.name = 'DamagedRevisionGraphError';
   }
 }
 

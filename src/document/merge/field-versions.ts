@@ -150,7 +150,6 @@ export function versionedSubfieldOf(
   return { value, descendsFrom, vector: listed ?? implicitVector(vector.born, value) };
 }
 
-/** The names of the fields that any of these objects has or had. */
 export function versionedFieldNamesOf(objects: readonly Pick<VersionedField, 'vector' | 'value'>[]): Set<string> {
   const names = new Set<string>();
   for (const { vector, value } of objects)

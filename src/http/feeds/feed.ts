@@ -84,7 +84,6 @@ export class ChangesFeedResponse {
   readonly stream: StreamedResponse;
   readonly #clientAbort = new AbortController();
   readonly #waitAbort = new AbortController();
-  /** Aborts when the client has gone. */
   readonly signal: AbortSignal = this.#clientAbort.signal;
   /** Aborts when the client has gone or the timeout has passed. The feed then ends with the rows that it has. */
   readonly waitSignal: AbortSignal = this.#waitAbort.signal;

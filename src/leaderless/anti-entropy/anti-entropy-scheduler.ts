@@ -59,7 +59,6 @@ const noCounts: AntiEntropyRoundCounts = { questions: 0, buckets: 0, fetched: 0,
 export class AntiEntropyScheduler extends BackgroundTask {
   readonly #options: AntiEntropySchedulerOptions;
   readonly #due: DueAntiEntropyRounds;
-  /** The last round with each peer. */
   readonly #lastRounds = new WeakMap<Database, readonly FinishedAntiEntropyRound[]>();
   readonly #counts = { equal: 0, repaired: 0, failed: 0 };
   readonly #activeRounds = new Map<Database, ActiveAntiEntropyRound>();

@@ -73,7 +73,6 @@ export interface AntiEntropyRoundCounts {
 
 export type AntiEntropyEffect =
   | { readonly kind: 'ask'; readonly request: MerkleTreeRequest }
-  /** Read this replica's entries of these buckets. */
   | { readonly kind: 'read'; readonly buckets: readonly number[] }
   | TransferEffect
   | {

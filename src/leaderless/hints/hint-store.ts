@@ -223,7 +223,6 @@ function decodeHint({ key, value }: StoreEntry): StoredHandoffHint {
   return { ...parseHandoffHintKey(key), ...header };
 }
 
-/** Approximate bytes of a hint in the store. */
 function sizeOf({ key, value }: StoreEntry): HintOwnerAndBytes {
   return { owner: parseHandoffHintKey(key).owner, bytes: key.length + value.length + ENTRY_BYTES };
 }

@@ -33,7 +33,6 @@ export interface LeafBatchRequest extends QualifiedDocumentId {
 
 export interface LeafBatchResponse {
   readonly isLast: boolean;
-  /** All leaves of the document. */
   readonly leaves: readonly RevisionId[];
   /** Some of the leaves that the requester does not know. */
   readonly revisions: readonly RevisionWithHistory[];

@@ -69,7 +69,6 @@ export function decodeReplicaInserts(bytes: Uint8Array): ReceivedReplicaInsert[]
   return items;
 }
 
-/** All leaves of a document, or the tombstones of its grave. */
 export interface ReplicaDocumentLeaves<Leaf = RevisionWithHistory> {
   readonly revisions: readonly Leaf[];
   readonly grave: readonly RevisionId[];

@@ -4,7 +4,6 @@ import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import type { AppliedLogIndexTracker } from './applied-index-tracker.ts';
 import type { DatabaseRaftRef } from './raft-commands.ts';
 
-/** A database as a log or a snapshot describes it. */
 export interface CatalogDatabaseDescriptor {
   readonly name: string;
   readonly reference: DatabaseRaftRef;
@@ -14,7 +13,6 @@ export interface CatalogDatabaseDescriptor {
 
 export interface RaftGroupDatabases {
   readonly log: AppliedLogIndexTracker;
-  /** The names that the group's databases have on this node. */
   names(): ReadonlyMap<DatabaseRaftRef, string>;
   /** The names of the databases whose content the log carries. */
   loggedNames(): ReadonlyMap<DatabaseRaftRef, string>;

@@ -232,7 +232,6 @@ export interface RaftGroupOptions {
   readonly onRecovered: (entries: readonly CommittedLogEntry[], epoch: RaftTerm) => Promise<void>;
   /** Called again and again until {@link RaftGroup.installSnapshot}. */
   readonly onSnapshotNeeded: (need: SnapshotFetchRequest) => void;
-  /** Called with errors that are defects of the program. */
   readonly onDefect: (error: unknown) => void;
   readonly settings?: Partial<RaftGroupSettings>;
 }

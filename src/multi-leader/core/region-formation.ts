@@ -74,7 +74,6 @@ export function shouldMoveToBetterRegionGroup(
   return best !== undefined && best.group !== own.group && compareGroups(best, own) < 0;
 }
 
-/** Whether one of these nodes has a group for the region. */
 export function regionHasRaftGroup(region: string, others: RegionFormationInput['others']): boolean {
   return groupsOf(region, others).length > 0;
 }

@@ -301,7 +301,6 @@ export class RegionManager implements RegionServices {
     return group === undefined || region === undefined ? node : region;
   }
 
-  /** The region whose replicas this node has. */
   ofNode(): RegionVotersAndLeader | undefined {
     const group = this.id();
     if (group === undefined) return undefined;

@@ -28,7 +28,6 @@ interface CachedJournal {
   readonly epoch: number;
   /** The keys of all revisions in the journal. */
   readonly recorded: Set<string>;
-  /** The number of the last part. */
   part: number;
   revision: string | undefined;
   revisions: readonly RecoveredRevisionRecord[];

@@ -78,7 +78,6 @@ export function appendToRaftLog(raft: RaftState, entries: readonly RaftLogEntry[
   raft.outbox.unsaved.entries.push(...entries);
 }
 
-/** Appends one entry of the current term and returns its index. */
 export function appendEntryInCurrentTerm(raft: RaftState, body: RaftEntryBody): LogIndex {
   const index = offsetLogIndex(lastLogIndex(raft.log), 1);
   appendToRaftLog(raft, [{ index, term: raft.term, body }]);

@@ -27,7 +27,6 @@ interface Paired {
 export type MembershipChange =
   /** Takes a node in as a learner; it gets everything and counts for nothing. */
   | { readonly kind: 'add_learner'; readonly node: NodeId; readonly url?: string }
-  /** Takes a node in as a witness. */
   | (Paired & { readonly kind: 'add_witness'; readonly node: NodeId; readonly url?: string })
   /** A learner that has caught up becomes a voter. */
   | (Paired & { readonly kind: 'promote_learner'; readonly node: NodeId })
