@@ -91,7 +91,7 @@ function snapshotOf(folder, { name, specifier }) {
       memberOf(folder, owner, member).replace(member, released),
     )
     // Only the keys of the table of errors are public. Its sentences may change.
-    .replace(/\{\s+readonly status: \d+;\s+readonly error: [\s\S]*?\n {4}\}/g, 'ErrorShape')
+    .replace(/\{\s+readonly status: \d+;\s+readonly \w+: [\s\S]*?\n {4}\}/g, 'ErrorShape')
     .replace(comments, '')
     .replace(/^ *\/\/ (?!.*@deprecated).*\n/gm, '')
     .replace(/\/\/ .*@deprecated.*\n */g, '/** @deprecated */ ');
