@@ -62,7 +62,6 @@ export interface LiveDocumentPeersContext {
   readonly request: (peer: string, bytes: Uint8Array, timeoutMs: number) => Promise<Uint8Array>;
   /** The user of the latest edit, in the form that nodes send to each other. */
   readonly author: () => string;
-  /** The editors that are connected to this node. */
   readonly editors: () => Iterable<{ readonly clients: ReadonlySet<number>; readonly principal: Principal }>;
   /** The stored revisions that the document has taken in. */
   readonly loadedRevisions: () => LiveDocumentBaseRevisions;

@@ -38,7 +38,6 @@ interface Marker extends Omit<DevClusterDirectory, 'path' | 'run'> {
   readonly run?: DevClusterProcessRecord;
 }
 
-/** The directory of PouchDB's copy, which a step of the tutorial makes. */
 export const pouchdbSampleDirectoryName = 'pouchdb-calendar';
 
 const markerName = 'dev.json';

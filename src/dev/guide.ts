@@ -25,7 +25,6 @@ export interface DevClusterGuide {
   readonly invitation?: string | undefined;
   /** The path of PouchDB's package; undefined when it is not installed. */
   readonly pouchdb: string | undefined;
-  /** A directory for PouchDB's copy. */
   readonly pouchdbData: string;
   /** The Node binary and the `tercet` program that the commands run. */
   readonly executable: string;

@@ -2,13 +2,8 @@
 
 import type { Clock } from '../runtime/ports.ts';
 
-export interface CancellableClock {
-  readonly clock: Clock;
-  /** Cancels all timers: no callback runs afterwards. */
-  close(): void;
-}
-
-export function createCancellableClock(clock: Clock): CancellableClock {
+/** After `close` no callback runs. */
+export function createCancellableClock(clock: Clock): { readonly clock: Clock; close(): void } {
   const pendingTimers = new Set<() => void>();
   let isClosed = false;
   return {

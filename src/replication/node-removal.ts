@@ -52,7 +52,6 @@ export interface NodeRemovalClusterView {
   readonly staying: readonly string[];
 }
 
-/** A leaderless database of which the leaving node is an owner. */
 export interface OwnedLeaderlessDatabase {
   readonly database: string;
   readonly otherOwners: readonly string[];

@@ -18,7 +18,6 @@
 import type { ReplicationStrategyName } from '../config/strategies.ts';
 import type { FeedPosition } from './feed-position.ts';
 
-/** The part of a database's replication that a switch depends on. */
 export interface ReplicationStrategyAndOwners {
   readonly strategy: ReplicationStrategyName;
   /** Undefined: every member with documents has a replica. */

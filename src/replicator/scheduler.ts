@@ -24,7 +24,6 @@ export interface ReplicationJobEvent {
 
 export type ReplicationJobState = 'pending' | 'running' | 'crashing';
 
-/** A replication that runs, or waits to run. */
 export interface ScheduledReplicationJob {
   readonly id: string;
   readonly request: ReplicationRequest;

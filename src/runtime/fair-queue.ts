@@ -18,7 +18,6 @@ export class FairQueue<Item extends object, Tenant extends string = string> {
   readonly #items = new Map<Tenant, Set<Item>>();
   #size = 0;
 
-  /** The number of waiting items. */
   get size(): number {
     return this.#size;
   }

@@ -4,7 +4,6 @@ import type { Database } from '../database/database.ts';
 import type { ChangesFilter } from '../database/model.ts';
 import { failure } from '../errors/errors.ts';
 
-/** The filter function that a feed asks for. */
 export type ChangesFilterName =
   | { readonly kind: 'filter'; readonly design: string; readonly name: string }
   /** A document passes when the map function of that view emits something for it. */

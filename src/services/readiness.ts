@@ -2,7 +2,6 @@
 
 import type { ReplicaRequestKind } from '../replication/readiness.ts';
 
-/** Data that this node lacks. */
 export interface NodeReadinessProblem {
   /** A sentence for people, which begins with "this node". */
   readonly reason: string;

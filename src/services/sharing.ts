@@ -8,7 +8,6 @@ import type { DocumentAccessHooks, Principal } from './node-services.ts';
 export const databaseRights = ['none', 'read', 'write', 'manage', 'admin'] as const;
 export type DatabaseRight = (typeof databaseRights)[number];
 
-/** The rights that an invitation or a manager can give. */
 export const grantableRights = ['read', 'write', 'manage'] as const;
 export type GrantableRight = (typeof grantableRights)[number];
 

@@ -30,7 +30,6 @@ export interface BackupHeader {
 
 export type BackupReplicationSettings = Readonly<Record<string, unknown>>;
 
-/** The line that begins a database. */
 export interface BackupDatabaseHeader {
   readonly database: string;
   readonly replication?: BackupReplicationSettings;

@@ -78,7 +78,6 @@ export type RepairCopyFetcher = (
   signal: AbortSignal,
 ) => Promise<PeerDocumentCopies>;
 
-/** The source for a database that no other node has. */
 export const emptyRepairCopyFetcher: RepairCopyFetcher = async () => ({
   revisions: new Map(),
   forgotten: new Map(),

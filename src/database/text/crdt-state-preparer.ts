@@ -27,7 +27,6 @@ const waitingBytesMax = 16_000_000;
 
 type BodyOrError = Uint8Array | TercetError;
 
-/** The states of the edits of one request. */
 export class CrdtStatePreparer {
   /** The error of an edit whose state could not be made. */
   refusal: TercetError | undefined;

@@ -65,7 +65,6 @@ import type { MergeNeedsAncestorsResult } from '../conflicts/merge-sides.ts';
 import type { RevisionBodyRecord } from '../storage/records.ts';
 
 export interface LiveDocumentCatchUpInput {
-  /** All edits of the live document. */
   readonly liveState: Uint8Array;
   /** The leaves that the live document has taken in, and the snapshot of the edits that stand for them. */
   readonly loadedLeaves: readonly RevisionId[];

@@ -9,7 +9,6 @@
 import { createID, type Doc, getItemCleanStart, getState, type ID, type Transaction } from 'yjs';
 import { isJsonObject } from '../json/json-values.ts';
 
-/** The name of the list in Yjs. */
 export const yjsTextHistoryKey = 'history';
 
 /** Characters of one author that follow each other. */

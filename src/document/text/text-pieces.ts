@@ -20,7 +20,6 @@ import {
 } from 'yjs';
 import type { TextDiffHunk } from './text-diff.ts';
 
-/** The name of the shared text in its document of Yjs. */
 export const yjsTextKey = 'text';
 
 export interface TextRange {

@@ -39,7 +39,6 @@ import { idempotencyKeyOf } from '../request/idempotency.ts';
 import { type CanonicalJsonBodyOrError, canonicalizeLargeDocument } from './large-documents.ts';
 import { limitSystemDocumentSize } from './system-document-size.ts';
 
-/** A parsed document with its final id. */
 export interface IncomingDocument {
   readonly id: string;
   readonly parsed: ParsedDocument;

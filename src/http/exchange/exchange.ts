@@ -24,7 +24,6 @@ import type { DatabaseUpdatesFeed } from './database-updates-feed.ts';
 import type { RequestForwarder } from './forwarder.ts';
 import type { HttpCounters } from './http-counters.ts';
 
-/** The parts that all exchanges of one server share. */
 export interface HttpServerState {
   readonly services: NodeServices;
   readonly counters: HttpCounters;

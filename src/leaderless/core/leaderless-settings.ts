@@ -9,7 +9,6 @@ export type LeaderlessPreset = 'dynamo' | 'riak' | 'cassandra' | 'voldemort';
 export type QuorumStrictness = 'strict' | 'sloppy';
 
 export interface LeaderlessSettings {
-  /** The preset that supplied the defaults. */
   readonly preset: LeaderlessPreset;
   /** How many nodes hold the database. */
   readonly n: number;

@@ -161,7 +161,6 @@ export interface RaftGroup extends Pick<RaftGroupAdministration, keyof RaftGroup
   committedMembership(): CommittedMembership | undefined;
   /** The metadata for a snapshot of the entries through `index`; undefined: it is not known here. */
   snapshotMetadataAt(index: number): RaftSnapshotMetadata | undefined;
-  /** See RaftInstance.installSnapshot. */
   installSnapshot(snapshot: FetchedSnapshot, operations: readonly StoreOperation[]): Promise<(() => void) | undefined>;
   /** Call this when the machine of that node says that no process listens there any more. */
   peerGone(name: string): void;

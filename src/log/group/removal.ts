@@ -29,7 +29,6 @@ import { nodeNameOfNodeId } from './node-id.ts';
 import { findRaftMember, type LoggedMembership } from './raft/membership.ts';
 import type { RaftState } from './raft/state.ts';
 
-/** The members of a group, as one of them tells it. */
 export type CommittedMembership = DecodedValueOf<typeof committedMembershipShape>;
 export const committedMembershipShape = json.object({
   /** The founders tell which group it is. */

@@ -28,7 +28,6 @@ import type { RaftGroup, SnapshotFetchRequest } from '../group/raft-group.ts';
 import type { SnapshotKeyValue, SnapshotManifestEntry } from './snapshot-codec.ts';
 import { readDatabaseCounters } from './snapshot-delta.ts';
 
-/** A database of a snapshot, and where its records are or will be. */
 export interface ReceivedSnapshotDatabase {
   readonly offered: SnapshotManifestEntry;
   readonly number: number;

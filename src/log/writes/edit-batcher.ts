@@ -26,7 +26,6 @@ const entryBytes = 1_000_000;
 /** A replicated revision brings the ids of its ancestors, which may be far larger than its body. */
 const ancestorBytes = 32;
 
-/** One write of a request after its check. */
 export interface ValidatedDocumentWrite {
   readonly outcome: EditOutcome;
   /** Empty if the write failed, or was known already. */

@@ -18,7 +18,6 @@ export interface RegionStatus {
   readonly group: string | undefined;
   /** The node as a member of that group. With a wiped disk it is another member. */
   readonly id?: string | undefined;
-  /** The names of the group's members. */
   readonly members: readonly string[];
   readonly leader: string | undefined;
   /** See topology.ts. */

@@ -7,7 +7,6 @@ import type { ClusterEvent } from './events.ts';
 import type { ClusterStatusResponse } from './status-responses.ts';
 
 export interface ClusterOverview {
-  /** The node that was asked. */
   readonly node: string;
   /** The time by its clock. */
   readonly at: string;

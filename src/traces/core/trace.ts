@@ -28,7 +28,6 @@ export type WriteTraceStep =
   | { readonly kind: 'answered'; readonly status: number; readonly revision: string | undefined }
   | { readonly kind: 'sent' | 'arrived' | 'lost'; readonly peer: string; readonly message: TracedMessage };
 
-/** A step by the clock of its node. */
 export type TimedTraceStep = WriteTraceStep & {
   readonly at: number;
   /**

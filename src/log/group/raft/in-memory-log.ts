@@ -50,7 +50,6 @@ export function logEntryAtIndex(log: InMemoryRaftLog, index: LogIndex): RaftLogE
   return log.entries[index - log.start.index - 1];
 }
 
-/** Whether the log has an entry with this index and this term. */
 export function logContainsPosition(log: InMemoryRaftLog, position: LogPosition): boolean {
   return termAtLogIndex(log, position.index) === position.term;
 }

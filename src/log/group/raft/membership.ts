@@ -141,7 +141,6 @@ function withMembers(membership: RaftMembership, members: readonly RaftMember[])
   return { kind: 'changed', membership: { ...membership, members } };
 }
 
-/** The membership with which the rest of a group goes on. */
 export function buildForcedMembership(
   before: RaftMembership | undefined,
   { members, lineage }: Pick<RaftMembership, 'members' | 'lineage'>,
@@ -182,7 +181,6 @@ export function isMembershipOfCurrentLineage(
   return membership !== undefined && membership.lineage === lineage;
 }
 
-/** A membership and its index in the log. */
 export interface LoggedMembership {
   readonly index: LogIndex;
   readonly membership: RaftMembership;
