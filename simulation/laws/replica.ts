@@ -11,7 +11,7 @@ import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { emptyRevisionGraph, isLeafRevision } from '../../src/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
 import {
-  formatHlcStampAuthor,
+  encodeHlcStampAuthor,
   type HlcStampAuthor,
   hlcStampOfDeviceEdit,
   nextHlcTime,
@@ -99,7 +99,7 @@ export class MergingReplica {
     const { sides } = this;
     const [base, ...others] = of.map((at) => sides[at]!);
     const deletes: HlcStampAuthor['deletes'] = deleted ? (sides.length > 1 ? 'side' : 'document') : undefined;
-    const author = formatHlcStampAuthor({ node, user: undefined, isArrivalTime: false, deletes });
+    const author = encodeHlcStampAuthor({ node, user: undefined, isArrivalTime: false, deletes });
     const stamp = strategy && { ...nextHlcTime(this.content.seen, nowMs()), node: author };
     const edit = {
       id,

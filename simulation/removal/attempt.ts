@@ -1,6 +1,6 @@
 /** Drives the production core of one attempt to remove a node, on the node that the operator has asked. */
 
-import type { FeedProgressResponse } from '../../src/replication/feed-progress.ts';
+import type { PeerCopyProgressReply } from '../../src/replication/feed-progress.ts';
 import {
   type NodeRemovalDecision,
   type NodeRemovalEffect,
@@ -71,13 +71,13 @@ export class RemovalAttempt {
 
   #ask(
     { nodes, request, timeoutMs }: Extract<NodeRemovalEffect, { readonly kind: 'ask' }>,
-    resume: (answers: readonly FeedProgressResponse[]) => void,
+    resume: (answers: readonly PeerCopyProgressReply[]) => void,
   ): void {
     const { leader, leaving } = this.#options;
     const { bug, members, world } = this.#around;
     const isTrusted = bug === 'silence-as-copy' && request.op === 'copied';
     const silence = isTrusted ? [{ database, place: Number.MAX_SAFE_INTEGER }] : undefined;
-    const answers = new Map<string, FeedProgressResponse>();
+    const answers = new Map<string, PeerCopyProgressReply>();
     let isOver = false;
     const end = () => {
       if (isOver) return;
@@ -86,11 +86,11 @@ export class RemovalAttempt {
     };
     leader.after(timeoutMs, end);
     for (const node of [...members].filter(({ name }) => nodes.includes(name))) {
-      const serve = (answer: (extents: FeedProgressResponse) => void) => {
+      const serve = (answer: (extents: PeerCopyProgressReply) => void) => {
         if (node === leaving) this.#answeredAt = world.now();
         node.answer(request, answer);
       };
-      const hear = (extents: FeedProgressResponse) => {
+      const hear = (extents: PeerCopyProgressReply) => {
         answers.set(node.name, extents);
         if (answers.size === nodes.length) end();
       };

@@ -16,7 +16,7 @@ import {
   copyProgressRequestTimeoutMs,
   type DatabaseFeedProgress,
   type FeedProgressOrLeaveRequest,
-  type FeedProgressResponse,
+  type PeerCopyProgressReply,
   peerCatchUpPollMs,
   type SkippedDocumentsNotice,
 } from '../replication/feed-progress.ts';
@@ -106,7 +106,7 @@ export class PullFromPeersProgress implements LaggingDatabasesService {
   }
 
   /** `stuck`: it does not help to wait for a node that does not answer, or for a database that no link copies. */
-  async #stateOf(peer: string, peerExtents: FeedProgressResponse): Promise<'behind' | 'copied' | 'stuck'> {
+  async #stateOf(peer: string, peerExtents: PeerCopyProgressReply): Promise<'behind' | 'copied' | 'stuck'> {
     const here = await this.#copiedHere(peer);
     const missing = peerExtents?.filter(({ database, place }) => (here.get(database)?.place ?? 0) < place);
     if (missing?.length === 0) return 'copied';
@@ -189,7 +189,7 @@ export class PullFromPeersProgress implements LaggingDatabasesService {
     peer: string,
     request: FeedProgressOrLeaveRequest,
     timeoutMs?: number,
-  ): Promise<FeedProgressResponse> {
+  ): Promise<PeerCopyProgressReply> {
     const response = await trySendPeerRequest(
       this.#context.transport,
       peer,

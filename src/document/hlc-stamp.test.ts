@@ -5,7 +5,7 @@ import {
   compareHlcStamps,
   compareHlcTimes,
   earliestHlcTime,
-  formatHlcStampAuthor,
+  encodeHlcStampAuthor,
   type HlcStamp,
   hlcCounterMax,
   hlcTimeMsMax,
@@ -117,7 +117,7 @@ describe('the author that a stamp names', () => {
   const stampOf = (node: string, user?: string): HlcStamp => ({
     ms: 1,
     counter: 0,
-    node: formatHlcStampAuthor({ node, user, isArrivalTime: false }),
+    node: encodeHlcStampAuthor({ node, user, isArrivalTime: false }),
   });
 
   it.each([undefined, 'anna', 'jörg/2', '한나', ''])('comes back: %s', (user) => {
@@ -128,7 +128,7 @@ describe('the author that a stamp names', () => {
 
   it('may have brought what somebody else made', () => {
     const brought = { node: 'n1', user: 'anna', isArrivalTime: true };
-    const stamp = { ms: 1, counter: 0, node: formatHlcStampAuthor(brought) };
+    const stamp = { ms: 1, counter: 0, node: encodeHlcStampAuthor(brought) };
     expect(isValidHlcStamp(stamp)).toBe(true);
     expect(parseHlcStampAuthor(stamp)).toEqual(brought);
   });

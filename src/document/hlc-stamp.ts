@@ -87,7 +87,7 @@ export function laterHlcTime(a: HlcTime, b: HlcTime): HlcTime {
 }
 
 /** A user whose name is too long for a stamp is left out. */
-export function formatHlcStampAuthor({ arrivedMs, deletes, isArrivalTime, node, user }: HlcStampAuthor): string {
+export function encodeHlcStampAuthor({ arrivedMs, deletes, isArrivalTime, node, user }: HlcStampAuthor): string {
   const prefixed = isArrivalTime ? arrivalPrefix + node : node;
   const end = deletes === undefined ? '' : `#${deletes}${arrivedMs === undefined ? '' : `@${arrivedMs}`}`;
   if (user?.isWellFormed() !== true) return prefixed + end;
@@ -126,7 +126,7 @@ export function hlcStampOfDeviceEdit(
   const madeMs = arrival.ms - ageMs;
   if (ageMs < 0 || madeMs < seen.ms - skewMsMax) return arrival;
   const deletion = deleted && ({ deletes: 'document', arrivedMs: arrival.ms } as const);
-  const node = formatHlcStampAuthor({ ...parseHlcStampAuthor(arrival), isArrivalTime: false, ...deletion });
+  const node = encodeHlcStampAuthor({ ...parseHlcStampAuthor(arrival), isArrivalTime: false, ...deletion });
   return { ...nextHlcTime(seen, madeMs), node };
 }
 

@@ -24,7 +24,7 @@ export interface SkippedDocumentsNotice {
 }
 
 /** Undefined: the node does not answer. */
-export type FeedProgressResponse = readonly DatabaseFeedProgress[] | undefined;
+export type PeerCopyProgressReply = readonly DatabaseFeedProgress[] | undefined;
 
 export type CopyProgressRequest =
   /** What do you have? `region` is that of the node that asks, whose replicas need not be compared. */

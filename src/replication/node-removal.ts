@@ -29,7 +29,7 @@ import {
   copyProgressRequestTimeoutMs,
   type DatabaseFeedProgress,
   type FeedProgressOrLeaveRequest,
-  type FeedProgressResponse,
+  type PeerCopyProgressReply,
   peerCatchUpPollMs,
 } from './feed-progress.ts';
 import { majoritySizeOf } from './quorum.ts';
@@ -76,7 +76,7 @@ export type NodeRemovalEffect =
 export interface NodeRemovalEffectResults {
   readonly look: NodeRemovalClusterView;
   /** One response for each node. */
-  readonly ask: readonly FeedProgressResponse[];
+  readonly ask: readonly PeerCopyProgressReply[];
   readonly survey: readonly OwnedLeaderlessDatabase[];
   readonly remove: 'removed' | 'refused' | 'unknown';
 }

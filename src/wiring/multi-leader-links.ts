@@ -2,14 +2,14 @@
 
 import type { NodeAddressBook } from '../cluster/address-book.ts';
 import type { Databases } from '../database/databases.ts';
-import { ReplicationLinks, type ReplicationLinksContext } from '../multi-leader/links/replication-links.ts';
+import { PeerPullLinks, type PeerPullLinksContext } from '../multi-leader/links/peer-pull-links.ts';
 import type { RegionManager } from '../multi-leader/regions/region-manager.ts';
 import { MultiLeaderReplicaRegistry } from '../multi-leader/stream/replica-registry.ts';
 import { MultiLeaderStreamServer, type MultiLeaderStreamServerContext } from '../multi-leader/stream/stream-server.ts';
 import type { NodeReplicator } from '../replicator/node-replicator.ts';
 
 interface LinksContext
-  extends Omit<ReplicationLinksContext, 'copied' | 'others' | 'scheduler'>,
+  extends Omit<PeerPullLinksContext, 'copied' | 'others' | 'scheduler'>,
     Pick<MultiLeaderStreamServerContext, 'inbox' | 'random'> {
   readonly addresses: NodeAddressBook;
   readonly databases: Databases;
@@ -23,7 +23,7 @@ export function createMultiLeaderLinks(context: LinksContext) {
   const { scheduler } = replications;
   const copied = new MultiLeaderReplicaRegistry(databases);
   const source = new MultiLeaderStreamServer({ ...context, copied, isCurrent: () => region.isCurrent });
-  const links = new ReplicationLinks({ ...context, copied, scheduler, others: () => region.others() });
+  const links = new PeerPullLinks({ ...context, copied, scheduler, others: () => region.others() });
   replications.showStreams(() => links.streamedDatabases());
   const follow = () => links.follow(region.sources());
   return {

@@ -4,7 +4,7 @@
  */
 
 import type { ClusterNode } from '../cluster/cluster.ts';
-import { type DropDataLossGuardContext, openDropDataLossGuard } from '../cluster/readiness/drop-guard.ts';
+import { type DatabaseDropGuardContext, openDatabaseDropGuard } from '../cluster/readiness/drop-guard.ts';
 import { NodeReadinessGate, type NodeReadinessGateContext } from '../cluster/readiness/readiness-gate.ts';
 import type { Databases } from '../database/databases.ts';
 import type { CatalogStateMachineContext } from '../log/catalog/catalog-state-machine.ts';
@@ -13,7 +13,7 @@ import { applyRegionLogTailToDatabase } from '../multi-leader/regions/region-rep
 import { ReplacedReplicaTracker } from '../multi-leader/regions/replaced-replica-tracker.ts';
 import { isNodeBootstrapStage } from '../replication/readiness.ts';
 
-type ReadinessGuardsContext = Omit<DropDataLossGuardContext, 'isCutOff' | 'readBarrier'> &
+type ReadinessGuardsContext = Omit<DatabaseDropGuardContext, 'isCutOff' | 'readBarrier'> &
   Omit<NodeReadinessGateContext, 'drops' | 'moving'> & { readonly cluster: ClusterNode; readonly databases: Databases };
 
 export async function openReadinessAndDbDropGuards(context: ReadinessGuardsContext) {
@@ -24,7 +24,7 @@ export async function openReadinessAndDbDropGuards(context: ReadinessGuardsConte
       : leaderless.placementOf(name)?.isCaughtUp !== true,
   );
   stage.onChange(() => databases.resolveConflicts());
-  const drops = await openDropDataLossGuard({
+  const drops = await openDatabaseDropGuard({
     ...context,
     readBarrier: () => cluster.readBarrier(),
     isCutOff: () => stage.current === 'whole' && !cluster.knowsLeader(),

@@ -4,16 +4,16 @@ import { failure } from '../../errors/errors.ts';
 import { noopPeerTransport } from '../../peers/peer-transport.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { type DropDataLossGuard, openDropDataLossGuard } from './drop-guard.ts';
+import { type DatabaseDropGuard, openDatabaseDropGuard } from './drop-guard.ts';
 
-const opened: DropDataLossGuard[] = [];
+const opened: DatabaseDropGuard[] = [];
 afterEach(() => Promise.all(opened.splice(0).map((drops) => drops.close())));
 
 async function open({ hasLeader }: { readonly hasLeader: boolean }, store = createMemoryStore()) {
   const databases = await openTestDatabases(store);
   const replication = { strategy: 'multi-leader', reference: 1, identity: 'aa' } as const;
   if (!databases.has('notes')) await databases.create('notes', { incarnation: 'a'.repeat(16), replication });
-  const drops = await openDropDataLossGuard({
+  const drops = await openDatabaseDropGuard({
     store,
     databases,
     inbox: { handleRequest: () => {} },

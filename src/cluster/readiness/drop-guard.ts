@@ -32,7 +32,7 @@ const markerWaitMsMax = 100;
 /** A marker shares the fsync of the write that needs it. */
 const withNextWrite = { delayMsMax: 5 };
 
-export interface DropDataLossGuardContext {
+export interface DatabaseDropGuardContext {
   readonly store: KeyValueStore;
   readonly databases: Pick<Databases, 'follow' | 'nameOf' | 'onUpdate' | 'replication'>;
   readonly inbox: Pick<PeerInbox, 'handleRequest'>;
@@ -45,15 +45,15 @@ export interface DropDataLossGuardContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-export async function openDropDataLossGuard(context: DropDataLossGuardContext): Promise<DropDataLossGuard> {
+export async function openDatabaseDropGuard(context: DatabaseDropGuardContext): Promise<DatabaseDropGuard> {
   const stored: string[] = [];
   for await (const entries of context.store.scan(dropGuardMarkerKeyRange, { keysOnly: true }))
     stored.push(...entries.map(({ key }) => parseDropGuardMarkerKey(key)));
-  return new DropDataLossGuard(context, new DropGuardWriteTracker(stored));
+  return new DatabaseDropGuard(context, new DropGuardWriteTracker(stored));
 }
 
-export class DropDataLossGuard {
-  readonly #context: DropDataLossGuardContext;
+export class DatabaseDropGuard {
+  readonly #context: DatabaseDropGuardContext;
   readonly #writes: DropGuardWriteTracker;
   /** The commits of markers that are under way, by the identity of the database. */
   readonly #storing = new Map<string, Promise<void>>();
@@ -61,8 +61,8 @@ export class DropDataLossGuard {
   #isConfirming = false;
   #isClosed = false;
 
-  /** Use {@link openDropDataLossGuard}. */
-  constructor(context: DropDataLossGuardContext, writes: DropGuardWriteTracker) {
+  /** Use {@link openDatabaseDropGuard}. */
+  constructor(context: DatabaseDropGuardContext, writes: DropGuardWriteTracker) {
     this.#context = context;
     this.#writes = writes;
     context.inbox.handleRequest(peerMessageRegistry.dropAnnouncement, async (_, bytes) => {

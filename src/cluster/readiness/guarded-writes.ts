@@ -11,11 +11,11 @@ import type { DatabaseWritePath } from '../../database/writing/write-path.ts';
 import { failure } from '../../errors/errors.ts';
 import type { LeavingNodeWriteGate } from '../../replication/node-removal.ts';
 import type { ReadinessService } from '../../services/readiness.ts';
-import type { DropDataLossGuard } from './drop-guard.ts';
+import type { DatabaseDropGuard } from './drop-guard.ts';
 
 interface Guards {
   readonly readiness: Pick<ReadinessService, 'admit'>;
-  readonly drops: Pick<DropDataLossGuard, 'acknowledge' | 'expectWrite'>;
+  readonly drops: Pick<DatabaseDropGuard, 'acknowledge' | 'expectWrite'>;
   /** Absent for databases whose writes go to several nodes at once. */
   readonly leaving?: { readonly gate: LeavingNodeWriteGate; readonly region: { readonly isAlone: boolean } };
 }

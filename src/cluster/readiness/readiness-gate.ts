@@ -19,7 +19,7 @@ import { sleepOnClock } from '../../runtime/sleep.ts';
 import type { BootstrappingReplica, LeaderlessServices } from '../../services/leaderless-services.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 import type { NodeReadinessProblem, ReadinessService } from '../../services/readiness.ts';
-import type { DropDataLossGuard } from './drop-guard.ts';
+import type { DatabaseDropGuard } from './drop-guard.ts';
 import type { ReadinessStageTracker } from './stage-tracker.ts';
 
 const pollMs = 10;
@@ -36,7 +36,7 @@ export interface NodeReadinessGateContext {
   readonly leaderless: Pick<LeaderlessServices, 'placementOf'> & {
     bootstrappingReplicas(): readonly BootstrappingReplica[];
   };
-  readonly drops: Pick<DropDataLossGuard, 'isDropPending'>;
+  readonly drops: Pick<DatabaseDropGuard, 'isDropPending'>;
   readonly clock: Clock;
 }
 

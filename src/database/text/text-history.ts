@@ -19,11 +19,11 @@ export interface TextHistoryRequest {
   readonly from: number | undefined;
 }
 
-export type TextHistoryResponse =
+export type TextHistoryResult =
   | { readonly kind: 'shown'; readonly json: Uint8Array }
   | { readonly kind: 'no_such_version'; readonly versions: number };
 
-export function renderTextHistory({ body, from, id, rev, to }: TextHistoryRequest): TextHistoryResponse {
+export function renderTextHistory({ body, from, id, rev, to }: TextHistoryRequest): TextHistoryResult {
   const doc = yjsDocOfDocumentBody(parseLosslessJson(body) as JsonObject, sha256Digest128);
   const versions = listTextVersions(doc);
   if (to === undefined) {
@@ -39,7 +39,7 @@ export function renderTextHistory({ body, from, id, rev, to }: TextHistoryReques
   });
 }
 
-function toResponse(body: object): TextHistoryResponse {
+function toResponse(body: object): TextHistoryResult {
   return { kind: 'shown', json: new TextEncoder().encode(`${JSON.stringify(body)}\n`) };
 }
 

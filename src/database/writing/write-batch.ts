@@ -13,7 +13,7 @@ import { isInConflict } from '../../document/graph/revision-graph.ts';
 import { mayExceedLeafCount, revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import {
   earliestHlcTime,
-  formatHlcStampAuthor,
+  encodeHlcStampAuthor,
   type HlcStamp,
   type HlcStampAuthor,
   type HlcTime,
@@ -249,13 +249,13 @@ export class WriteBatch {
     if (this.leaderless !== undefined) {
       const stamp = this.leaderless.newStamp();
       if (deletes === undefined) return stamp;
-      return { ...stamp, node: formatHlcStampAuthor({ node: stamp.node, user: undefined, isArrivalTime, deletes }) };
+      return { ...stamp, node: encodeHlcStampAuthor({ node: stamp.node, user: undefined, isArrivalTime, deletes }) };
     }
     const { stamping } = this.#context;
     if (stamping === undefined) return undefined;
     this.#seen = nextHlcTime(this.#seen ?? earliestHlcTime, stamping.nowMs());
     const { counter, ms } = this.#seen;
-    return { ms, counter, node: formatHlcStampAuthor({ node: stamping.node, user, isArrivalTime, deletes }) };
+    return { ms, counter, node: encodeHlcStampAuthor({ node: stamping.node, user, isArrivalTime, deletes }) };
   }
 
   seeStamp(stamp: HlcStamp): void {

@@ -20,7 +20,7 @@ import {
   revisionDigestOf,
 } from '../../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
-import { formatHlcStampAuthor } from '../../document/hlc-stamp.ts';
+import { encodeHlcStampAuthor } from '../../document/hlc-stamp.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { fieldVersionsLengthMax } from '../../document/merge/field-versions.ts';
 import { failure } from '../../errors/errors.ts';
@@ -82,7 +82,7 @@ export async function insertDeviceRevisions(
   { ages, fieldVersions, merges, user }: DeviceUploadMetadata,
   revisions: readonly ReplicatedRevision[],
 ): Promise<EditOutcome[]> {
-  const node = formatHlcStampAuthor({ node: services.node.name, user, isArrivalTime: true });
+  const node = encodeHlcStampAuthor({ node: services.node.name, user, isArrivalTime: true });
   // The ages are those at the start of the request, and its body may have taken long.
   const { clock } = services;
   const stamp = { ms: Math.floor(clock.now() - (clock.monotonic() - startedAtMs)), counter: 0, node };

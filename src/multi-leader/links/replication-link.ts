@@ -1,4 +1,4 @@
-/** One multi-leader replication link, as `ReplicationLinks` keeps them: the stream from a peer, and its progress. */
+/** One multi-leader replication link, as `PeerPullLinks` keeps them: the stream from a peer, and its progress. */
 
 import type { Database } from '../../database/database.ts';
 import { type MultiLeaderStreamJobStatus, replicationEndpointDisplayName } from '../../replicator/job-views.ts';

@@ -11,7 +11,7 @@ import type { MultiLeaderStreamJobStatus } from '../../replicator/job-views.ts';
 import { ReplicationLink, type ReplicationLinkContext } from './replication-link.ts';
 import type { DatabasePullProgress, ReplicationPeer } from './replication-peer.ts';
 
-export interface ReplicationLinksContext extends Omit<ReplicationLinkContext, 'heardElsewhere' | 'into' | 'peer'> {
+export interface PeerPullLinksContext extends Omit<ReplicationLinkContext, 'heardElsewhere' | 'into' | 'peer'> {
   readonly self: string;
   /** The other nodes of the cluster, with the groups of their regions as far as those are known. */
   readonly others: () => ReadonlyMap<string, { readonly group: string | undefined } | undefined>;
@@ -23,14 +23,14 @@ interface LinkTargets {
   readonly into: string | undefined;
 }
 
-export class ReplicationLinks {
-  readonly #context: ReplicationLinksContext;
+export class PeerPullLinks {
+  readonly #context: PeerPullLinksContext;
   /** By the JSON of their two ends. */
   readonly #links = new Map<string, ReplicationLink>();
   #targets: LinkTargets = { peers: [], into: undefined };
   #isClosed = false;
 
-  constructor(context: ReplicationLinksContext) {
+  constructor(context: PeerPullLinksContext) {
     this.#context = context;
   }
 
