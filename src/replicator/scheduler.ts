@@ -54,7 +54,6 @@ export interface ReplicationSchedulerOptions extends ReplicationEndpointsContext
   readonly onDefect: (error: unknown) => void;
   /** Called for skipped revisions, for the log. When a job skips many, only for the first ones. */
   readonly onRefused: (job: ScheduledReplicationJob, refusal: RevisionSkippedByReplication) => void;
-  /** The number of jobs that run at once. */
   readonly jobsMax: number;
   /** The time that a continuous job may run while others wait. */
   readonly timeSliceMs: number;

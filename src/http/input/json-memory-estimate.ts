@@ -23,7 +23,6 @@ const tableEntryBytes = 96;
 const exactNumberBytes = 56;
 const digitsHeld = 15;
 const hashedBytesMax = 64;
-/** Bytes that are examined in one step. */
 const stepBytes = 131_072;
 
 const [quote, comma, colon, zero, nine, backslash] = [0x22, 0x2c, 0x3a, 0x30, 0x39, 0x5c];

@@ -86,7 +86,6 @@ export class RaftCoreDriver<
   #isStopped = false;
   #tick = -1;
   #busyTick = 0;
-  /** The tick that the timer is set for. */
   #timerTick = 0;
   #cancelTimer: () => void = () => {};
   #writes: Write[] = [];

@@ -5,7 +5,6 @@ import type { CheckpointHistoryEntry, ReplicationCheckpoint } from './checkpoint
 export interface ReplicationJobCoreOptions {
   /** Whether to wait for more changes at the end of the feed, instead of ending. */
   readonly continuous: boolean;
-  /** The rows of the changes feed in one batch. */
   readonly batchRows: number;
   readonly batchesInFlightMax: number;
   readonly atWorkMax: { readonly comparing: number; readonly fetching: number; readonly writing: number };
