@@ -111,7 +111,7 @@ export class DeviceHttpClient {
     if (this.#device === undefined) return this.#notifications.listen(database, listener);
     const name = JSON.stringify([this.#device, this.user, this.url]);
     const joining = import('./cross-tab-notifications.ts').then(
-      ({ tabConnectionOf: crossTabStreamOf }) => {
+      ({ crossTabStreamOf }) => {
         // The connection may have reported a change before this tab joined it.
         queueMicrotask(listener);
         return crossTabStreamOf(this.#notifications, name).listen(database, listener);
