@@ -5,10 +5,10 @@ import { expect, test } from 'vitest';
 test('a new key is exported as JWK while the garbage collector runs', async () => {
   const program = `
     import { generateKeyPairSync } from 'node:crypto';
-    import { toExportableKeyPair } from '${new URL('./key-pair.ts', import.meta.url)}';
+    import { cloneKeyPairForSafeExport } from '${new URL('./key-pair.ts', import.meta.url)}';
     const keys = new Set();
     for (let pair = 0; pair < 20; pair++) {
-      const { publicKey } = toExportableKeyPair(generateKeyPairSync('ed25519'));
+      const { publicKey } = cloneKeyPairForSafeExport(generateKeyPairSync('ed25519'));
       for (let again = 0; again < 5_000; again++) keys.add(publicKey.export({ format: 'jwk' }).x);
     }
     console.log(String(keys.size));`;

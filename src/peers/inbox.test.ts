@@ -39,6 +39,6 @@ it('refuses a second handler', () => {
 it('names for each kind a file that handles it', () => {
   for (const [name, { by }] of Object.entries(peerMessageRegistry))
     expect(readFileSync(new URL(`../${by}`, import.meta.url), 'utf8')).toMatch(
-      new RegExp(`[mM]essages\\.${name}|${name}PeerRequest`),
+      new RegExp(`(peerMessageRegistry|PeerRequests)\\.${name}|${name}PeerRequest`),
     );
 });

@@ -50,9 +50,9 @@ import { findTextMergeAncestry } from '../../document/text/text-ancestry.ts';
 import { omitTextFields, tryMergeSharedTexts } from '../../document/text/text-merge.ts';
 import {
   broadcastInferredTextEditsSince,
+  dropRevisionsMergedIntoText,
   inferredTextEditKeysOf,
   listRevisionsMergedIntoText,
-  pruneRevisionsMergedIntoText,
   recordBroadcastInferredTextEdit,
   recordInferredTextEdit,
   recordRevisionsMergedIntoText,
@@ -165,7 +165,7 @@ class StoredEditsReader {
     const newKeys = [...inferredTextEditKeysOf(stored)].filter((key) => !inferredEdits.has(key)).sort();
     if (edits !== undefined && newKeys.length > 0)
       recordBroadcastInferredTextEdit(stored, { edits, revisions }, newKeys, digest);
-    if (isApart) pruneRevisionsMergedIntoText(stored, [...revisions, ...listRevisionsMergedIntoText(text)]);
+    if (isApart) dropRevisionsMergedIntoText(stored, [...revisions, ...listRevisionsMergedIntoText(text)]);
     recordRevisionsMergedIntoText(stored, listRevisionsMergedIntoText(text), digest);
     return stored;
   }

@@ -151,7 +151,7 @@ export function recordRevisionsMergedIntoText(
 }
 
 /** Forgets all other sources, because the text has given up their changes. */
-export function pruneRevisionsMergedIntoText(doc: Doc, revisions: readonly RevisionId[]): void {
+export function dropRevisionsMergedIntoText(doc: Doc, revisions: readonly RevisionId[]): void {
   const kept = new Set(revisions);
   for (const source of listRevisionsMergedIntoText(doc)) if (!kept.has(source)) doc.getMap(sourcesName).delete(source);
 }
