@@ -105,11 +105,11 @@ export const peerMessageRegistry = {
   trace: { kind: 111, form: 'request', body: 'json', by: 'traces/write-tracer.ts' },
 
   /** Asks for the next records of a replica whose database changes its strategy. */
-  replicaStream: { kind: 120, form: 'request', body: 'mixed', by: 'wiring/switch-copying.ts' },
+  replicaCopyStream: { kind: 120, form: 'request', body: 'mixed', by: 'wiring/switch-copying.ts' },
   /** The leader of a switch asks a node to take a step, and for its progress. */
   strategySwitchStep: { kind: 124, form: 'request', body: 'json', by: 'cluster/switching/switch-participant.ts' },
   /** Asks for the ids and leaves in the feed of a switch's base. */
-  switchBaseFeedPage: { kind: 125, form: 'request', body: 'json', by: 'cluster/switching/switch-participant.ts' },
+  baseReplicaFeedPage: { kind: 125, form: 'request', body: 'json', by: 'cluster/switching/switch-participant.ts' },
   /** The leader of a region asks a member which of these switched databases it lacks, too. */
   regionLacks: { kind: 126, form: 'request', body: 'json', by: 'multi-leader/regions/missed-switches.ts' },
 } as const satisfies Record<string, PeerMessageRegistryRow>;

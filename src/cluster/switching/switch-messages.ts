@@ -57,7 +57,7 @@ export const strategySwitchStepPeerRequest = declarePeerRequest('strategySwitchS
   isRepeatable: true,
 });
 
-export const baseReplicaFeedPagePeerRequest = declarePeerRequest('switchBaseFeedPage', {
+export const baseReplicaFeedPagePeerRequest = declarePeerRequest('baseReplicaFeedPage', {
   request: json.object({ name: json.string, base: json.string, since: json.string }),
   response: json.object({ rows: json.array(json.tuple(json.number, json.string, json.strings)), since: json.string }),
   timeoutMs: 10_000,

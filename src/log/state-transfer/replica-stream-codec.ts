@@ -10,7 +10,7 @@ import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { byteCopyingCodec, declarePeerRequest } from '../../peers/typed-requests.ts';
 import { decodeSnapshotPiece, encodeSnapshotPiece } from './snapshot-codec.ts';
 
-export const replicaCopyStreamPeerRequest = declarePeerRequest('replicaStream', {
+export const replicaCopyStreamPeerRequest = declarePeerRequest('replicaCopyStream', {
   request: json.object({
     name: json.string,
     incarnation: json.string,
