@@ -162,3 +162,61 @@ test('a full database takes a revision that it has already, as a device sends it
   expect([await send('second'), await send('second'), await send('first')]).toEqual([undefined, undefined, undefined]);
   expect(await send('third')).toBe('quota_exceeded');
 });
+
+const dayMs = 24 * hourMs;
+
+test('deleted documents fill a database for 30 days at most, and the refusal names them', async () => {
+  const { database, time } = await openSized();
+  const addAndDelete = async (id: string) => {
+    const [added] = await database.edit([{ ...documentEdit(id, { item: id }), author }]);
+    if (added?.kind === 'failed') return added.error.message;
+    // PouchDB's tombstones often keep their fields.
+    const deletion = documentEdit(id, { item: id }, writtenRevisionOf(added), true);
+    return void writtenRevisionOf((await database.edit([{ ...deletion, author }]))[0]);
+  };
+  let count = 0;
+  const fill = async () => {
+    const before = count;
+    for (;;) {
+      const reason = await addAndDelete(`${count++}`.padEnd(1_000, '-'));
+      if (reason !== undefined) return { reason, items: count - before };
+    }
+  };
+  const first = await fill();
+  expect(first.reason).toMatch(
+    /It has \d{6} bytes of deleted documents, \d{3} bytes of documents\. .* back after 30 days\.$/,
+  );
+  time.ms += 29 * dayMs;
+  expect((await fill()).items).toBeLessThan(3);
+  for (let month = 0; month < 3; month += 1) {
+    time.ms += 30 * dayMs;
+    expect(Math.abs((await fill()).items - first.items)).toBeLessThan(3);
+  }
+  await database.retire();
+});
+
+test('an old tombstone does not count with its attachments, unless a live document has the same content', async () => {
+  const { database, time } = await openSized();
+  const write = async (id: string, fill: string, deleted: boolean) => {
+    const blob = await database.storeBlob(pieces(Buffer.alloc(size * 0.6, fill)), size);
+    const attachments = [{ kind: 'stored', name: 'photo', contentType: 'a/b', blob } as const];
+    writtenRevisionOf((await database.edit([{ ...documentEdit(id, {}, undefined, deleted), attachments }]))[0]);
+  };
+  const refusal = async (id: string, text: string) => {
+    const [outcome] = await database.edit([{ ...documentEdit(id, { text }), author }]);
+    return outcome?.kind === 'failed' ? outcome.error.message : undefined;
+  };
+  const half = 'x'.repeat(size / 2);
+  expect(await refusal('first', '')).toBeUndefined();
+  await write('gone', 'a', true);
+  expect(await refusal('text', half)).toContain('comes back after 30 days');
+  time.ms += 30 * dayMs;
+  await write('live', 'a', false);
+  expect(await refusal('text', half)).toContain('Delete attachments');
+  const live = database.allDocumentsByIds(['live'])[0]!.revision;
+  await database.edit([documentEdit('live', {}, live, true)]);
+  time.ms += 30 * dayMs;
+  expect(await refusal('text', half)).toBeUndefined();
+  expect(await refusal('huge', half + half + half)).toContain('Delete documents');
+  await database.retire();
+});

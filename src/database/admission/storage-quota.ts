@@ -12,6 +12,7 @@
  * 3. A write that makes a document smaller passes, so that a user can free space. So does a revision that is here already.
  * 4. Contents that no revision names stay for an hour or two (blobs.ts). They count only as far as they exceed the size. So a
  *    deletion gives its space back at once, and the database with these contents stays within twice the size.
+ * 5. Deleted documents count for 30 days at most (recent-deletions.ts). So a database that stays small never fills.
  */
 
 import { contentTypeLengthMax } from '../../document/attachment-input.ts';
@@ -23,7 +24,9 @@ import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { DocumentEdit, DocumentRevision, EditOutcome, ReplicatedRevision } from '../model.ts';
 import { type BlobQuotaReservation, blobMetadataBytesMax } from '../storage/blobs.ts';
-import { type DatabaseStorageUsage, measureStorageUsage } from '../storage/storage-usage.ts';
+import { emptyStorageUsage, measureStorageUsage } from '../storage/storage-usage.ts';
+import { quotaExceededError } from './quota-refusal.ts';
+import { RecentDeletions } from './recent-deletions.ts';
 
 export interface StorageQuotaRules {
   /** Undefined: the database may have any size. */
@@ -92,7 +95,8 @@ const never = Number.NEGATIVE_INFINITY;
 export class StorageQuota {
   readonly #context: ServerDatabaseContext;
   readonly #host: StorageQuotaHost;
-  #usage: DatabaseStorageUsage = { kept: 0, unnamed: 0, local: 0 };
+  readonly #deletions = new RecentDeletions();
+  #usage = emptyStorageUsage;
   #grown = 0;
   #localGrown = 0;
   #inFlightBytes = 0;
@@ -212,7 +216,7 @@ export class StorageQuota {
     this.#isChanged = true;
     if (clock.monotonic() - this.#watchedAtMs < checkIntervalMs) return;
     this.#watchedAtMs = clock.monotonic();
-    const isOver = () => this.#usage.kept + this.#usage.unnamed + this.#grown > this.#bytesMax();
+    const isOver = () => this.#kept() + this.#usage.unnamed > this.#bytesMax();
     this.#watching = this.#measuredOnce()
       .then(() => (isOver() && this.#mayReclaim() ? this.#reclaim({ reclaims: false }) : undefined))
       .catch((cause: unknown) => onBackgroundFailure('measuring', cause));
@@ -223,6 +227,7 @@ export class StorageQuota {
   }
 
   #admit(writes: readonly Write[]): Promise<Admission> {
+    this.#deletions.noteWrite(this.#context.clock.now(), this.#host.database.place);
     const bytes = writes.reduce((sum, write) => sum + bytesOf(write), 0);
     return this.#withSpaceFor(bytes, () => this.#admitEach(writes));
   }
@@ -361,15 +366,20 @@ export class StorageQuota {
 
   async #measure(): Promise<void> {
     const [grown, localGrown] = [this.#grown, this.#inFlightBytes === 0 ? this.#localGrown : 0];
-    this.#usage = await measureStorageUsage(this.#context, new Set([...this.#held].flat()));
+    const exemptThrough = this.#deletions.countedAfter(this.#context.clock.now());
+    this.#usage = await measureStorageUsage(this.#context, new Set([...this.#held].flat()), exemptThrough);
     this.#grown -= grown;
     this.#localGrown -= localGrown;
   }
 
+  #kept(): number {
+    const { attachments, deleted, documents, local } = this.#usage;
+    return documents + attachments + local + deleted + this.#grown;
+  }
+
   /** Invariant 4. */
   #stored(): number {
-    const { kept, unnamed } = this.#usage;
-    return kept + this.#grown + Math.max(unnamed - this.#bytesMax(), 0);
+    return this.#kept() + Math.max(this.#usage.unnamed - this.#bytesMax(), 0);
   }
 
   #fits(bytes: number): boolean {
@@ -392,13 +402,8 @@ export class StorageQuota {
   }
 
   #refusal(): TercetError {
-    const bytesMax = this.#bytesMax();
-    const advice =
-      this.#usage.unnamed > bytesMax
-        ? 'Many attachments were removed lately, and their room comes back within two hours.'
-        : 'Delete documents to make room.';
-    const reason = `The database may have ${bytesMax} bytes with its indexes, and has no room for this write. ${advice}`;
-    return failure('quota_exceeded', reason);
+    const usage = { ...this.#usage, documents: this.#usage.documents + this.#grown };
+    return quotaExceededError(this.#bytesMax(), usage, this.#indexBytes);
   }
 }
 

@@ -1,18 +1,40 @@
 /** Measures the bytes that a database has in the store before compression, with attachments, for its storage quota. */
 
-import { blobDigestOfKey, databaseKeyKindOf, databaseKeyKinds } from '../../store/keys.ts';
-import type { StoreOperation } from '../../store/store.ts';
+import { readUnlessDamaged } from '../../store/damaged-values.ts';
+import {
+  blobDigestOfKey,
+  databaseKeyKindOf,
+  databaseKeyKinds,
+  parseRevisionKey,
+  sequenceOrBucketOfStoreKey,
+} from '../../store/keys.ts';
+import type { StoreEntry, StoreOperation } from '../../store/store.ts';
 import type { ServerDatabaseContext } from '../context.ts';
+import { readDocumentHeadRecord } from '../reading/reads.ts';
 import { storedBlobBytes } from './blobs.ts';
 import { attachmentStubsOfKeyValuePair } from './compaction.ts';
+import { type DocumentHeadSummary, decodeChangesFeedRecord, decodeDocumentHeadSummary } from './records.ts';
 
-export interface DatabaseStorageUsage {
-  /** Everything but the attachment contents that no revision names. */
-  readonly kept: number;
-  readonly unnamed: number;
-  /** The part of `kept` that local documents have. */
-  readonly local: number;
-}
+/** Each byte is in one part. A content that several documents name is in the first of their parts. */
+const noUsage = {
+  /** Live documents with their old revisions, and the database's own records. */
+  documents: 0,
+  attachments: 0,
+  local: 0,
+  /** Documents that were deleted lately, with the attachments that they still name. */
+  deleted: 0,
+  /** Earlier deletions, and the records that grow with their number. */
+  exempt: 0,
+  /** Contents that no revision names. */
+  unnamed: 0,
+};
+export type DatabaseStorageUsage = Readonly<typeof noUsage>;
+export const emptyStorageUsage: DatabaseStorageUsage = noUsage;
+
+type Part = keyof DatabaseStorageUsage;
+const parts = Object.keys(noUsage) as Part[];
+
+type UsageContext = Pick<ServerDatabaseContext, 'keys' | 'range' | 'store'>;
 
 /** At most what a batch adds to the usage. */
 export function bytesWrittenByOperations(operations: readonly StoreOperation[]): number {
@@ -22,27 +44,66 @@ export function bytesWrittenByOperations(operations: readonly StoreOperation[]):
   return bytes;
 }
 
-/** Reads one snapshot, which is taken at the call. @param held contents that count as named */
+/**
+ * Reads one snapshot, which is taken at the call.
+ * @param held contents that count as named
+ * @param exemptThrough the last place in the changes feed at which a deletion is exempt
+ */
 export async function measureStorageUsage(
-  { keys, range, store }: Pick<ServerDatabaseContext, 'keys' | 'range' | 'store'>,
+  context: UsageContext,
   held: ReadonlySet<string>,
+  exemptThrough: number,
 ): Promise<DatabaseStorageUsage> {
-  const unnamed = new Map<string, number>();
-  let [all, local] = [0, 0];
+  const usage = { ...noUsage };
+  const contents = new Map<string, { readonly bytes: number; part: Part }>();
   // Only chunks lie before the records of contents. A value that the disk lost must not stop all writes.
-  const records = { from: keys.range(databaseKeyKinds.blob).from, to: range.to };
-  for await (const entries of store.scan(records, { onLost: () => {} })) {
+  const records = { from: context.keys.range(databaseKeyKinds.blob).from, to: context.range.to };
+  for await (const entries of context.store.scan(records, { onLost: () => {} })) {
     for (const entry of entries) {
       const { key, value } = entry;
-      const kind = databaseKeyKindOf(key);
-      const bytes = kind === databaseKeyKinds.blob ? storedBlobBytes(value) : key.length + value.length;
-      all += bytes;
-      if (kind === databaseKeyKinds.local) local += bytes;
-      else if (kind === databaseKeyKinds.blob && !held.has(blobDigestOfKey(key)))
-        unnamed.set(blobDigestOfKey(key), bytes);
-      else if (unnamed.size > 0) for (const { blob } of attachmentStubsOfKeyValuePair(entry)) unnamed.delete(blob);
+      if (databaseKeyKindOf(key) === databaseKeyKinds.blob) {
+        const blob = blobDigestOfKey(key);
+        contents.set(blob, { bytes: storedBlobBytes(value), part: held.has(blob) ? 'attachments' : 'unnamed' });
+        continue;
+      }
+      const part = partOf(context, entry, exemptThrough);
+      usage[part] += key.length + value.length;
+      if (contents.size === 0) continue;
+      const namedAs = part === 'documents' ? 'attachments' : part;
+      for (const { blob } of attachmentStubsOfKeyValuePair(entry)) {
+        const content = contents.get(blob);
+        if (content !== undefined && parts.indexOf(namedAs) < parts.indexOf(content.part)) content.part = namedAs;
+      }
     }
   }
-  const unnamedBytes = [...unnamed.values()].reduce((sum, bytes) => sum + bytes, 0);
-  return { kept: all - unnamedBytes, unnamed: unnamedBytes, local };
+  for (const { bytes, part } of contents.values()) usage[part] += bytes;
+  return usage;
+}
+
+function partOf(context: UsageContext, { key, value }: StoreEntry, exemptThrough: number): Part {
+  const partOfDocument = ({ deleted, sequence }: Omit<DocumentHeadSummary, 'winner'>) => {
+    if (!deleted) return 'documents';
+    return sequence > exemptThrough ? 'deleted' : 'exempt';
+  };
+  switch (databaseKeyKindOf(key)) {
+    case databaseKeyKinds.head:
+      return partOfDocument(decodeDocumentHeadSummary(value));
+    case databaseKeyKinds.sequence:
+      return partOfDocument({ ...decodeChangesFeedRecord(value), sequence: sequenceOrBucketOfStoreKey(key) });
+    case databaseKeyKinds.body:
+    case databaseKeyKinds.fieldVersions: {
+      const head = readUnlessDamaged(() => readDocumentHeadRecord(context, parseRevisionKey(key).id));
+      return head === undefined ? 'documents' : partOfDocument(decodeDocumentHeadSummary(head));
+    }
+    case databaseKeyKinds.local:
+      return 'local';
+    case databaseKeyKinds.bucket:
+    case databaseKeyKinds.bucketIds:
+    case databaseKeyKinds.grave:
+    case databaseKeyKinds.merkleDelta:
+    case databaseKeyKinds.merklePart:
+      return 'exempt';
+    default:
+      return 'documents';
+  }
 }
