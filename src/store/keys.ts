@@ -7,6 +7,7 @@
  *   X number                   keys to delete: those of a dropped database, or of one whose creation did not finish
  *   F group                    a group's founders, and whether this node waits to be taken in: see log/group/founding.ts
  *   G group                    how far a group's log is applied (JSON); of the cluster's group neither names the group
+ *   K group                    when the entries of a group's log were applied: see log/group/entry-expiry.ts (JSON)
  *   L                          logs that the group went on without: see log/catalog/diverged-log.ts (JSON)
  *   R group …                  a group's log: see log/group/log-storage.ts
  *   E                          the region whose group this node belongs to: see multi-leader/regions/region-record.ts (JSON)
@@ -60,6 +61,7 @@ const DROPPED = 0x58;
 const DATABASE = 0x44;
 const GROUP = 0x46;
 const APPLIED = 0x47;
+const LOG_PERIODS = 0x4b;
 const HINT = 0x48;
 const DYNAMIC_SETTINGS = 0x57;
 const FORMER_LOGS = 0x4c;
@@ -116,6 +118,10 @@ export function appliedLogPositionKey(group: number): Uint8Array {
 
 export function raftGroupRecordKey(group: number): Uint8Array {
   return ofGroup(GROUP, group);
+}
+
+export function raftLogPeriodsKey(group: number): Uint8Array {
+  return prefixed(LOG_PERIODS, u32(group));
 }
 
 function ofGroup(kind: number, group: number): Uint8Array {

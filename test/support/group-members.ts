@@ -14,6 +14,7 @@ import type { RaftGroupSettings } from '../../src/log/group/settings.ts';
 import type { RaftStateMachine } from '../../src/log/group/state-machine.ts';
 import { PeerRequestRefusal } from '../../src/peers/peer-acceptor.ts';
 import type { Logger } from '../../src/runtime/logger.ts';
+import type { Clock } from '../../src/runtime/ports.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
@@ -131,6 +132,7 @@ export interface TestRaftMemberOptions {
   readonly promotesAll?: boolean;
   readonly settings?: Partial<RaftGroupSettings>;
   readonly log?: Logger;
+  readonly clock?: Clock;
 }
 
 const members = new Set<TestRaftMember>();
@@ -153,6 +155,7 @@ export async function startRaftMember({
   promotesAll = false,
   settings,
   log,
+  clock = systemClock,
 }: TestRaftMemberOptions): Promise<TestRaftMember> {
   let isCut = false;
   let isRefusing = false;
@@ -184,7 +187,7 @@ export async function startRaftMember({
     mayFound,
     promotesAll,
     transport: partitionableTransport,
-    clock: systemClock,
+    clock,
     random: systemRandom,
     stateMachine: disk.machine,
     log: log ?? keepWarnings(warnings),

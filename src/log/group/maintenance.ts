@@ -8,6 +8,8 @@
  *     at another address  tell the others
  *     misses a peer       ask whether that peer is in another group
  *     otherwise           hand recovered entries over, and truncate the log where all members have it
+ *
+ * Whenever there is a replica, it also truncates the entries that have expired (entry-expiry.ts).
  */
 
 import { peerMessageRegistry } from '../../peers/messages.ts';
@@ -15,7 +17,7 @@ import { BackgroundTask } from '../../runtime/background-task.ts';
 import { ownUrlChangeToAnnounce } from './address-change.ts';
 import { decideRaftGroupFounding, type RaftGroupFoundingRecord, toJoinedGroupRecord } from './founding.ts';
 import { nodeNameOfNodeId } from './node-id.ts';
-import { currentMembershipOf, isMembershipCommitted } from './raft/log-changes.ts';
+import { currentMembershipOf, isFencedByForcedMembership, isMembershipCommitted } from './raft/log-changes.ts';
 import { asLogIndex } from './raft/log-entry.ts';
 import type { RaftInstance } from './replica.ts';
 import type { RaftInstanceSupervisor } from './replica-supervisor.ts';
@@ -25,12 +27,17 @@ import { encodeLogTruncationIndex, findLogTruncationIndex, RaftLogSizeMeter } fr
 
 /** An idle group has a round every half second, on the beat of the node's other work. */
 const idleFactor = 2.5;
+/** A node that starts hears within this time whether a membership was forced without it. */
+const firstContactMsMax = 60_000;
+/** The entries of one truncation are deleted in one tick of the event loop. */
+const truncatedEntriesMax = 10_000;
 
 export class RaftGroupBackgroundTask extends BackgroundTask {
   readonly #supervisor: RaftInstanceSupervisor;
   readonly #rpc: RaftGroupRpcEndpoint;
   readonly #meter = new RaftLogSizeMeter();
   readonly #splits: SplitClusterMonitor;
+  readonly #startedAt: number;
   #lastFailure = '';
 
   constructor(supervisor: RaftInstanceSupervisor, rpc: RaftGroupRpcEndpoint) {
@@ -44,6 +51,7 @@ export class RaftGroupBackgroundTask extends BackgroundTask {
     });
     this.#supervisor = supervisor;
     this.#rpc = rpc;
+    this.#startedAt = clock.monotonic();
     this.#splits = new SplitClusterMonitor({
       self,
       log,
@@ -64,6 +72,7 @@ export class RaftGroupBackgroundTask extends BackgroundTask {
       if (this.#supervisor.mayOpen && options.store.health().kind === 'writable') await this.#supervisor.open();
       return;
     }
+    this.#truncateExpired(replica);
     await this.#join(replica, record);
     if (this.#supervisor.statusSummary().leader !== undefined) {
       this.#supervisor.removal.forget();
@@ -152,11 +161,23 @@ export class RaftGroupBackgroundTask extends BackgroundTask {
     if (change !== undefined) await this.#rpc.callLeader({ op: 'change', change });
   }
 
+  /** A node that a forced membership left behind keeps its entries until it has handed them over, because only it may have them. */
+  #truncateExpired(replica: RaftInstance): void {
+    const { raft, appliedIndex } = replica;
+    const { start } = raft.log;
+    const through = Math.min(this.#supervisor.expiredThrough(), appliedIndex, start.index + truncatedEntriesMax);
+    if (through <= start.index || isFencedByForcedMembership(raft)) return;
+    const isStarting = this.#supervisor.options.clock.monotonic() - this.#startedAt < firstContactMsMax;
+    if (isStarting && this.#supervisor.statusSummary().leader === undefined) return;
+    replica.request({ kind: 'truncate_prefix', through: asLogIndex(through) });
+  }
+
   #truncate(replica: RaftInstance): void {
     const { transport } = this.#supervisor.options;
     const { raft, appliedIndex } = replica;
-    const through = findLogTruncationIndex(raft, appliedIndex, this.#supervisor.settings, this.#meter);
-    if (through === undefined) return;
+    const due = findLogTruncationIndex(raft, appliedIndex, this.#supervisor.settings, this.#meter);
+    if (due === undefined) return;
+    const through = Math.min(due, raft.log.start.index + truncatedEntriesMax);
     replica.request({ kind: 'truncate_prefix', through: asLogIndex(through) });
     for (const { id } of currentMembershipOf(raft)?.members ?? []) {
       if (id !== this.#supervisor.id)

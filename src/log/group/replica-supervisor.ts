@@ -11,6 +11,7 @@ import { failure } from '../../errors/errors.ts';
 import { peerMessageRegistry } from '../../peers/messages.ts';
 import { laterLogPosition } from '../../replication/feed-position.ts';
 import type { NodeId } from '../../replication/replication-core.ts';
+import { RaftLogEntryExpiry } from './entry-expiry.ts';
 import { encodeRaftEnvelope } from './envelope-codec.ts';
 import {
   initializeStoredRaftGroup,
@@ -62,6 +63,7 @@ export class RaftInstanceSupervisor {
   readonly #listeners = new Set<Listener>();
   #record: RaftGroupFoundingRecord | undefined;
   #replica: RaftInstance | undefined;
+  #expiry: RaftLogEntryExpiry | undefined;
   #replicaStopped: Promise<void> = Promise.resolve();
   #isBroken = false;
   /** Whether another id is being written down. */
@@ -125,6 +127,11 @@ export class RaftInstanceSupervisor {
 
   get replica(): RaftInstance | undefined {
     return this.#replica;
+  }
+
+  /** The index through which the entries of the replica have reached their maximum age. */
+  expiredThrough(): number {
+    return this.#expiry?.expiredThrough() ?? 0;
   }
 
   /** Whether a new replica may begin from the state on the disk. */
@@ -193,6 +200,8 @@ export class RaftInstanceSupervisor {
       broken: (error) => this.#failPermanently(error),
     });
     this.#visible = laterLogPosition(this.#visible, appliedLogPositionOf(this.#replica));
+    const onFailure = (err: unknown) => this.options.log.warn({ err }, 'the age of log entries could not be stored');
+    this.#expiry = new RaftLogEntryExpiry({ ...this.#keyspace, clock, onFailure }, this.#replica.appliedIndex);
     this.#replica.start();
     this.announce();
   }
@@ -330,6 +339,9 @@ export class RaftInstanceSupervisor {
 
   #applied(): void {
     this.reads.applied();
+    // The index is 0 while a snapshot is installed.
+    const index = this.#replica?.appliedIndex ?? 0;
+    if (index > 0) this.#expiry?.recordApplied(index);
     const isReady = this.#replica !== undefined && isLeaderReady(this.#replica);
     if (isReady !== this.#isReadyAnnounced) this.announce();
   }

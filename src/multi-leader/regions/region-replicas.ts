@@ -37,6 +37,7 @@ import {
   databaseKeyKinds,
   ownRegionRecordKey,
   raftGroupRecordKey,
+  raftLogPeriodsKey,
 } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import { buildRegionMembershipStoreWrite, type RegionMembershipRecord } from './region-record.ts';
@@ -105,7 +106,12 @@ export async function detachReplicasFromRegion(context: RegionReplicasContext, r
         incarnation: random.hex(8),
         replication,
       }));
-    const keys = [ownRegionRecordKey, appliedLogPositionKey(group), raftGroupRecordKey(group)];
+    const keys = [
+      ownRegionRecordKey,
+      appliedLogPositionKey(group),
+      raftGroupRecordKey(group),
+      raftLogPeriodsKey(group),
+    ];
     for await (const entries of store.scan(raftLogKeyRange(group), { keysOnly: true }))
       keys.push(...entries.map(({ key }) => key));
     await databases.exchange({ placed, dropped: [] }, async (operations) => {
