@@ -1,7 +1,9 @@
-/** The few requests that prepare and check a measurement; the measured ones go through the load client. */
+/** The requests that prepare and check a measurement, and single ones that are timed. Load goes through the load client. */
 
+import { type HostAndPort, HttpConnection, requestText } from './http-connection.ts';
 import type { LoadResult } from './load-client.ts';
 import { load } from './processes.ts';
+import { median } from './rows.ts';
 import type { RunningNode } from './systems.ts';
 
 export const database = 'bench';
@@ -65,4 +67,54 @@ export async function loadDocuments(
   const found = await countDocuments(`${node.url}/${database}`);
   if (found !== requests * documentsPerRequest) throw new Error(`${found} of ${documents} documents were loaded`);
   return result;
+}
+
+/** Sends a PUT to the paths of each number from `from` up to `to`. Returns the milliseconds for each number. */
+export async function putAll(
+  { address, url }: RunningNode,
+  [from, to]: readonly [number, number],
+  pathsOf: (number: number) => readonly string[],
+  connections = 8,
+): Promise<number> {
+  const { password, username } = new URL(url);
+  const signature = username === '' ? '' : `Authorization: Basic ${btoa(`${username}:${password}`)}\r\n`;
+  const beganMs = performance.now();
+  let next = from;
+  const putSome = async () => {
+    const connection = await HttpConnection.open(address, true);
+    while (next < to) {
+      for (const path of pathsOf(next++)) {
+        const { body, status } = await connection.send(
+          requestText('PUT', path, path.includes('/', 1) ? '{}' : '').replace('\r\n', `\r\n${signature}`),
+        );
+        if (status !== 201) throw new Error(`PUT ${path} was answered ${status}: ${body}`);
+      }
+    }
+    connection.close();
+  };
+  await Promise.all(Array.from({ length: connections }, putSome));
+  return (performance.now() - beganMs) / (to - from);
+}
+
+const timedTurns = 41;
+const timedMsMax = 2_000;
+
+/** Sends the requests in turns, and returns the median time of each. The first half of the turns warms up; slow requests get few. */
+export async function medianMilliseconds(address: HostAndPort, requests: readonly string[]): Promise<number[]> {
+  const connection = await HttpConnection.open(address, true);
+  const times = requests.map((): number[] => []);
+  const endMs = performance.now() + timedMsMax;
+  try {
+    for (let turn = 0; turn < 2 * timedTurns && (turn < 6 || performance.now() < endMs); turn++) {
+      for (const [at, request] of requests.entries()) {
+        const beganMs = performance.now();
+        const { body, status } = await connection.send(request);
+        if (status !== 200) throw new Error(`${request.split('\r')[0]} was answered ${status}: ${body}`);
+        times[at]!.push(performance.now() - beganMs);
+      }
+    }
+  } finally {
+    connection.close();
+  }
+  return times.map((each) => median(each.slice(each.length / 2)));
 }

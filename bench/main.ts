@@ -22,14 +22,16 @@ import { queries } from './parts/queries.ts';
 import { regions } from './parts/regions.ts';
 import { replicate } from './parts/replicate.ts';
 import { bulk, feeds, get, put } from './parts/requests.ts';
+import { returning } from './parts/returning.ts';
 import { sharing } from './parts/sharing.ts';
 import { singleLeader } from './parts/single-leader.ts';
 import { sync } from './parts/sync.ts';
 import { failover, idle, threeNodes } from './parts/three-nodes.ts';
+import { tombstones } from './parts/tombstones.ts';
 import { killAll } from './processes.ts';
 import { describeProfiles } from './profiles.ts';
 import { type BenchReport, formatReport, writeReport } from './report.ts';
-import { type BenchSample, makeRow } from './rows.ts';
+import { type BenchSample, makeRow, type RowId } from './rows.ts';
 import { type BenchSettings, readSettings, usage } from './settings.ts';
 import { type MeasuredSystem, pouchdbServer, tercet } from './systems.ts';
 
@@ -57,6 +59,8 @@ const parts: readonly BenchPart[] = [
   liveEditing,
   people,
   sharing,
+  returning,
+  tombstones,
 ];
 
 function findSystems(settings: BenchSettings, problem: (text: string) => void): MeasuredSystem[] {
@@ -95,13 +99,15 @@ async function measure(settings: BenchSettings, directory: string): Promise<Benc
     problem,
   };
   const samples: BenchSample[] = [];
-  const wanted = parts.filter((part) => settings.parts.includes(part.name));
-  for (const part of wanted) {
+  const rows: RowId[] = [];
+  for (const part of parts.filter(({ name }) => settings.parts.includes(name))) {
+    const from = samples.length;
     try {
       samples.push(...(await part.run(context)));
     } catch (error) {
       problem(`${part.name}: ${(error as Error).message}`);
     }
+    rows.push(...(part.rows ?? new Set(samples.slice(from).map(({ row }) => row))));
   }
   return {
     startedAt: startedAt.toISOString(),
@@ -110,7 +116,7 @@ async function measure(settings: BenchSettings, directory: string): Promise<Benc
     machine,
     systems: [...context.systems.map((system) => system.description), ...descriptions],
     settings,
-    rows: wanted.flatMap((part) => part.rows).map((row) => makeRow(row, samples, settings.fullSize)),
+    rows: rows.map((row) => makeRow(row, samples, settings.fullSize)),
     problems,
   };
 }

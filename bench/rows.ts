@@ -1,5 +1,6 @@
 /** The lines of the table: what each is called, its unit, what was aimed for. Values come from the parts. */
 
+import { type AgingRowId, agingRowOf } from './aging-rows.ts';
 import { type ClusterPeer, type ClusterRowId, clusterRows, peerTitles } from './cluster-rows.ts';
 import { deviceRows } from './device-rows.ts';
 import { peopleRows } from './people-rows.ts';
@@ -122,6 +123,7 @@ const rowDefinitions = {
 
 export type RowId =
   | keyof typeof rowDefinitions
+  | AgingRowId
   | ClusterRowId
   | QuorumRowId
   | QueryRowId
@@ -201,6 +203,7 @@ function isRate(unit: MeasurementUnit): boolean {
 
 function definitionOf(id: RowId): RowDefinition {
   const named =
+    agingRowOf(id) ??
     clusterRows.get(id as ClusterRowId) ??
     quorumRows.get(id as QuorumRowId) ??
     threeNodesRows.get(id as ThreeNodesRowId) ??
@@ -215,7 +218,7 @@ function definitionOf(id: RowId): RowDefinition {
 export function peerTitle({ id, beside }: BenchResultRow): string {
   if (beside !== undefined) return peerTitles[beside];
   const isAlone = quorumRows.has(id as QuorumRowId) || regionRows.has(id as RegionRowId) || id in sharingRows;
-  return /^(group|growth)-/.test(id) || isAlone ? '' : 'pouchdb-server';
+  return /^(group|growth|aging)\b/.test(id) || isAlone ? '' : 'pouchdb-server';
 }
 
 /** `fullSize: false` leaves absolute targets unjudged: they were set for more documents than were used. */

@@ -1,5 +1,6 @@
 import { parseArgs } from 'node:util';
 import { clusterPeers } from './cluster-rows.ts';
+import { type BenchStrategy, benchStrategies } from './clusters/tercet.ts';
 
 export interface BenchSettings {
   /** Names of the parts to run. */
@@ -31,7 +32,10 @@ export interface BenchSettings {
   readonly hints: number;
   /** Each has a database. */
   readonly people: number;
-  readonly peopleStrategy: string;
+  readonly peopleStrategy: BenchStrategy;
+  /** Of the parts returning and tombstones: the strategies, and the rising numbers of databases or of deleted documents. */
+  readonly strategies: readonly BenchStrategy[];
+  readonly agedSizes: readonly number[];
   /** Each waits for the changes of one person. */
   readonly devices: number;
   /** On the node at which a person asks for his list. */
@@ -65,6 +69,7 @@ const full = {
   turns: { warmUpSeconds: 6, leadInSeconds: 0.5, seconds: 1.5 },
   hints: 100_000,
   people: 10_000,
+  agedSizes: [5_000, 50_000],
   devices: 9_000,
   sharedDatabases: 100_000,
   idleSeconds: 12,
@@ -87,6 +92,7 @@ const quick: typeof full = {
   turns: { warmUpSeconds: 1, leadInSeconds: 0.25, seconds: 0.5 },
   hints: 2_000,
   people: 300,
+  agedSizes: [100, 1_000],
   devices: 270,
   sharedDatabases: 3_000,
   idleSeconds: 0.5,
@@ -101,7 +107,9 @@ export const usage = `npm run bench -- [options]
   --systems a,b      only these of ${systems.join(', ')}
   --rounds N         rounds per measurement; the median counts
   --documents N      of the part growth: a multiple of 5000 (default ${full.grownDocuments})
-  --strategy NAME    of the databases in the part people: multi-leader (default), region, single-leader, leaderless
+  --strategy a,b     of ${benchStrategies.join(', ')}: the part people takes the first,
+                     returning and tombstones take each (default: all)
+  --sizes N,N        databases of returning, deleted documents of tombstones: multiples of 100 (default ${full.agedSizes})
   --data DIR         where to make data directories (default: the temporary directory)
   --profile DIR      leave CPU profiles of Tercet there, and say what took the time
   --no-results       print only, write no file
@@ -118,6 +126,7 @@ export function readSettings(parameters: readonly string[], partNames: readonly 
       rounds: { type: 'string' },
       documents: { type: 'string' },
       strategy: { type: 'string' },
+      sizes: { type: 'string' },
       data: { type: 'string' },
       profile: { type: 'string' },
       'no-results': { type: 'boolean', default: false },
@@ -130,29 +139,33 @@ export function readSettings(parameters: readonly string[], partNames: readonly 
   if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds wants a whole number from 1');
   const grownDocuments = Number(values.documents ?? size.grownDocuments);
   if (!(grownDocuments > 0 && grownDocuments % 5_000 === 0)) throw new Error('--documents wants a multiple of 5000');
+  const agedSizes = [...new Set(values.sizes?.split(',').map(Number) ?? size.agedSizes)].sort((a, b) => a - b);
+  if (!agedSizes.every((each) => each > 0 && each % 100 === 0)) throw new Error('--sizes wants multiples of 100');
+  const strategies = choose('--strategy', values.strategy, benchStrategies);
   return {
     ...size,
+    agedSizes,
+    strategies,
     grownDocuments,
     fullSize: size.fullSize && values.profile === undefined,
     rounds,
     isComplete: values.only === undefined && values.systems === undefined,
     parts: choose('--only', values.only, partNames),
     systems: choose('--systems', values.systems, systems),
-    peopleStrategy: choose('--strategy', values.strategy, [
-      'multi-leader',
-      'region',
-      'single-leader',
-      'leaderless',
-    ])[0]!,
+    peopleStrategy: strategies[0]!,
     directory: values.data,
     writeResults: !values['no-results'] && values.profile === undefined,
     profileDirectory: values.profile,
   };
 }
 
-function choose(option: string, wanted: string | undefined, known: readonly string[]): readonly string[] {
+function choose<Name extends string>(
+  option: string,
+  wanted: string | undefined,
+  known: readonly Name[],
+): readonly Name[] {
   if (wanted === undefined) return known;
-  const chosen = wanted.split(',');
+  const chosen = wanted.split(',') as Name[];
   const stranger = chosen.find((name) => !known.includes(name));
   if (stranger !== undefined) throw new Error(`${option} ${stranger}: choose from ${known.join(', ')}`);
   return chosen;

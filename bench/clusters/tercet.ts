@@ -17,9 +17,10 @@ export interface BenchClusterMember {
 }
 
 /** `region`: a multi-leader database in a region of three nodes. */
-type Strategy = 'single-leader' | 'multi-leader' | 'leaderless' | 'region';
+export const benchStrategies = ['multi-leader', 'region', 'single-leader', 'leaderless'] as const;
+export type BenchStrategy = (typeof benchStrategies)[number];
 
-const descriptions: Readonly<Record<Strategy, string>> = {
+const descriptions: Readonly<Record<BenchStrategy, string>> = {
   'single-leader':
     'tercet, three nodes, a single-leader database, fsync on a majority before every answer, linearizable reads',
   'multi-leader': 'tercet, three nodes, a multi-leader database, fsync on one before every answer, two copy',
@@ -27,30 +28,34 @@ const descriptions: Readonly<Record<Strategy, string>> = {
   leaderless: 'tercet, three nodes, a leaderless database, N=3 W=2 R=2, fsync on two before every answer',
 };
 
-export function tercetCluster(profileDirectory: string | undefined, strategy: Strategy): ClusterSystem {
+export function tercetCluster(profileDirectory: string | undefined, strategy: BenchStrategy): ClusterSystem {
   return {
     name: 'tercet',
     protocol: 'tercet',
     description: descriptions[strategy],
     start: async (directory) => {
       const isRegion = strategy === 'region';
-      const members = (await newMembers(3)).map((member) => ({
-        ...member,
-        ...(isRegion && { region: 'seoul' }),
-      }));
+      const members = await membersFor(strategy);
       const programs = members.map((member) => programOf(member, members, directory, profileDirectory));
-      const query = `strategy=${isRegion ? 'multi-leader' : strategy}`;
       const {
         found: leader,
         pids,
         stop,
       } = await startAll(programs, async () => {
-        const found = await prepare(members, query);
+        const found = await prepare(members, creationQueryOf(strategy));
         return isRegion && found ? regionLeader(members) : found;
       });
       return { addresses: members.map(({ port }) => local(port)), leader: local(leader.port), pids, stop };
     },
   };
+}
+
+export async function membersFor(strategy: BenchStrategy): Promise<readonly BenchClusterMember[]> {
+  return (await newMembers(3)).map((member) => ({ ...member, ...(strategy === 'region' && { region: 'seoul' }) }));
+}
+
+export function creationQueryOf(strategy: BenchStrategy): string {
+  return `strategy=${strategy === 'region' ? 'multi-leader' : strategy}`;
 }
 
 export async function newMembers(count: number): Promise<readonly BenchClusterMember[]> {

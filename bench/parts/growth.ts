@@ -76,7 +76,7 @@ async function measure({ progress, settings }: BenchPartContext, directory: stri
       'growth-fill': (performance.now() - startedAt) / 1_000,
       'growth-fill-cpu': (cpuOf(nodes.values()) - cpuBefore) / loaded,
     };
-    return growth.rows.map((row) => ({ row, system: 'tercet', value: values[row]! }));
+    return (Object.keys(values) as RowId[]).map((row) => ({ row, system: 'tercet', value: values[row]! }));
   } finally {
     await Promise.all([...nodes.values()].map(({ stop }) => stop()));
   }

@@ -22,7 +22,8 @@ export interface BenchPartContext {
 
 export interface BenchPart {
   readonly name: string;
-  readonly rows: readonly RowId[];
+  /** Undefined where the settings decide them: the report then has the rows of the part's samples. */
+  readonly rows?: readonly RowId[] | undefined;
   readonly run: (context: BenchPartContext) => Promise<readonly BenchSample[]>;
 }
 

@@ -8,10 +8,9 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { until } from '../clusters/cluster.ts';
-import { newMembers, prepare, programOf, regionLeader } from '../clusters/tercet.ts';
-import { requestJson } from '../database-requests.ts';
+import { creationQueryOf, membersFor, prepare, programOf, regionLeader } from '../clusters/tercet.ts';
+import { putAll, requestJson } from '../database-requests.ts';
 import { LongPollingDevices } from '../devices.ts';
-import { HttpConnection, requestText } from '../http-connection.ts';
 import { peopleRows } from '../people-rows.ts';
 import { cpuMicroseconds, residentBytes } from '../processes.ts';
 import type { BenchSample } from '../rows.ts';
@@ -31,15 +30,11 @@ interface Host {
 
 const few = 10;
 const missedWrites = 100;
-const connections = 8;
 
 async function tercetHost({ settings }: BenchPartContext, directory: string): Promise<Host> {
   const isRegion = settings.peopleStrategy === 'region';
-  const members = (await newMembers(3)).map((member) => ({
-    ...member,
-    ...(isRegion && { region: 'seoul' }),
-  }));
-  const query = `strategy=${isRegion ? 'multi-leader' : settings.peopleStrategy}`;
+  const members = await membersFor(settings.peopleStrategy);
+  const query = creationQueryOf(settings.peopleStrategy);
   return {
     query,
     starts: members.map(
@@ -56,32 +51,6 @@ async function tercetHost({ settings }: BenchPartContext, directory: string): Pr
 
 function couchdbHost(system: MeasuredSystem, directory: string): Host {
   return { query: 'q=1', starts: [() => system.start(directory)], ready: async () => {} };
-}
-
-/** Sends a PUT to the paths of each number from `from` up to `to`. Returns the milliseconds for each number. */
-async function putAll(
-  { address, url }: RunningNode,
-  [from, to]: readonly [number, number],
-  pathsOf: (number: number) => readonly string[],
-): Promise<number> {
-  const { password, username } = new URL(url);
-  const signature = username === '' ? '' : `Authorization: Basic ${btoa(`${username}:${password}`)}\r\n`;
-  const beganMs = performance.now();
-  let next = from;
-  const putSome = async () => {
-    const connection = await HttpConnection.open(address, true);
-    while (next < to) {
-      for (const path of pathsOf(next++)) {
-        const { body, status } = await connection.send(
-          requestText('PUT', path, path.includes('/', 1) ? '{}' : '').replace('\r\n', `\r\n${signature}`),
-        );
-        if (status !== 201) throw new Error(`PUT ${path} was answered ${status}: ${body}`);
-      }
-    }
-    connection.close();
-  };
-  await Promise.all(Array.from({ length: connections }, putSome));
-  return (performance.now() - beganMs) / (to - from);
 }
 
 function meanOf(nodes: readonly RunningNode[], figureOf: (pid: number) => number | undefined): number {
