@@ -288,7 +288,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   const indexes = parts.add(
     new IndexManager({
       ...base,
-      directory: isInMemory ? undefined : join(dataDirectory, 'indexes'),
+      directory: machine.indexDirectory ?? (isInMemory ? undefined : join(dataDirectory, 'indexes')),
       usedIn: listIndexDefinitionsInUse,
     }),
   );

@@ -23,6 +23,8 @@ export interface NodePlatform {
   readonly random: RandomSource;
   openLog(settings: NodeSettings): Logger;
   openStore(settings: NodeSettings, log: Logger): Promise<NodeKeyValueStore>;
+  /** Undefined: the indexes are in the data directory, or in memory. */
+  readonly indexDirectory?: string;
   /** Undefined: the node uses the sockets of the system. */
   readonly network?: {
     /** Makes the connections to other servers. */

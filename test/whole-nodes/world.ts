@@ -69,6 +69,7 @@ export class World {
     this.network = new Network(time, random.fork('network'));
     this.cluster = new Cluster(regions, {
       time,
+      directory,
       network: this.network,
       random: random.fork('machines'),
       onLog: (host, level, message, { err, ...fields }: { readonly err?: Error }) => {

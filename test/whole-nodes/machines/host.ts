@@ -1,5 +1,6 @@
 /** One machine of the cluster: a disk that outlasts its processes, and at most one running node. */
 
+import { join } from 'node:path';
 import type { SeededRandom } from '../../../simulation/random.ts';
 import { type NodeOptions, openNode, type TercetNode } from '../../../src/node.ts';
 import type { Logger } from '../../../src/runtime/logger.ts';
@@ -14,6 +15,8 @@ export interface Surroundings {
   readonly time: HeldTime;
   readonly network: Network;
   readonly random: SeededRandom;
+  /** For the files of indexes. */
+  readonly directory: string;
   readonly onLog: (host: string, level: keyof Logger, message: string, fields: object) => void;
 }
 
@@ -39,6 +42,7 @@ export class Host {
   readonly #skewMs: number;
   readonly #closing: Promise<void>[] = [];
   #disk: { readonly identity: string; readonly store: MemoryStore };
+  #indexLosses = 0;
   #process: Process | undefined;
   #serving: { readonly node: TercetNode; readonly ended: AbortSignal } | undefined;
 
@@ -57,6 +61,17 @@ export class Host {
     return this.#serving;
   }
 
+  /** The indexes are real files. They outlast a stop but no kill, because a killed node still has them open. */
+  get indexDirectory(): string {
+    return join(this.#surroundings.directory, `${this.name}-indexes-${this.#indexLosses}`);
+  }
+
+  /** Every key and value of the store, as of this moment. */
+  async records(): Promise<readonly StoreEntry[]> {
+    const chunks = this.#disk.store.scan(allKeys, { chunkBytes: Infinity });
+    return (await chunks[Symbol.asyncIterator]().next()).value ?? [];
+  }
+
   async start(options: Omit<NodeOptions, 'dataDirectory'>): Promise<void> {
     const { network, onLog, time } = this.#surroundings;
     const { name, region, url } = this;
@@ -70,6 +85,7 @@ export class Host {
       random: this.#random.fork(`start ${++this.starts}`),
       network: network.attach(new URL(url).hostname, ended),
       openLog: () => ({ info: logAt('info'), warn: logAt('warn'), error: logAt('error') }),
+      indexDirectory: this.indexDirectory,
       openStore: async () => Object.assign(store, { identity }),
     };
     const node = openNode(
@@ -101,17 +117,19 @@ export class Host {
   /** The disk keeps only what it had confirmed. */
   async kill(): Promise<void> {
     this.kills += 1;
+    this.#indexLosses += 1;
     const copy = this.#newStore();
     // The scan shows this moment, and comes in one piece before the node closes its store.
-    const durable = this.#process!.store.scan(allKeys, { chunkBytes: Infinity })[Symbol.asyncIterator]().next();
+    const durable = this.records();
     this.#endProcess();
-    const entries: readonly StoreEntry[] = (await durable).value ?? [];
+    const entries = await durable;
     await copy.commit(entries.map((entry) => ({ kind: 'put', ...entry })));
     this.#disk = { ...this.#disk, store: copy };
   }
 
   /** Only for a machine without a running node. */
   replaceDisk(): void {
+    this.#indexLosses += 1;
     this.#disk = this.#emptyDisk();
   }
 

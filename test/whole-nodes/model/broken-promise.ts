@@ -11,6 +11,7 @@ export type Law =
   | 'feeds skip nothing'
   | 'indexes equal a scan'
   | 'rights hold'
+  | 'erased data is gone'
   | 'deleting makes room'
   | 'a backup names its gaps'
   | 'a restored backup equals its source'
