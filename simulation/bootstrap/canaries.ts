@@ -93,7 +93,9 @@ export const bootstrapBugs: Readonly<Record<string, PlantedBootstrapBug>> = {
   },
   'waits-for-leader': {
     explanation: 'a whole node that starts while it is cut off waits for a leader without end',
-    canary: { nextReadinessStage: (stage, facts) => nextReadinessStage(stage, { ...facts, sinceStartMs: 0 }) },
+    canary: {
+      nextReadinessStage: (stage, facts) => nextReadinessStage(stage, { ...facts, sinceStartMs: 0, sinceAppliedMs: 0 }),
+    },
     checker: 'availability',
     seedFirst: 148,
   },

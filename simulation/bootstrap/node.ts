@@ -264,6 +264,7 @@ export class BootstrapNode {
     const asks = this.#stage === 'copying' && this.#place !== 'inside';
     const next = decisions.nextReadinessStage(this.#stage, {
       sinceStartMs: this.sinceStartMs,
+      sinceAppliedMs: this.sinceStartMs,
       isCatalogCurrent: this.#isCatalogCurrent,
       knowsLeader: cluster.hasLeader(this.machine),
       knowsJoinState: true,

@@ -5,6 +5,7 @@
  * The nodes of a region have equal replicas, and their leader answers for all of them how far the region has copied others.
  */
 
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { usesPullReplication } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import { json } from '../peers/json-shapes.ts';
@@ -15,6 +16,7 @@ import {
   caughtUpLagChangesMax,
   copyProgressRequestTimeoutMs,
   type DatabaseFeedProgress,
+  type DatabaseSelection,
   type FeedProgressOrLeaveRequest,
   type PeerCopyProgressReply,
   peerCatchUpPollMs,
@@ -26,6 +28,7 @@ import type { ClusterMember, LaggingDatabasesService, LocalDatabaseLag } from '.
 
 /** A backup waits this long for changes that other nodes took before it began. */
 const catchUpMsMax = 30_000;
+const databasesPerPage = 1_000;
 
 const [attempt, optionalTrue] = [json.string.optional(), json.oneOf(true).optional()];
 const extent = json.objectOf<DatabaseFeedProgress>({
@@ -40,8 +43,8 @@ const extent = json.objectOf<DatabaseFeedProgress>({
 /** replication/feed-progress.ts explains the requests, and node-removal-driver.ts answers them. */
 export const feedProgressPeerRequest = declarePeerRequest('feedProgress', {
   request: json.union('op', {
-    extent: { region: json.string.optional(), leaves: optionalTrue, attempt },
-    copied: { from: json.string, isAsked: optionalTrue },
+    extent: { region: json.string.optional(), leaves: optionalTrue, attempt, databases: json.strings.optional() },
+    copied: { from: json.string, isAsked: optionalTrue, databases: json.strings.optional() },
     applied: {},
     close: { attempt },
     open: { attempt },
@@ -62,7 +65,7 @@ export interface RegionVotersAndLeader {
 export interface PullFromPeersProgressContext {
   readonly self: string;
   readonly clock: Clock;
-  readonly databases: Pick<Databases, 'get' | 'nameOf' | 'names' | 'replication'>;
+  readonly databases: Pick<Databases, 'get' | 'has' | 'nameOf' | 'names' | 'replication'>;
   readonly members: () => readonly Pick<ClusterMember, 'name' | 'kind'>[];
   /** The index through which this node has applied the cluster's log. */
   readonly applied: () => number;
@@ -70,7 +73,10 @@ export interface PullFromPeersProgressContext {
   readonly region: () => RegionVotersAndLeader | undefined;
   readonly transport: PeerRequester;
   /** How far this node has copied the databases of a peer. */
-  readonly copiedFrom: (peer: string) => readonly {
+  readonly copiedFrom: (
+    peer: string,
+    selection: DatabaseSelection,
+  ) => readonly {
     readonly database: string;
     readonly through: string | undefined;
     readonly pending: number | undefined;
@@ -80,6 +86,23 @@ export interface PullFromPeersProgressContext {
   readonly wantLink: (peer: string) => void;
   /** Undefined: the copy of a peer's database lacks no document that it passed over. The caller asks again until that is known. */
   readonly recheckSkipped: (peer: string, database: string) => SkippedDocumentsNotice | undefined;
+}
+
+/**
+ * Gives the databases that a caller still waits for, a page in each tick. The caller deletes those that are copied, and stops after a
+ * page that leaves some. So a poll costs one page, and the pages that have been completed since the last one.
+ */
+export async function* pagesOfAwaitedDatabases(
+  awaited: ReadonlyMap<string, unknown>,
+): AsyncIterable<readonly string[]> {
+  let page: string[] = [];
+  for (const name of awaited.keys()) {
+    if (page.push(name) < databasesPerPage) continue;
+    yield page;
+    page = [];
+    await nextTick();
+  }
+  if (page.length > 0) yield page;
 }
 
 export class PullFromPeersProgress implements LaggingDatabasesService {
@@ -95,7 +118,10 @@ export class PullFromPeersProgress implements LaggingDatabasesService {
     const others = this.replicaNodesExcept(self);
     const deadline = clock.monotonic() + catchUpMsMax;
     const wanted = await Promise.all(
-      others.map((name) => this.requestExtents(name, { op: 'extent', region: region()?.group })),
+      others.map(async (name) => {
+        const extents = await this.requestExtents(name, { op: 'extent', region: region()?.group });
+        return extents && new Map(extents.map((extent) => [extent.database, extent]));
+      }),
     );
     for (;;) {
       const states = await Promise.all(others.map((name, at) => this.#stateOf(name, wanted[at])));
@@ -106,20 +132,32 @@ export class PullFromPeersProgress implements LaggingDatabasesService {
   }
 
   /** `stuck`: it does not help to wait for a node that does not answer, or for a database that no link copies. */
-  async #stateOf(peer: string, peerExtents: PeerCopyProgressReply): Promise<'behind' | 'copied' | 'stuck'> {
-    const here = await this.#copiedHere(peer);
-    const missing = peerExtents?.filter(({ database, place }) => (here.get(database)?.place ?? 0) < place);
-    if (missing?.length === 0) return 'copied';
-    return missing?.some(({ database, isOwn }) => isOwn !== true || here.has(database)) ? 'behind' : 'stuck';
+  async #stateOf(
+    peer: string,
+    awaited: Map<string, DatabaseFeedProgress> | undefined,
+  ): Promise<'behind' | 'copied' | 'stuck'> {
+    if (awaited === undefined) return 'stuck';
+    for await (const page of pagesOfAwaitedDatabases(awaited)) {
+      const here = await this.#copiedHere(peer, page);
+      let isBehind = false;
+      for (const database of page) {
+        const { isOwn, place } = awaited.get(database)!;
+        if ((here.get(database)?.place ?? 0) >= place) awaited.delete(database);
+        else isBehind ||= isOwn !== true || here.has(database);
+      }
+      if (isBehind) return 'behind';
+    }
+    return awaited.size === 0 ? 'copied' : 'stuck';
   }
 
-  /** How far each database of a peer goes, and how far this node has copied it. Undefined: the peer does not answer. */
+  /** How far these databases go at a peer that has them, and how far this node has copied them. Undefined: it does not answer. */
   async progressFrom(
     peer: string,
+    databases: readonly string[],
   ): Promise<ReadonlyMap<string, DatabaseFeedProgress & { readonly copied: number }> | undefined> {
-    const peerExtents = await this.requestExtents(peer, { op: 'extent' });
+    const peerExtents = await this.requestExtents(peer, { op: 'extent', databases });
     if (peerExtents === undefined) return undefined;
-    const here = await this.#copiedHere(peer);
+    const here = await this.#copiedHere(peer, databases);
     return new Map(
       peerExtents.map(({ database, place }) => {
         const { error, place: copied = 0 } = here.get(database) ?? {};
@@ -154,10 +192,10 @@ export class PullFromPeersProgress implements LaggingDatabasesService {
   }
 
   /** The databases that peers copy. `_replicator` is not copied, because its replications would run on several nodes. */
-  extents({ withRegion }: { readonly withRegion: boolean }): readonly DatabaseFeedProgress[] {
+  extents({ withRegion }: { readonly withRegion: boolean }, only?: readonly string[]): readonly DatabaseFeedProgress[] {
     const { databases, region } = this.#context;
     const withAll = withRegion || region() === undefined;
-    const copied = databases.names().filter((name) => {
+    const copied = (only?.filter((name) => databases.has(name)) ?? databases.names()).filter((name) => {
       const replication = databases.replication(name);
       return (
         name !== '_replicator' && usesPullReplication(replication) && (withAll || replication.region === undefined)
@@ -165,7 +203,7 @@ export class PullFromPeersProgress implements LaggingDatabasesService {
     });
     return copied.map((database) => ({
       database,
-      place: sequenceNumberOf(databases.get(database).currentSequence()),
+      place: databases.get(database).place,
       ...(this.#isOwn(database) && { isOwn: true }),
     }));
   }
@@ -174,13 +212,13 @@ export class PullFromPeersProgress implements LaggingDatabasesService {
     const { applied, region } = this.#context;
     switch (request.op) {
       case 'extent':
-        return this.extents({ withRegion: region()?.group !== request.region });
+        return this.extents({ withRegion: region()?.group !== request.region }, request.databases);
       case 'applied':
         return [{ database: '', place: applied() }];
       case 'copied':
         return (
-          (request.isAsked ? undefined : this.#requestFromRegionLeader(request.from)) ??
-          this.#copiedFromWithSkipped(request.from)
+          (request.isAsked ? undefined : this.#requestFromRegionLeader(request.from, request.databases)) ??
+          this.#copiedFromWithSkipped(request.from, request.databases ?? 'all')
         );
     }
   }
@@ -200,22 +238,27 @@ export class PullFromPeersProgress implements LaggingDatabasesService {
     return response?.extents;
   }
 
-  async #copiedHere(peer: string): Promise<ReadonlyMap<string, DatabaseFeedProgress>> {
-    const copied = await (this.#requestFromRegionLeader(peer) ?? this.#copiedFrom(peer));
+  async #copiedHere(peer: string, databases: readonly string[]): Promise<ReadonlyMap<string, DatabaseFeedProgress>> {
+    const copied = await (this.#requestFromRegionLeader(peer, databases) ?? this.#copiedFrom(peer, databases));
     return new Map(copied.map((extent) => [extent.database, extent]));
   }
 
   /** Undefined: no other node leads the region, and so copies for this one. */
-  #requestFromRegionLeader(from: string): Promise<readonly DatabaseFeedProgress[]> | undefined {
+  #requestFromRegionLeader(
+    from: string,
+    databases: readonly string[] | undefined,
+  ): Promise<readonly DatabaseFeedProgress[]> | undefined {
     const leader = this.#context.region()?.leader;
     if (leader === undefined || leader === this.#context.self) return undefined;
-    return this.requestExtents(leader, { op: 'copied', from, isAsked: true }).then((extents) => extents ?? []);
+    return this.requestExtents(leader, { op: 'copied', from, isAsked: true, databases }).then(
+      (extents) => extents ?? [],
+    );
   }
 
-  #copiedFrom(peer: string): readonly DatabaseFeedProgress[] {
+  #copiedFrom(peer: string, selection: DatabaseSelection): readonly DatabaseFeedProgress[] {
     const { copiedFrom, wantLink } = this.#context;
     wantLink(peer);
-    return copiedFrom(peer).map(({ database, error, through = '0' }) => ({
+    return copiedFrom(peer, selection).map(({ database, error, through = '0' }) => ({
       database,
       error,
       place: sequenceNumberOf(through),
@@ -223,9 +266,9 @@ export class PullFromPeersProgress implements LaggingDatabasesService {
   }
 
   /** Does the same as {@link #copiedFrom}, and also says whether documents are missing that the copy passed over. */
-  #copiedFromWithSkipped(peer: string): readonly DatabaseFeedProgress[] {
+  #copiedFromWithSkipped(peer: string, selection: DatabaseSelection): readonly DatabaseFeedProgress[] {
     const lagging = new Set(this.#laggingBehind(peer).map(({ database }) => database));
-    return this.#copiedFrom(peer).map((extent): DatabaseFeedProgress => {
+    return this.#copiedFrom(peer, selection).map((extent): DatabaseFeedProgress => {
       const { database } = extent;
       if (extent.place === 0 || lagging.has(database)) return extent;
       const found = this.#context.recheckSkipped(peer, database);
@@ -235,7 +278,7 @@ export class PullFromPeersProgress implements LaggingDatabasesService {
 
   #laggingBehind(from: string): readonly LocalDatabaseLag[] {
     return this.#context
-      .copiedFrom(from)
+      .copiedFrom(from, 'incomplete')
       .flatMap(({ database, pending = 0 }) =>
         pending > caughtUpLagChangesMax ? [{ database, from, changesPending: pending }] : [],
       );

@@ -43,7 +43,8 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
         region.voters.length > 0
           ? ({ strategy: 'multi-leader', reference: 1, identity: 'f00', region: 'n1#a' } as const)
           : ({ strategy: 'multi-leader' } as const),
-      get: () => ({ currentSequence: () => `${written.changes}-0123456789abcdef` }) as never,
+      has: () => true,
+      get: () => ({ place: written.changes }) as never,
     };
     const context = {
       self,

@@ -26,11 +26,19 @@ export interface SkippedDocumentsNotice {
 /** Undefined: the node does not answer. */
 export type PeerCopyProgressReply = readonly DatabaseFeedProgress[] | undefined;
 
+/** Databases by their names, all of them, or those that are known to lack something of a peer. */
+export type DatabaseSelection = readonly string[] | 'all' | 'incomplete';
+
+/** Only these databases are wanted. A node before release 0.5.0 ignores that, and names all. */
+interface NamedDatabases {
+  readonly databases?: readonly string[] | undefined;
+}
+
 export type CopyProgressRequest =
   /** What do you have? `region` is that of the node that asks, whose replicas need not be compared. */
-  | { readonly op: 'extent'; readonly region?: string | undefined }
+  | ({ readonly op: 'extent'; readonly region?: string | undefined } & NamedDatabases)
   /** How far have you copied this node? `isAsked`: another node of the region asks, because this one leads. */
-  | { readonly op: 'copied'; readonly from: string; readonly isAsked?: true | undefined }
+  | ({ readonly op: 'copied'; readonly from: string; readonly isAsked?: true | undefined } & NamedDatabases)
   /** How far have you applied the cluster's log? */
   | { readonly op: 'applied' };
 

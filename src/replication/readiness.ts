@@ -98,6 +98,8 @@ export interface NodeBootstrapSource {
 
 export interface NextReadinessStageInput {
   readonly sinceStartMs: number;
+  /** Since the node last applied an entry of the cluster's log, or since its start. */
+  readonly sinceAppliedMs: number;
   /** Whether the node has applied everything that the cluster's log had at the node's start. */
   readonly isCatalogCurrent: boolean;
   readonly knowsLeader: boolean;
@@ -121,8 +123,9 @@ export function nextReadinessStage(stage: NodeReadinessStage, facts: NextReadine
       return facts.isRegionCurrent || isCopied ? 'whole' : stage;
     }
     case 'returning': {
-      const timeoutMs = knowsLeader && !isCatalogCurrent ? returningMsMax : startupPeerWaitMsMax;
-      return (isCatalogCurrent && facts.knowsJoinState) || sinceStartMs >= timeoutMs ? 'whole' : stage;
+      if (isCatalogCurrent) return facts.knowsJoinState || sinceStartMs >= startupPeerWaitMsMax ? 'whole' : stage;
+      // A node that still applies what it has missed lacks databases and rights, however long that takes.
+      return facts.sinceAppliedMs >= (knowsLeader ? returningMsMax : startupPeerWaitMsMax) ? 'whole' : stage;
     }
     case 'whole':
       return stage;

@@ -6,6 +6,7 @@ import { PeerPullLinks, type PeerPullLinksContext } from '../multi-leader/links/
 import type { RegionManager } from '../multi-leader/regions/region-manager.ts';
 import { MultiLeaderReplicaRegistry } from '../multi-leader/stream/replica-registry.ts';
 import { MultiLeaderStreamServer, type MultiLeaderStreamServerContext } from '../multi-leader/stream/stream-server.ts';
+import type { DatabaseSelection } from '../replication/feed-progress.ts';
 import type { NodeReplicator } from '../replicator/node-replicator.ts';
 
 interface LinksContext
@@ -28,7 +29,7 @@ export function createMultiLeaderLinks(context: LinksContext) {
   const follow = () => links.follow(region.sources());
   return {
     copied,
-    copiedFrom: (peer: string) => links.pulledFrom(region.sourceOf(peer)),
+    copiedFrom: (peer: string, selection: DatabaseSelection) => links.pulledFrom(region.sourceOf(peer), selection),
     recheckSkipped: (peer: string, database: string) => links.recheckSkipped(region.sourceOf(peer), database),
     start: () => {
       follow();

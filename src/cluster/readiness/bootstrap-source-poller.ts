@@ -15,7 +15,7 @@ import {
   type RegionJoinState,
 } from '../../replication/readiness.ts';
 import type { ClusterMember, LeadershipServices } from '../../services/node-services.ts';
-import type { PullFromPeersProgress } from '../copy-progress-tracker.ts';
+import { type PullFromPeersProgress, pagesOfAwaitedDatabases } from '../copy-progress-tracker.ts';
 import type { ReadinessStageTracker } from './stage-tracker.ts';
 
 const readinessPeerRequest = declarePeerRequest('readiness', {
@@ -55,18 +55,26 @@ interface SourceProgress extends Pick<NodeBootstrapSource, 'progress'> {
   readonly awaited: string;
 }
 
-/** The cluster's multi-leader databases. No node copies `_replicator`, whatever its strategy. */
-export function listMultiLeaderDatabases(databases: BootstrapProgressPollerContext['databases']): readonly string[] {
-  return databases.names().filter((name) => {
-    const replication = databases.replication(name);
-    return usesPullReplication(replication) && replication.reference !== undefined && name !== '_replicator';
-  });
+/** What this node has still to copy from a member. */
+interface Goal {
+  /** Whether the member was ready when it was first asked. */
+  readonly isReady: boolean;
+  /**
+   * By database, the feed position that the member named first; undefined: it has named none yet. A copy might never reach the latest
+   * positions while clients write.
+   */
+  readonly places: Map<string, number | undefined>;
+}
+
+/** Whether this is a multi-leader database of the cluster. No node copies `_replicator`, whatever its strategy. */
+export function isPulledClusterDatabase(databases: Pick<Databases, 'replication'>, name: string): boolean {
+  const replication = databases.replication(name);
+  return usesPullReplication(replication) && replication.reference !== undefined && name !== '_replicator';
 }
 
 export class BootstrapProgressPoller {
   readonly #context: BootstrapProgressPollerContext;
-  /** The feed positions that each member named first. A copy might never reach the latest ones while clients write. */
-  readonly #goals = new Map<string, { readonly isReady: boolean; readonly places: ReadonlyMap<string, number> }>();
+  readonly #goals = new Map<string, Goal>();
 
   constructor(context: BootstrapProgressPollerContext) {
     this.#context = context;
@@ -100,30 +108,54 @@ export class BootstrapProgressPoller {
   }
 
   async #progress(name: string, response: ReadinessResponse | undefined): Promise<SourceProgress> {
-    const { copyProgress, databases } = this.#context;
-    const peerProgress = response && (await copyProgress.progressFrom(name));
-    if (response === undefined || peerProgress === undefined) {
-      const advice = `if it is gone for good, take it out with "tercet node remove ${name}"`;
-      return { progress: 'silent', awaited: `${name}, which does not answer: ${advice}` };
-    }
-    const wanted = listMultiLeaderDatabases(databases);
-    if (this.#goals.get(name)?.isReady !== response.isWhole) {
-      const unknown = wanted.find((database) => !peerProgress.has(database));
-      if (unknown !== undefined) return { progress: 'failing', awaited: `${name}, which lacks ${unknown}` };
-      const places = new Map([...peerProgress].map(([database, { place }]) => [database, place]));
+    if (response === undefined) return silentProgressOf(name);
+    const { databases } = this.#context;
+    const isNew = this.#goals.get(name)?.isReady !== response.isWhole;
+    if (isNew) {
+      const places: Goal['places'] = new Map();
+      for (const database of databases.names())
+        if (isPulledClusterDatabase(databases, database)) places.set(database, undefined);
       this.#goals.set(name, { isReady: response.isWhole, places });
     }
-    for (const database of wanted) {
-      const { copied = 0, error, place = 0 } = peerProgress.get(database) ?? {};
-      // The position falls when the member has got another replica.
-      const missing = Math.min(place, this.#goals.get(name)?.places.get(database) ?? 0) - copied;
-      if (missing <= 0) continue;
-      const awaited = `${missing} changes of ${database} from ${name}`;
-      return error === undefined
-        ? { progress: 'behind', awaited }
-        : { progress: 'failing', awaited: `${awaited} (${error})` };
+    const goal = this.#goals.get(name)!;
+    let first: SourceProgress | undefined;
+    for await (const page of pagesOfAwaitedDatabases(goal.places)) {
+      const progress = await this.#checkPage(name, goal, page);
+      if (progress?.progress === 'silent') return progress;
+      first ??= progress;
+      // The first poll fixes the positions of all databases. Otherwise each page would wait for newer writes.
+      if (first !== undefined && !isNew) break;
     }
-    return { progress: 'copied', awaited: name };
+    return first ?? { progress: 'copied', awaited: name };
+  }
+
+  /** Takes the databases that are copied out of the goal. Returns the progress of the first one that is not. */
+  async #checkPage(name: string, { places }: Goal, page: readonly string[]): Promise<SourceProgress | undefined> {
+    const { copyProgress, databases } = this.#context;
+    const peerProgress = await copyProgress.progressFrom(name, page);
+    if (peerProgress === undefined) return silentProgressOf(name);
+    let first: SourceProgress | undefined;
+    for (const database of page) {
+      const { copied = 0, error, place } = peerProgress.get(database) ?? {};
+      const wanted = isPulledClusterDatabase(databases, database) ? (places.get(database) ?? place) : 0;
+      if (wanted === undefined) {
+        first ??= { progress: 'failing', awaited: `${name}, which lacks ${database}` };
+        continue;
+      }
+      // The position falls when the member has got another replica.
+      const missing = Math.min(place ?? 0, wanted) - copied;
+      if (missing <= 0) {
+        places.delete(database);
+        continue;
+      }
+      places.set(database, wanted);
+      const awaited = `${missing} changes of ${database} from ${name}`;
+      first ??=
+        error === undefined
+          ? { progress: 'behind', awaited }
+          : { progress: 'failing', awaited: `${awaited} (${error})` };
+    }
+    return first;
   }
 
   #mayHaveGroup(
@@ -151,4 +183,9 @@ export class BootstrapProgressPoller {
     );
     return { isWhole: !isNodeBootstrapStage(stage.current), regions: Object.fromEntries(regions) };
   }
+}
+
+function silentProgressOf(name: string): SourceProgress {
+  const advice = `if it is gone for good, take it out with "tercet node remove ${name}"`;
+  return { progress: 'silent', awaited: `${name}, which does not answer: ${advice}` };
 }

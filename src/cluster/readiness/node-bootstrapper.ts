@@ -12,7 +12,7 @@ import type { ClusterServices } from '../../services/node-services.ts';
 import {
   BootstrapProgressPoller,
   type BootstrapProgressPollerContext,
-  listMultiLeaderDatabases,
+  isPulledClusterDatabase,
 } from './bootstrap-source-poller.ts';
 
 const stepMs = 250;
@@ -32,6 +32,8 @@ export class EmptyNodeBootstrapper {
   readonly #catalogTask: BackgroundTask;
   readonly #stageTask: BackgroundTask;
   #startedAt = 0;
+  /** The last entry of the cluster's log that this node was seen to apply, and when. */
+  #applied = { index: 0, at: 0 };
   #isCatalogCurrent = false;
 
   constructor(context: EmptyNodeBootstrapperContext) {
@@ -43,8 +45,9 @@ export class EmptyNodeBootstrapper {
   }
 
   async start(): Promise<void> {
-    const { clock, stage } = this.#context;
+    const { clock, cluster, stage } = this.#context;
     this.#startedAt = clock.monotonic();
+    this.#applied = { index: cluster.status().applied, at: this.#startedAt };
     // A node without peers is ready before its first request.
     if (stage.current === 'returning') await this.#step();
     this.#catalogTask.wake();
@@ -90,12 +93,16 @@ export class EmptyNodeBootstrapper {
     const survey = before === 'copying' && !isInside ? await this.#sources.survey() : undefined;
     if (this.#stageTask.isClosed) return;
     stage.awaited = survey?.awaited;
+    const [{ applied, leader }, now] = [cluster.status(), clock.monotonic()];
+    if (applied !== this.#applied.index) this.#applied = { index: applied, at: now };
+    const isReplayed = before === 'replaying' && this.#isCatalogCurrent;
     const next = nextReadinessStage(before, {
-      sinceStartMs: clock.monotonic() - this.#startedAt,
+      sinceStartMs: now - this.#startedAt,
+      sinceAppliedMs: now - this.#applied.at,
       isCatalogCurrent: this.#isCatalogCurrent || peers().length === 0,
-      knowsLeader: cluster.status().leader !== undefined,
+      knowsLeader: leader !== undefined,
       knowsJoinState: region.knowsJoinState(),
-      hasPulledDatabases: this.#isCatalogCurrent && listMultiLeaderDatabases(databases).length > 0,
+      hasPulledDatabases: isReplayed && databases.names().some((name) => isPulledClusterDatabase(databases, name)),
       isRegionCurrent,
       sources: survey?.sources,
     });

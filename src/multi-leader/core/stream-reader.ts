@@ -52,6 +52,7 @@ type TaskResult<Rows> = Extract<MultiLeaderStreamEvent<Rows>, { readonly task: n
 export class MultiLeaderStreamReader<Rows> {
   readonly #options: MultiLeaderStreamReaderOptions;
   readonly #copies = new Map<string, DatabasePullState<Rows>>();
+  readonly #incomplete = new Set<string>();
   readonly #tasks = new Map<number, Task<Rows>>();
   readonly #batchSlotsUsed: Record<ChangeBatchSizeClass, number> = { carried: 0, short: 0, long: 0 };
   readonly #timers = new Set<MultiLeaderStreamTimer>();
@@ -104,10 +105,9 @@ export class MultiLeaderStreamReader<Rows> {
     };
   }
 
-  /** Whether the replica is known to lack something of the source. */
-  isIncomplete(database: string): boolean {
-    const copy = this.#copies.get(database);
-    return copy !== undefined && (copy.isBehind || copy.counts.passedOver > 0);
+  /** The databases whose replicas are known to lack something of the source. */
+  get incomplete(): ReadonlySet<string> {
+    return this.#incomplete;
   }
 
   #record(event: MultiLeaderStreamEvent<Rows>): void {
@@ -187,6 +187,7 @@ export class MultiLeaderStreamReader<Rows> {
     if (former !== undefined) {
       this.#abandon(former);
       this.#copies.delete(database);
+      this.#incomplete.delete(database);
       for (const queue of [this.#toRead, this.#toRetry, this.#toSaveLater, this.#toSave]) queue.delete(former);
     }
     // The source may have told of the database before this replica was here, and does not tell again.
@@ -288,6 +289,8 @@ export class MultiLeaderStreamReader<Rows> {
     if (copy.mustRead && mayReceive()) this.#toRead.add(copy);
     else this.#toRead.delete(copy);
     copy.behindSince = copy.isBehind ? (copy.behindSince ?? this.#unsureSince ?? this.#now) : undefined;
+    if (copy.isBehind || copy.counts.passedOver > 0) this.#incomplete.add(copy.database);
+    else this.#incomplete.delete(copy.database);
   }
 
   #beginReads(): void {

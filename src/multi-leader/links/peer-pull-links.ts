@@ -6,7 +6,7 @@
  * others copy from one of its nodes.
  */
 
-import type { SkippedDocumentsNotice } from '../../replication/feed-progress.ts';
+import type { DatabaseSelection, SkippedDocumentsNotice } from '../../replication/feed-progress.ts';
 import type { MultiLeaderStreamJobStatus } from '../../replicator/job-views.ts';
 import { ReplicationLink, type ReplicationLinkContext } from './replication-link.ts';
 import type { DatabasePullProgress, ReplicationPeer } from './replication-peer.ts';
@@ -52,12 +52,9 @@ export class PeerPullLinks {
     }
   }
 
-  /** The progress of every database. @param name that of a region, or of a node without one */
-  pulledFrom(name: string): readonly DatabasePullProgress[] {
-    const replicas = [...this.#context.copied.replicas];
-    return this.#linksNamed(name).flatMap((link) =>
-      replicas.map(([identity, replica]) => link.pullProgress(identity, replica.name)),
-    );
+  /** @param name that of a region, or of a node without one */
+  pulledFrom(name: string, selection: DatabaseSelection): readonly DatabasePullProgress[] {
+    return this.#linksNamed(name).flatMap((link) => link.pullProgress(selection));
   }
 
   /** See skipped-document-recheck.ts. Undefined: no link with this name lacks a revision of the database that it passed over. */

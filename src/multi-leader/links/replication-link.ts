@@ -1,6 +1,7 @@
 /** One multi-leader replication link, as `PeerPullLinks` keeps them: the stream from a peer, and its progress. */
 
 import type { Database } from '../../database/database.ts';
+import type { DatabaseSelection } from '../../replication/feed-progress.ts';
 import { type MultiLeaderStreamJobStatus, replicationEndpointDisplayName } from '../../replicator/job-views.ts';
 import type { NodeReplicatorOptions } from '../../replicator/node-replicator.ts';
 import type { RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
@@ -56,20 +57,30 @@ export class ReplicationLink {
     return buildPullReplicationJobSpec(this.#context.peer, database, this.#context.into);
   }
 
-  pullProgress(identity: string, database: string): DatabasePullProgress {
-    const { error, pending, through } = this.#stream.progress(identity);
-    return { database, through, pending, error };
+  pullProgress(selection: DatabaseSelection): readonly DatabasePullProgress[] {
+    const { replicas } = this.#context.copied;
+    return Array.from(this.#identitiesOf(selection), (identity) => {
+      const { error, pending, through } = this.#stream.progress(identity);
+      return { database: replicas.get(identity)!.name, through, pending, error };
+    });
+  }
+
+  #identitiesOf(selection: DatabaseSelection): Iterable<string> {
+    const { copied } = this.#context;
+    if (selection === 'all') return copied.replicas.keys();
+    if (selection === 'incomplete') return this.#stream.incomplete;
+    return selection.flatMap((name) => copied.identityOf(name) ?? []);
   }
 
   /** All databases of the stream that lack something, and the first of the others. */
   streamedDatabases(): readonly MultiLeaderStreamJobStatus[] {
-    const incomplete: MultiLeaderStreamJobStatus[] = [];
-    const complete: MultiLeaderStreamJobStatus[] = [];
-    for (const [identity, replica] of this.#context.copied.replicas) {
-      if (this.#stream.isIncomplete(identity)) incomplete.push(this.#statusOf(identity, replica));
-      else if (complete.length < listedCompleteMax) complete.push(this.#statusOf(identity, replica));
+    const [{ replicas }, { incomplete }] = [this.#context.copied, this.#stream];
+    const listed = [...incomplete];
+    for (const identity of replicas.keys()) {
+      if (listed.length === incomplete.size + listedCompleteMax) break;
+      if (!incomplete.has(identity)) listed.push(identity);
     }
-    return [...incomplete, ...complete];
+    return listed.map((identity) => this.#statusOf(identity, replicas.get(identity)!));
   }
 
   close(): void {

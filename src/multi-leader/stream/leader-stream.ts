@@ -75,8 +75,9 @@ export class MultiLeaderReplicationStream {
     return this.#reader.progress(identity, this.#context.clock.monotonic());
   }
 
-  isIncomplete(identity: string): boolean {
-    return this.#reader.isIncomplete(identity);
+  /** The identities of the databases that are known to lack something of the peer. */
+  get incomplete(): ReadonlySet<string> {
+    return this.#reader.incomplete;
   }
 
   /**
