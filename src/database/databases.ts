@@ -6,6 +6,7 @@
 import { limits } from '../config/config.ts';
 import { usesLogReplication } from '../config/strategies.ts';
 import { databaseNotFoundError, failure, type TercetError } from '../errors/errors.ts';
+import { BackgroundTask } from '../runtime/background-task.ts';
 import { forEachConcurrently } from '../runtime/bounded-concurrency.ts';
 import { CommitNotifyingStore } from '../store/commit-notifying-store.ts';
 import {
@@ -101,6 +102,7 @@ export class Databases {
   readonly #commitListeners = new Set<(name: string) => void>();
   readonly #needingBootstrap = new Set<string>();
   readonly #namesByIdentity = new Map<string, string>();
+  readonly #resolving: BackgroundTask;
   /** Undefined after a database came or went. */
   #sortedNames: readonly string[] | undefined;
   /** Creations and deletions run one after the other. */
@@ -125,6 +127,8 @@ export class Databases {
   constructor(context: DatabasesContext) {
     this.store = new CommitNotifyingStore(context.store);
     this.#context = { ...context, store: this.store };
+    const onFailure = (cause: unknown) => context.onBackgroundFailure('resolving conflicts', cause);
+    this.#resolving = new BackgroundTask({ clock: context.clock, run: () => this.#resolveAll(), onFailure });
   }
 
   /** Reads the catalog and continues work that a crash interrupted. The node calls this once. */
@@ -162,7 +166,15 @@ export class Databases {
 
   /** Begins the merges that have waited for a template, a bootstrap or the leadership of this node. */
   resolveConflicts(): void {
-    for (const database of this.#open.values()) database.resolveConflicts();
+    this.#resolving.wake();
+  }
+
+  /** Each database with a rule reads its lists of conflicts, so only a few begin at once. A commit lets one begin earlier. */
+  #resolveAll(): Promise<void> {
+    return forEachConcurrently(this.#open.values(), OPENED_AT_ONCE, (database) => {
+      database.resolveConflicts();
+      return database.whenConflictsResolved();
+    });
   }
 
   /** @throws TercetError not_found */
@@ -371,6 +383,7 @@ export class Databases {
   /** Ends feeds and waits for unfinished work. The store stays open. */
   async close(): Promise<void> {
     this.#closed = true;
+    void this.#resolving.close();
     await this.#changes;
     const closed = nodeClosedError();
     await Promise.all([...this.#open.values()].map((database) => database.retire(closed)));
