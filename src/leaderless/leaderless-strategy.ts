@@ -11,7 +11,7 @@ import { databaseNotFoundError, failure } from '../errors/errors.ts';
 import type { PeerRequester } from '../peers/typed-requests.ts';
 import type {
   AntiEntropyResult,
-  BootstrappingReplica,
+  BootstrappingReplicas,
   LeaderlessMetrics,
   LeaderlessPlacement,
   LeaderlessReplicaStatus,
@@ -45,6 +45,9 @@ import { QuorumWritePath, type QuorumWritePathContext } from './quorums/quorum-w
 import { canReadFromLocalReplica, type QuorumReadPorts } from './quorums/read-round.ts';
 import { createQuorumReadPorts, createQuorumWritePorts, type QuorumRoundComponents } from './quorums/round-ports.ts';
 import type { QuorumWritePorts } from './quorums/write-round.ts';
+
+/** An emptied node bootstraps all its replicas. Those that it began with are at work, and the others wait. */
+const listedBootstrapsMax = 100;
 
 /** The parts that exist once everything is open. */
 export interface LeaderlessStrategyComponents extends QuorumRoundComponents {
@@ -102,14 +105,17 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
     return { isOwner, isCaughtUp, owners, settings, fallbackNodes };
   }
 
-  /** The replicas here that are bootstrapping: after a lost disk, or because this node is a new owner. */
-  bootstrappingReplicas(): readonly BootstrappingReplica[] {
-    const sets = this.sets.bootstrapping();
-    return sets.map(({ database: { name }, owners }) => ({
-      name,
-      isDiskLost: this.sets.isDiskLost(name),
-      removedOwner: owners.find((owner) => !this.sets.isMember(owner)),
-    }));
+  /** Undefined: no replica here is bootstrapping, after a lost disk or because this node is a new owner. */
+  bootstrappingReplicas(): BootstrappingReplicas | undefined {
+    const { sets } = this;
+    const names = sets.bootstrapping();
+    const [first] = names;
+    if (first === undefined) return undefined;
+    const removedOwnerOf = (name: string) => this.#setOf(name).owners.find((owner) => !sets.isMember(owner));
+    const summary = { count: names.size, first, removedOwner: removedOwnerOf(first) };
+    for (const name of names)
+      if (sets.isDiskLost(name) && removedOwnerOf(name) === undefined) return { ...summary, canRefillLostDisk: true };
+    return { ...summary, canRefillLostDisk: false };
   }
 
   /** Owners that probably answer, the best one first. */
@@ -204,9 +210,9 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
   activeTasks(): readonly ActiveTask[] {
     const { antiEntropy, clock, bootstrapper } = this.#requireOpen(this.#parts);
     const at = { node: this.sets.self, nowMs: clock.now() };
-    const bootstrapTasks = this.sets.bootstrapping().flatMap((set) => {
-      const progress = bootstrapper.progress(set);
-      return progress === undefined ? [] : [replicaBootstrapToActiveTask(set.database.name, progress, at)];
+    const bootstrapTasks = [...this.sets.bootstrapping()].slice(0, listedBootstrapsMax).flatMap((name) => {
+      const progress = bootstrapper.progress(this.#setOf(name));
+      return progress === undefined ? [] : [replicaBootstrapToActiveTask(name, progress, at)];
     });
     return [...bootstrapTasks, ...antiEntropy.activeRounds().map((round) => antiEntropyToActiveTask(round, at))];
   }

@@ -125,9 +125,12 @@ export interface LeaderlessMetrics {
   readonly phi: ReadonlyMap<string, number>;
 }
 
-export interface BootstrappingReplica {
-  readonly name: string;
-  readonly isDiskLost: boolean;
-  /** An owner that has left the cluster, and whose place no node has taken. */
+export interface BootstrappingReplicas {
+  readonly count: number;
+  /** The name of one of the databases. */
+  readonly first: string;
+  /** Whether some replica bootstraps after a lost disk, and has all its other owners in the cluster. */
+  readonly canRefillLostDisk: boolean;
+  /** An owner of `first` that has left the cluster, and whose place no node has taken. */
   readonly removedOwner: string | undefined;
 }

@@ -21,7 +21,7 @@ test('the replica of a region answers only when the documents of the own one wer
     stage: new ReadinessStageTracker(store, 'whole'),
     cluster: { hasDocuments: () => true, isFounding: () => false },
     region: { place: 'inside' },
-    leaderless: { placementOf: () => undefined, bootstrappingReplicas: () => [] },
+    leaderless: { placementOf: () => undefined, bootstrappingReplicas: () => undefined },
     drops: { isDropPending: () => false },
     clock: systemClock,
   });

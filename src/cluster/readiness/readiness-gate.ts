@@ -16,7 +16,7 @@ import {
 } from '../../replication/readiness.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { sleepOnClock } from '../../runtime/sleep.ts';
-import type { BootstrappingReplica, LeaderlessServices } from '../../services/leaderless-services.ts';
+import type { BootstrappingReplicas, LeaderlessServices } from '../../services/leaderless-services.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 import type { NodeReadinessProblem, ReadinessService } from '../../services/readiness.ts';
 import type { DatabaseDropGuard } from './drop-guard.ts';
@@ -34,7 +34,7 @@ export interface NodeReadinessGateContext {
     unmergedReplicaOf(database?: string): string | undefined;
   };
   readonly leaderless: Pick<LeaderlessServices, 'placementOf'> & {
-    bootstrappingReplicas(): readonly BootstrappingReplica[];
+    bootstrappingReplicas(): BootstrappingReplicas | undefined;
   };
   readonly drops: Pick<DatabaseDropGuard, 'isDropPending'>;
   readonly clock: Clock;
@@ -65,15 +65,15 @@ export class NodeReadinessGate implements ReadinessService {
     const [missing] = this.#context.databases.namesNeedingBootstrap;
     if (missing !== undefined) return { reason: `this node is fetching ${missing}`, isReady: false };
     const bootstrapping = this.#context.leaderless.bootstrappingReplicas();
-    const [first] = bootstrapping;
-    if (first === undefined) return undefined;
-    const more = bootstrapping.length > 1 ? ` and ${bootstrapping.length - 1} more` : '';
-    const advice = first.removedOwner === undefined ? '' : `. Add a node that takes the place of ${first.removedOwner}`;
+    if (bootstrapping === undefined) return undefined;
+    const { canRefillLostDisk, count, first, removedOwner } = bootstrapping;
+    const more = count > 1 ? ` and ${count - 1} more` : '';
+    const advice = removedOwner === undefined ? '' : `. Add a node that takes the place of ${removedOwner}`;
     return {
-      reason: `this node is bootstrapping its replica of ${first.name}${more}, and asks other owners meanwhile${advice}`,
+      reason: `this node is bootstrapping its replica of ${first}${more}, and asks other owners meanwhile${advice}`,
       // All nodes may get replicas of a removed one at once. They stay ready, or a load balancer would have no node left.
       // A replica may wait for a removed owner for ever, and must not keep clients from all other databases.
-      isReady: !bootstrapping.some(({ isDiskLost, removedOwner }) => isDiskLost && removedOwner === undefined),
+      isReady: !canRefillLostDisk,
     };
   }
 

@@ -86,17 +86,26 @@ export class AntiEntropyScheduler extends BackgroundTask {
   onPeerReturned(peer: string): void {
     const { clock, random, peerReturnDelayMs, sets } = this.#options;
     clock.after(peerReturnDelayMs * (0.5 + random.next()), () => {
-      this.#collectDue();
-      for (const set of sets.all()) this.#due.add(set, peer);
-      this.#compareDue(peer).catch((error: unknown) => this.#report(error));
+      this.#collectDue()
+        .then(() => this.#compareDue(peer, sets.names()))
+        .catch((error: unknown) => this.#report(error));
     });
   }
 
-  /** Compares with one other owner, now. @throws TercetError */
+  /** Compares with one other owner, now, and forgets the old tombstones that all owners have. @throws TercetError */
   async compare(set: LeaderlessReplicaSet, peer: string): Promise<FinishedAntiEntropyRound> {
-    const { clock, tombstoneCollector, log } = this.#options;
+    const { tombstoneCollector, log } = this.#options;
+    const { name, place } = set.database;
+    const round = await this.#runAndRecord(set, peer);
+    if (!isPeerCaughtUp(round)) return round;
+    const forgotten = await tombstoneCollector.collectAfterRound(set, peer, place);
+    if (forgotten > 0) log.info({ database: name, forgotten }, 'forgot deletions that everybody knows of');
+    return round;
+  }
+
+  async #runAndRecord(set: LeaderlessReplicaSet, peer: string): Promise<FinishedAntiEntropyRound> {
+    const { clock, log } = this.#options;
     const { database } = set;
-    const { name, place } = database;
     const startedAtMs = clock.now();
     const beganMs = clock.monotonic();
     const result = await this.#run(set, peer);
@@ -104,10 +113,7 @@ export class AntiEntropyScheduler extends BackgroundTask {
     this.#counts[result.outcome] += 1;
     const withOthers = this.lastRounds(database).filter((other) => other.peer !== peer);
     this.#lastRounds.set(database, [...withOthers, round]);
-    if (result.outcome !== 'equal') log.info({ database: name, ...round }, 'compared with a replica');
-    if (!isPeerCaughtUp(result)) return round;
-    const forgotten = await tombstoneCollector.collectAfterRound(set, peer, place);
-    if (forgotten > 0) log.info({ database: name, forgotten }, 'forgot deletions that everybody knows of');
+    if (result.outcome !== 'equal') log.info({ database: database.name, ...round }, 'compared with a replica');
     return round;
   }
 
@@ -148,25 +154,30 @@ export class AntiEntropyScheduler extends BackgroundTask {
   }
 
   async #compareWithNextPeer(): Promise<void> {
-    this.#collectDue();
+    await this.#collectDue();
     this.#peerRotation += 1;
     const peers = this.#reachablePeers();
     if (peers.length > 0) await this.#compareDue(peers[this.#peerRotation % peers.length]!);
   }
 
-  #collectDue(): void {
+  #collectDue(): Promise<void> {
     const { tombstoneCollector, sets } = this.#options;
-    const aged = tombstoneCollector.takeDue().flatMap((name) => sets.of(name) ?? []);
-    for (const set of [...sets.takeChanged(), ...aged]) this.#due.add(set);
+    return forEachConcurrently([...sets.takeChanged(), ...tombstoneCollector.takeDue()], 1, async (name) => {
+      const set = sets.of(name);
+      if (set !== undefined) this.#due.add(set);
+    });
   }
 
-  #compareDue(peer: string): Promise<void> {
-    return forEachConcurrently(this.#due.take(peer), comparedAtOnce, async (name) => {
-      const set = this.#due.current(name, peer);
-      if (set === undefined || this.isClosed) return;
+  /** @param names those to compare, with all that are due. The others have not changed here, so their tombstones are not read */
+  #compareDue(peer: string, names?: readonly string[]): Promise<void> {
+    const due = this.#due.take(peer);
+    return forEachConcurrently(names ?? due, comparedAtOnce, async (name) => {
+      const set = this.isClosed ? undefined : this.#due.current(name, peer);
+      if (set === undefined) return;
+      const compare = () => (due.has(name) ? this.compare(set, peer) : this.#runAndRecord(set, peer));
       const round = this.#options.liveness.isSuspected(peer)
         ? undefined
-        : await this.compare(set, peer).catch((error: unknown) => this.#report(error));
+        : await compare().catch((error: unknown) => this.#report(error));
       if (round?.outcome !== 'equal') this.#due.add(set, peer);
     });
   }

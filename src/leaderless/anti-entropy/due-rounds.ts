@@ -33,10 +33,10 @@ export class DueAntiEntropyRounds {
   }
 
   /** The databases that are due with a peer. The caller adds those again that it does not find equal (invariant 2). */
-  take(peer: string): readonly string[] {
-    const names = [...(this.#due.get(peer) ?? [])];
-    this.#due.get(peer)?.clear();
-    return names;
+  take(peer: string): ReadonlySet<string> {
+    const names = this.#due.get(peer);
+    if (names !== undefined) this.#due.set(peer, new Set());
+    return names ?? new Set();
   }
 
   /** A database that was taken, as it is now. Undefined: it needs no scheduled rounds with this peer any more. */

@@ -75,7 +75,6 @@ it('compares all databases in one message, and then neither asks about them nor 
   const { asked, n1, runRound } = await started();
   await runRound();
   expect(asked.splice(0)).toEqual([peerMessageRegistry.replicaRoots.kind]);
-  n1.replicas.sets.bootstrapping();
   const looks = vi.spyOn(n1.databases, 'replication');
   await runRound();
   await runRound();

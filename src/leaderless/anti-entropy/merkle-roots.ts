@@ -4,7 +4,9 @@
  * databases share a frame.
  *
  *   request    for each database: utf8 identity │ 16 bytes of root │ utf8 sequence at which the requester had that root
- *   response   for each database: u8 1 if the roots are equal, otherwise 0
+ *   response   for each database: u8 1 if the roots are equal, 2 if the database is not there, otherwise 0
+ *
+ * A node before release 0.5.0 answers 0 for 2, and reads 2 as 0. The full round then fails instead.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -36,9 +38,10 @@ interface RootComparerContext {
 }
 
 const responseTimeoutMs = 15_000;
+const answers = { mayDiffer: 0, equal: 1, noDatabase: 2 } as const;
 
 export class MerkleRootComparer {
-  readonly #batches: PeerCallBatcher<RootRequest, boolean>;
+  readonly #batches: PeerCallBatcher<RootRequest, number>;
 
   constructor({ clock, onDefect, transport }: RootComparerContext) {
     this.#batches = new PeerCallBatcher({
@@ -57,9 +60,11 @@ export class MerkleRootComparer {
     const request = { identity, root: rootOf(database), sequence: database.currentSequence() };
     return new Promise((resolve) => {
       this.#batches.call(peer, [request], (reply) => {
-        if (reply.kind === 'unanswered') resolve(reply);
-        else
-          resolve(reply.answers[0] ? { kind: 'equal', comparedBytes: bytesOf(request) + 1 } : { kind: 'may_differ' });
+        if (reply.kind === 'unanswered') return resolve(reply);
+        const [answer] = reply.answers;
+        if (answer === answers.equal) resolve({ kind: 'equal', comparedBytes: bytesOf(request) + 1 });
+        else if (answer === answers.noDatabase) resolve({ kind: 'unanswered', reason: 'the database is not there' });
+        else resolve({ kind: 'may_differ' });
       });
     });
   }
@@ -69,13 +74,13 @@ async function requestRootComparison(
   transport: RootComparerContext['transport'],
   peer: string,
   roots: readonly RootRequest[],
-): Promise<readonly boolean[]> {
+): Promise<readonly number[]> {
   const writer = new ByteWriter(roots.reduce((sum, request) => sum + bytesOf(request), 0));
   for (const { identity, root, sequence } of roots) writer.utf8(identity).hex(root).utf8(sequence);
   const answer = await transport.request(peer, peerMessageRegistry.replicaRoots.kind, writer.written(), {
     timeoutMs: responseTimeoutMs,
   });
-  return Array.from(answer, (byte) => byte === 1);
+  return Array.from(answer);
 }
 
 /** @throws MalformedMessageError */
@@ -87,19 +92,19 @@ export async function handleMerkleRootsRequest(
   const roots: RootRequest[] = [];
   while (!reader.isAtEnd)
     roots.push({ identity: reader.utf8(), root: reader.hex(merkleSumBytes), sequence: reader.utf8() });
-  const answers = await Promise.all(roots.map((request) => confirmEqualRoot(databaseOf(request.identity), request)));
-  return Uint8Array.from(answers, Number);
+  return Uint8Array.from(await Promise.all(roots.map((request) => answerRoot(databaseOf(request.identity), request))));
 }
 
-/** Whether the roots are equal. Readers of this replica's feed can then continue in that of the requester. */
-async function confirmEqualRoot(database: Database | undefined, { root, sequence }: RootRequest): Promise<boolean> {
-  if (database === undefined || database.leaderless?.isTreeStale === true || rootOf(database) !== root) return false;
+/** If the roots are equal, readers of this replica's feed can continue in that of the requester. */
+async function answerRoot(database: Database | undefined, { root, sequence }: RootRequest): Promise<number> {
+  if (database === undefined) return answers.noDatabase;
+  if (database.leaderless?.isTreeStale === true || rootOf(database) !== root) return answers.mayDiffer;
   try {
     await database.feed.hasCaughtUpWith(sequence);
-    return true;
+    return answers.equal;
   } catch (error) {
     // The database is being deleted or replaced. The round that follows reports what has become of it.
-    if (error instanceof TercetError) return false;
+    if (error instanceof TercetError) return answers.mayDiffer;
     throw error;
   }
 }

@@ -72,8 +72,9 @@ export class ReplicaBootstrapper extends BackgroundTask {
   async #bootstrapAll(): Promise<void> {
     const { isReplaying, log, sets } = this.#options;
     if (isReplaying()) return;
-    await forEachConcurrently(sets.bootstrapping(), bootstrappedAtOnce, async (set) => {
-      if (this.isClosed) return;
+    await forEachConcurrently(sets.bootstrapping(), bootstrappedAtOnce, async (name) => {
+      const set = sets.of(name);
+      if (this.isClosed || set === undefined || !set.isOwner || set.isCaughtUp) return;
       const bootstrap = this.#bootstrapOf(set);
       try {
         await this.#bootstrap(set, bootstrap);

@@ -61,12 +61,11 @@ export class LeaderlessReplicaSetRegistry<Own extends LeaderlessDatabaseHandle =
   readonly #sets = new Map<string, CachedSet<Own>>();
   /** Names of the databases that changed since {@link takeChanged} was called. */
   readonly #changed = new Set<string>();
-  /** Names of all databases whose replica has to bootstrap, and of those for which that is not known yet. */
-  readonly #maybeBootstrapping = new Set<string>();
+  readonly #bootstrapping = new Set<string>();
   readonly #replacedNodes = new Set<string>();
   #hintWindowMsMin = Number.POSITIVE_INFINITY;
   /** The nodes and the disk, as {@link #checkNodesAndDisk} saw them last. */
-  #nodesAndDisk: string | undefined;
+  #nodesAndDisk: { readonly nodes: string; readonly disk: string | undefined } | undefined;
   #databases: DatabasesOf<Own> | undefined;
   #stops: readonly (() => void)[] = [];
 
@@ -77,6 +76,7 @@ export class LeaderlessReplicaSetRegistry<Own extends LeaderlessDatabaseHandle =
   /** Has to be called before databases are looked up by identity. */
   begin(databases: DatabasesOf<Own>): void {
     this.#databases = databases;
+    this.#checkNodesAndDisk();
     this.#stops = [
       databases.follow((name) => this.#invalidate(name)),
       databases.onCommit((name) => {
@@ -110,9 +110,8 @@ export class LeaderlessReplicaSetRegistry<Own extends LeaderlessDatabaseHandle =
     const { owners, fallbackNodes } = this.#placementOf(replication, nodes);
     const isOwner = owners.includes(this.self);
     const own = replication.owners?.find(({ node }) => node === this.self);
-    const joined = own?.joined ?? '';
-    const since = renewed === undefined ? joined : `${joined}#${renewed}`;
-    const isCaughtUp = isOwner && this.#isCaughtUp(own, database, since);
+    const since = this.#sinceOf(own);
+    const isCaughtUp = isOwner && this.#isCaughtUp(own, database);
     const set = { owners, fallbackNodes, database, identity, settings, isOwner, isCaughtUp, since };
     this.#sets.set(name, { set, replication, nodes, renewed });
     return set;
@@ -131,7 +130,7 @@ export class LeaderlessReplicaSetRegistry<Own extends LeaderlessDatabaseHandle =
 
   /** Rereads the database after the record that it has caught up became durable: from now on it counts for reads. */
   onCaughtUp({ database }: LeaderlessReplicaSet<Own>): void {
-    this.#sets.delete(database.name);
+    this.#reread(database.name);
   }
 
   /** Names of the members; empty as long as this node does not know them. */
@@ -186,48 +185,50 @@ export class LeaderlessReplicaSetRegistry<Own extends LeaderlessDatabaseHandle =
     return this.#hintWindowMsMin;
   }
 
-  /** Goes through all databases, so work on a timer does not use it. */
-  all(): readonly LeaderlessReplicaSet<Own>[] {
-    return (this.#databases?.names() ?? []).flatMap((name) => this.of(name) ?? []);
+  /** The names of all databases, also those of other strategies. Work on a timer does not use them. */
+  names(): readonly string[] {
+    return this.#databases?.names() ?? [];
   }
 
-  /** The databases that had a commit, or may have other owners or settings, since the last call; all at the first call. */
-  takeChanged(): readonly LeaderlessReplicaSet<Own>[] {
+  /** The names of the databases that had a commit, or may have other owners or settings, since the last call; all at the first call. */
+  takeChanged(): readonly string[] {
     this.#checkNodesAndDisk();
     const names = [...this.#changed];
     this.#changed.clear();
-    return names.flatMap((name) => this.of(name) ?? []);
+    return names;
   }
 
-  /** The databases of which this node is an owner whose replica has not caught up. */
-  bootstrapping(): readonly LeaderlessReplicaSet<Own>[] {
+  /** The names of the databases of which this node is an owner whose replica has not caught up. */
+  bootstrapping(): ReadonlySet<string> {
     this.#checkNodesAndDisk();
-    const bootstrapping: LeaderlessReplicaSet<Own>[] = [];
-    for (const name of this.#maybeBootstrapping) {
-      const set = this.of(name);
-      if (set?.isOwner === true && !set.isCaughtUp) bootstrapping.push(set);
-      else this.#maybeBootstrapping.delete(name);
-    }
-    return bootstrapping;
+    return this.#bootstrapping;
+  }
+
+  #reread(name: string): void {
+    this.#sets.delete(name);
+    const databases = this.#databases;
+    const own = databases?.replication(name).owners?.find(({ node }) => node === this.self);
+    if (databases?.has(name) === true && !this.#isCaughtUp(own, databases.get(name))) this.#bootstrapping.add(name);
+    else this.#bootstrapping.delete(name);
   }
 
   #invalidate(name: string): void {
-    this.#sets.delete(name);
+    this.#reread(name);
     const { owners = [], settings } = this.#databases?.replication(name) ?? {};
     if (settings === undefined) return;
     this.#changed.add(name);
-    this.#maybeBootstrapping.add(name);
     this.#hintWindowMsMin = Math.min(this.#hintWindowMsMin, settings.hintWindowMs);
     for (const { replaced = [] } of owners) for (const node of replaced) this.#replacedNodes.add(node);
   }
 
-  /** Other nodes, or a disk that turned out to have forgotten writes, may change every set. */
+  /** A disk that turned out to have forgotten writes changes every set. Other nodes change the owners that were not chosen. */
   #checkNodesAndDisk(): void {
-    const { nodes, renewedDisk } = this.#options;
-    const before = this.#nodesAndDisk;
-    this.#nodesAndDisk = JSON.stringify([nodes(), renewedDisk?.()]);
-    if (before === undefined || before === this.#nodesAndDisk) return;
-    for (const name of this.#databases?.names() ?? []) this.#invalidate(name);
+    const [before, databases] = [this.#nodesAndDisk, this.#databases];
+    const [disk, nodes] = [this.#options.renewedDisk?.(), this.#options.nodes().join()];
+    this.#nodesAndDisk = { disk, nodes };
+    if (before === undefined || databases === undefined || (before.disk === disk && before.nodes === nodes)) return;
+    for (const name of databases.names())
+      if (before.disk !== disk || databases.replication(name).owners === undefined) this.#invalidate(name);
   }
 
   /** Chosen owners stay; only the fallback nodes follow the nodes. */
@@ -238,15 +239,21 @@ export class LeaderlessReplicaSetRegistry<Own extends LeaderlessDatabaseHandle =
     const { digest } = this.#options;
     if (owners === undefined) return computeReplicaPlacement({ database: identity, nodes, n }, digest);
     const chosen = owners.map(({ node }) => node);
-    const { fallbackNodes } = computeReplicaPlacement({ database: identity, nodes, n: 0 }, digest);
-    return { owners: chosen, fallbackNodes: fallbackNodes.filter((node) => !chosen.includes(node)) };
+    const others = nodes.filter((node) => !chosen.includes(node));
+    const { fallbackNodes } = computeReplicaPlacement({ database: identity, nodes: others, n: 0 }, digest);
+    return { owners: chosen, fallbackNodes };
+  }
+
+  #sinceOf(own: LeaderlessOwnerNode | undefined): string {
+    const [joined, renewed] = [own?.joined ?? '', this.#options.renewedDisk?.()];
+    return renewed === undefined ? joined : `${joined}#${renewed}`;
   }
 
   /** A replica on its founding disk has caught up. On any other disk it has to bootstrap first. */
-  #isCaughtUp(own: LeaderlessOwnerNode | undefined, { leaderless }: Own, since: string): boolean {
+  #isCaughtUp(own: LeaderlessOwnerNode | undefined, { leaderless }: Own): boolean {
     const disk = this.#options.renewedDisk?.() ?? this.#options.disk;
     if (own === undefined || (own.joined === undefined && own.disk === disk)) return true;
-    return leaderless?.wholeSince() === since;
+    return leaderless?.wholeSince() === this.#sinceOf(own);
   }
 }
 
