@@ -41,6 +41,10 @@ export class CommitNotifyingStore implements Required<KeyValueStore> {
     return this.#store.scan(range, options);
   }
 
+  snapshot() {
+    return this.#store.snapshot();
+  }
+
   hurry() {
     this.#store.hurry();
   }

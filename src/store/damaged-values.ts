@@ -16,6 +16,7 @@ const nodeKeyDescriptions: Readonly<Record<string, string>> = {
   X: 'the list of databases',
   F: "the group's founders",
   G: "the record of the group's applied entries",
+  K: "the age of the group's log",
   L: 'the list of earlier logs',
   R: "the group's log",
   S: 'the stage of this node, which is bootstrapping',

@@ -4,8 +4,7 @@
  *
  * A commit is one LevelDB batch written with an fsync. LevelDB shows a batch only after that fsync (`DBImpl::Write`
  * inserts into the memtable after `Sync` returned, and moves the sequence number that readers use last of all), which
- * keeps invariants 1 to 3 of store.ts. GroupCommit keeps 4 and 6, and a LevelDB iterator, made when `scan` is called,
- * keeps 5.
+ * keeps invariants 1 to 3 of store.ts. GroupCommit keeps 4 and 6, and a LevelDB snapshot keeps 5 and 8.
  *
  * Every batch also puts the number of the commit under the empty key (commit-record.ts). With these numbers,
  * leveldb-inspection.ts tells whether LevelDB's log is complete, and where to cut it after a failed write.
@@ -92,6 +91,7 @@ import type {
   StoreKeyRange,
   StoreOperation,
   StoreScanOptions,
+  StoreSnapshot,
 } from './store.ts';
 
 export interface LevelDbStoreOptions {
@@ -124,6 +124,8 @@ export interface LevelDbStore extends KeyValueStore {
 
 const groupBytesMax = 4_194_304;
 const chunkBytesDefault = 65_536;
+/** Handing so many operations to LevelDB takes some 20 ms. */
+const operationsPerTick = 8_192;
 const retryMsFirst = 250;
 const retryMsMaxDefault = 10_000;
 const scanEndMsMax = 5_000;
@@ -207,6 +209,14 @@ interface Settings extends Required<Omit<LevelDbStoreOptions, 'createdBy'>> {
   readonly release: () => void;
 }
 
+interface TakenView {
+  readonly level: LevelDb;
+  readonly view: LevelDbReadView;
+  readonly boundary: ChecksumBackfillBoundary;
+  /** Whether the view outlives its reader, which then must not close it. */
+  readonly isShared: boolean;
+}
+
 class LevelDbBackedStore implements LevelDbStore {
   readonly identity: string;
   readonly #settings: Settings;
@@ -256,18 +266,58 @@ class LevelDbBackedStore implements LevelDbStore {
     const level = this.#openLevel();
     if (this.#keyFilter.isCertainlyAbsent(key)) return undefined;
     const { result: stored, boundary } = this.#read(level, () => readRawLevelDbValue(level, key, this.#view), noop);
+    return this.#valueOf(key, stored, boundary);
+  }
+
+  scan(range: StoreKeyRange, options: StoreScanOptions = {}): AsyncIterable<readonly StoreEntry[]> {
+    return this.#scan(this.#takeView(), range, options);
+  }
+
+  snapshot(): StoreSnapshot {
+    const taken = this.#takeView();
+    const { boundary, isShared, level, view } = taken;
+    let isClosed = false;
+    const requireOpen = () => {
+      if (this.#openLevel() !== level) throw reopeningError();
+      if (isClosed) throw failure('service_unavailable', 'The snapshot of the store is closed.');
+    };
+    return {
+      get: (key) => {
+        requireOpen();
+        try {
+          return this.#valueOf(key, readRawLevelDbValue(level, key, view), boundary);
+        } catch (error) {
+          throw this.#readFailure(error);
+        }
+      },
+      scan: (range, options = {}) => {
+        requireOpen();
+        return this.#scan({ ...taken, isShared: true }, range, options);
+      },
+      close: async () => {
+        isClosed = true;
+        if (!isShared) await view.snapshot.close();
+      },
+    };
+  }
+
+  #takeView(): TakenView {
+    const level = this.#openLevel();
+    const isShared = this.#view !== undefined;
+    const take = (): LevelDbReadView => this.#view ?? { snapshot: level.snapshot() };
+    const { result: view, boundary } = this.#read(level, take, ({ snapshot }) => void snapshot.close());
+    return { level, view, boundary, isShared };
+  }
+
+  #valueOf(key: Uint8Array, stored: Uint8Array | undefined, boundary: ChecksumBackfillBoundary) {
     if (stored === undefined) return undefined;
     const value = decodeStoredValue(key, stored, boundary);
     if (value === undefined) throw this.#recordDamagedValue(key);
     return value;
   }
 
-  scan(range: StoreKeyRange, options: StoreScanOptions = {}): AsyncIterable<readonly StoreEntry[]> {
+  #scan({ boundary, isShared, level, view }: TakenView, range: StoreKeyRange, options: StoreScanOptions) {
     const { limit = Number.POSITIVE_INFINITY, keysOnly = false, chunkBytes = chunkBytesDefault } = options;
-    const level = this.#openLevel();
-    const isShared = this.#view !== undefined;
-    const takeView = (): LevelDbReadView => this.#view ?? { snapshot: level.snapshot() };
-    const { result: view, boundary } = this.#read(level, takeView, ({ snapshot }) => void snapshot.close());
     this.#scansRunning += 1;
     const entriesOf = (pairs: readonly LevelDbScanEntry[]) =>
       keysOnly ? pairs.map(([key]) => ({ key, value: noBytes })) : this.#entries(pairs, boundary, options.onLost);
@@ -621,7 +671,7 @@ function backfillFrom(
 
 type Batch = ReturnType<LevelDb['batch']>;
 
-/** Returns a promise only for batches with long values. */
+/** Returns a promise only for batches with long values, or with very many. */
 function putAll(
   batch: Batch,
   operations: readonly StoreOperation[],
@@ -629,6 +679,7 @@ function putAll(
   from = 0,
 ): Promise<void> | undefined {
   for (let at = from; at < operations.length; at += 1) {
+    if (at - from === operationsPerTick) return nextTick().then(() => putAll(batch, operations, boundary, at));
     const operation = operations[at]!;
     const { key } = operation;
     if (operation.kind === 'delete') batch.del(key);

@@ -12,7 +12,7 @@
  * `failure('insufficient_storage')`. Left out: space on disk (`approximateBytes` counts bytes of entries).
  */
 
-import { assert, TercetError } from '../errors/errors.ts';
+import { assert, failure, TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { damagedValueError } from './damaged-values.ts';
 import { DiskStallMonitor } from './disk-stall-monitor.ts';
@@ -29,6 +29,7 @@ import type {
   StoreKeyRange,
   StoreOperation,
   StoreScanOptions,
+  StoreSnapshot,
 } from './store.ts';
 
 export interface MemoryStoreOptions {
@@ -87,6 +88,26 @@ class InMemoryStore implements MemoryStore {
     this.#assertOpen();
     const snapshot = this.#entries.snapshot();
     return this.#chunks(snapshot, range, options);
+  }
+
+  snapshot(): StoreSnapshot {
+    this.#assertOpen();
+    let entries: SortedKeyValueMap | undefined = this.#entries.snapshot();
+    const read = () => {
+      this.#assertOpen();
+      if (entries === undefined) throw failure('service_unavailable', 'The snapshot of the store is closed.');
+      return entries;
+    };
+    return {
+      get: (key) => {
+        this.#assertIntact(key);
+        return read().get(key);
+      },
+      scan: (range, options = {}) => this.#chunks(read(), range, options),
+      close: async () => {
+        entries = undefined;
+      },
+    };
   }
 
   commit(operations: readonly StoreOperation[], options?: StoreCommitOptions): Promise<void> {

@@ -11,6 +11,7 @@
  * 6. Commits that arrive during a write share the next fsync (group commit).
  * 7. A commit with `delayMsMax` waits for others to share an fsync with, until its time is over or `hurry` is called. It keeps
  *    its place in the order: a later commit is durable later, or together with it.
+ * 8. All reads of a snapshot see the state at the moment of the call of `snapshot`, whenever they begin.
  */
 
 export interface StoreKeyRange {
@@ -69,7 +70,7 @@ export interface StoreDamage {
   readonly repairedBytes: number;
 }
 
-export interface KeyValueStore {
+export interface StoreReader {
   /**
    * Keys have at least one byte, in all methods.
    * @throws TercetError `damaged_data` when the disk changed the value
@@ -80,6 +81,17 @@ export interface KeyValueStore {
    * stops, and with `damaged_data` at a value that the disk changed.
    */
   scan(range: StoreKeyRange, options?: StoreScanOptions): AsyncIterable<readonly StoreEntry[]>;
+}
+
+/** The whole store at one moment. The disk keeps everything that is replaced or deleted afterwards, until `close`. */
+export interface StoreSnapshot extends StoreReader {
+  /** Reads then fail with `service_unavailable`, as they do after the store has recovered from a failed disk. */
+  close(): Promise<void>;
+}
+
+export interface KeyValueStore extends StoreReader {
+  /** Costs the same for any amount of data. The caller must close it. */
+  snapshot(): StoreSnapshot;
   /**
    * Makes a batch durable, then visible. Its bytes must not be changed before the promise completes.
    * @throws TercetError `insufficient_storage` or `disk_failure` when the write did not happen,

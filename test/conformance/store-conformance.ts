@@ -163,6 +163,12 @@ function describeCommits({ store, syncCount, reopen }: Hand): void {
     expect(found[1]?.every((byte) => byte === 0x79)).toBe(true);
   });
 
+  test('very many operations are one batch', async () => {
+    const keys = Array.from({ length: 20_000 }, (_, at) => `many-${at}`);
+    await store().commit([...keys.map((key) => put(key, key)), del('many-0')]);
+    expect(keys.filter((key) => text(store().get(bytes(key))) !== key)).toEqual(['many-0']);
+  });
+
   test('a value and its tail are one value, however long they are', async () => {
     const tails = [0, 3, 2_500_000].map((length) => Buffer.alloc(length, 'tail'));
     await store().commit(tails.map((tail, at) => ({ ...put(`k${at}`, 'value'), tail })));
@@ -246,6 +252,31 @@ function describeScans({ store }: Hand): void {
     }
     expect(seen).toEqual(['a=A', 'b=B', 'c=C', 'd=D', 'e=E']);
     expect(await contents(store(), everything)).toEqual(['a=A', 'aa=new', 'b=B', 'c=changed']);
+  });
+
+  test('a snapshot shows its moment to reads and scans that begin at any later time, until it is closed', async () => {
+    await store().commit([put('s1', 'old'), put('s2', 'goes')]);
+    const snapshot = store().snapshot();
+    await store().commit([put('s1', 'new'), del('s2'), put('s3', 'comes')]);
+    await store().reclaim(range('s', 't'));
+    for await (const _ of snapshot.scan(range('s', 't'), { chunkBytes: 1 })) break;
+    const values: unknown[] = [];
+    for await (const entries of snapshot.scan(range('s', 't'))) values.push(...entries.map(({ value }) => text(value)));
+    expect(values).toEqual(['old', 'goes']);
+    expect(['s1', 's2', 's3'].map((key) => text(snapshot.get(bytes(key))))).toEqual(['old', 'goes', undefined]);
+    await snapshot.close();
+    await snapshot.close();
+    const closed = expect.objectContaining({ code: 'service_unavailable' });
+    expect(() => snapshot.get(bytes('s1'))).toThrow(closed);
+    expect(() => snapshot.scan(range('s', 't'))).toThrow(closed);
+    expect(text(store().get(bytes('s1')))).toBe('new');
+  });
+
+  test('a snapshot that stays open, with a scan half read, does not keep the store from closing', async () => {
+    const snapshot = store().snapshot();
+    await snapshot.scan(everything, { chunkBytes: 1 })[Symbol.asyncIterator]().next();
+    await store().close();
+    await snapshot.close();
   });
 
   test('a scan may be left early, again and again', async () => {

@@ -41,6 +41,7 @@ export function withFailingCatalogCommits({ store, uuid }: TestDataDirectory, co
   const refusing: MemoryStore = {
     get: (key) => store.get(key),
     scan: (range, options) => store.scan(range, options),
+    snapshot: () => store.snapshot(),
     async commit(operations) {
       const isCatalog = operations.some(({ key }) => key[0] === catalogKeyRange.from[0]);
       if (isCatalog && refused < count) {
