@@ -8,6 +8,7 @@ import { usesLogReplication } from '../config/strategies.ts';
 import { databaseNotFoundError, failure, type TercetError } from '../errors/errors.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import { forEachConcurrently } from '../runtime/bounded-concurrency.ts';
+import { allDatabasesTenant, mapInTimeSlices } from '../runtime/time-slices.ts';
 import { CommitNotifyingStore } from '../store/commit-notifying-store.ts';
 import {
   catalogEntryKey,
@@ -62,6 +63,8 @@ export interface DatabaseToSwapIn extends Pick<CreateDatabaseOptions, 'incarnati
   readonly replication?: DatabaseReplicationConfig;
   /** The number that it has now, or a reserved one. */
   readonly number: number;
+  /** Asked once the old databases take no more writes. False: it is deleted instead. Default: true. */
+  readonly isWorthKeeping?: () => boolean;
 }
 
 interface Replacement {
@@ -314,7 +317,8 @@ export class Databases {
     return this.#runExclusive(async () => {
       const { number, taken } = this.#nextNumber(count);
       const reserved = Buffer.from('reserved');
-      const doomed = Array.from({ length: count }, (_, at) => putOf(droppedDatabaseKey(number + at), reserved));
+      const doom = (at: number) => putOf(droppedDatabaseKey(number + at), reserved);
+      const doomed = await mapInTimeSlices(allDatabasesTenant, Array(count).keys(), doom);
       if (count > 0) await this.#context.store.commit([taken, ...doomed]);
       return number;
     });
@@ -331,16 +335,20 @@ export class Databases {
   ): Promise<boolean> {
     return this.#runExclusive(async () => {
       const names = new Set([...dropped, ...placed.map(({ name }) => name)]);
-      const kept = new Set(placed.map(({ number }) => number));
       const before = [...names].filter((name) => this.#open.has(name));
-      const gone = before.filter((name) => !kept.has(this.numberOf(name))).map((name) => this.numberOf(name));
-      await Promise.all(before.map((name) => this.get(name).retire(refusal)));
+      await Promise.all(await mapInTimeSlices(allDatabasesTenant, before, (name) => this.get(name).retire(refusal)));
+      const staying = placed.filter(({ isWorthKeeping }) => isWorthKeeping?.() !== false);
+      const kept = new Set(staying.map(({ number }) => number));
+      const gone = before.map((name) => this.numberOf(name)).filter((number) => !kept.has(number));
+      const marker = Buffer.from('replaced');
+      const doomed = await mapInTimeSlices(allDatabasesTenant, gone, (each) => putOf(droppedDatabaseKey(each), marker));
+      const placing = await mapInTimeSlices(allDatabasesTenant, staying, placeOperations);
       let isDurable = false;
       try {
         isDurable = await commit([
-          ...gone.map((number) => putOf(droppedDatabaseKey(number), Buffer.from('replaced'))),
+          ...doomed,
           ...dropped.map((name): StoreOperation => ({ kind: 'delete', key: catalogEntryKey(name) })),
-          ...placed.flatMap(placeOperations),
+          ...placing.flat(),
         ]);
       } finally {
         this.#isExchanging = true;
@@ -568,7 +576,7 @@ export function validateDatabaseName(name: string): void {
   if (!legal) throw failure('illegal_database_name', `Name: '${name}'. ${ILLEGAL_NAME}`);
 }
 
-function placeOperations({ name, ...record }: DatabaseToSwapIn): StoreOperation[] {
+function placeOperations({ isWorthKeeping: _, name, ...record }: DatabaseToSwapIn): StoreOperation[] {
   return [putRecord(name, record), { kind: 'delete', key: droppedDatabaseKey(record.number) }];
 }
 

@@ -13,6 +13,7 @@ export function toPublicClusterStatus(status: RaftNodeStatus): RaftGroupStatus {
     leader,
     awaitsAdmission,
     isForgetful: status.isForgetful ?? false,
+    isCatchingUp: status.isCatchingUp ?? false,
     commit,
     applied,
     members,

@@ -61,9 +61,14 @@ export interface RaftLogSubsystemContext
 export interface RaftLogSubsystemOpenOptions
   extends Omit<
       RaftGroupOptions,
-      Exclude<NodeOptionKeys, 'settings'> | 'number' | 'transport' | 'onSnapshotNeeded' | 'onDefect'
+      | Exclude<NodeOptionKeys, 'settings'>
+      | 'number'
+      | 'transport'
+      | 'onSnapshotNeeded'
+      | 'servedSnapshotIndexOf'
+      | 'onDefect'
     >,
-    Pick<SnapshotFetcherContext, 'runExclusive' | 'planInstall'>,
+    Pick<SnapshotFetcherContext, 'runExclusive' | 'whenCreated' | 'planInstall'>,
     Pick<DamagedReplicaRefetcherContext, 'initMissingReplicas'> {
   readonly stateMachine: RaftGroupOptions['stateMachine'] & RaftGroupDatabases;
 }
@@ -133,6 +138,7 @@ export class RaftLogSubsystem {
       number,
       transport: groups.transportOf(number),
       onSnapshotNeeded: (need) => snapshotFetcher.need(need),
+      servedSnapshotIndexOf: (peer) => snapshotServer.servedIndexOf(peer),
     });
     const forwarder = new DocumentEditForwarder({
       ...shared,

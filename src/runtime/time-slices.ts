@@ -23,7 +23,12 @@ import { FairQueue } from './fair-queue.ts';
 /** The payer of work: a user, the address of an anonymous client, or a database for work in the background. */
 export type Tenant = `${'user' | 'address' | 'database'}:${string}`;
 
+/** Pays for work on all databases of the node at once. No database has this name. */
+export const allDatabasesTenant: Tenant = 'database:*';
+
 const sliceMs = 5;
+/** Reading the time costs as much as a short step. */
+const stepsPerLook = 64;
 /** Results of other threads arrive in empty rounds too, and may use up the time that was meant for new connections. */
 const emptyRoundsMin = 24;
 
@@ -78,6 +83,20 @@ export async function runInTimeSlices<Result>(tenant: Tenant, steps: Iterator<un
     const step = steps.next();
     if (step.done === true) return step.value;
   }
+}
+
+/** Like `Array.from` with a function, for a long list of short steps. A short list never waits. */
+export async function mapInTimeSlices<Item, Result>(
+  tenant: Tenant,
+  items: Iterable<Item>,
+  step: (item: Item) => Result,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (const item of items) {
+    const pause = results.push(step(item)) % stepsPerLook === 0 ? yieldIfTimeSliceOver(tenant) : undefined;
+    if (pause !== undefined) await pause;
+  }
+  return results;
 }
 
 /**

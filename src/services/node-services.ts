@@ -236,6 +236,8 @@ export interface RaftGroupStatus {
   readonly awaitsAdmission?: boolean;
   /** Whether the node's disk lost writes that it had confirmed, and the group has not taken it in again yet. */
   readonly isForgetful?: boolean;
+  /** Whether the node needs a snapshot, or has returned and is still far behind its leader. */
+  readonly isCatchingUp?: boolean;
   /** Set when peers belong to another group, so that they and this node do not replicate: these peers, and what to do. */
   readonly split?: { readonly nodes: readonly string[]; readonly advice: string } | undefined;
   readonly commit: number;

@@ -34,6 +34,8 @@ export const fastRaftGroupSettings: RaftGroupSettings = {
   logEntriesMax: 4_000,
   logBytesKept: 32_000_000,
   logBytesMax: 256_000_000,
+  catchUpEntriesMax: 20_000,
+  catchUpBytesMax: 512_000_000,
 };
 
 export const ackByMajority: AckPolicyWithTimeout = {

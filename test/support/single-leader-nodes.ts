@@ -24,6 +24,7 @@ const shortLogs: Partial<RaftGroupSettings> = {
   retryMs: 20,
   logEntriesKept: 5,
   logEntriesMax: 10,
+  catchUpEntriesMax: 10,
 };
 
 export interface TestDataDirectory {

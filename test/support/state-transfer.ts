@@ -1,5 +1,6 @@
 /** Transfers a state between two replicas in one process, over memory stores and without a group. */
 
+import { expect } from 'vitest';
 import type { Databases } from '../../src/database/databases.ts';
 import {
   asLogIndex,
@@ -21,6 +22,7 @@ import {
   snapshotServerDefaults,
 } from '../../src/log/state-transfer/snapshot-server.ts';
 import { concatMessageBuffers } from '../../src/peers/peer-frames.ts';
+import { PeerRequestError } from '../../src/peers/peer-link.ts';
 import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
@@ -40,6 +42,8 @@ export interface SnapshotTransferTestOptions {
   readonly epochs?: { readonly from: readonly LeaderEpoch[]; readonly to: readonly LeaderEpoch[] };
   /** The first index in the log of the node that fetches. */
   readonly logStart?: number;
+  /** Whether the source knows only the requests of releases before 0.5.0. */
+  readonly isSourceOld?: boolean;
   /** Called before each request is answered. */
   readonly before?: (request: SnapshotTransferRequest) => Promise<void>;
 }
@@ -95,11 +99,17 @@ export async function transferSnapshot(options: SnapshotTransferTestOptions): Pr
       ...noopPeerTransport,
       request: async (_peer, _kind, bytes) => {
         const request = clusterSnapshotPeerRequest.request.decode(concatMessageBuffers(bytes));
+        if (options.isSourceOld === true) refuseAsOldRelease(request);
         done.requests.push(request);
         await before?.(request);
         const response = await source.serve('n2', request);
         done.answerBytes.push(response.length);
-        if (request.op === 'open') done.opened.push(JSON.parse(Buffer.from(response).toString()) as SnapshotManifest);
+        const parsed = () => JSON.parse(Buffer.from(response).toString()) as SnapshotManifest;
+        if (request.op === 'begin' || (request.op === 'open' && request.isProbe !== true)) done.opened.push(parsed());
+        if (request.op === 'list') {
+          const manifest = done.opened.pop()!;
+          done.opened.push({ ...manifest, databases: [...manifest.databases, ...parsed().databases] });
+        }
         return response;
       },
     },
@@ -109,6 +119,12 @@ export async function transferSnapshot(options: SnapshotTransferTestOptions): Pr
   await target.close();
   await source.close();
   return done;
+}
+
+function refuseAsOldRelease(request: SnapshotTransferRequest): void {
+  expect(['open', 'next', 'contents']).toContain(request.op);
+  if (request.op === 'open' && request.atLeast === Number.MAX_SAFE_INTEGER)
+    throw new PeerRequestError('refused', 'not_delivered', 'it has not applied so much');
 }
 
 /** Every record of a database, by its key; long values by their digest. */

@@ -72,6 +72,8 @@ export interface DatabaseCounters {
   readonly areConflictsListed?: boolean | undefined;
   /** The last entry of a group's log that changed this database. Absent when no log writes the content. */
   readonly lastEntry?: number | undefined;
+  /** The last entry that brought a part of an attachment. It changes no document, so {@link lastEntry} does not count it. */
+  readonly lastBlobEntry?: number | undefined;
   /** The present chapter of a feed that a log writes; see log-chapters.ts. */
   readonly logChapter?: string | undefined;
   /** Absent in databases that were never leaderless. */
@@ -157,6 +159,7 @@ export class WriteBatch {
   #purgeSequence: number;
   #supersededBytes: number;
   #lastEntry: number | undefined;
+  #lastBlobEntry: number | undefined;
   #logChapter: string | undefined;
   /** Undefined unless this batch has begun a chapter. */
   #logChapters: LeaderTermFeedChapters | undefined;
@@ -176,6 +179,7 @@ export class WriteBatch {
     this.#purgeSequence = context.counters.purgeSequence;
     this.#supersededBytes = context.counters.supersededBytes;
     this.#lastEntry = context.counters.lastEntry;
+    this.#lastBlobEntry = context.counters.lastBlobEntry;
     this.#logChapter = context.counters.logChapter;
     this.#seen = context.counters.seen;
   }
@@ -425,6 +429,10 @@ export class WriteBatch {
     return true;
   }
 
+  recordBlobEntry(index: number): void {
+    this.#lastBlobEntry = Math.max(index, this.#lastBlobEntry ?? 0);
+  }
+
   /** Gives the next places of the feed to this chapter of the log. */
   enterChapter(name: string): void {
     if (name === this.#logChapter) return;
@@ -485,6 +493,7 @@ export class WriteBatch {
       areConflictsCounted,
       areConflictsListed,
       lastEntry: this.#lastEntry,
+      lastBlobEntry: this.#lastBlobEntry,
       logChapter: this.#logChapter,
       leaderless: leaderless?.counters ?? this.#finishFormerLeaderless(operations),
       seen: this.#seen,
@@ -494,6 +503,7 @@ export class WriteBatch {
     const isEmpty =
       operations.length === 0 &&
       this.#correction === undefined &&
+      counters.lastBlobEntry === this.#context.counters.lastBlobEntry &&
       counters.supersededBytes === this.#context.counters.supersededBytes &&
       leaderless?.mustBeStored !== true;
     const { buckets } = counterUpdater;

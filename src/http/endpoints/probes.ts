@@ -97,20 +97,25 @@ function readinessChecks({ services, shared }: HttpExchange): Readonly<Record<st
   if (cluster === undefined) return { store };
   const status = cluster.status();
   const membership = membershipOf(status);
-  const region = regionOf(services);
+  const logs = { ...regionOf(services), ...(status.isCatchingUp && { log: catchingUpWith('the cluster') }) };
   const needsLeader = databases.names().some((name) => usesLogReplication(databases.replication(name)));
-  if (!needsLeader || membership !== 'ok') return { store, membership, ...region };
+  if (!needsLeader || membership !== 'ok') return { store, membership, ...logs };
   const cause = explainPeerHandshakeFailure({ services }) ?? explainLostQuorum(services, cluster);
   const leader = cause === undefined ? 'no leader is known' : `no leader is known. ${cause}`;
-  return { store, membership, ...region, leader: status.leader === undefined ? leader : 'ok' };
+  return { store, membership, ...logs, leader: status.leader === undefined ? leader : 'ok' };
+}
+
+function catchingUpWith(group: string): string {
+  return `this node is catching up with the leader of ${group}`;
 }
 
 /** A region with several nodes needs a leader for its multi-leader databases. */
 function regionOf(services: HttpExchange['services']): { readonly region?: string } {
   const { region } = services;
-  if (region?.status() === undefined) return {};
+  const status = region?.status();
+  if (region === undefined || status === undefined) return {};
   const { leader, region: name } = region.regionStatus();
-  if (leader !== undefined) return { region: 'ok' };
+  if (leader !== undefined) return { region: status.isCatchingUp ? catchingUpWith(`${name}`) : 'ok' };
   const cause = explainLostQuorum(services, region.leadership);
   return { region: `no leader is known in ${name}${cause === undefined ? '' : `. ${cause}`}` };
 }

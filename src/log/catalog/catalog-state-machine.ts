@@ -95,6 +95,10 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     return this.#names;
   }
 
+  nameOf(reference: DatabaseRaftRef): string | undefined {
+    return this.#names.get(reference);
+  }
+
   loggedNames(): ReadonlyMap<DatabaseRaftRef, string> {
     return new Map([...this.#names].filter(([reference]) => this.#isLogged(reference)));
   }

@@ -23,7 +23,7 @@ export type DatabaseContentCommand = BatchCommand | AttachmentLogCommand;
 
 interface PendingCommand {
   readonly index: number;
-  readonly command: BatchCommand;
+  readonly command: DatabaseContentCommand;
 }
 
 /** The most commands, and revisions in them, of one write batch. During a longer one the node would not answer its peers. */
@@ -75,6 +75,7 @@ export class CommittedWriteApplier {
       const installing = this.#install(command);
       installing.catch(() => undefined); // The error is thrown by `whenBlobsStored`.
       this.#blobWrites.push(installing);
+      this.#addPending(index, command);
       return undefined;
     }
     return this.#blobWrites.length === 0
@@ -82,10 +83,15 @@ export class CommittedWriteApplier {
       : this.whenBlobsStored().then(() => this.#takeWrite(index, command));
   }
 
-  #takeWrite(index: number, command: BatchCommand): Promise<void> | undefined {
+  #addPending(index: number, command: DatabaseContentCommand): readonly PendingCommand[] {
     const pending = this.#waiting.get(command.database) ?? [];
     pending.push({ index, command });
     this.#waiting.set(command.database, pending);
+    return pending;
+  }
+
+  #takeWrite(index: number, command: BatchCommand): Promise<void> | undefined {
+    const pending = this.#addPending(index, command);
     // New settings count from the next batch on. They must count for the same writes on every replica, so they end this batch.
     return isFull(pending) || command.kind === 'settings' ? this.flush(command.database) : undefined;
   }
@@ -142,7 +148,8 @@ export class CommittedWriteApplier {
     return Array.from(takeUntilBatchFull(batch, pending), (one) => {
       const { command, index } = one;
       const tracksAppliedIndex = this.#context.tracksAppliedIndex(command.database);
-      if (!tracksAppliedIndex || batch.beginEntry(index)) applyCommand(batch, command, database);
+      if (isBlobCommand(command)) batch.recordBlobEntry(index);
+      else if (!tracksAppliedIndex || batch.beginEntry(index)) applyCommand(batch, command, database);
       return one;
     });
   }

@@ -14,6 +14,8 @@ export interface CatalogDatabaseDescriptor {
 export interface RaftGroupDatabases {
   readonly log: AppliedLogIndexTracker;
   names(): ReadonlyMap<DatabaseRaftRef, string>;
+  /** One of {@link names}, without the cost of listing them all. */
+  nameOf(reference: DatabaseRaftRef): string | undefined;
   /** The names of the databases whose content the log carries. */
   loggedNames(): ReadonlyMap<DatabaseRaftRef, string>;
   /** Whether the log carries the content of the database. Otherwise it carries only settings. */

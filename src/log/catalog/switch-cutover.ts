@@ -242,6 +242,8 @@ export function buildLastAppliedEntryReset(store: KeyValueStore, number: number)
   const key = singleKeyOf(number, 'counters');
   const bytes = store.get(key);
   if (bytes === undefined) return [];
-  const { lastEntry, ...counters } = JSON.parse(Buffer.from(bytes).toString()) as DatabaseCounters;
-  return lastEntry === undefined ? [] : [{ kind: 'put', key, value: Buffer.from(JSON.stringify(counters)) }];
+  const { lastBlobEntry, lastEntry, ...counters } = JSON.parse(Buffer.from(bytes).toString()) as DatabaseCounters;
+  return (lastEntry ?? lastBlobEntry) === undefined
+    ? []
+    : [{ kind: 'put', key, value: Buffer.from(JSON.stringify(counters)) }];
 }

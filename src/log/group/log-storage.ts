@@ -109,7 +109,7 @@ export class RaftLogWriter {
     const operations = this.#staged.map((entry) => putEntry(truncatedEntryRecoveryKey(this.#group, entry), entry));
     this.#staged = [];
     for (const write of writes) {
-      if ('kind' in write) operations.push(...write.operations);
+      if ('kind' in write) for (const operation of write.operations) operations.push(operation);
       else this.#add(write, operations);
     }
     this.#commit(operations, (error) => {

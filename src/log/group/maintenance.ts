@@ -13,6 +13,7 @@
  */
 
 import { peerMessageRegistry } from '../../peers/messages.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import { ownUrlChangeToAnnounce } from './address-change.ts';
 import { decideRaftGroupFounding, type RaftGroupFoundingRecord, toJoinedGroupRecord } from './founding.ts';
@@ -173,9 +174,10 @@ export class RaftGroupBackgroundTask extends BackgroundTask {
   }
 
   #truncate(replica: RaftInstance): void {
-    const { transport } = this.#supervisor.options;
+    const { servedSnapshotIndexOf, transport } = this.#supervisor.options;
     const { raft, appliedIndex } = replica;
-    const due = findLogTruncationIndex(raft, appliedIndex, this.#supervisor.settings, this.#meter);
+    const servedTo = (member: NodeId) => servedSnapshotIndexOf?.(nodeNameOfNodeId(member));
+    const due = findLogTruncationIndex(raft, appliedIndex, this.#supervisor.settings, this.#meter, servedTo);
     if (due === undefined) return;
     const through = Math.min(due, raft.log.start.index + truncatedEntriesMax);
     replica.request({ kind: 'truncate_prefix', through: asLogIndex(through) });

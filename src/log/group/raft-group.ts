@@ -120,6 +120,8 @@ export interface RaftNodeStatus {
   readonly lineage?: number;
   /** The disk of this node lost writes that it had confirmed, and the node was not taken in again yet. */
   readonly isForgetful?: boolean;
+  /** This member needs a snapshot, or has yet to come near its leader's log: see catch-up-tracker.ts. */
+  readonly isCatchingUp?: boolean;
   /** The store does not take writes: the replica has stopped until it does. */
   readonly stopped: boolean;
 }
@@ -231,6 +233,8 @@ export interface RaftGroupOptions {
   readonly onRecovered: (entries: readonly CommittedLogEntry[], epoch: RaftTerm) => Promise<void>;
   /** Called again and again until {@link RaftGroup.installSnapshot}. */
   readonly onSnapshotNeeded: (need: SnapshotFetchRequest) => void;
+  /** The last index of the snapshot that a peer fetches from this node, or has just fetched; undefined: there is none. */
+  readonly servedSnapshotIndexOf?: (peer: string) => number | undefined;
   readonly onDefect: (error: unknown) => void;
   readonly settings?: Partial<RaftGroupSettings>;
 }

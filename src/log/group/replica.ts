@@ -16,6 +16,7 @@ import type { NodeId } from '../../replication/replication-core.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { StoreHealth, StoreOperation } from '../../store/store.ts';
 import { LogApplyPacer } from './apply-pacer.ts';
+import { RaftCatchUpTracker } from './catch-up-tracker.ts';
 import { CommitIndexSendDelayer } from './commit-index-coalescer.ts';
 import { type DiskWriteCallback, RaftCoreDriver } from './driver.ts';
 import { type DecodedRaftLog, RaftLogWriter, type RaftStorageWrite } from './log-storage.ts';
@@ -65,6 +66,9 @@ export interface FetchedSnapshot {
   readonly scope: SnapshotDeltaOrFull;
 }
 
+/** A member that catches up gets thousands of entries at once, and each may write another database. */
+const entriesPerApplyMax = 256;
+
 export class RaftInstance {
   /** For reading only. */
   readonly raft: RaftState;
@@ -73,6 +77,7 @@ export class RaftInstance {
   readonly #log: RaftLogWriter;
   readonly #coalescer: CommitIndexSendDelayer;
   readonly #pacer: LogApplyPacer;
+  readonly #catchUp = new RaftCatchUpTracker();
   readonly #commits = new Set<Promise<void>>();
   readonly #applies = new Set<Promise<void>>();
   readonly #installs = new Set<(isDurable: boolean) => void>();
@@ -106,7 +111,10 @@ export class RaftInstance {
         clock: this.#guardedClock(options.clock),
         random,
         send: (to, message) => this.#coalescer.send(to, message),
-        notice: options.notice,
+        notice: (notice) => {
+          this.#catchUp.recordNotice(notice);
+          options.notice(notice);
+        },
         diskSilentMs: () => silentMsOf(options.store.health()),
         persist: (writes, onDone) =>
           this.#log.persist(writes, options.watchPersist?.(options.group, writes, onDone) ?? onDone),
@@ -125,6 +133,10 @@ export class RaftInstance {
    */
   get appliedIndex(): number {
     return this.#isInstalling ? 0 : Math.max(this.#applied, this.raft.log.start.index);
+  }
+
+  get isCatchingUp(): boolean {
+    return this.#catchUp.isCatchingUp(this);
   }
 
   get isIdle(): boolean {
@@ -146,6 +158,7 @@ export class RaftInstance {
 
   receive(from: NodeId, message: RaftMessage): void {
     this.#guard(() => this.#driver.receive(from, message));
+    this.#catchUp.recordMessage(this, message);
   }
 
   /** Called during the notice, so that the write which removes these entries from the log also keeps them elsewhere. */
@@ -207,7 +220,16 @@ export class RaftInstance {
     const data: CommittedLogEntry[] = [];
     for (const entry of entries) data.push(...toStateMachineEntries(entry));
     const { isApplyAwaited, stateMachine } = this.#options;
-    const apply = () => stateMachine.apply(data, through, isApplyAwaited);
+    const apply = async () => {
+      let at = 0;
+      for (; data.length - at > entriesPerApplyMax && !this.#isOver; at += entriesPerApplyMax) {
+        const some = data.slice(at, at + entriesPerApplyMax);
+        const { index, term } = some.at(-1)!;
+        await stateMachine.apply(some, { index, term }, () => true);
+      }
+      if (at === 0 || !this.#isOver)
+        await stateMachine.apply(at === 0 ? data : data.slice(at), through, isApplyAwaited);
+    };
     const forced = forcedMembershipPosition(this.raft);
     this.#options.becomesVisible(through);
     this.#pacer.recordBatchStart();

@@ -32,6 +32,9 @@ export interface RaftGroupSettings {
   /** The limits `logEntriesKept` and `logEntriesMax` in bytes, because the log is in memory. */
   readonly logBytesKept: number;
   readonly logBytesMax: number;
+  /** The two maxima for a member that is fetching a snapshot, or the entries after it. */
+  readonly catchUpEntriesMax: number;
+  readonly catchUpBytesMax: number;
 }
 
 export const raftGroupDefaults: RaftGroupSettings = {
@@ -54,4 +57,6 @@ export const raftGroupDefaults: RaftGroupSettings = {
   logEntriesMax: 200_000,
   logBytesKept: 2_000_000,
   logBytesMax: 256_000_000,
+  catchUpEntriesMax: 1_000_000,
+  catchUpBytesMax: 512_000_000,
 };

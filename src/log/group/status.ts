@@ -29,6 +29,7 @@ export interface RaftStatusSummary {
 export interface RaftStateAndAppliedIndex {
   readonly raft: RaftState;
   readonly appliedIndex: number;
+  readonly isCatchingUp?: boolean;
 }
 
 type RemovalLookup = () => MemberRemovalNotice | undefined;
@@ -88,6 +89,7 @@ export function buildRaftNodeStatus(
     membersSince: raft.memberships.at(-1)?.index,
     leftBehind: membership?.leftBehind?.map(({ id, url }) => ({ id, name: nodeNameOfNodeId(id), url })),
     leaderReady: isLeaderReady(source),
+    isCatchingUp: source.isCatchingUp === true,
     lineage: raft.lineage,
     fencedOut: isFencedByForcedMembership(raft),
     removal: leader === undefined ? context.removal() : undefined,

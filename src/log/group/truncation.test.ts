@@ -1,10 +1,17 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { asLogIndex, asRaftTerm, type RaftLogEntry } from './raft/log-entry.ts';
-import type { RaftState } from './raft/state.ts';
+import { type RaftState, raftDefaults } from './raft/state.ts';
 import { findLogTruncationIndex, RaftLogSizeMeter } from './truncation.ts';
 
-const limits = { logEntriesKept: 10, logEntriesMax: 50, logBytesKept: 1_000, logBytesMax: 5_000 };
+const limits = {
+  logEntriesKept: 10,
+  logEntriesMax: 50,
+  logBytesKept: 1_000,
+  logBytesMax: 5_000,
+  catchUpEntriesMax: 80,
+  catchUpBytesMax: 10_000,
+};
 
 /** A leader with `count` entries of `entryBytes` each, and members that have the log through `matches`. */
 function leader(entryBytes: number, count: number, matches: readonly number[], start = 0): RaftState {
@@ -12,8 +19,9 @@ function leader(entryBytes: number, count: number, matches: readonly number[], s
     const data = new Uint8Array(entryBytes);
     return { index: asLogIndex(start + offset + 1), term: asRaftTerm(1), body: { kind: 'data', data } };
   });
-  const progress = new Map(matches.map((match, member) => [`n${member}`, { match }]));
-  return { role: { kind: 'leader', progress }, log: { start: { index: start }, entries } } as unknown as RaftState;
+  const progress = new Map(matches.map((match, member) => [`n${member}`, { match, heardAt: 0 }]));
+  const log = { start: { index: start }, entries };
+  return { role: { kind: 'leader', progress }, log, now: 1_000, options: raftDefaults } as unknown as RaftState;
 }
 
 describe('The log loses its beginning', () => {
@@ -28,6 +36,21 @@ describe('The log loses its beginning', () => {
     ['from where it begins now', leader(1, 100, [1_100, 1_100], 1_000), 1_090],
   ])('%s', (_, raft, through) => {
     expect(findLogTruncationIndex(raft, raft.log.start.index + 100, limits, new RaftLogSizeMeter())).toBe(through);
+  });
+
+  it.each([
+    ['nothing after the snapshot that a member fetches', leader(1, 100, [1_100, 0], 1_000), 1_030, 1_030],
+    ['less what is kept, where that snapshot is recent', leader(1, 100, [1_100, 0], 1_000), 1_070, 1_060],
+    ['up to a higher number of entries where the transfer is slow', leader(1, 100, [1_100, 0], 1_000), 1_005, 1_020],
+    ['up to more bytes where the transfer is slow', leader(200, 100, [1_100, 0], 1_000), 1_005, 1_050],
+    ['as if the member were away where it has lost its race', leader(1, 100, [1_100, 0], 1_000), 999, 1_050],
+  ])('%s', (_, raft, served, through) => {
+    expect(findLogTruncationIndex(raft, 1_100, limits, new RaftLogSizeMeter(), () => served)).toBe(through);
+  });
+
+  it('not while a member that answers is fetching the entries after its snapshot', () => {
+    const raft = { ...leader(1, 100, [100, 30]), now: 1 };
+    expect(findLogTruncationIndex(raft, 100, limits, new RaftLogSizeMeter())).toBe(30);
   });
 
   it('once that is worth it', () => {

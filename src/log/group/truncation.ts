@@ -7,10 +7,14 @@
  * Only the leader knows how far each member is, so it tells the others. The log is kept for a member that is away, up to a limit.
  * A member that comes back later than that, or with a new disk, fetches a snapshot (log/state-transfer/snapshot-fetcher.ts). The
  * log is in memory and entries are of any size. So each limit is given in entries and in bytes, and the smaller one counts.
+ *
+ * A member that is catching up has higher limits. Otherwise steady writes would cut off the entries after its snapshot before it
+ * has them, and it would fetch one snapshot after the other.
  */
 
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
 import type { InMemoryRaftLog } from './raft/in-memory-log.ts';
 import type { RaftLogEntry } from './raft/log-entry.ts';
 import type { RaftState } from './raft/state.ts';
@@ -18,23 +22,35 @@ import type { RaftGroupSettings } from './settings.ts';
 
 const indexBytes = 6;
 
-type LogRetentionLimits = Pick<RaftGroupSettings, 'logEntriesKept' | 'logEntriesMax' | 'logBytesKept' | 'logBytesMax'>;
+type LogRetentionLimits = Pick<
+  RaftGroupSettings,
+  `${'log' | 'catchUp'}${'Entries' | 'Bytes'}Max` | 'logEntriesKept' | 'logBytesKept'
+>;
 
 /** Undefined: it is not worth a write yet, or this node does not lead. */
 export function findLogTruncationIndex(
   raft: RaftState,
   appliedIndex: number,
-  { logBytesKept, logBytesMax, logEntriesKept, logEntriesMax }: LogRetentionLimits,
+  limits: LogRetentionLimits,
   meter: RaftLogSizeMeter,
+  servedSnapshotIndexOf: (member: NodeId) => number | undefined = () => undefined,
 ): number | undefined {
   if (raft.role.kind !== 'leader') return undefined;
   meter.measure(raft.role, raft.log);
-  const matches = [...raft.role.progress.values()].map(({ match }) => match);
-  const everywhere = Math.min(appliedIndex, ...matches);
+  const { catchUpBytesMax, catchUpEntriesMax, logBytesKept, logBytesMax, logEntriesKept, logEntriesMax } = limits;
   const start = raft.log.start.index;
+  let [everywhere, advancing] = [appliedIndex, appliedIndex];
+  for (const [id, { heardAt, match, mode }] of raft.role.progress) {
+    const served = match < start ? servedSnapshotIndexOf(id) : undefined;
+    const reached = served ?? match;
+    const isFollowing = mode !== 'state_transfer' && raft.now - heardAt < raft.options.electionTicksMax;
+    everywhere = Math.min(everywhere, reached);
+    if (reached >= start && (served !== undefined || isFollowing)) advancing = Math.min(advancing, reached);
+  }
   const through = Math.max(
     beforeTail(meter, start, everywhere, { entries: logEntriesKept, bytes: logBytesKept }),
-    beforeTail(meter, start, appliedIndex, { entries: logEntriesMax, bytes: logBytesMax }),
+    Math.min(advancing, beforeTail(meter, start, appliedIndex, { entries: logEntriesMax, bytes: logBytesMax })),
+    beforeTail(meter, start, appliedIndex, { entries: catchUpEntriesMax, bytes: catchUpBytesMax }),
   );
   if (through <= start) return undefined;
   const isWorthIt = through - start >= logEntriesKept || meter.bytesBetween(start, through) >= logBytesKept;

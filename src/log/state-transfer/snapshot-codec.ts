@@ -2,9 +2,13 @@
  * The wire format of snapshot transfer, between the SnapshotFetcher of a node that is too far behind for the Raft log and the
  * SnapshotServer of the node that has the data.
  *
- *     open ────────► which databases there are, and which come in full     session
+ *     begin ───────► the point of the log that the snapshot shows          session
+ *     compare ─────► which of these replicas differ from the server's      a page at a time
+ *     list ────────► the other databases, and which come in full           until the last page
  *     next 0, 1, … ► records: database, key, value                         until the last piece
  *     contents ────► chunks of attachments that the requester lacks
+ *
+ * Releases before 0.5.0 have `open` in place of the first three, with all databases in one message, and none left out.
  *
  * Requests are rare and small, so they are JSON. A piece is
  *
@@ -27,11 +31,23 @@ export type SnapshotManifest = DecodedValueOf<typeof snapshotManifestShape>;
 export type SnapshotTransferRequest = DecodedValueOf<typeof request>;
 
 /** How far the asking node has a database. */
-const position = json.object({ reference: json.number, sequence: json.number, purgeSequence: json.number });
+const position = json.object({
+  reference: json.number,
+  sequence: json.number,
+  purgeSequence: json.number,
+  /** See `digestOfDatabaseSetup`. */
+  setup: json.string.optional(),
+});
+
+/** The most databases in one message. */
+export const snapshotPageDatabasesMax = 1_000;
 
 const request = json.union('op', {
-  /** Databases that are not in `have` come in full. */
-  open: { atLeast: json.number, have: json.array(position) },
+  begin: { atLeast: json.number },
+  /** `applied`: the index that the positions reach. Databases that no page names come in full. */
+  compare: { session: json.number, applied: json.number, have: json.array(position) },
+  list: { session: json.number },
+  open: { atLeast: json.number, have: json.array(position), isProbe: json.boolean.optional() },
   next: { session: json.number, piece: json.number },
   /** `keys` are in hex. */
   contents: { reference: json.number, keys: json.strings },
@@ -50,7 +66,18 @@ const offered = json.object({
   scope: json.oneOf('changes', 'whole', 'settings'),
 });
 
-/** The response to `open`, with all databases of the group. Every other response is a piece. */
+/**
+ * Asks whether the peer knows `begin`. An earlier release would log that request as malformed. It refuses this one quietly,
+ * because it has not applied so much.
+ */
+export const snapshotPagingProbe = { op: 'open', atLeast: Number.MAX_SAFE_INTEGER, have: [], isProbe: true } as const;
+
+/** The references of a page whose databases have changed, or are gone. The snapshot leaves the others out. */
+export const snapshotComparisonShape = json.object({ differing: json.array(json.number) });
+
+export const snapshotListShape = json.object({ databases: json.array(offered), isLast: json.boolean });
+
+/** The response to `open`, with all databases of the group, and to `begin`, with none. */
 export const snapshotManifestShape = json.object({
   session: json.number,
   point: snapshotMetadataShape,

@@ -1,40 +1,89 @@
 /**
- * Collects the documents of one database that changed since a sequence, while writes go on. SnapshotServer uses it to send a
- * lagging Raft member an incremental snapshot.
+ * Finds out whether a database has changed since a lagging Raft member last applied an entry, and collects the documents that
+ * have. SnapshotSource uses it on the node that has the data, and SnapshotFetcher describes its own replicas with it.
  *
- *     by-sequence index   … 40 │ 41 a   42 b   43 c   44 a'         since 40: a (as it is now), b, c
- *
- * A document is read as it is now, which may be newer than its entry in the index. It then stands further on in the index, too,
- * and is read again. So each round comes closer to the end. The last one runs while no entries are applied: it is short, and
- * gives exactly the applied state.
+ *     by-sequence index   … 40 │ 42 b   43 c   44 a         since 40: all records of b, c and a
  *
  * Left out: purges, which leave no trace in the index. After a purge the whole database has to be sent.
  */
 
-import { type DocumentHead, decodeChangesFeedRecord, decodeDocumentHead } from '../../database/storage/records.ts';
+import type { Database } from '../../database/database.ts';
+import type { Databases } from '../../database/databases.ts';
+import type { DatabaseReplicationConfig } from '../../database/model.ts';
+import { decodeChangesFeedRecord, decodeDocumentHead } from '../../database/storage/records.ts';
 import { type DatabaseCounters, emptyDatabaseCounters } from '../../database/writing/write-batch.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
+import { allDatabasesTenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
-import type { DatabaseKeyBuilder } from '../../store/keys.ts';
-import {
-  databaseKeyKinds,
-  sequenceOrBucketOfStoreKey,
-  stripDatabaseKeyPrefix,
-  successorKey,
-} from '../../store/keys.ts';
-import type { KeyValueStore } from '../../store/store.ts';
+import { type DatabaseKeyBuilder, databaseKeyKinds, stripDatabaseKeyPrefix, successorKey } from '../../store/keys.ts';
+import type { StoreReader } from '../../store/store.ts';
+import type { RaftGroupDatabases } from '../catalog/group-databases.ts';
 import type { DatabaseRaftRef } from '../catalog/raft-commands.ts';
+import { toClusterWideStrategyChoice } from '../catalog/replication-choice.ts';
 import { type DeltaSnapshotStartPosition, type SnapshotKeyValue, snapshotRecordByteLength } from './snapshot-codec.ts';
 
-/** A compaction may take a body away between two reads of one document, but not again and again. */
-const readsMax = 5;
-
+/** A database of a group, with the facts that memory had of it at one moment. */
 export interface SnapshotSourceDatabase {
   readonly reference: DatabaseRaftRef;
+  readonly database: Database;
   readonly keys: DatabaseKeyBuilder;
-  readonly keepsFieldVersions?: boolean;
+  readonly replication: DatabaseReplicationConfig;
+  readonly counters: DatabaseCounters;
+  /** Whether the group's log carries the content. */
+  readonly isLogged: boolean;
 }
 
-export function readDatabaseCounters(store: KeyValueStore, keys: DatabaseKeyBuilder): DatabaseCounters {
+export interface CollectedChanges {
+  readonly records: readonly SnapshotKeyValue[];
+  readonly bytes: number;
+}
+
+export function describeSnapshotSourceDatabase(
+  { catalog, databases }: { readonly catalog: RaftGroupDatabases; readonly databases: Databases },
+  reference: DatabaseRaftRef,
+  name: string,
+): SnapshotSourceDatabase {
+  const database = databases.get(name);
+  const { counters } = database;
+  const { keys } = database.batchContext;
+  const replication = databases.replication(name);
+  return { reference, database, keys, replication, counters, isLogged: catalog.logsContentOf(name) };
+}
+
+export function snapshotIdentityOf({ database, replication }: SnapshotSourceDatabase): string {
+  return 'identity' in replication ? replication.identity : database.incarnation;
+}
+
+/**
+ * Covers everything but content that entries change in a database: identity, strategy and settings. Undefined: the disk damaged
+ * the settings.
+ */
+export function digestOfDatabaseSetup(store: StoreReader, source: SnapshotSourceDatabase): string | undefined {
+  const key = source.keys.single(databaseKeyKinds.settings);
+  const choice = JSON.stringify(toClusterWideStrategyChoice(source.replication));
+  const record = Buffer.from(`${snapshotIdentityOf(source)} ${choice} `);
+  return readUnlessDamaged(() => sha256Digest128(Buffer.concat([record, store.get(key) ?? new Uint8Array()])));
+}
+
+/**
+ * Whether a replica that has applied the log through `applied` lacks nothing. Its sequence alone would not tell, because local
+ * documents and attachments take none.
+ */
+export function isReplicaUnchanged(
+  store: StoreReader,
+  source: SnapshotSourceDatabase,
+  { applied, position }: { readonly applied: number; readonly position: DeltaSnapshotStartPosition },
+): boolean {
+  const { lastBlobEntry = 0, lastEntry = 0, lastSequence, purgeSequence } = source.counters;
+  const hasContent =
+    Math.max(lastEntry, lastBlobEntry) <= applied &&
+    lastSequence === position.sequence &&
+    purgeSequence === position.purgeSequence;
+  if (source.isLogged && !hasContent) return false;
+  return position.setup !== undefined && position.setup === digestOfDatabaseSetup(store, source);
+}
+
+export function readDatabaseCounters(store: StoreReader, keys: DatabaseKeyBuilder): DatabaseCounters {
   const bytes = store.get(keys.single(databaseKeyKinds.counters));
   return bytes === undefined ? emptyDatabaseCounters : (JSON.parse(Buffer.from(bytes).toString()) as DatabaseCounters);
 }
@@ -44,103 +93,56 @@ export function databaseCountersFingerprint({ documents, purgeSequence, tombston
   return `${documents} ${tombstones} ${purgeSequence}`;
 }
 
-export class DeltaSnapshotCollector {
-  readonly #store: KeyValueStore;
-  readonly #database: SnapshotSourceDatabase;
-  readonly #purgeSequence: number;
-  readonly #documents = new Map<string, readonly SnapshotKeyValue[]>();
-  #sequence: number;
-  #bytes = 0;
-
-  constructor(store: KeyValueStore, database: SnapshotSourceDatabase, since: DeltaSnapshotStartPosition) {
-    this.#store = store;
-    this.#database = database;
-    this.#sequence = since.sequence;
-    this.#purgeSequence = since.purgeSequence;
-  }
-
-  /** The size of everything that was collected. */
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  /** The number of sequences after those that were collected. */
-  get remaining(): number {
-    return readDatabaseCounters(this.#store, this.#database.keys).lastSequence - this.#sequence;
-  }
-
-  /** Whether changes are not enough: documents were purged, or the asking node has changes that were never here. */
-  get needsFullSnapshot(): boolean {
-    const { purgeSequence } = readDatabaseCounters(this.#store, this.#database.keys);
-    return this.remaining < 0 || purgeSequence !== this.#purgeSequence;
-  }
-
-  /** All records of the documents that changed. */
-  *records(): Iterable<SnapshotKeyValue> {
-    for (const records of this.#documents.values()) yield* records;
-  }
-
-  /** Collects through the present end of the index, or until there are more than `bytesMax` bytes. */
-  async collect(bytesMax: number): Promise<void> {
-    const { keys } = this.#database;
-    const { lastSequence } = readDatabaseCounters(this.#store, keys);
-    const from = successorKey(keys.ofNumber(databaseKeyKinds.sequence, this.#sequence));
-    for await (const entries of this.#store.scan(keys.range(databaseKeyKinds.sequence, from))) {
-      for (const { key, value } of entries) {
-        this.#read(decodeChangesFeedRecord(value).id);
-        this.#sequence = sequenceOrBucketOfStoreKey(key);
+/**
+ * All records of the documents that changed after a position. Undefined: changes are not enough, because documents were purged or
+ * the asking node has changes that were never here, or they take more than `bytesMax`.
+ */
+export async function collectChangedDocuments(
+  snapshot: StoreReader,
+  source: SnapshotSourceDatabase,
+  { bytesMax, since }: { readonly bytesMax: number; readonly since: DeltaSnapshotStartPosition },
+): Promise<CollectedChanges | undefined> {
+  const { keys } = source;
+  const { lastSequence, purgeSequence } = readDatabaseCounters(snapshot, keys);
+  if (lastSequence < since.sequence || purgeSequence !== since.purgeSequence) return undefined;
+  const records: SnapshotKeyValue[] = [];
+  let bytes = 0;
+  const from = successorKey(keys.ofNumber(databaseKeyKinds.sequence, since.sequence));
+  const chunks = lastSequence === since.sequence ? [] : snapshot.scan(keys.range(databaseKeyKinds.sequence, from));
+  for await (const entries of chunks) {
+    for (const { value } of entries) {
+      for (const record of recordsOfDocument(snapshot, source, decodeChangesFeedRecord(value).id)) {
+        records.push(record);
+        bytes += snapshotRecordByteLength(record);
       }
-      if (this.#bytes > bytesMax) return;
+      if (bytes > bytesMax) return undefined;
+      const pause = yieldIfTimeSliceOver(allDatabasesTenant);
+      if (pause !== undefined) await pause;
     }
-    // The last sequences may belong to documents that changed again, or were purged.
-    this.#sequence = Math.max(this.#sequence, lastSequence);
   }
-
-  #read(id: string): void {
-    const records = this.#recordsOf(id);
-    for (const record of this.#documents.get(id) ?? []) this.#bytes -= snapshotRecordByteLength(record);
-    for (const record of records) this.#bytes += snapshotRecordByteLength(record);
-    this.#documents.set(id, records);
-  }
-
-  /** Empty for a document that was purged. */
-  #recordsOf(id: string): readonly SnapshotKeyValue[] {
-    const { keys, reference } = this.#database;
-    const headKey = keys.ofText(databaseKeyKinds.head, id);
-    for (let reads = 0; reads < readsMax; reads += 1) {
-      const bytes = this.#store.get(headKey);
-      if (bytes === undefined) return [];
-      const head = decodeDocumentHead(id, bytes);
-      const others = head.graph.nodes.filter(({ stored, revision }) => stored && revision !== head.winner);
-      const records = [
-        keys.ofNumber(databaseKeyKinds.sequence, head.sequence),
-        ...others.map(({ revision }) => keys.body(id, revision)),
-      ].map((key) => ({ reference, suffix: stripDatabaseKeyPrefix(key), value: this.#store.get(key) }));
-      if (records.every(hasValue))
-        return [
-          { reference, suffix: stripDatabaseKeyPrefix(headKey), value: bytes },
-          ...records,
-          ...this.#fieldVersionRecordsOf(head),
-        ];
-    }
-    throw new Error(`the bodies of a document of database ${reference} are missing`);
-  }
-
-  #fieldVersionRecordsOf({ graph, id }: DocumentHead): readonly SnapshotKeyValue[] {
-    const { keepsFieldVersions, keys, reference } = this.#database;
-    return (keepsFieldVersions === true ? graph.nodes : [])
-      .map(({ revision }) => keys.fieldVersions(id, revision))
-      .map((key) => ({
-        reference,
-        suffix: stripDatabaseKeyPrefix(key),
-        value: readUnlessDamaged(() => this.#store.get(key)),
-      }))
-      .filter(hasValue);
-  }
+  return { records, bytes };
 }
 
-function hasValue(
-  record: Omit<SnapshotKeyValue, 'value'> & { readonly value: Uint8Array | undefined },
-): record is SnapshotKeyValue {
-  return record.value !== undefined;
+function* recordsOfDocument(
+  snapshot: StoreReader,
+  { database, keys, reference }: SnapshotSourceDatabase,
+  id: string,
+): Generator<SnapshotKeyValue> {
+  const recordOf = (key: Uint8Array, value = snapshot.get(key)) => {
+    if (value === undefined) throw new Error(`a record of a document of database ${reference} is missing`);
+    return { reference, suffix: stripDatabaseKeyPrefix(key), value };
+  };
+  const headKey = keys.ofText(databaseKeyKinds.head, id);
+  const head = snapshot.get(headKey);
+  if (head === undefined) return;
+  const { graph, sequence, winner } = decodeDocumentHead(id, head);
+  yield recordOf(headKey, head);
+  yield recordOf(keys.ofNumber(databaseKeyKinds.sequence, sequence));
+  for (const { revision, stored } of graph.nodes) {
+    if (stored && revision !== winner) yield recordOf(keys.body(id, revision));
+    if (!database.keepsFieldVersions) continue;
+    const key = keys.fieldVersions(id, revision);
+    const versions = readUnlessDamaged(() => snapshot.get(key));
+    if (versions !== undefined) yield recordOf(key, versions);
+  }
 }

@@ -2,7 +2,7 @@
  * Fetches and installs a snapshot of the databases when the leader's Raft log no longer reaches back to this node. RaftLogSubsystem
  * runs it for the Raft core, and for the repair of damaged databases.
  *
- *     the core needs it ─► open ─► pieces ─► missing contents ─► nothing is applied ─► one batch ─► the core goes on
+ *     the core needs it ─► list ─► pieces ─► missing contents ─► nothing is applied ─► one batch ─► the core goes on
  *                           ▲                                                            │
  *                           └──────────────── failed: once more, from the start ◄────────┘
  *
@@ -10,6 +10,7 @@
  *    a mixture of the two or build upon it, not even after a crash. Nothing has to be remembered for a restart: a core that is
  *    still behind asks again.
  * 2. Changes fit only the state they were asked for. If entries were applied since, the fetch starts again.
+ * 3. A database that no entry has changed is only compared. It stays open, with its feeds.
  *
  * Left out: resuming a transfer that broke off half-way. The next one begins with the present state of this node, as the first
  * did.
@@ -17,24 +18,32 @@
 
 import type { Databases } from '../../database/databases.ts';
 import { failure } from '../../errors/errors.ts';
+import type { MessageCodec } from '../../peers/json-shapes.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
 import { type PeerRequestDeclaration, type PeerRequester, sendPeerRequest } from '../../peers/typed-requests.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { allDatabasesTenant, mapInTimeSlices } from '../../runtime/time-slices.ts';
 import { awaitUnlessAborted } from '../../runtime/timeouts.ts';
-import { DatabaseKeyBuilder } from '../../store/keys.ts';
 import type { KeyValueStore } from '../../store/store.ts';
 import type { AppliedLogIndexTracker } from '../catalog/applied-index-tracker.ts';
 import type { RaftGroupDatabases } from '../catalog/group-databases.ts';
+import type { DatabaseRaftRef } from '../catalog/raft-commands.ts';
 import type { RaftGroup, SnapshotFetchRequest } from '../group/raft-group.ts';
 import {
   type DeltaSnapshotStartPosition,
   decodeSnapshotPiece,
   type SnapshotManifest,
+  type SnapshotManifestEntry,
   type SnapshotTransferRequest,
+  snapshotComparisonShape,
+  snapshotListShape,
   snapshotManifestShape,
+  snapshotPageDatabasesMax,
+  snapshotPagingProbe,
 } from './snapshot-codec.ts';
-import { readDatabaseCounters } from './snapshot-delta.ts';
+import { describeSnapshotSourceDatabase, digestOfDatabaseSetup } from './snapshot-delta.ts';
 import type { ReceivedSnapshot, SnapshotInstallPlan } from './snapshot-install-plan.ts';
 import { StagedSnapshot } from './staged-snapshot.ts';
 
@@ -46,6 +55,8 @@ export interface SnapshotFetcherContext {
   readonly catalog: RaftGroupDatabases;
   /** Runs work while nothing changes the databases of this node. Default: while no entries of the group are applied. */
   readonly runExclusive?: RunExclusive;
+  /** For a log whose databases another log creates. Resolves once that one has brought the database here. */
+  readonly whenCreated?: (reference: DatabaseRaftRef) => Promise<void>;
   /** Decides which databases take the place of those that are here. */
   readonly planInstall: (snapshot: ReceivedSnapshot) => Promise<SnapshotInstallPlan>;
   readonly group: () => Pick<RaftGroup, 'installSnapshot' | 'snapshotMetadataAt' | 'status'>;
@@ -55,12 +66,20 @@ export interface SnapshotFetcherContext {
   readonly log: Logger;
 }
 
+interface AskedSnapshot {
+  readonly atLeast: number;
+  readonly applied: number;
+  readonly have: readonly DeltaSnapshotStartPosition[];
+}
+
+type OfferedSnapshot = SnapshotManifest & Pick<ReceivedSnapshot, 'unchanged'>;
+
 interface PendingInstall {
   /** Runs work while no entries are applied. */
   readonly runExclusive: RunExclusive;
   /** The last entry that was applied when the transfer began. The staged snapshot fits only that state. */
   readonly basis: number;
-  readonly manifest: SnapshotManifest;
+  readonly manifest: OfferedSnapshot;
   readonly staged: StagedSnapshot;
 }
 
@@ -120,21 +139,23 @@ export class SnapshotFetcher extends BackgroundTask {
     // Another leader's log may have reached back far enough in the meantime.
     const { damaged = [] } = need;
     if (need.scope === 'changes' && damaged.length === 0 && basis >= need.atLeast) return;
-    const have = need.scope === 'whole' ? [] : this.#positions(damaged);
-    const open: SnapshotTransferRequest = { op: 'open', atLeast: damaged.length === 0 ? need.atLeast : basis, have };
-    const opening = { ...this.#context.message, response: snapshotManifestShape, timeoutMs: openMsMax };
-    const manifest = await this.#request(need.from, opening, open);
+    const have = need.scope === 'whole' ? [] : await this.#positions(damaged);
+    const asked = { atLeast: damaged.length === 0 ? need.atLeast : basis, applied: basis, have };
+    const manifest = (await this.#knowsPaging(need.from))
+      ? await this.#openInPages(need.from, asked)
+      : await this.#openAtOnce(need.from, asked);
     const staged = new StagedSnapshot({ store, databases, catalog });
     try {
       await staged.begin(manifest.databases);
       await this.#receive(need.from, manifest, staged);
+      await this.#whenAllCreated(need, manifest);
       await this.#install(need, { runExclusive, basis, manifest, staged });
     } catch (cause) {
       staged.abandon();
       throw cause;
     }
     const { index } = manifest.point;
-    log.info({ from: need.from, basis, index }, 'fetched the state of the group');
+    log.info({ from: need.from, basis, index, databases: manifest.databases.length }, 'fetched the state of the group');
   }
 
   /** The data of a fenced node is not part of the group's, and a witness has none: both need a full snapshot. */
@@ -144,16 +165,67 @@ export class SnapshotFetcher extends BackgroundTask {
     return fencedOut || isWitness ? 'whole' : 'changes';
   }
 
-  #positions(damaged: readonly number[]): DeltaSnapshotStartPosition[] {
+  /** The replicas that changes can be laid over. */
+  async #positions(damaged: readonly number[]): Promise<DeltaSnapshotStartPosition[]> {
     const { catalog, databases, store } = this.#context;
-    const known = [...catalog.loggedNames()].filter(
-      ([reference, name]) => !damaged.includes(reference) && !databases.namesNeedingBootstrap.has(name),
-    );
-    return known.map(([reference, name]) => {
-      const keys = new DatabaseKeyBuilder(databases.numberOf(name));
-      const { lastSequence, purgeSequence } = readDatabaseCounters(store, keys);
-      return { reference, sequence: lastSequence, purgeSequence };
+    const lost = new Set(damaged);
+    const positions = await mapInTimeSlices(allDatabasesTenant, [...catalog.names()], ([reference, name]) => {
+      // The cluster's log may drop a database of a region between two slices.
+      if (lost.has(reference) || catalog.nameOf(reference) !== name) return undefined;
+      const source = describeSnapshotSourceDatabase(this.#context, reference, name);
+      const { counters, database, isLogged } = source;
+      if (database.isRetired || (isLogged && databases.namesNeedingBootstrap.has(name))) return undefined;
+      const { lastSequence: sequence, purgeSequence } = counters;
+      return { reference, sequence, purgeSequence, setup: digestOfDatabaseSetup(store, source) };
     });
+    return positions.filter((position) => position !== undefined);
+  }
+
+  async #knowsPaging(from: string): Promise<boolean> {
+    try {
+      await this.#request(from, this.#context.message, snapshotPagingProbe);
+      return true;
+    } catch (cause) {
+      if (cause instanceof PeerRequestError && cause.kind === 'refused') return false;
+      throw cause;
+    }
+  }
+
+  async #openInPages(from: string, { applied, atLeast, have }: AskedSnapshot): Promise<OfferedSnapshot> {
+    const { point, session } = await this.#ask(from, snapshotManifestShape, { op: 'begin', atLeast });
+    const unchanged = new Set<DatabaseRaftRef>();
+    for (let at = 0; at < have.length; at += snapshotPageDatabasesMax) {
+      const page = have.slice(at, at + snapshotPageDatabasesMax);
+      const request = { op: 'compare', session, applied, have: page } as const;
+      const { differing } = await this.#ask(from, snapshotComparisonShape, request);
+      for (const { reference } of page) unchanged.add(reference);
+      for (const reference of differing) unchanged.delete(reference);
+    }
+    const databases: SnapshotManifestEntry[] = [];
+    for (;;) {
+      const page = await this.#ask(from, snapshotListShape, { op: 'list', session });
+      databases.push(...page.databases);
+      if (page.isLast) return { session, point, databases, unchanged };
+    }
+  }
+
+  /** For a peer of a release before 0.5.0, which takes every position for one of a logged database. */
+  async #openAtOnce(from: string, { atLeast, have }: AskedSnapshot): Promise<OfferedSnapshot> {
+    const logged = this.#context.catalog.loggedNames();
+    const request = { op: 'open', atLeast, have: have.filter(({ reference }) => logged.has(reference)) } as const;
+    return { ...(await this.#ask(from, snapshotManifestShape, request)), unchanged: new Set() };
+  }
+
+  #ask<Result>(from: string, response: MessageCodec<Result>, request: SnapshotTransferRequest): Promise<Result> {
+    return this.#request(from, { ...this.#context.message, response, timeoutMs: openMsMax }, request);
+  }
+
+  /** A repair must not wait, because it holds up the log that would bring the database. */
+  async #whenAllCreated({ damaged }: SnapshotFetchRequest, { databases }: SnapshotManifest): Promise<void> {
+    const { whenCreated } = this.#context;
+    const newest = databases.reduce((highest, { reference }) => Math.max(highest, reference), 0);
+    if (whenCreated !== undefined && damaged === undefined)
+      await awaitUnlessAborted(this.signal, () => whenCreated(newest));
   }
 
   async #receive(from: string, { session }: SnapshotManifest, staged: StagedSnapshot): Promise<void> {
@@ -185,7 +257,7 @@ export class SnapshotFetcher extends BackgroundTask {
     { runExclusive, basis, manifest, staged }: PendingInstall,
   ): Promise<void> {
     const { catalog, databases, group } = this.#context;
-    const { point } = manifest;
+    const { point, unchanged } = manifest;
     await runExclusive(async () => {
       if (catalog.log.index !== basis) throw new Error('entries were applied meanwhile');
       // Entries that are about to be applied belong to the old state, and must not follow the new one.
@@ -193,10 +265,10 @@ export class SnapshotFetcher extends BackgroundTask {
       if (scope === 'whole' && commit > applied) throw new Error('not all is applied yet');
       const isRecentEnough = damaged === undefined ? point.index > basis : point.index >= basis;
       if (scope === 'changes' && !isRecentEnough) throw new Error('the state is older than what is here');
-      const plan = await this.#context.planInstall({ scope, point, databases: staged.placed });
+      const plan = await this.#context.planInstall({ scope, point, databases: staged.placed, unchanged });
       let visible: (() => void) | undefined;
       const isDurable = await databases.exchange(plan, async (operations) => {
-        const records = await staged.operations();
+        const records = await staged.operations(new Set(plan.placed.map(({ number }) => number)));
         const batch = [...operations, ...records, ...plan.operations(), catalog.log.operation(point)];
         visible = await group().installSnapshot({ point, scope }, batch);
         return visible !== undefined;

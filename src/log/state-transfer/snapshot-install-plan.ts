@@ -6,6 +6,7 @@
 import { usesLogReplication } from '../../config/strategies.ts';
 import type { Databases, DatabaseToSwapIn } from '../../database/databases.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { allDatabasesTenant, mapInTimeSlices } from '../../runtime/time-slices.ts';
 import { DatabaseKeyBuilder } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { CatalogStateMachine } from '../catalog/catalog-state-machine.ts';
@@ -16,6 +17,7 @@ import {
 } from '../catalog/diverged-log.ts';
 import { databaseIdentityAtCreationOf } from '../catalog/feed-lineage.ts';
 import { prepareSetAsideAsNodeLocalDatabase } from '../catalog/node-local-databases.ts';
+import type { DatabaseRaftRef } from '../catalog/raft-commands.ts';
 import { clusterWideDatabaseIdentityOf } from '../catalog/replication-choice.ts';
 import {
   findLocalPreSwitchDatabase,
@@ -42,6 +44,8 @@ export interface ReceivedSnapshot {
   /** The end of the log in the snapshot. */
   readonly point: RaftSnapshotMetadata;
   readonly databases: readonly ReceivedSnapshotDatabase[];
+  /** The references of the databases that are here as the group has them. They stay open. */
+  readonly unchanged: ReadonlySet<DatabaseRaftRef>;
 }
 
 export interface SnapshotInstallPlan {
@@ -65,14 +69,18 @@ export interface SnapshotInstallPlanContext {
 /** No entry is applied from this call until the snapshot is installed. */
 export async function planClusterSnapshotInstall(
   context: SnapshotInstallPlanContext,
-  { databases: received, point, scope }: ReceivedSnapshot,
+  { databases: received, point, scope, unchanged }: ReceivedSnapshot,
 ): Promise<SnapshotInstallPlan> {
   const { catalog, databases, log, store } = context;
-  const switched = received.filter(({ offered }) => findLocalPreSwitchDatabase(databases, offered) !== undefined);
-  const others = received.filter((database) => !switched.includes(database));
+  const switched: ReceivedSnapshotDatabase[] = [];
+  const others: ReceivedSnapshotDatabase[] = [];
+  await mapInTimeSlices(allDatabasesTenant, received, (database) =>
+    (findLocalPreSwitchDatabase(databases, database.offered) === undefined ? others : switched).push(database),
+  );
   const successors: SuccessorReplica[] = [];
   for (const database of switched) successors.push(await prepareSuccessor(context, database));
   const staying = new Set([...others.map(({ kept }) => kept), ...switched.map(({ offered }) => offered.name)]);
+  for (const reference of unchanged) staying.add(catalog.nameOf(reference));
   await freeNames(context, scope, received, staying);
   const diverged = scope === 'whole' ? describeDivergedLog(context, point) : undefined;
   const nodeLocal =
@@ -80,7 +88,7 @@ export async function planClusterSnapshotInstall(
       ? await keepDroppedWithWrites(context, staying)
       : await keepDatabasesWithLostWrites(context, received, diverged);
   const placed = [
-    ...others.map((database) => toReplacementDatabase(context, database)),
+    ...(await mapInTimeSlices(allDatabasesTenant, others, (database) => toReplacementDatabase(context, database))),
     ...successors.flatMap((successor) => successor.placed),
     ...nodeLocal,
   ];
@@ -92,7 +100,9 @@ export async function planClusterSnapshotInstall(
   const names = new Set(placed.map(({ name }) => name));
   return {
     placed,
-    dropped: [...catalog.names().values()].filter((name) => databases.has(name) && !names.has(name)),
+    dropped: [...catalog.names()]
+      .filter(([reference, name]) => !unchanged.has(reference) && databases.has(name) && !names.has(name))
+      .map(([, name]) => name),
     operations: () => [
       ...successors.flatMap((successor) => successor.operations()),
       ...needingBootstrap.map(({ number }) => putNeedsBootstrapMarker(number)),
@@ -134,7 +144,8 @@ async function freeNames(
   received: readonly ReceivedSnapshotDatabase[],
   kept: ReadonlySet<string | undefined>,
 ): Promise<void> {
-  for (const { offered } of received) if (!kept.has(offered.name)) await catalog.freeName(offered.name);
+  for (const { offered } of received)
+    if (!kept.has(offered.name) && databases.has(offered.name)) await catalog.freeName(offered.name);
   if (scope === 'changes') return;
   for (const name of catalog.names().values()) {
     if (!usesLogReplication(databases.replication(name)) && !kept.has(name)) await catalog.renameToNodeLocal(name);

@@ -4,7 +4,7 @@ import { failure } from '../../errors/errors.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { SnapshotServer, snapshotServerDefaults } from './snapshot-server.ts';
 
-it('ends the scans of a snapshot when a piece could not be read and the peer does not return', async () => {
+it('closes the snapshot of the store when a piece could not be read and the peer does not return', async () => {
   const leader = await new ScriptedRaftLog().openLeader();
   const ack = { policy: 'async', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 } as const;
   for (const name of ['damaged', 'sound'])
@@ -21,23 +21,18 @@ it('ends the scans of a snapshot when a piece could not be read and the peer doe
     group: () => ({ snapshotMetadataAt: () => ({}) as never }),
     settings: snapshotServerDefaults,
   });
-  let isSoundScanEnded = false;
-  vi.spyOn(leader.store, 'scan')
-    .mockImplementationOnce(async function* () {
-      yield [];
-      throw failure('damaged_data');
-    })
-    .mockImplementationOnce(async function* () {
-      try {
-        yield [];
-      } finally {
-        isSoundScanEnded = true;
-      }
-    });
+  const snapshot = leader.store.snapshot();
+  vi.spyOn(leader.store, 'snapshot').mockReturnValue(snapshot);
+  const close = vi.spyOn(snapshot, 'close');
+  vi.spyOn(snapshot, 'scan').mockImplementationOnce(async function* () {
+    yield [];
+    throw failure('damaged_data');
+  });
 
-  await source.serve('n2', { op: 'open', atLeast: 0, have: [] });
+  await source.serve('n2', { op: 'begin', atLeast: 0 });
   const piece = source.serve('n2', { op: 'next', session: 1, piece: 0 });
   await expect(piece).rejects.toMatchObject({ code: 'damaged_data' });
+  expect(source.servedIndexOf('n2')).toBe(leader.catalog.appliedIndex());
   for (const fire of [...timers]) fire();
-  await expect.poll(() => isSoundScanEnded).toBe(true);
+  await expect.poll(() => close).toHaveBeenCalled();
 });

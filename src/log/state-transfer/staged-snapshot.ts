@@ -14,7 +14,9 @@ import { conflictListEntryEmptyValue, conflictListKeyOf } from '../../database/c
 import type { Databases } from '../../database/databases.ts';
 import { decodeDocumentHead } from '../../database/storage/records.ts';
 import { hashDocumentId } from '../../leaderless/core/merkle-buckets.ts';
+import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
+import { allDatabasesTenant, mapInTimeSlices } from '../../runtime/time-slices.ts';
 import {
   chunkIndexOfKey,
   chunkSetIdOfKey,
@@ -32,6 +34,8 @@ import type { ReceivedSnapshotDatabase } from './snapshot-install-plan.ts';
 
 /** The number of chunks in one request. Each has a quarter of a megabyte. */
 const chunksPerRequest = 3;
+/** Laying changes over a database mostly waits for scans. */
+const overlaidAtOnce = 16;
 
 /** Records of these kinds are always sent in full. So records that were not sent have to be deleted here. */
 const replacedKinds = [databaseKeyKinds.bucket, databaseKeyKinds.local, databaseKeyKinds.purge] as const;
@@ -39,7 +43,7 @@ const replacedKinds = [databaseKeyKinds.bucket, databaseKeyKinds.local, database
 export interface StagedSnapshotContext {
   readonly store: KeyValueStore;
   readonly databases: Databases;
-  readonly catalog: Pick<RaftGroupDatabases, 'names' | 'replicaOf'>;
+  readonly catalog: Pick<RaftGroupDatabases, 'nameOf' | 'replicaOf'>;
 }
 
 /** Fetches the records of these chunks, by their suffixes. Chunks that are gone are left out. */
@@ -64,29 +68,29 @@ export class StagedSnapshot {
   }
 
   /** Where each database's records are, or will be. */
-  get placed(): readonly ReceivedSnapshotDatabase[] {
+  get placed(): readonly StagedDatabase[] {
     return [...this.#databases.values()];
   }
 
   async begin(offers: readonly SnapshotManifestEntry[]): Promise<void> {
     const { databases } = this.#context;
-    const locations = offers.map((offered) => {
+    const locations = await mapInTimeSlices(allDatabasesTenant, offers, (offered) => {
       const kept = this.#keptFor(offered);
       return { offered, kept, localNumber: kept === undefined ? undefined : databases.numberOf(kept) };
     });
     let reserved = await databases.reserve(locations.filter(({ localNumber }) => localNumber === undefined).length);
-    for (const { localNumber, kept, offered } of locations) {
+    await mapInTimeSlices(allDatabasesTenant, locations, ({ localNumber, kept, offered }) => {
       const number = localNumber ?? reserved++;
       const keys = new DatabaseKeyBuilder(number);
       this.#databases.set(offered.reference, { offered, number, kept, keys, records: [], missing: [] });
-    }
+    });
   }
 
   #keptFor(offered: SnapshotManifestEntry): string | undefined {
     const { catalog } = this.#context;
     if (offered.scope === 'whole') return undefined;
     if (offered.scope === 'settings') return catalog.replicaOf(offered);
-    const name = catalog.names().get(offered.reference);
+    const name = catalog.nameOf(offered.reference);
     if (name === undefined) throw new Error('changes of a database that is not here');
     return name;
   }
@@ -115,34 +119,35 @@ export class StagedSnapshot {
     }
   }
 
-  /** The operations that lay the changes over the present data, which must not change meanwhile. */
-  async operations(): Promise<readonly StoreOperation[]> {
+  /**
+   * The operations that lay the changes over the present data, which must not change meanwhile.
+   * @param numbers those of the databases that are installed. Another log may have dropped or switched one of the others.
+   */
+  async operations(numbers: ReadonlySet<number>): Promise<readonly StoreOperation[]> {
     const operations: StoreOperation[] = [];
-    for (const database of this.#databases.values()) {
-      if (database.offered.scope === 'whole') continue;
-      const puts: StoreOperation[] = [];
-      // A database that was leaderless has graves, and a document that is written again leaves its grave.
-      const hasGraves =
-        database.offered.scope === 'changes' &&
-        (readDatabaseCounters(this.#context.store, database.keys).leaderless?.graves ?? 0) > 0;
-      if (database.offered.scope === 'changes') operations.push(...(await this.#deleteReplacedKinds(database)));
-      for (const { suffix, value } of database.records) {
-        const key = database.keys.ofSuffix(suffix);
-        if (databaseKeyKindOf(key) === databaseKeyKinds.head) {
-          operations.push(...this.#deleteDocumentRecords(database, key));
-          if (hasGraves) {
-            const grave = database.keys.grave(hashDocumentId(documentIdOfKey(key), sha256Digest128));
-            operations.push({ kind: 'delete', key: grave });
-          }
-          const conflictListKey = conflictListKeyOf(database.keys, decodeDocumentHead(documentIdOfKey(key), value));
-          if (conflictListKey !== undefined)
-            puts.push({ kind: 'put', key: conflictListKey, value: conflictListEntryEmptyValue });
-        }
-        puts.push({ kind: 'put', key, value });
-      }
-      operations.push(...puts);
-    }
+    const overlaid = this.placed.filter(({ number, offered }) => offered.scope !== 'whole' && numbers.has(number));
+    await forEachConcurrently(overlaid, overlaidAtOnce, (database) => this.#overlay(database, operations));
     return operations;
+  }
+
+  async #overlay(database: StagedDatabase, operations: StoreOperation[]): Promise<void> {
+    const { keys, offered, records } = database;
+    // A database that was leaderless has graves, and a document that is written again leaves its grave.
+    const hasGraves =
+      offered.scope === 'changes' && (readDatabaseCounters(this.#context.store, keys).leaderless?.graves ?? 0) > 0;
+    if (offered.scope === 'changes') await this.#deleteReplacedKinds(database, operations);
+    const puts: StoreOperation[] = [];
+    await mapInTimeSlices(allDatabasesTenant, records, ({ suffix, value }) => {
+      const key = keys.ofSuffix(suffix);
+      puts.push({ kind: 'put', key, value });
+      if (databaseKeyKindOf(key) !== databaseKeyKinds.head) return;
+      const id = documentIdOfKey(key);
+      operations.push(...this.#deleteDocumentRecords(database, key));
+      if (hasGraves) operations.push({ kind: 'delete', key: keys.grave(hashDocumentId(id, sha256Digest128)) });
+      const listKey = conflictListKeyOf(keys, decodeDocumentHead(id, value));
+      if (listKey !== undefined) puts.push({ kind: 'put', key: listKey, value: conflictListEntryEmptyValue });
+    });
+    for (const put of puts) operations.push(put);
   }
 
   /** Gives the snapshot up, and removes its records from the disk. */
@@ -158,7 +163,7 @@ export class StagedSnapshot {
     records: readonly SnapshotKeyValue[],
   ): Promise<void> {
     const { catalog, databases } = this.#context;
-    const name = catalog.names().get(reference);
+    const name = catalog.nameOf(reference);
     if (name === undefined) throw new Error('the database was dropped meanwhile');
     const { blobs } = databases.get(name);
     for (const { suffix, value } of records) {
@@ -167,14 +172,12 @@ export class StagedSnapshot {
     }
   }
 
-  async #deleteReplacedKinds({ keys }: StagedDatabase): Promise<StoreOperation[]> {
-    const operations: StoreOperation[] = [];
+  async #deleteReplacedKinds({ keys }: StagedDatabase, operations: StoreOperation[]): Promise<void> {
     for (const kind of replacedKinds) {
       for await (const entries of this.#context.store.scan(keys.range(kind), { keysOnly: true })) {
         for (const { key } of entries) operations.push({ kind: 'delete', key });
       }
     }
-    return operations;
   }
 
   /** Deletes the records that a document's present head leads to. */

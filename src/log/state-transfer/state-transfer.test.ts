@@ -1,5 +1,6 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { describe, expect, it } from 'vitest';
+import fc from 'fast-check';
+import { describe, expect, it, vi } from 'vitest';
 import {
   collectChanges,
   documentEdit,
@@ -30,6 +31,8 @@ async function opened(...names: readonly string[]) {
   return { log, leader, ledger: leader.databases.get(names[0]!) };
 }
 
+type Leader = Awaited<ReturnType<typeof opened>>['leader'];
+
 /** A follower that has applied the present log. */
 async function followerOf(log: ScriptedRaftLog): Promise<ScriptedLogReplica> {
   await log.whenApplied();
@@ -53,11 +56,12 @@ async function fill(database: Database, tag: string): Promise<void> {
   await attach(database, `${tag}-file`, Buffer.alloc(600_000, tag));
 }
 
+async function* streamOf(content: Buffer) {
+  yield content;
+}
+
 async function attach(database: Database, id: string, content: Buffer): Promise<void> {
-  const stream = async function* () {
-    yield content;
-  };
-  const blob = await database.storeBlob(stream(), 1e9);
+  const blob = await database.storeBlob(streamOf(content), 1e9);
   const attachments = [{ kind: 'stored', name: 'file', contentType: 'text/plain', blob }] as const;
   writtenRevisionOf((await database.edit([{ ...documentEdit(id, {}), attachments }]))[0]);
 }
@@ -136,13 +140,81 @@ describe('A replica that the log no longer reaches', () => {
     const { opened: states, answerBytes, requests } = await transferSnapshot({ from: leader, to: follower });
     expect(Object.fromEntries(states[0]!.databases.map(({ name, scope }) => [name, scope]))).toEqual({
       ledger: 'changes',
-      orders: 'changes',
       new: 'whole',
     });
     expect(requests.filter(({ op }) => op === 'contents')).toHaveLength(1);
     expect(Math.max(...answerBytes)).toBeLessThan(1_000_000);
     await expectEqual(follower, leader);
     expect(follower.databases.has('dropped')).toBe(false);
+  });
+
+  it('gets every database that an entry has changed, and keeps the others open', async () => {
+    const changes: Record<string, (database: Database, leader: Leader) => Promise<unknown>> = {
+      document: (database) => writeDocument(database, 'b', {}),
+      local: (database) => database.writeLocal('b', undefined, Buffer.from('{}')),
+      'local-gone': (database) => database.deleteLocal('a', '0-1'),
+      settings: (database) => database.setRevisionsLimit(7),
+      purge: (database) => purge(database, 'a'),
+      upload: (database) => database.storeBlob(streamOf(Buffer.from('not named yet')), 1e9),
+      policy: ({ name }, { cluster }) =>
+        cluster.setReplication(name, { strategy: 'single-leader', ack: { ...ack, policy: 'sync' } }),
+      dropped: ({ name }, { cluster }) => cluster.deleteDatabase(name),
+    };
+    const names = Object.keys(changes);
+    await fc.assert(
+      fc.asyncProperty(fc.subarray(names), fc.boolean(), async (changed, isSourceOld) => {
+        const { log, leader } = await opened(...names, 'idle');
+        for (const name of names) {
+          await writeDocument(leader.databases.get(name), 'a', {});
+          await leader.databases.get(name).writeLocal('a', undefined, Buffer.from('{}'));
+        }
+        const follower = await followerOf(log);
+        const before = new Map(names.map((name) => [name, follower.databases.get(name)]));
+        for (const name of changed) await changes[name]!(leader.databases.get(name), leader);
+        await writeDocument(leader.databases.get('idle'), 'so that there is an entry', {});
+        await log.whenApplied();
+        await transferSnapshot({ from: leader, to: follower, isSourceOld });
+        await expectEqual(follower, leader);
+        expect(names.filter((name) => before.get(name)!.isRetired)).toEqual(isSourceOld ? names : changed);
+      }),
+      { numRuns: 12, examples: [[names, false]] },
+    );
+  });
+
+  it('reads as much behind 1,200 unchanged databases as behind one, but for their settings', async () => {
+    const cost = async (count: number) => {
+      const { log, leader, ledger } = await opened('ledger', ...Array.from({ length: count }, (_, at) => `idle-${at}`));
+      const follower = await followerOf(log);
+      await writeDocument(ledger, 'a', {});
+      await log.whenApplied();
+      const snapshot = leader.store.snapshot();
+      vi.spyOn(leader.store, 'snapshot').mockReturnValue(snapshot);
+      const scans = [snapshot, leader.store, follower.store].map((reader) => vi.spyOn(reader, 'scan'));
+      const reads = [snapshot, leader.store, follower.store].map((reader) => vi.spyOn(reader, 'get'));
+      const loads = vi.spyOn(follower.databases, 'load');
+      const { requests } = await transferSnapshot({ from: leader, to: follower });
+      expect(follower.databases.count).toBe(count + 1);
+      expect(requests.filter(({ op }) => op === 'compare')).toHaveLength(Math.ceil(count / 1_000));
+      const callsOf = (spies: typeof scans | typeof reads) =>
+        spies.flatMap(({ mock }) => mock.calls.map(() => 1)).length;
+      return { scans: callsOf(scans), reads: callsOf(reads) - 2 * count, loads: loads.mock.calls.length };
+    };
+    expect(await cost(1_200)).toEqual({ ...(await cost(1)), loads: 1 });
+  });
+
+  it('gets the list of databases in pages when it is empty, and their records by one scan', async () => {
+    const { log, leader } = await opened(...Array.from({ length: 1_001 }, (_, at) => `person-${at}`));
+    for (const name of ['person-0', 'person-1000']) await writeDocument(leader.databases.get(name), name, {});
+    await log.whenApplied();
+    const snapshot = leader.store.snapshot();
+    vi.spyOn(leader.store, 'snapshot').mockReturnValue(snapshot);
+    const scan = vi.spyOn(snapshot, 'scan');
+    const follower = await openScriptedFollower();
+    const { requests } = await transferSnapshot({ from: leader, to: follower });
+    expect(requests.filter(({ op }) => op === 'list')).toHaveLength(2);
+    expect(scan).toHaveBeenCalledTimes(1);
+    expect(follower.databases.names()).toEqual(leader.databases.names());
+    expect(readBodyValue(follower.databases.get('person-1000'), 'person-1000')).toEqual({});
   });
 
   it('gets nothing but positions when nothing changed', async () => {

@@ -69,6 +69,7 @@ export async function openRegionRaftGroup(
     // No write is acknowledged before a majority has it.
     onRecovered: async () => {},
     runExclusive,
+    whenCreated: clusterApplied,
     initMissingReplicas: () => initReplicasMissedInStrategySwitch(context, replicated.group, runExclusive),
     planInstall: async (arrival) => {
       const place = { clusterApplied: cluster.status().applied, region: record.group };

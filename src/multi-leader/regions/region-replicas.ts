@@ -31,6 +31,7 @@ import type {
   SnapshotInstallPlan,
 } from '../../log/state-transfer/snapshot-install-plan.ts';
 import type { RandomSource } from '../../runtime/ports.ts';
+import { allDatabasesTenant, mapInTimeSlices } from '../../runtime/time-slices.ts';
 import {
   appliedLogPositionKey,
   DatabaseKeyBuilder,
@@ -191,8 +192,8 @@ async function readUnappliedEntries(
 }
 
 /**
- * Arranges a fetched snapshot of the region. Databases of the cluster that the other node did not offer are new ones
- * there or here, and nobody has written to them.
+ * Arranges a fetched snapshot of the region. Databases of the cluster that the other node did not offer are unchanged, or so new
+ * that nobody has written to them.
  * @throws Error when the snapshot has databases that the cluster's log has not brought here yet: the caller tries again
  */
 export async function planRegionSnapshotInstall(
@@ -209,18 +210,23 @@ export async function planRegionSnapshotInstall(
   const known = arrived.filter(isHere);
   const dropped = arrived.filter((database) => !isHere(database));
   const numbers = new Map<DatabaseRaftRef, number>(known.map(({ number, offered }) => [offered.reference, number]));
+  const replaced = [...here.values()].filter(
+    ({ reference, replication }) => numbers.has(reference) || replication.region !== region,
+  );
+  const startsEmpty = ({ reference, replication }: (typeof replaced)[number]) =>
+    !numbers.has(reference) && replication.region === undefined;
+  let reserved = await databases.reserve(replaced.filter(startsEmpty).length);
   const placed: DatabaseToSwapIn[] = [];
   const settings: StoreOperation[] = [];
-  for (const [reference, { name, replication }] of here) {
-    const isOwn = replication.region === undefined;
+  await mapInTimeSlices(allDatabasesTenant, replaced, (replica) => {
+    const { name, reference, replication } = replica;
     const before = databases.numberOf(name);
-    const number = numbers.get(reference) ?? (isOwn ? await databases.reserve() : before);
+    const number = startsEmpty(replica) ? reserved++ : (numbers.get(reference) ?? before);
     const incarnation = deriveReplicaIncarnation(replication, { identity: replication.identity, diskOrRegion: region });
     placed.push({ name, number, incarnation, replication: { ...replication, region } });
-    // An empty one, too: its first write may be on its way to the disk.
-    if (isOwn) placed.push(renameOwnReplica(databases, name, replication.identity));
+    if (replication.region === undefined) placed.push(renameOwnReplica(databases, name, replication.identity));
     settings.push(...copySettingsOperations(store, before, number, numbers.has(reference)));
-  }
+  });
   return {
     placed,
     dropped: [],
@@ -233,12 +239,15 @@ export async function planRegionSnapshotInstall(
 
 /** The own replica of a database, under another name, until its documents are in the region's one. */
 function renameOwnReplica(databases: Databases, name: string, identity: string): DatabaseToSwapIn {
-  const { incarnation } = databases.get(name);
+  const own = databases.get(name);
+  const { incarnation } = own;
   return {
     name: nodeLocalDatabaseNameOf(name, incarnation),
     number: databases.numberOf(name),
     incarnation,
     replication: { strategy: 'multi-leader', movesInto: name, movesIntoIdentity: identity },
+    // Its first write may be on its way to the disk now.
+    isWorthKeeping: () => own.place > 0,
   };
 }
 

@@ -44,7 +44,15 @@ export class RegionStateMachine implements RaftStateMachine, RaftGroupDatabases 
 
   /** The databases whose replica here is that of the region. */
   names(): ReadonlyMap<DatabaseRaftRef, string> {
-    return new Map([...this.#context.catalog.names()].filter(([, name]) => this.logsContentOf(name)));
+    const names = new Map<DatabaseRaftRef, string>();
+    for (const [reference, name] of this.#context.catalog.names())
+      if (this.logsContentOf(name)) names.set(reference, name);
+    return names;
+  }
+
+  nameOf(reference: DatabaseRaftRef): string | undefined {
+    const name = this.#context.catalog.names().get(reference);
+    return name !== undefined && this.logsContentOf(name) ? name : undefined;
   }
 
   loggedNames(): ReadonlyMap<DatabaseRaftRef, string> {
