@@ -15,6 +15,7 @@
 import { join } from 'node:path';
 import { DynamicClusterConfig } from './access/dynamic-settings.ts';
 import { ClusterNode } from './cluster/cluster.ts';
+import { createContentLoggingCheck } from './cluster/content-logging-check.ts';
 import { PullFromPeersProgress } from './cluster/copy-progress-tracker.ts';
 import { NodeRemovalDriver } from './cluster/node-removal-driver.ts';
 import { openClusterRaftLog } from './cluster/open-cluster-log.ts';
@@ -345,6 +346,8 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   parts.add(new ReplacedReplicaMerger({ ...base, scheduler: replications.scheduler, moving }));
   parts.add(new ReplicatorDatabaseMigration({ ...replicatorContext, peers }));
   parts.add(drops);
+  const doAllLeadersLogContents = createContentLoggingCheck({ ...base, peers: peerNames });
+  parts.add({ start: () => databases.compactions.start({ ...settings, doAllLeadersLogContents }) });
 
   // A node that closes first stores its live documents, while there is a leader. Then it hands over, and answers its last requests.
   parts.add({ close: () => app.leave(() => parts.handOver()) });

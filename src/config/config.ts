@@ -238,6 +238,8 @@ export interface NodeOptions extends PerUserDatabaseOptions {
   readonly console?: boolean;
   /** How long a signed-in user may be idle. Equal on all nodes. Default 1440, a day. */
   readonly sessionMinutes?: number;
+  /** The bytes of replaced revisions that all databases of this node may keep together. Default 256,000,000. */
+  readonly oldRevisionsBytesMax?: number;
   /** Whether a user who sets a new password must send `old_password` with it. Equal on all nodes. Default false. */
   readonly oldPassword?: boolean;
   /** The iterations of PBKDF2 for a new password. Default 600,000. Fewer make tests quick, and a stolen hash easy to break. */
@@ -311,6 +313,7 @@ export interface NodeSettings {
   readonly corsOrigins: readonly string[];
   readonly hasConsole: boolean;
   readonly sessionMs: number;
+  readonly oldRevisionsBytesMax: number;
   readonly needsOldPassword: boolean;
   readonly hashIterations: number | undefined;
   readonly signUpByOption: boolean | undefined;
@@ -334,6 +337,8 @@ export class OptionsError extends Error {
 const secretLengthMin = 16;
 /** A check of a hash with more iterations would hold a thread for seconds. */
 export const pbkdf2IterationsMax = 5_000_000;
+/** With a smaller budget, nearly every write would be followed by a compaction. */
+const oldRevisionsBytesMin = 10_000;
 const sessionMinutesMax = 366 * 24 * 60;
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/;
 
@@ -356,6 +361,7 @@ const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserDatab
   name: true,
   noAdmin: true,
   oldPassword: true,
+  oldRevisionsBytesMax: true,
   passwordIterations: true,
   peers: true,
   providers: true,
@@ -408,6 +414,7 @@ export function resolveNodeOptions(options: OpenOptions): NodeSettings {
     corsOrigins: (options.corsOrigins ?? []).map(parseCorsOrigin),
     hasConsole: options.console ?? true,
     sessionMs: sessionMs(options.sessionMinutes ?? 24 * 60),
+    oldRevisionsBytesMax: oldRevisionsBytesMax(options.oldRevisionsBytesMax ?? 256_000_000),
     needsOldPassword: options.oldPassword ?? false,
     hashIterations: hashIterations(options.passwordIterations),
     signUpByOption: options.signUp,
@@ -592,6 +599,11 @@ function perUserValues(options: PerUserDatabaseOptions): ReadonlyMap<string, str
 function hashIterations(count: number | undefined): number | undefined {
   if (count === undefined || (Number.isInteger(count) && count >= 1 && count <= pbkdf2IterationsMax)) return count;
   throw new OptionsError(`passwordIterations must be a whole number from 1 to ${pbkdf2IterationsMax}.`);
+}
+
+function oldRevisionsBytesMax(bytes: number): number {
+  if (Number.isSafeInteger(bytes) && bytes >= oldRevisionsBytesMin) return bytes;
+  throw new OptionsError(`--old-revisions-bytes-max must be a whole number of at least ${oldRevisionsBytesMin} bytes.`);
 }
 
 function sessionMs(minutes: number): number {

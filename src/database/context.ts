@@ -12,6 +12,8 @@ import type { StorageQuotaRules } from './admission/storage-quota.ts';
 import type { DatabaseTemplateValidationFunction, ValidationFunctionRunner } from './admission/write-validator.ts';
 import type { Database } from './database.ts';
 import type { CompactionHolds } from './storage/compaction-holds.ts';
+import type { RangeReclaimer } from './storage/range-reclaimer.ts';
+import type { UnnamedContents } from './storage/unnamed-contents.ts';
 import type { DatabaseWritePath } from './writing/write-path.ts';
 
 export type DatabaseStoreAndKeyBuilder = Pick<ServerDatabaseContext, 'keys' | 'store'>;
@@ -23,6 +25,8 @@ export interface ServerDatabaseContext {
   readonly range: StoreKeyRange;
   readonly store: KeyValueStore;
   readonly holds: CompactionHolds;
+  readonly unnamed: UnnamedContents;
+  readonly reclaimer: RangeReclaimer;
   readonly digest: DigestFunction;
   readonly clock: Clock;
   readonly random: RandomSource;

@@ -116,15 +116,6 @@ describe('Edits', () => {
     });
   });
 
-  it('compacts by itself once superseded bodies take more space than current ones', async () => {
-    const database = await openTestDatabase();
-    const first = await writeDocument(database, 'x', { n: 0, filler: 'f'.repeat(4_000_000) });
-    let base = first;
-    for (let n = 1; n < 12; n++) base = await writeDocument(database, 'x', { n, filler: 'f'.repeat(4_000_000) }, base);
-    await expect.poll(() => database.read('x', { revision: first }).kind).toBe('missing');
-    expect(database.read('x').kind).toBe('found');
-  });
-
   it('remembers no more ancestors than the limit', async () => {
     const database = await openTestDatabase();
     await database.setRevisionsLimit(3);

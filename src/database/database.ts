@@ -80,8 +80,9 @@ import {
   databaseSettingsFromResolver,
   decodeDatabaseSettings,
 } from './settings.ts';
+import { revisionRecordBytes } from './storage/batch-garbage.ts';
 import { AttachmentBlobStore, type BlobContent } from './storage/blobs.ts';
-import { DatabaseCompactor, isCompactionDue } from './storage/compaction.ts';
+import { DatabaseCompactor } from './storage/compaction.ts';
 import { type PurgeRecord, readPurgeRecords } from './storage/purge-records.ts';
 import { bytesWrittenByOperations } from './storage/storage-usage.ts';
 import { isStrategySwitchedError, StrategySwitchWriteGate } from './write-gate.ts';
@@ -287,6 +288,11 @@ export class Database {
     return this.feed.currentSequence();
   }
 
+  /** Whether writes come from a replicated log. */
+  get isLogged(): boolean {
+    return this.#context.isLogged === true;
+  }
+
   /** The last entry of a log that has changed this replica. */
   get lastEntry(): number | undefined {
     return this.#counters.lastEntry;
@@ -365,10 +371,14 @@ export class Database {
 
   async info(): Promise<DatabaseInfo> {
     const fileBytes = await this.#records.store.approximateBytes(this.#context.range);
-    const { bodyBytes, supersededBytes } = this.#counters;
-    const externalBytes = bodyBytes + (await this.blobs.totalBytes());
-    // Assumes that superseded bodies compress as well as current ones.
-    const activeShare = externalBytes / Math.max(1, externalBytes + supersededBytes);
+    const { bodyBytes, documents, supersededBytes, tombstones } = this.#counters;
+    const contentBytes = await this.blobs.totalBytes();
+    const unnamedBytes = this.#context.unnamed.bytesOf(this.#context.keys.number);
+    const externalBytes = bodyBytes + contentBytes;
+    // Each document has a head and a row in the feed. Assumes that all bytes compress equally well.
+    const liveBytes =
+      bodyBytes + (documents + tombstones) * 2 * revisionRecordBytes + Math.max(contentBytes - unnamedBytes, 0);
+    const reclaimableShare = (supersededBytes + unnamedBytes) / Math.max(1, liveBytes + supersededBytes + unnamedBytes);
     return {
       name: this.name,
       documentCount: this.#counters.documents,
@@ -379,7 +389,7 @@ export class Database {
       incarnation: this.incarnation,
       compactRunning: this.#compactor?.running !== undefined,
       fileBytes,
-      activeBytes: supersededBytes === 0 ? fileBytes : Math.round(fileBytes * activeShare),
+      activeBytes: Math.round(fileBytes * (1 - reclaimableShare)),
       externalBytes,
     };
   }
@@ -608,6 +618,7 @@ export class Database {
       writer: this.#writer,
       blobs: this.blobs,
       settings: () => this.#applySettings,
+      counters: () => this.#counters,
       stopped: () => this.isRetired,
     });
     return this.#compactor;
@@ -645,14 +656,15 @@ export class Database {
 
   async #commit(batch: CommitReadyWriteBatch, options: StoreCommitOptions): Promise<void> {
     if (batch.operations.length === 0) return;
-    await this.feed.commit(batch, options, (stored) => this.#adopt(batch, stored));
+    const listed = batch.garbage?.listContents(this.#context.unnamed, this.#context.keys.number);
+    const whole = listed === undefined ? batch : { ...batch, operations: [...batch.operations, ...listed] };
+    await this.feed.commit(whole, options, (stored) => this.#adopt(batch, stored));
     this.#backgroundResolver()?.update(batch);
   }
 
   /** Brings the parts in memory up to a batch that is durable. */
   #adopt({ counters, designs, settings, sums }: CommitReadyWriteBatch, stored: readonly StoreOperation[]): void {
     const { compactions } = this.#applySettings;
-    const hasChanges = counters.lastSequence !== this.place;
     if (settings !== undefined) this.#adoptSettings(decodeDatabaseSettings(settings));
     this.#newDocuments = tellStoreToExpectNewIds(this.#context, this.#newDocuments, this.#counters, counters);
     this.#counters = counters;
@@ -660,9 +672,7 @@ export class Database {
     this.admission.validator.designsChanged(designs);
     if (sums !== undefined) this.leaderless?.tree.adopt(sums);
     this.admission.recordStoredBytes(() => bytesWrittenByOperations(stored));
-    const isRequested = this.#applySettings.compactions !== compactions && !this.needsBootstrap;
-    const isDue = hasChanges && this.#compactor?.running === undefined && isCompactionDue(counters);
-    if (isRequested || isDue) void this.compactor.request();
+    if (this.#applySettings.compactions !== compactions && !this.needsBootstrap) void this.compactor.request();
   }
 
   /**

@@ -30,6 +30,7 @@ import type { DatabaseReplicationConfig } from './model.ts';
 import { openDatabase } from './open-database.ts';
 import { restoreSettingsToNewUsersDb, saveSettingsOnUsersDbDrop } from './settings-document.ts';
 import { CompactionHolds } from './storage/compaction-holds.ts';
+import { CompactionQueue } from './storage/compaction-queue.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from './storage/records.ts';
 import type { DatabaseWritePath } from './writing/write-path.ts';
 
@@ -95,6 +96,7 @@ const OPENED_AT_ONCE = 32;
 export class Databases {
   /** The store through which all open databases write. */
   readonly store: CommitNotifyingStore;
+  readonly compactions: CompactionQueue;
   readonly #context: DatabasesContext;
   readonly #holds = new CompactionHolds();
   readonly #open = new Map<string, Database>();
@@ -132,12 +134,14 @@ export class Databases {
     this.#context = { ...context, store: this.store };
     const onFailure = (cause: unknown) => context.onBackgroundFailure('resolving conflicts', cause);
     this.#resolving = new BackgroundTask({ clock: context.clock, run: () => this.#resolveAll(), onFailure });
+    this.compactions = new CompactionQueue(this.#context, this);
   }
 
   /** Reads the catalog and continues work that a crash interrupted. The node calls this once. */
   async open(routeWrites?: WritePathFactory): Promise<this> {
     this.#routeWrites = routeWrites;
     const { store } = this.#context;
+    await this.compactions.unnamed.load(store);
     // A database begins to merge its conflicts when it is opened, which a function of its template would forbid.
     if (store.get(catalogEntryKey(templatesDatabaseName)) !== undefined) this.#inheritedBy = () => 'missing';
     for await (const entries of store.scan(catalogKeyRange)) {
@@ -342,7 +346,10 @@ export class Databases {
       const gone = before.map((name) => this.numberOf(name)).filter((number) => !kept.has(number));
       const marker = Buffer.from('replaced');
       const doomed = await mapInTimeSlices(allDatabasesTenant, gone, (each) => putOf(droppedDatabaseKey(each), marker));
-      const placing = await mapInTimeSlices(allDatabasesTenant, staying, placeOperations);
+      const placing = await mapInTimeSlices(allDatabasesTenant, staying, (each) => [
+        ...placeOperations(each),
+        this.compactions.unnamed.add(each.number, 'survey'),
+      ]);
       let isDurable = false;
       try {
         isDurable = await commit([
@@ -394,7 +401,9 @@ export class Databases {
     void this.#resolving.close();
     await this.#changes;
     const closed = nodeClosedError();
+    const compacted = this.compactions.close();
     await Promise.all([...this.#open.values()].map((database) => database.retire(closed)));
+    await compacted;
     await this.#sweeping;
   }
 
@@ -406,6 +415,8 @@ export class Databases {
     const database = await openDatabase({
       store,
       holds: this.#holds,
+      unnamed: this.compactions.unnamed,
+      reclaimer: this.compactions.reclaimer,
       digest,
       clock,
       random,
@@ -446,6 +457,8 @@ export class Databases {
       ...this.#context,
       ...location,
       holds: this.#holds,
+      unnamed: this.compactions.unnamed,
+      reclaimer: this.compactions.reclaimer,
       isLogged: true,
       isCopy: true,
       onCommit: () => {},
@@ -497,6 +510,7 @@ export class Databases {
     const { store } = this.#context;
     // A reserved number may be in use after all, because of a commit with an unknown outcome.
     if (store.get(droppedDatabaseKey(number)) === undefined) return;
+    await this.compactions.forget(number);
     let doomed: StoreOperation[] = [];
     for await (const entries of store.scan(databaseKeyRange(number), { keysOnly: true })) {
       for (const { key } of entries) doomed.push({ kind: 'delete', key });

@@ -29,7 +29,7 @@ interface BackgroundTaskOptions {
   readonly clock: Clock;
   readonly run: () => Promise<NextTaskRun | undefined> | Promise<void> | NextTaskRun | void;
   readonly onFailure: (error: unknown) => void;
-  readonly pace?: NextTaskRun | (() => NextTaskRun);
+  readonly pace?: NextTaskRun | (() => NextTaskRun | undefined);
   readonly backoff?: RetryBackoff;
 }
 

@@ -22,6 +22,9 @@ const nodeKeyDescriptions: Readonly<Record<string, string>> = {
   S: 'the stage of this node, which is bootstrapping',
   U: 'a note about recent writes',
   Y: 'a note about a copy for a switch',
+  Q: 'a note for a compaction',
+  B: 'a note for a compaction',
+  V: 'a note for a compaction',
   H: 'a hint for another replica',
 };
 

@@ -16,6 +16,11 @@
  *   W                          dynamic settings, while `_users` is deleted: see database/settings-document.ts
  *   Y prepared                 a copy that a switch of strategy may use: see log/catalog/caught-up-copies.ts (JSON)
  *   H owner* number            hints for a replica that did not answer: see leaderless/hints/hint-store.ts
+ *   Q number name              a content that may have no name: see database/storage/unnamed-contents.ts (JSON)
+ *   Q                          the databases of earlier releases are queued for a survey
+ *   B number sha256 id         a document that names a content: see database/storage/content-references.ts
+ *   B number                   the sequence through which these are indexed (JSON)
+ *   V random                   a range that the store has to rewrite: see database/storage/range-reclaimer.ts (JSON)
  *   D number kind …            everything of one database, so that dropping it is one range:
  *     c                          counters, written with every batch
  *     s                          settings: security, limits (JSON)
@@ -69,6 +74,9 @@ const REGION = 0x45;
 const STAGE = 0x53;
 const UNCONFIRMED = 0x55;
 const SWITCH_COPY = 0x59;
+const UNNAMED_CONTENT = 0x51;
+const CONTENT_REFERENCE = 0x42;
+const RECLAIM_REQUEST = 0x56;
 
 /** Bytes before the part that depends on the kind: 'D', u32 database number, kind. */
 export const databaseKeyPrefixLength = 6;
@@ -195,6 +203,44 @@ export function parseHandoffHintKey(key: Uint8Array): { readonly owner: string; 
   return { owner: text, number: readUint48BE(key, end) };
 }
 
+export const surveysQueuedKey: Uint8Array = Uint8Array.of(UNNAMED_CONTENT);
+
+export function unnamedContentKey(number: number, name: string): Uint8Array {
+  return prefixed(UNNAMED_CONTENT, concat(u32(number), encoder.encode(name)));
+}
+
+export const unnamedContentKeyRange = { ...keysBeginningWith(UNNAMED_CONTENT), from: successorKey(surveysQueuedKey) };
+
+export function parseUnnamedContentKey(key: Uint8Array): { readonly number: number; readonly name: string } {
+  return { number: new DataView(key.buffer, key.byteOffset).getUint32(1), name: decoder.decode(key.subarray(5)) };
+}
+
+export function contentReferencePositionKey(number: number): Uint8Array {
+  return prefixed(CONTENT_REFERENCE, u32(number));
+}
+
+export function contentReferenceKey(number: number, sha256Hex: string, id: string): Uint8Array {
+  return concat(contentReferencePositionKey(number), concat(fromHex(sha256Hex), encoder.encode(id)));
+}
+
+/** The keys of one content, or all keys of the database. */
+export function contentReferenceKeyRange(number: number, sha256Hex?: string): StoreKeyRange {
+  if (sha256Hex === undefined)
+    return { from: contentReferencePositionKey(number), to: contentReferencePositionKey(number + 1) };
+  const from = contentReferenceKey(number, sha256Hex, '');
+  return { from, to: concat(from, Uint8Array.of(NO_UTF8)) };
+}
+
+export function documentIdOfContentReferenceKey(key: Uint8Array): string {
+  return Buffer.from(key.subarray(5 + 32)).toString();
+}
+
+export function reclaimRequestKey(randomHex: string): Uint8Array {
+  return prefixed(RECLAIM_REQUEST, fromHex(randomHex));
+}
+
+export const reclaimRequestKeyRange = keysBeginningWith(RECLAIM_REQUEST);
+
 export function databaseKeyRange(number: number): StoreKeyRange {
   return { from: prefixed(DATABASE, u32(number)), to: prefixed(DATABASE, u32(number + 1)) };
 }
@@ -284,6 +330,10 @@ export class DatabaseKeyBuilder {
 
   chunk(chunkSetHex: string, index: number): Uint8Array {
     return this.#withTail(databaseKeyKinds.chunk, concat(fromHex(chunkSetHex), u32(index)));
+  }
+
+  chunksOf(chunkSetHex: string): StoreKeyRange {
+    return { from: this.chunk(chunkSetHex, 0), to: this.chunk(chunkSetHex, 0xffff_ffff) };
   }
 
   /** The key in this database that has the given suffix; see {@link stripDatabaseKeyPrefix}. */

@@ -43,6 +43,7 @@ test('every flag has its environment variable and its key in the config file, an
     'tls-optional': 'on',
     'cors-origins': 'http://a,http://b',
     'session-minutes': '30',
+    'old-revisions-bytes-max': '1000000',
     'old-password': 'on',
     'sign-up': 'on',
     providers: '{"auth": {"issuer": "https://login.example/", "audience": ["tercet"]}}',

@@ -85,6 +85,10 @@ export const serveSettingFlags = {
     value: 'MINUTES',
     help: 'How long a signed-in user may be idle (default 1440, a day). The same on\nall nodes.',
   },
+  'old-revisions-bytes-max': {
+    value: 'BYTES',
+    help: 'Replaced revisions that all databases of this node keep together, before it\ncompacts the largest (default 256000000).',
+  },
   'old-password': {
     value: 'on/off',
     help: 'on: a user who sets a new password must give the old one (default off). The\nsame on all nodes.',
@@ -184,6 +188,7 @@ function toOptions(settings: Settings, limits: Partial<AdjustableLimits>, secret
     corsOrigins: settings['cors-origins'] && splitList(settings['cors-origins'].join(',')),
     console: onOff('console'),
     sessionMinutes: one('session-minutes') && Number(one('session-minutes')),
+    oldRevisionsBytesMax: readBytes('old-revisions-bytes-max', one('old-revisions-bytes-max')),
     oldPassword: onOff('old-password'),
     signUp: onOff('sign-up'),
     providers: readProviders(one('providers')),
@@ -262,7 +267,7 @@ function fileValue(key: string, value: unknown): readonly string[] {
   if (key === 'peers' && isJsonObject(value))
     return Object.entries(value).map(([name, url]) => `${name}=${String(url)}`);
   if (key === 'providers' && typeof value !== 'string') return [JSON.stringify(value)];
-  if ((key === 'session-minutes' || key === 'per-user-bytes-max') && typeof value === 'number') return [String(value)];
+  if ((key === 'session-minutes' || key.endsWith('-bytes-max')) && typeof value === 'number') return [String(value)];
   const list = Array.isArray(value) ? value : [value];
   if (!list.every((item) => typeof item === 'string')) {
     throw new OptionsError(`The config key "${key}" must be a string, or a list of strings where several make sense.`);

@@ -9,6 +9,7 @@ import {
   emptyRevisionGraph,
   findRevisionGraphNode,
   indexOfRevision,
+  isLeafRevision,
   type RevisionGraph,
 } from '../../document/graph/revision-graph.ts';
 import {
@@ -278,6 +279,10 @@ export function readOpenRevsEntryFromHead(
   const revision = parseRevision(text);
   const body = revision === undefined ? undefined : bodyOf(context, head, revision);
   if (revision === undefined || body === undefined) return { kind: 'missing', revision: text };
+  // A replaced revision may outlast its contents. A replicator would fail on it, and takes the leaf in place of a missing one.
+  const isSwept = ({ blob }: { readonly blob: string }) => context.store.get(context.keys.blob(blob)) === undefined;
+  if (body.attachments.length > 0 && !isLeafRevision(head.graph, revision) && body.attachments.some(isSwept))
+    return { kind: 'missing', revision: text };
   return {
     kind: 'found',
     document: toDocumentRevision(context, head, revision, body, { path: options.path === true }, options.pathUntil),

@@ -1,10 +1,10 @@
-/** Contents of attachments that arrive while a compaction looks for contents without a name. */
+/** Contents of attachments that arrive while a sweep deletes contents without a name. */
 
 import { expect, test } from 'vitest';
-import { systemRandom } from '../../runtime/system-random.ts';
-import { DatabaseKeyBuilder } from '../../store/keys.ts';
+import { openTestDatabase } from '../../../test/support/memory-database.ts';
+import { TestClock } from '../../../test/support/test-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { AttachmentBlobStore } from './blobs.ts';
+import type { AttachmentBlobStore } from './blobs.ts';
 
 const hourMs = 3_600_000;
 
@@ -30,34 +30,33 @@ const installed = async (blobs: AttachmentBlobStore) => {
 test.each([
   { way: 'stored here', bring: stored },
   { way: 'brought by another replica', bring: installed },
-])('a content that becomes durable during a sweep keeps its chunks: $way', async ({ bring }) => {
-  let now = 0;
-  const held: (() => void)[] = [];
-  let isSlow = false;
-  const store = createMemoryStore({
-    sync: async () => {
-      if (isSlow) await new Promise<void>((resolve) => held.push(resolve));
-    },
-  });
-  const clock = { now: () => now, monotonic: () => now, after: () => () => {} };
-  const blobs = new AttachmentBlobStore({ store, keys: new DatabaseKeyBuilder(1), clock, random: systemRandom });
-  const unnamed = await blobs.store(content('unnamed'), 100);
-  now += 2 * hourMs;
-  const answerOnce = async () => {
-    await expect.poll(() => held.length).toBe(1);
-    held.pop()?.();
-  };
-  isSlow = true;
-  const bringing = bring(blobs);
-  if (bring === installed) await answerOnce();
-  // Its record is being written to the disk, and the sweep reads only records that are there.
-  await expect.poll(() => held.length).toBe(1);
-  const sweeping = blobs.sweep(async () => new Set());
-  await new Promise((resolve) => setImmediate(resolve));
-  isSlow = false;
-  held.pop()?.();
-  const { blob } = await bringing;
-  await sweeping;
+])('a content stays when it arrives again at any step of its sweep: $way', async ({ bring }) => {
+  for (let steps = 0; steps < 12; steps += 1) {
+    const clock = new TestClock();
+    const nextTick = () => new Promise<void>((resolve) => setImmediate(resolve));
+    const { blobs, compactor } = await openTestDatabase(createMemoryStore({ sync: nextTick }), clock);
+    const unnamed = await blobs.store(content('unnamed'), 100);
+    await bring(blobs);
+    clock.jump(2 * hourMs);
+    const sweeping = compactor.sweep(clock.monotonic());
+    for (let step = 0; step < steps; step += 1) await nextTick();
+    const { blob } = await bring(blobs);
+    await sweeping;
+    expect(await textOf(blobs, blob)).toBe('new');
+    await expect(textOf(blobs, unnamed.blob)).rejects.toMatchObject({ code: 'not_found' });
+  }
+});
+
+test('chunks that another replica sends again stay, also when their record does not follow', async () => {
+  const clock = new TestClock();
+  const { blobs, compactor } = await openTestDatabase(undefined, clock);
+  const { blob } = await installed(blobs);
+  clock.jump(hourMs);
+  await blobs.installChunk('c0', 0, Buffer.from('new'));
+  await compactor.sweep(clock.monotonic());
   expect(await textOf(blobs, blob)).toBe('new');
-  await expect(textOf(blobs, unnamed.blob)).rejects.toMatchObject({ code: 'not_found' });
+  clock.jump(hourMs);
+  expect(blobs.willBeNamed(blob)).toBe(true);
+  await compactor.sweep(clock.monotonic());
+  expect(await textOf(blobs, blob)).toBe('new');
 });

@@ -1,36 +1,34 @@
 /**
  * Stores the contents of attachments (blobs) in the key-value store: each once per database, in chunks, under its
- * SHA-256. The write paths stream uploads in, `Database` streams them out, and compaction sweeps unused ones.
+ * SHA-256. The write paths stream uploads in, `Database` streams them out, and sweeps delete unused ones (content-sweep.ts).
  *
  * A content streams in under a chunk set with a random name, because its digest is known only at the end. Then one
  * record links the digest and the chunk set. If the content is already here, that is noticed now, and the new chunks are
- * deleted. Compaction deletes chunk sets without a record (of uploads that a crash interrupted) and blobs that no
- * revision names. A blob is pinned for some time after its arrival, so that the write that will name it finds it. When
- * writes come from a log, compaction deletes a blob only after two compactions have found it without a name, at least as
- * long apart as a pin lasts.
+ * deleted. Chunk sets without a record, and blobs that no write has named yet, are on the node's list of unnamed contents.
+ * There they wait for an hour, so that the write that will name them finds them.
  */
 
 import { createHash } from 'node:crypto';
 import { databaseNotFoundError, failure, type TercetError } from '../../errors/errors.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
-import { blobDigestOfKey, chunkSetIdOfKey, databaseKeyKinds } from '../../store/keys.ts';
-import type { StoreOperation } from '../../store/store.ts';
+import {
+  blobDigestOfKey,
+  chunkIndexOfKey,
+  chunkSetIdOfKey,
+  type DatabaseKeyBuilder,
+  databaseKeyKinds,
+} from '../../store/keys.ts';
+import type { StoreKeyRange, StoreOperation } from '../../store/store.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { BlobReference } from '../model.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from './records.ts';
+import { contentPinMs, type UnnamedContentName } from './unnamed-contents.ts';
 
 const CHUNK_BYTES = 262_144;
-/** The time that a content waits for the write that names it. It is longer than any request may take. */
-const PIN_MS = 3_600_000;
-/**
- * In a database whose writes come from a log: the time that a content must be without a name before it is deleted. The
- * entry that names it may still arrive, however old the content is, and entries may be applied with pauses between them.
- */
-const UNNAMED_MS = PIN_MS;
+const NOTE_DELAY_MS_MAX = 50;
 const COMMITS_IN_FLIGHT_MAX = 4;
 /** A sender may cut a content into single bytes, each of which takes hundreds of bytes of memory until they are joined. */
 const PIECES_MAX = 1_000;
-const DELETES_PER_BATCH = 1_000;
 /** At most what the record of a content takes, with its key and that of a chunk. */
 export const blobMetadataBytesMax = 200;
 
@@ -54,24 +52,17 @@ export interface BlobQuotaReservation {
 }
 
 export interface BlobStoreContext
-  extends Pick<ServerDatabaseContext, 'clock' | 'isLogged' | 'keys' | 'random' | 'store'> {
+  extends Pick<ServerDatabaseContext, 'clock' | 'isLogged' | 'keys' | 'random' | 'reclaimer' | 'store' | 'unnamed'> {
   /** Called with the bytes of each content that has arrived. */
   readonly onStored?: (bytes: number) => void;
 }
 
 export class AttachmentBlobStore {
   readonly #context: BlobStoreContext;
-  /** Blob → the end of its pin, in monotonic milliseconds. */
-  readonly #pins = new Map<string, number>();
+  readonly #openedAtMs: number;
   readonly #uploads = new Set<string>();
-  /** Blobs whose records a sweep is deleting now. */
+  /** Blobs and chunk sets whose deletion is on its way to the disk. */
   readonly #doomed = new Set<string>();
-  /** During a sweep: chunk sets whose upload has ended since the sweep began. The sweep must not delete them. */
-  #finishedInSweep: Set<string> | undefined;
-  /** During a sweep: blobs that writes have named since the sweep began. */
-  #namedInSweep: Set<string> | undefined;
-  /** Blobs and chunk sets without a name → the time of the first sweep that found them so, in monotonic milliseconds. */
-  #unnamedSince = new Map<string, number>();
   /** Contents that the disk lost, completely or in part. */
   #lost: ReadonlySet<string> = new Set();
   readonly #storing = new Set<Promise<unknown>>();
@@ -84,6 +75,7 @@ export class AttachmentBlobStore {
 
   constructor(context: BlobStoreContext) {
     this.#context = context;
+    this.#openedAtMs = context.clock.monotonic();
   }
 
   /** @throws TercetError too_large, quota_exceeded; not_found once the database is deleted */
@@ -109,7 +101,7 @@ export class AttachmentBlobStore {
       },
       finish: (uploaded) => this.#finishExclusively(uploaded),
       release: () => {
-        this.#uploadEnded(chunkSet);
+        this.#uploads.delete(chunkSet);
         this.#storing.delete(content.closed);
       },
     });
@@ -123,14 +115,20 @@ export class AttachmentBlobStore {
     await Promise.allSettled([...this.#storing]);
   }
 
-  /**
-   * Call this before a write names the blob. Returns false when the blob is not here. A running sweep does not delete it
-   * then, although it has already collected the names.
-   */
+  /** Call this before a write names the blob. Returns false when the blob is not here. Otherwise no sweep deletes it soon. */
   willBeNamed(blob: string): boolean {
     if (this.#doomed.has(blob) || this.#record(blob) === undefined) return false;
-    this.#namedInSweep?.add(blob);
+    this.#context.unnamed.want(this.#context.keys.number, `blob:${blob}`);
     return true;
+  }
+
+  /** Whether other replicas of a log may have swept the blob: no leaf may name it, and it was not uploaded here just now. */
+  mayBeSweptElsewhere(blob: string): boolean {
+    const { clock, keys, unnamed } = this.#context;
+    const listed = unnamed.of(keys.number);
+    if (!listed.has(`blob:${blob}`) && !listed.has('survey')) return false;
+    // An upload before a switch of strategy has not gone through the log.
+    return unnamed.uploadedAtMs(keys.number, blob) < Math.max(this.#openedAtMs, clock.monotonic() - contentPinMs / 2);
   }
 
   /** Like {@link willBeNamed}, but also false when a part of the content is lost. */
@@ -155,17 +153,16 @@ export class AttachmentBlobStore {
     return owners;
   }
 
-  /** A running sweep may have read the records before this upload's record was visible. */
-  #uploadEnded(chunkSet: string): void {
-    this.#finishedInSweep?.add(chunkSet);
-    this.#uploads.delete(chunkSet);
-  }
-
   /** The chunk set of a blob. Another replica can install it under the same names. */
   chunksOf(blob: string): BlobRecord & { readonly count: number } {
     const record = this.#record(blob);
     if (record === undefined) throw failure('not_found', 'The content of the attachment is not here.');
     return { ...record, count: Math.ceil(record.length / CHUNK_BYTES) };
+  }
+
+  /** Call this before an answer begins, because a replaced revision outlasts its contents. @throws TercetError `not_found` */
+  requireContent(blob: string): void {
+    this.chunksOf(blob);
   }
 
   chunk(chunkSet: string, index: number): Uint8Array {
@@ -174,25 +171,42 @@ export class AttachmentBlobStore {
     return chunk;
   }
 
-  /** Stores a chunk that another replica cut. {@link installRecord} must follow before the next sweep. */
+  /** Stores a chunk that another replica cut. {@link installRecord} must follow within an hour. */
   async installChunk(chunkSet: string, index: number, value: Uint8Array): Promise<void> {
-    const { keys, store } = this.#context;
+    const { keys, store, unnamed } = this.#context;
     const key = keys.chunk(chunkSet, index);
-    this.#uploads.add(chunkSet);
+    const listed = unnamed.addWanted(keys.number, `chunks:${chunkSet}`, index * CHUNK_BYTES + value.length);
     // The chunk may be here already: on the replica that cut it, and when a log is applied again after a crash.
-    if (readUnlessDamaged(() => store.get(key)) === undefined) await store.commit([{ kind: 'put', key, value }]);
+    if (!this.#doomed.has(chunkSet) && readUnlessDamaged(() => store.get(key)) !== undefined) this.#note([listed]);
+    else await store.commit([{ kind: 'put', key, value }, listed]);
   }
 
   async installRecord({ blob, digest, length }: BlobReference, chunkSet: string): Promise<void> {
-    this.#pins.set(blob, this.#context.clock.monotonic() + PIN_MS);
-    try {
-      // The record may be here already: on the replica that stored it, and when a log is applied again after a crash.
-      if (this.#intactRecord(blob)?.chunkSet === chunkSet && !this.#doomed.has(blob)) return;
-      await this.#storeRecord({ blob, record: { digest, length, chunkSet }, lastChunk: [] });
-      this.#context.onStored?.(blobMetadataBytesMax + length);
-    } finally {
-      this.#uploadEnded(chunkSet);
-    }
+    const { isLogged, keys, unnamed } = this.#context;
+    const record = { digest, length, chunkSet };
+    if (isLogged !== true) unnamed.noteUpload(keys.number, blob);
+    // The record may be here already: on the replica that stored it, and when a log is applied again after a crash.
+    if (this.#intactRecord(blob)?.chunkSet === chunkSet) return this.#note(this.#arrivedAgain(blob, record));
+    await this.#storeRecord({ blob, record, lastChunk: [] });
+    this.#context.onStored?.(blobMetadataBytesMax + length);
+  }
+
+  /** Stores changes of the list without a wait. Commits keep their order, so a log's position does not pass them. */
+  #note(operations: readonly StoreOperation[]): void {
+    // A store that refuses this commit refuses the next one too, whose caller learns of it.
+    if (operations.length > 0)
+      this.#context.store.commit(operations, { delayMsMax: NOTE_DELAY_MS_MAX }).catch(() => {});
+  }
+
+  /** A blob that is not on the list has a name, and its hour begins when it loses that. */
+  #arrivedAgain(blob: string, { chunkSet, length }: BlobRecord): readonly StoreOperation[] {
+    const { keys, unnamed } = this.#context;
+    const listed = unnamed.of(keys.number);
+    const mayBeUnnamed = listed.has(`blob:${blob}`) || listed.has('survey');
+    return [
+      ...unnamed.remove(keys.number, `chunks:${chunkSet}`),
+      ...(mayBeUnnamed ? [unnamed.addWanted(keys.number, `blob:${blob}`, blobMetadataBytesMax + length)] : []),
+    ];
   }
 
   async *read(blob: string, range?: { readonly start: number; readonly end: number }): AsyncIterable<Uint8Array> {
@@ -237,72 +251,74 @@ export class AttachmentBlobStore {
     this.#contentChanges += 1;
   }
 
-  /** Deletes contents without a name: blobs that `findNamed` does not return, and chunk sets without a record. */
-  async sweep(findNamed: () => Promise<ReadonlySet<string>>): Promise<void> {
-    this.#finishedInSweep = new Set();
-    this.#namedInSweep = new Set();
-    const before = this.#unnamedSince;
-    this.#unnamedSince = new Map();
-    const mayDelete = (content: string) => this.#mayDelete(content, before);
+  /** All blobs, and the chunk sets that have no record, with their approximate bytes. */
+  async list(): Promise<Map<UnnamedContentName, number>> {
+    const { keys, store } = this.#context;
+    const contents = new Map<UnnamedContentName, number>();
+    for await (const entries of store.scan(keys.range(databaseKeyKinds.chunk), { keysOnly: true })) {
+      for (const { key } of entries)
+        contents.set(`chunks:${chunkSetIdOfKey(key)}`, chunkIndexOfKey(key) * CHUNK_BYTES + blobMetadataBytesMax);
+    }
+    for await (const entries of store.scan(keys.range(databaseKeyKinds.blob), { onLost: () => {} })) {
+      for (const { key, value } of entries) {
+        contents.delete(`chunks:${decodeJsonRecord<BlobRecord>(value).chunkSet}`);
+        contents.set(`blob:${blobDigestOfKey(key)}`, storedBlobBytes(value));
+      }
+    }
+    return contents;
+  }
+
+  async chunkKeysOf(chunkSet: string): Promise<readonly Uint8Array[]> {
+    const found: Uint8Array[] = [];
+    for await (const entries of this.#context.store.scan(this.#context.keys.chunksOf(chunkSet), { keysOnly: true }))
+      for (const { key } of entries) found.push(key);
+    return found;
+  }
+
+  /** Takes a chunk set off the list, and deletes these chunks of it. */
+  async deleteChunks(chunkSet: string, chunks: readonly Uint8Array[]): Promise<void> {
+    const { keys, unnamed } = this.#context;
+    if (this.#uploads.has(chunkSet)) return unnamed.want(keys.number, `chunks:${chunkSet}`);
+    const [doomed, ranges] = chunks.length === 0 ? [[], []] : [[chunkSet], [keys.chunksOf(chunkSet)]];
+    await this.#delete({ names: [`chunks:${chunkSet}`], doomed, keys: [...chunks], ranges });
+  }
+
+  /** Takes blobs off the list, and deletes those that have no name. */
+  async deleteUnlessNamed(blobs: readonly string[], named: ReadonlySet<string>): Promise<void> {
+    const { keys, unnamed } = this.#context;
+    const deletion: Deletion = { names: [], doomed: [], keys: [], ranges: [] };
+    for (const blob of blobs) {
+      const record = named.has(blob) ? undefined : readUnlessDamaged(() => this.#record(blob));
+      // Another replica is sending the content again, and the chunks that were here have not been written anew.
+      if (record !== undefined && unnamed.of(keys.number).has(`chunks:${record.chunkSet}`)) continue;
+      deletion.names.push(`blob:${blob}`);
+      if (named.has(blob)) continue;
+      deletion.doomed.push(blob);
+      deletion.keys.push(keys.blob(blob));
+      if (record === undefined) continue;
+      deletion.doomed.push(record.chunkSet);
+      for (let index = 0; index * CHUNK_BYTES < record.length; index++)
+        deletion.keys.push(keys.chunk(record.chunkSet, index));
+      deletion.ranges.push(keys.chunksOf(record.chunkSet));
+    }
+    await this.#delete(deletion);
+    if (deletion.doomed.length > 0) this.#contentsChanged();
+  }
+
+  /** The commit is called without a pause after the decision. So a content that arrives again is written after it. */
+  async #delete({ doomed, keys, names, ranges }: Deletion): Promise<void> {
+    const { reclaimer, unnamed } = this.#context;
+    const { number } = this.#context.keys;
+    const listed = names.map((name) => ({ name, bytes: unnamed.of(number).get(name)?.bytes }));
+    const deletions = keys.map((key): StoreOperation => ({ kind: 'delete', key }));
+    for (const each of doomed) this.#doomed.add(each);
     try {
-      await this.#sweepChunks(await this.#sweepRecords(await findNamed(), mayDelete), mayDelete);
+      await reclaimer.reclaimLater(ranges, [...deletions, ...names.flatMap((name) => unnamed.remove(number, name))]);
+    } catch (cause) {
+      for (const { bytes, name } of listed) unnamed.add(number, name, bytes);
+      throw cause;
     } finally {
       this.#doomed.clear();
-      this.#finishedInSweep = undefined;
-      this.#namedInSweep = undefined;
-    }
-  }
-
-  #mayDelete(content: string, before: ReadonlyMap<string, number>): boolean {
-    if (this.#context.isLogged !== true) return true;
-    const now = this.#context.clock.monotonic();
-    const since = before.get(content) ?? now;
-    this.#unnamedSince.set(content, since);
-    return now - since >= UNNAMED_MS;
-  }
-
-  /** Deletes the records of blobs without a name. Returns the chunk sets of the others. */
-  async #sweepRecords(
-    named: ReadonlySet<string>,
-    mayDelete: (content: string) => boolean,
-  ): Promise<ReadonlySet<string>> {
-    const { clock, keys, store } = this.#context;
-    for (const [blob, until] of this.#pins) if (until < clock.monotonic()) this.#pins.delete(blob);
-    const chunkSets = new Set<string>();
-    const doomed: string[] = [];
-    for await (const entries of store.scan(keys.range(databaseKeyKinds.blob))) {
-      for (const { key, value } of entries) {
-        const blob = blobDigestOfKey(key);
-        if (named.has(blob) || this.#pins.has(blob) || !mayDelete(blob))
-          chunkSets.add(decodeJsonRecord<BlobRecord>(value).chunkSet);
-        else doomed.push(blob);
-      }
-    }
-    // Since the scan, a blob may have been named, or stored again and pinned. From here on, `#finish` writes the record anew.
-    for (const blob of doomed) {
-      if (!this.#pins.has(blob) && this.#namedInSweep?.has(blob) !== true) this.#doomed.add(blob);
-    }
-    await this.#delete([...this.#doomed].map((blob) => keys.blob(blob)));
-    this.#contentsChanged();
-    this.#doomed.clear();
-    for (const blob of doomed) {
-      const record = this.#record(blob);
-      if (record !== undefined) chunkSets.add(record.chunkSet);
-    }
-    return chunkSets;
-  }
-
-  async #sweepChunks(named: ReadonlySet<string>, mayDelete: (content: string) => boolean): Promise<void> {
-    const { keys, store } = this.#context;
-    const uploading = new Set(this.#uploads);
-    for await (const entries of store.scan(keys.range(databaseKeyKinds.chunk), { keysOnly: true })) {
-      const doomed: Uint8Array[] = [];
-      for (const { key } of entries) {
-        const chunkSet = chunkSetIdOfKey(key);
-        const alive = named.has(chunkSet) || uploading.has(chunkSet) || this.#finishedInSweep?.has(chunkSet);
-        if (alive !== true && mayDelete(chunkSet)) doomed.push(key);
-      }
-      await this.#delete(doomed);
     }
   }
 
@@ -317,52 +333,67 @@ export class AttachmentBlobStore {
   }
 
   async #finish(uploaded: Uploaded): Promise<BlobReference> {
-    const { clock, keys } = this.#context;
+    const { keys, store, unnamed } = this.#context;
     const { blob, lastChunk, record } = uploaded;
-    this.#pins.set(blob, clock.monotonic() + PIN_MS);
-    if (this.#doomed.has(blob) || this.#intactRecord(blob) === undefined) await this.#storeRecord(uploaded);
+    unnamed.noteUpload(keys.number, blob);
+    if (this.#intactRecord(blob) === undefined) await this.#storeRecord(uploaded);
     else {
       const count = Math.ceil(record.length / CHUNK_BYTES) - lastChunk.length;
-      await this.#delete(Array.from({ length: count }, (_, index) => keys.chunk(record.chunkSet, index)));
+      const operations = [...deleteChunksOperations(keys, record.chunkSet, count), ...this.#arrivedAgain(blob, record)];
+      if (operations.length > 0) await store.commit(operations);
     }
     this.#context.onStored?.(blobMetadataBytesMax + record.length);
     return { blob, digest: record.digest, length: record.length };
   }
 
   async #storeRecord({ blob, lastChunk, record }: Uploaded): Promise<void> {
-    const { keys, store } = this.#context;
+    const { keys, store, unnamed } = this.#context;
     const isNew = this.#isUnknown(blob);
-    const replaced = this.#replacedChunks(blob, record.chunkSet);
-    await store.commit([...replaced, ...lastChunk, putJsonRecordOperation(keys.blob(blob), record)]);
+    await store.commit([
+      ...this.#replacedChunks(blob, record.chunkSet),
+      ...lastChunk,
+      putJsonRecordOperation(keys.blob(blob), record),
+      ...unnamed.remove(keys.number, `chunks:${record.chunkSet}`),
+      unnamed.addWanted(keys.number, `blob:${blob}`, blobMetadataBytesMax + record.length),
+    ]);
     if (this.#lost.has(blob)) this.#lost = new Set([...this.#lost].filter((each) => each !== blob));
     this.#contentsChanged(isNew ? record.length : undefined);
   }
 
-  async #delete(doomed: readonly Uint8Array[]): Promise<void> {
-    for (let at = 0; at < doomed.length; at += DELETES_PER_BATCH) {
-      const part = doomed.slice(at, at + DELETES_PER_BATCH);
-      await this.#context.store.commit(part.map((key) => ({ kind: 'delete', key })));
-    }
-  }
-
   #intactRecord(blob: string): BlobRecord | undefined {
-    return this.#lost.has(blob) ? undefined : this.#record(blob);
+    return this.#lost.has(blob) || this.#doomed.has(blob) ? undefined : this.#record(blob);
   }
 
-  /** Deletes the remains of a content that the disk lost. If its record is lost too, a compaction finds them. */
+  /**
+   * The remains of a content that the disk lost go at once. Intact chunks wait on the list, because a download may be
+   * reading them. If the record is lost too, a requested compaction finds them.
+   */
   #replacedChunks(blob: string, chunkSet: string): readonly StoreOperation[] {
-    const before = this.#lost.has(blob) ? readUnlessDamaged(() => this.#record(blob)) : undefined;
+    const { keys, unnamed } = this.#context;
+    const before = readUnlessDamaged(() => this.#record(blob));
     if (before === undefined || before.chunkSet === chunkSet) return [];
-    return Array.from({ length: Math.ceil(before.length / CHUNK_BYTES) }, (_, index) => ({
-      kind: 'delete',
-      key: this.#context.keys.chunk(before.chunkSet, index),
-    }));
+    return this.#lost.has(blob)
+      ? deleteChunksOperations(keys, before.chunkSet, Math.ceil(before.length / CHUNK_BYTES))
+      : [unnamed.add(keys.number, `chunks:${before.chunkSet}`, before.length)];
   }
 
   #record(blob: string): BlobRecord | undefined {
     const bytes = this.#context.store.get(this.#context.keys.blob(blob));
     return bytes === undefined ? undefined : decodeJsonRecord<BlobRecord>(bytes);
   }
+}
+
+interface Deletion {
+  /** The entries that leave the list of unnamed contents. */
+  readonly names: UnnamedContentName[];
+  /** Blobs and chunk sets. */
+  readonly doomed: string[];
+  readonly keys: Uint8Array[];
+  readonly ranges: StoreKeyRange[];
+}
+
+function deleteChunksOperations(keys: DatabaseKeyBuilder, chunkSet: string, count: number): StoreOperation[] {
+  return Array.from({ length: count }, (_, index) => ({ kind: 'delete', key: keys.chunk(chunkSet, index) }));
 }
 
 /** A content of which all but the last chunk is durable. The last chunk and the record share a commit. */
@@ -512,20 +543,25 @@ class Upload {
     }
   }
 
-  /** Deletes the chunks of an unfinished upload. If the disk refuses even that, a compaction finds them. */
+  /** Deletes the chunks of an unfinished upload. If the disk refuses even that, the next start finds them on the list. */
   async discard(): Promise<void> {
     await Promise.allSettled(this.#commits);
-    const operations: StoreOperation[] = Array.from({ length: this.#chunks }, (_, index) => ({
-      kind: 'delete',
-      key: this.#context.keys.chunk(this.#chunkSet, index),
-    }));
+    const { keys, unnamed } = this.#context;
+    const operations = [
+      ...deleteChunksOperations(keys, this.#chunkSet, this.#chunks),
+      ...unnamed.remove(keys.number, `chunks:${this.#chunkSet}`),
+    ];
     this.#buffered = [];
     this.#chunks = 0;
     if (operations.length > 0) await Promise.allSettled([this.#context.store.commit(operations)]);
   }
 
   async #cut(): Promise<void> {
-    const commit = this.#context.store.commit([this.#nextChunk()]);
+    const { keys, store, unnamed } = this.#context;
+    const commit = store.commit([
+      this.#nextChunk(),
+      unnamed.add(keys.number, `chunks:${this.#chunkSet}`, this.#length),
+    ]);
     commit.catch(() => {}); // The error is thrown when the commit is awaited.
     this.#commits.push(commit);
     if (this.#commits.length >= COMMITS_IN_FLIGHT_MAX) await this.#commits.shift();

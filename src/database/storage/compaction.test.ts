@@ -2,11 +2,14 @@
 
 import { describe, expect, it } from 'vitest';
 import {
+  documentEdit,
   openTestDatabase,
   openTestDatabases,
   readBodyValue,
   writeDocument,
+  writtenRevisionOf,
 } from '../../../test/support/memory-database.ts';
+import { TestClock } from '../../../test/support/test-clock.ts';
 import { failure } from '../../errors/errors.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
@@ -109,20 +112,23 @@ describe('a compaction', () => {
 
 describe('the sizes of a database', () => {
   it('tell what a compaction gives back, and count attachments', async () => {
-    const database = await openTestDatabase();
+    const clock = new TestClock();
+    const database = await openTestDatabase(undefined, clock);
     const content = async function* () {
       yield new Uint8Array(5_000);
     };
-    await database.storeBlob(content(), 10_000);
+    const blob = await database.storeBlob(content(), 10_000);
     expect((await database.info()).externalBytes).toBe(5_000);
     const text = 'x'.repeat(10_000);
-    const first = await writeDocument(database, 'a', { text });
+    const attachments = [{ kind: 'stored', name: 'file', contentType: 'a/b', blob }] as const;
+    const first = writtenRevisionOf((await database.edit([{ ...documentEdit('a', { text }), attachments }]))[0]);
     const before = await database.info();
     expect(before.activeBytes).toBe(before.fileBytes);
     expect(before.externalBytes).toBeGreaterThan(15_000);
     await writeDocument(database, 'a', { text: `${text}!` }, first);
     const after = await database.info();
-    expect(after.fileBytes - after.activeBytes).toBeGreaterThan(9_000);
+    expect(after.fileBytes - after.activeBytes).toBeGreaterThan(14_000);
+    clock.jump(3_600_000);
     database.compact();
     await compacted(database);
     const { activeBytes, fileBytes } = await database.info();

@@ -1,14 +1,15 @@
 /**
- * Compacts one database in the background, when `Database` or its storage quota asks for it. It deletes the bodies of
- * revisions that are no longer leaves, ancestors beyond `_revs_limit`, attachments that no revision names, field
- * versions that nothing needs, and ids of deleted documents in the Merkle tree. Then it asks the store to free the
- * space. It runs beside reads and writes, a few documents at a time.
+ * Compacts one database in the background, for the node's queue (compaction-queue.ts), a request, or the storage quota.
+ * It deletes the bodies of revisions that are no longer leaves, and then asks the store to free the space. It runs beside
+ * reads and writes, a few documents at a time.
+ *
+ * Other leftovers take a pass over the whole database to find: ancestors beyond `_revs_limit`, field versions that nothing
+ * needs, and ids of deleted documents in the Merkle tree. That pass is made on request, or when the old bodies pay for it.
  *
  * Ancestors decide whether a revision that arrives again is a conflict. Replicas that apply one log must decide alike,
  * but each compacts at its own time. So in a single-leader database only writes forget ancestors.
  *
- * A compaction starts when superseded bodies take more space than the current ones, and on request. A request changes
- * the database's settings. So it reaches all replicas, and on each it comes after all earlier writes:
+ * A request changes the database's settings. So it reaches all replicas, and on each it comes after all earlier writes:
  *
  *     settings   compactions 3        three requests so far
  *     z          compactions 2        this replica was away, or was killed during the third: it compacts when it is opened
@@ -19,16 +20,16 @@ import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKindOf, databaseKeyKinds, documentIdOfKey, parseRevisionKey } from '../../store/keys.ts';
 import type { StoreEntry } from '../../store/store.ts';
 import { compactionKeepsFieldVersions } from '../conflicts/batch-field-versions.ts';
-import type { ServerDatabaseContext } from '../context.ts';
 import { compactMerkleBucketDocIdRecords, scanMerkleBucketDocIdRecords } from '../leaderless/bucket-ids.ts';
 import { decodeQuarantinedRevival } from '../leaderless/quarantine.ts';
 import { type DatabaseScanContext, readDocumentHeadRecord } from '../reading/reads.ts';
 import type { DatabaseSettings } from '../settings.ts';
 import { compactDocument, type RevisionWriteSettings } from '../writing/apply-writes.ts';
-import type { DatabaseBatchWriter } from '../writing/batch-writer.ts';
 import type { DatabaseCounters, WriteBatch } from '../writing/write-batch.ts';
 import { processInWriteBatches, takeUntilBatchFull } from '../writing/write-batch-cost.ts';
-import type { AttachmentBlobStore } from './blobs.ts';
+import { revisionRecordBytes } from './batch-garbage.ts';
+import { type ContentSweepContext, surveyDatabase, sweepDueContents, sweepUnwantedContents } from './content-sweep.ts';
+import { rewriteBytesMin } from './range-reclaimer.ts';
 import {
   decodeJsonRecord,
   decodeRevisionBody,
@@ -39,12 +40,8 @@ import {
 } from './records.ts';
 
 const DOCUMENTS_PER_BATCH = 200;
-/** With fewer superseded bytes, a compaction would cost more than it frees. */
-const SUPERSEDED_BYTES_MIN = 33_554_432;
-
-export function isCompactionDue(counters: DatabaseCounters): boolean {
-  return counters.supersededBytes >= Math.max(SUPERSEDED_BYTES_MIN, counters.bodyBytes);
-}
+/** A pass over the database is worth its cost when the leftovers are this part of the live data. */
+const PASS_PART_MIN = 1 / 4;
 
 type CompactedRecord = Pick<DatabaseSettings, 'compactions'>;
 
@@ -57,15 +54,12 @@ export function isRequestedCompactionPending(
   return compactions !== done?.compactions;
 }
 
-interface CompactionContext extends ServerDatabaseContext {
+interface CompactionContext extends ContentSweepContext {
   readonly settings: () => RevisionWriteSettings & DatabaseSettings;
-  readonly writer: DatabaseBatchWriter;
-  readonly blobs: AttachmentBlobStore;
-  /** Returns true after the database was deleted or closed. Compaction then stops where it is. */
-  readonly stopped: () => boolean;
+  readonly counters: () => DatabaseCounters;
 }
 
-/** Runs the compactions of one replica: one at a time, and none while somebody holds its records (compaction-holds.ts). */
+/** Runs the compactions and sweeps of one replica: one at a time, and none while somebody holds its records (compaction-holds.ts). */
 export class DatabaseCompactor {
   running: Promise<void> | undefined;
   readonly #context: CompactionContext;
@@ -84,37 +78,98 @@ export class DatabaseCompactor {
     return this.running;
   }
 
+  compactBodies(): Promise<boolean> {
+    return this.#attempt(compactAutomatically);
+  }
+
+  survey(): Promise<boolean> {
+    return this.#attempt(surveyDatabase);
+  }
+
+  /** @param nowMs the monotonic time by which contents have to be due */
+  sweep(nowMs: number): Promise<boolean> {
+    return this.#attempt((context) => sweepDueContents(context, nowMs));
+  }
+
+  /** Resolves with false when the work has failed, or the records are held. The queue then tries again later. */
+  async #attempt(work: (context: CompactionContext) => Promise<void>): Promise<boolean> {
+    while (this.running !== undefined) await this.running;
+    if (!this.#mayRun()) return false;
+    const attempt = this.#reportFailure(work);
+    this.running = attempt.then(() => this.#runRequested());
+    return attempt;
+  }
+
+  #mayRun(): boolean {
+    return !this.#context.holds.isHeld(this.#context.keys.number) && !this.#context.stopped();
+  }
+
+  async #reportFailure(work: (context: CompactionContext) => Promise<void>): Promise<boolean> {
+    try {
+      await work(this.#context);
+      return !this.#context.stopped();
+    } catch (cause) {
+      this.#context.onBackgroundFailure('compaction', cause);
+      return false;
+    }
+  }
+
   #runWhenFree(): void {
     this.#context.holds.whenFree(this.#context.keys.number, () => {
-      if (this.#isRequested && !this.#context.stopped()) this.running ??= this.#run();
+      if (this.#isRequested && !this.#context.stopped()) this.running ??= this.#runRequested();
     });
   }
 
-  async #run(): Promise<void> {
-    const { holds, keys, onBackgroundFailure, stopped } = this.#context;
-    while (this.#isRequested && !holds.isHeld(keys.number) && !stopped()) {
+  async #runRequested(): Promise<void> {
+    while (this.#isRequested && this.#mayRun()) {
       this.#isRequested = false;
-      await compactDatabase(this.#context).catch((cause) => onBackgroundFailure('compaction', cause));
+      await this.#reportFailure(compactOnRequest);
     }
     // This must happen before anything else runs, so that the next request starts a new compaction.
     this.running = undefined;
-    this.#runWhenFree();
+    if (this.#isRequested) this.#runWhenFree();
   }
 }
 
-async function compactDatabase(context: CompactionContext): Promise<void> {
-  const { compactions } = context.settings();
-  await context.writer.submit((batch) => batch.resetSupersededBytes());
-  await forgetOldBodies(context);
-  if (context.isLogged !== true) await shortenHistories(context);
-  await forgetStrayFieldVersions(context);
-  if (context.stopped()) return;
-  await context.blobs.sweep(() => namedBlobs(context));
+async function compactAutomatically(context: CompactionContext): Promise<void> {
+  const { counters, keys, reclaimer } = context;
+  const { bodyBytes, documents, leaderless, supersededBytes, tombstones } = counters();
+  if (supersededBytes === 0) return;
+  const liveBytes = bodyBytes + (documents + tombstones) * revisionRecordBytes;
+  await compactRevisions(context, { passesOverAll: supersededBytes >= liveBytes * PASS_PART_MIN });
+  if ((leaderless?.strays ?? 0) >= (documents + tombstones) * PASS_PART_MIN) await forgetStrayIds(context);
+  await reclaimer.reclaimLater([keys.range(databaseKeyKinds.body)]);
+}
+
+async function compactOnRequest(context: CompactionContext): Promise<void> {
+  const { keys, reclaimer, settings, stopped, store } = context;
+  const { compactions } = settings();
+  await compactRevisions(context, { passesOverAll: true });
   await forgetStrayIds(context);
-  const { keys, store } = context;
-  for (const kind of [databaseKeyKinds.body, databaseKeyKinds.chunk]) await store.reclaim(keys.range(kind));
-  if (context.stopped() || !isRequestedCompactionPending(context, { compactions })) return;
-  await store.commit([putJsonRecordOperation(keys.single(databaseKeyKinds.compacted), { compactions })]);
+  if (stopped()) return;
+  await surveyDatabase(context);
+  if (context.isLogged !== true) await sweepUnwantedContents(context);
+  // The caller may look at the disk as soon as the compaction has ended. A script may also ask for all small databases in a row.
+  const isLarge = (await store.approximateBytes(context.range)) >= rewriteBytesMin;
+  const ranges = [databaseKeyKinds.body, databaseKeyKinds.fieldVersions].map((kind) => keys.range(kind));
+  if (isLarge) for (const range of [...ranges, keys.range(databaseKeyKinds.chunk)]) await store.reclaim(range);
+  if (stopped()) return;
+  const record = putJsonRecordOperation(keys.single(databaseKeyKinds.compacted), { compactions });
+  await reclaimer.reclaimLater(
+    isLarge ? [] : [context.range],
+    isRequestedCompactionPending(context, { compactions }) ? [record] : [],
+  );
+}
+
+async function compactRevisions(context: CompactionContext, { passesOverAll }: { readonly passesOverAll: boolean }) {
+  const { counters, stopped, writer } = context;
+  await writer.submit(() => {});
+  const { supersededBytes } = counters();
+  await forgetOldBodies(context);
+  if (passesOverAll && context.isLogged !== true) await shortenHistories(context);
+  if (passesOverAll) await forgetStrayFieldVersions(context);
+  // The count goes down only now, so that a compaction that a crash has interrupted is due again.
+  if (!stopped()) await writer.submit((batch) => batch.addSupersededBytes(-supersededBytes));
 }
 
 async function forgetOldBodies(context: CompactionContext): Promise<void> {
@@ -181,21 +236,6 @@ async function forgetStrayIds(context: CompactionContext): Promise<void> {
       for (const operation of compactMerkleBucketDocIdRecords(span, keys, exists)) batch.add(operation);
     });
   }
-}
-
-/**
- * Every blob that a stored revision names, including those in quarantine. One snapshot covers bodies and heads, because
- * a displaced winner moves from one to the other, and two snapshots could miss it in both. The keys of these kinds are
- * next to each other.
- */
-async function namedBlobs({ keys, store }: CompactionContext): Promise<ReadonlySet<string>> {
-  const named = new Set<string>();
-  const heads = keys.range(databaseKeyKinds.head);
-  const both = { from: keys.range(databaseKeyKinds.body).from, to: heads.to };
-  for await (const entries of store.scan(both)) {
-    for (const entry of entries) for (const { blob } of attachmentStubsOfKeyValuePair(entry)) named.add(blob);
-  }
-  return named;
 }
 
 export function attachmentStubsOfKeyValuePair({ key, value }: StoreEntry): RevisionBodyRecord['attachments'] {

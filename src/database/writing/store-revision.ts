@@ -20,6 +20,7 @@ import {
 } from '../../document/graph/revision-graph.ts';
 import { assert } from '../../errors/errors.ts';
 import { removeGraveOfRevivedDocument } from '../leaderless/forgetting.ts';
+import { revisionRecordBytes } from '../storage/batch-garbage.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import type { WriteBatch } from './write-batch.ts';
 
@@ -49,6 +50,8 @@ export function storeNewRevision(
     batch.setHead(id, { id, sequence: 0, graph, winner: added.revision, deleted, attachments, body, stamp });
     return;
   }
+  // The field versions of the parent are about as long.
+  if (added.fieldVersions !== undefined) batch.addSupersededBytes(revisionRecordBytes + added.fieldVersions.length);
   if (head.sequence === 0) removeGraveOfRevivedDocument(batch, head);
   if (graph !== grown) deleteRemovedRevisionBodies(batch, head, grown, graph);
   storeWinnerInDocumentHead(batch, head, graph, added);

@@ -9,7 +9,7 @@
  */
 
 import type { RevisionId } from '../../document/graph/revision.ts';
-import { isInConflict } from '../../document/graph/revision-graph.ts';
+import { findRevisionGraphNode, isInConflict, isLeafRevision } from '../../document/graph/revision-graph.ts';
 import { mayExceedLeafCount, revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import {
   earliestHlcTime,
@@ -20,7 +20,7 @@ import {
   laterHlcTime,
   nextHlcTime,
 } from '../../document/hlc-stamp.ts';
-import { isDamagedDataError } from '../../store/damaged-values.ts';
+import { isDamagedDataError, readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, storeKeyToString } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
 import { conflictListEntryEmptyValue, conflictListKeyOf } from '../conflicts/conflict-list.ts';
@@ -37,6 +37,7 @@ import type {
 import type { ValidatableWrite, ValidationFunctions } from '../model.ts';
 import { readDocumentHead, readDocumentHeadRecord } from '../reading/reads.ts';
 import type { DatabaseCounterCorrection } from '../repair/recount.ts';
+import { BatchGarbage, storedBodyBytes } from '../storage/batch-garbage.ts';
 import {
   changeRecordLeavesMax,
   type DocumentHead,
@@ -62,7 +63,7 @@ export interface DatabaseCounters {
   readonly purgeSequence: number;
   /** The bytes of the winners' bodies. */
   readonly bodyBytes: number;
-  /** The bytes of bodies that a newer revision has replaced since the last compaction. */
+  /** About the bytes of the revisions that have been replaced since the last compaction, without attachment contents. */
   readonly supersededBytes: number;
   /** The number of documents with more than one live leaf. It is right only when {@link areConflictsCounted} is true. */
   readonly openConflicts?: number | undefined;
@@ -110,6 +111,8 @@ export interface CommitReadyWriteBatch {
   /** Ids of documents whose conflicts the batch has left to the background resolver. */
   readonly putOff?: ReadonlySet<string> | undefined;
   readonly hasListedConflict?: boolean | undefined;
+  /** Present when leaves have begun or stopped to name attachment contents. */
+  readonly garbage?: BatchGarbage | undefined;
 }
 
 export interface WriteBatchContext extends Pick<ServerDatabaseContext, 'digest' | 'keys' | 'store'> {
@@ -147,7 +150,7 @@ export class WriteBatch {
   /** The committed state of the documents that the batch has read. */
   readonly #committed = new Map<string, DocumentHead | undefined>();
   readonly #rewritten = new Set<string>();
-  readonly #bodies = new Map<string, { key: Uint8Array; record: RevisionBodyRecord | undefined }>();
+  readonly #bodies = new Map<string, { id: string; revision: RevisionId; record: RevisionBodyRecord | undefined }>();
   readonly #operations: StoreOperation[] = [];
   readonly #added = new Map<string, StoreOperation>();
   readonly #designs = new Set<string>();
@@ -316,10 +319,12 @@ export class WriteBatch {
 
   /** The body of a stored revision that is not the winner. */
   body(id: string, revision: RevisionId): RevisionBodyRecord | undefined {
-    const key = this.#context.keys.body(id, revision);
     const pending = this.#bodies.get(bodyName(id, revision));
-    if (pending !== undefined) return pending.record;
-    const record = this.#context.store.get(key);
+    return pending === undefined ? this.#committedBody(id, revision) : pending.record;
+  }
+
+  #committedBody(id: string, revision: RevisionId): RevisionBodyRecord | undefined {
+    const record = this.#context.store.get(this.#context.keys.body(id, revision));
     const body = record === undefined ? undefined : decodeRevisionBody(record);
     this.#cost += writeCostOfDocument(body);
     return body;
@@ -327,8 +332,7 @@ export class WriteBatch {
 
   setBody(id: string, revision: RevisionId, record: RevisionBodyRecord | undefined): void {
     this.#mutations += 1;
-    this.#bodies.set(bodyName(id, revision), { key: this.#context.keys.body(id, revision), record });
-    this.#supersededBytes += record?.body.length ?? 0;
+    this.#bodies.set(bodyName(id, revision), { id, revision, record });
     this.#bytes += 64 + (record?.body.length ?? 0);
   }
 
@@ -442,10 +446,14 @@ export class WriteBatch {
     this.#mutations += 1;
   }
 
-  /** Resets the counter of superseded bytes, because a compaction is deleting them. */
-  resetSupersededBytes(): void {
+  get supersededBytes(): number {
+    return this.#supersededBytes;
+  }
+
+  /** For the bytes that the leaves of the changed documents do not show. A compaction adds a negative number. */
+  addSupersededBytes(bytes: number): void {
     this.#mutations += 1;
-    this.#supersededBytes = 0;
+    this.#supersededBytes = Math.max(this.#supersededBytes + bytes, 0);
   }
 
   get purgeSequence(): number {
@@ -463,7 +471,8 @@ export class WriteBatch {
     const operations = [...this.#operations];
     const counterUpdater = new CounterUpdater(this.#context.counters, this.#context.bucketCount);
     if (this.#correction !== undefined) counterUpdater.correct(this.#correction);
-    for (const { key, record } of this.#bodies.values()) {
+    for (const { id, revision, record } of this.#bodies.values()) {
+      const key = keys.body(id, revision);
       if (record === undefined) operations.push({ kind: 'delete', key });
       else operations.push(putRevisionBodyOperation(key, record));
     }
@@ -481,7 +490,8 @@ export class WriteBatch {
     const { areConflictsCounted, areConflictsListed, bodyBytes, documents, openConflicts, tombstones } =
       counterUpdater.counters;
     const [lastSequence, purgeSequence] = [this.#lastSequence, this.#purgeSequence];
-    const supersededBytes = this.#supersededBytes;
+    const garbage = this.#garbage(leaderless?.counters);
+    const supersededBytes = this.#supersededBytes + garbage.supersededBytes;
     const counters: DatabaseCounters = {
       lastSequence,
       documents,
@@ -523,7 +533,26 @@ export class WriteBatch {
       sums: leaderless?.sums,
       putOff: this.leaderless?.putOff,
       hasListedConflict: this.#hasListedConflict,
+      garbage: garbage.concernsContents ? garbage : undefined,
     };
+  }
+
+  #garbage(leaderless: LeaderlessDatabaseCounters | undefined): BatchGarbage {
+    const garbage = new BatchGarbage({
+      before: (id, revision) => readUnlessDamaged(() => this.#committedBody(id, revision)),
+      now: (id, revision) => this.#bodies.get(bodyName(id, revision))?.record,
+    });
+    for (const [id, head] of this.#heads) garbage.replace(id, this.#committed.get(id), head);
+    // These revisions have come and have been replaced within the batch, or have come after their children.
+    for (const { id, record, revision } of this.#bodies.values()) {
+      const [before, now] = [this.#committed.get(id), this.#heads.get(id)];
+      if (record === undefined || now === undefined || isLeafRevision(now.graph, revision)) continue;
+      if (before === undefined || findRevisionGraphNode(before.graph, revision)?.stored !== true)
+        garbage.supersededBytes += storedBodyBytes(id, record);
+    }
+    const quarantined = this.#context.counters.leaderless?.quarantined ?? 0;
+    garbage.needsSurvey = leaderless !== undefined && leaderless.quarantined < quarantined;
+    return garbage;
   }
 
   /** A database that was leaderless keeps these counters for its graves, and for the day when it is leaderless again. */

@@ -54,6 +54,7 @@ async function sendContent(exchange: HttpExchange, database: Database, attachmen
   const digest = attachment.digest.replace(/^md5-/, '');
   const etag = `"${digest}"`;
   if (sendIfNotModified(exchange, etag)) return;
+  database.blobs.requireContent(attachment.blob);
   // New content types are checked on arrival, but older data may have one that no header can carry.
   const contentType = isValidContentType(attachment.contentType) ? attachment.contentType : contentTypeDefault;
   const headers = Object.entries({

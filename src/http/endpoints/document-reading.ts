@@ -124,6 +124,7 @@ async function sendWithContent(
   document: DocumentRevision,
   view: DocumentResponseOptions,
 ): Promise<void> {
+  for (const { blob } of attachmentsToSend(document, view)) database.blobs.requireContent(blob);
   const wantsParts = acceptsMediaType(exchange, 'multipart/related');
   const boundary = newMultipartBoundary();
   const contentType = wantsParts ? multipartContentType('related', boundary) : documentType;

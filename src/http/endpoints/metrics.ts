@@ -111,6 +111,9 @@ function nodeMetrics({ services, shared: { counters, feeds } }: HttpExchange): M
       'Documents with more than one leaf that is not deleted, by the strategy of their databases.',
       ...openConflicts(databases),
     ),
+    gauge('reclaimable_bytes', 'Replaced revisions and attachments, before compression.', {
+      value: databases.compactions.reclaimableBytes,
+    }),
     gauge('live_feeds', 'Changes feeds that are held open.', { value: feeds.size }),
     counter('http_requests_total', 'Requests by method.', methods),
     counter('http_responses_total', 'Answers by status.', statuses),

@@ -1,15 +1,8 @@
-/** A replica stops at an entry that it cannot apply. It keeps content that an entry on its way may name. */
+/** A replica stops at an entry that it cannot apply. */
 
 import { afterEach, describe, expect, it } from 'vitest';
 import { openScriptedFollower } from '../../../test/support/scripted-log.ts';
 import { closeClusterNodes, startClusterNode, waitForLeaderAmong } from '../../../test/support/single-leader-nodes.ts';
-import { openDatabase } from '../../database/open-database.ts';
-import { CompactionHolds } from '../../database/storage/compaction-holds.ts';
-import { sha256Digest128 } from '../../runtime/digest.ts';
-import { systemClock } from '../../runtime/system-clock.ts';
-import { systemRandom } from '../../runtime/system-random.ts';
-import { DatabaseKeyBuilder, databaseKeyRange } from '../../store/keys.ts';
-import { createMemoryStore } from '../../store/memory-store.ts';
 import { UnappliableLogEntryError } from '../group/state-machine.ts';
 import { encodeRaftCommand, type RaftCommand } from './raft-commands.ts';
 
@@ -35,10 +28,6 @@ const commands: readonly RaftCommand[] = [
 ];
 
 afterEach(closeClusterNodes);
-
-async function* streamOf(text: string): AsyncIterable<Uint8Array> {
-  yield Buffer.from(text);
-}
 
 describe('An entry that a replica cannot apply', () => {
   it('stops what is applied, with what it was about, and is not counted as applied', async () => {
@@ -72,44 +61,5 @@ describe('An entry that a replica cannot apply', () => {
     const { catalog } = await openScriptedFollower();
     const entry = { index: 1, term: 1, data: Uint8Array.of(9) } as never;
     await expect(catalog.apply([entry], entry, () => true)).rejects.toThrow(/later version/);
-  });
-});
-
-describe('Content of a database whose writes come by a log', () => {
-  it('stays until compactions have found it unnamed for as long as a pin lasts, also after a restart', async () => {
-    let now = 0;
-    const clock = { ...systemClock, monotonic: () => now };
-    const store = createMemoryStore();
-    const open = (isLogged: boolean) =>
-      openDatabase({
-        name: 'ledger',
-        incarnation: 'aa',
-        keys: new DatabaseKeyBuilder(1),
-        range: databaseKeyRange(1),
-        store,
-        holds: new CompactionHolds(),
-        digest: sha256Digest128,
-        clock,
-        random: systemRandom,
-        isLogged,
-        node: 'n1',
-        onCommit: () => {},
-        onBackgroundFailure: (_work, cause) => expect.fail(String(cause)),
-      });
-    const database = await open(true);
-    const { blob } = await database.storeBlob(streamOf('named by an entry on its way'), 1_000);
-    const isThere = async (of: typeof database) => {
-      of.compact();
-      await expect.poll(async () => (await of.info()).compactRunning).toBe(false);
-      return of.blobs.willBeNamed(blob);
-    };
-    now += 4_000_000;
-    expect(await isThere(database)).toBe(true);
-    const reopened = await open(true);
-    expect(await isThere(reopened)).toBe(true);
-    now += 3_000_000;
-    expect(await isThere(reopened)).toBe(true);
-    now += 1_000_000;
-    expect(await isThere(reopened)).toBe(false);
   });
 });

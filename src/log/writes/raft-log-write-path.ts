@@ -65,6 +65,7 @@ import {
   type ValidatedDocumentWrite,
 } from './edit-batcher.ts';
 import { captureRevisionsToLog, conflictTombstonesToLog, toRaftLoggedRevisions } from './logged-revision.ts';
+import { findBlobsSweptElsewhere } from './swept-contents.ts';
 
 /** A larger body gets an entry of its own: other edits in it would wait until the whole body is on the disks. */
 const BATCHED_BODY_BYTES = 65_536;
@@ -131,6 +132,11 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
   edit(edits: readonly DocumentEdit[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     const { forward, log } = this.#context;
     if (options.onBehalfOf !== undefined && !log.isLeading) return forward(edits, options);
+    const logging = this.#logSweptContents(edits, options);
+    return logging === undefined ? this.#edit(edits, options) : logging.then(() => this.#edit(edits, options));
+  }
+
+  #edit(edits: readonly DocumentEdit[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     const [edit] = edits;
     if (edit === undefined || edits.length !== 1 || edit.body.length > BATCHED_BODY_BYTES)
       return this.#writeAll(edits, options, this.#checkEdit);
@@ -237,7 +243,8 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
         ),
       };
     };
-    return this.#writeAll(revisions, options, check, (batch, part) => this.#withMerges(batch, part));
+    const write = () => this.#writeAll(revisions, options, check, (batch, part) => this.#withMerges(batch, part));
+    return this.#logSweptContents(revisions, options)?.then(write) ?? write();
   }
 
   /** Puts the merge of each document behind its last arrival, so that one entry has both. */
@@ -260,6 +267,8 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
     const { ack, log } = this.#context;
     const { edits, reads } = transaction;
     const options = withAckOnlyAfterCommit(ack(), requested);
+    const logging = this.#logSweptContents(edits, options);
+    if (logging !== undefined) await logging;
     const editedIds = edits.map(({ id }) => id);
     const ids = idsLockedByTransaction(reads, editedIds);
     const bytes = edits.reduce((sum, { body }) => sum + body.length, 0);
@@ -325,9 +334,31 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
   /** Stores the content here, then logs it in chunks. So it is on its way to the other nodes before a write names it. */
   async storeBlob(content: BlobContent, bytesMax: number, options: DatabaseWriteOptions): Promise<BlobReference> {
     this.#context.log.requireLeading();
-    const { database, local } = this.#context;
-    const reference = await local.storeBlob(content, bytesMax, options);
-    const { chunkSet, count } = database.blobs.chunksOf(reference.blob);
+    const reference = await this.#context.local.storeBlob(content, bytesMax, options);
+    await this.#logBlob(reference.blob, options);
+    return reference;
+  }
+
+  /**
+   * Logs the contents again that writes take from replaced revisions, because other replicas may have swept them
+   * (compaction-queue.ts). Undefined when the writes have no attachments.
+   */
+  #logSweptContents(
+    writes: readonly (DocumentEdit | ReplicatedRevision)[],
+    options: DatabaseWriteOptions,
+  ): Promise<void> | undefined {
+    if (writes.every(({ attachments }) => attachments.length === 0)) return undefined;
+    const { database, log } = this.#context;
+    const logAll = async () => {
+      log.requireLeading();
+      for (const blob of await findBlobsSweptElsewhere(database, writes)) await this.#logBlob(blob, options);
+    };
+    return logAll();
+  }
+
+  async #logBlob(blob: string, options: DatabaseWriteOptions): Promise<void> {
+    const { database } = this.#context;
+    const { chunkSet, count, digest, length } = database.blobs.chunksOf(blob);
     for (let from = 0; from < count; from += CHUNKS_AT_ONCE) {
       const commands = Array.from({ length: Math.min(CHUNKS_AT_ONCE, count - from) }, (_, at) => {
         const index = from + at;
@@ -335,8 +366,7 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
       });
       await this.#logContent(commands, options);
     }
-    await this.#logContent([this.#command({ kind: 'blob', ...reference, chunkSet })], options);
-    return reference;
+    await this.#logContent([this.#command({ kind: 'blob', blob, digest, length, chunkSet })], options);
   }
 
   /** Logs a part of a content. No document names it yet, so its loss means only that the document was not written. */

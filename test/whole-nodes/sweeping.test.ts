@@ -1,0 +1,118 @@
+/** Each replica frees attachments at its own time, and no replica ever lacks one that a document has. */
+
+import { expect, it } from 'vitest';
+import { runPromoteLeaderCommand } from '../../src/cli/promote.ts';
+import { documentEdit } from '../support/memory-database.ts';
+import { expectToHold } from './expect-to-hold.ts';
+import { layoutOf } from './layout.ts';
+import type { Host } from './machines/host.ts';
+import { Operator } from './operator.ts';
+import { findRemains } from './remains.ts';
+import type { World } from './world.ts';
+
+const hourMs = 3_600_000;
+const strategies = ['single-leader', 'multi-leader', 'leaderless'] as const;
+
+function onNodes(regions: readonly (string | undefined)[], prelude: (world: World) => Promise<void>): Promise<void> {
+  let seed = 0;
+  while (String(layoutOf(seed).regions) !== String(regions)) seed += 1;
+  return expectToHold({ seed, steps: [] }, { prelude });
+}
+
+async function putPhoto(world: World, database: string, content: string, _rev?: string): Promise<string> {
+  const _attachments = { photo: { content_type: 'image/png', data: btoa(content) } };
+  return (await world.insist('admin', `PUT /${database}/cat`, { _rev, _attachments })).json.rev;
+}
+
+/** The hosts that have a content among their attachments. */
+async function hostsWith(world: World, content: string): Promise<readonly string[]> {
+  return (await findRemains(world, [content])).filter(({ place }) => place === 'DA').map(({ host }) => host);
+}
+
+async function pass({ time }: World, ms: number): Promise<void> {
+  time.jump(ms);
+  await time.wait(5_000);
+}
+
+it.each([[[undefined, undefined, undefined]], [['east', 'east', 'east', 'west']]])(
+  'a replaced attachment leaves all nodes within two hours, in each strategy, across restarts and switches: %j',
+  (regions) =>
+    onNodes(regions, async (world) => {
+      const { cluster, time } = world;
+      for (const strategy of strategies) {
+        await world.insist('admin', `PUT /${strategy}?strategy=${strategy}`);
+        const first = await putPhoto(world, strategy, 'old photo');
+        await time.wait(2_000);
+        await putPhoto(world, strategy, `new photo in ${strategy}`, first);
+      }
+      await time.wait(2_000);
+      expect(await hostsWith(world, 'old photo')).toHaveLength(regions.length);
+      await world.insist('admin', 'PUT /leaderless/_replication', { strategy: 'single-leader' });
+      await Operator.of(world).untilCalm();
+      for (let halfHours = 0; halfHours < 4; halfHours += 1) {
+        await pass(world, hourMs / 2 - 15_000);
+        await cluster.members[0]!.kill();
+        await cluster.start(cluster.members[0]!);
+      }
+      expect(await hostsWith(world, 'old photo')).toEqual([]);
+      for (const strategy of strategies) {
+        for (const host of cluster.members)
+          expect((await world.ask('admin', host, `GET /${strategy}/cat/photo`)).json).toBe(`new photo in ${strategy}`);
+      }
+    }),
+);
+
+it('a leader that returned late logs a content again that the others have swept', () =>
+  onNodes([undefined, undefined, undefined], async (world) => {
+    const { cluster, time } = world;
+    const { leader } = (await world.insist('admin', 'GET /_cluster/nodes')).json;
+    const late = cluster.members.find(({ name }) => name !== leader) as Host;
+    await world.insist('admin', 'PUT /photos?strategy=single-leader');
+    const first = await putPhoto(world, 'photos', 'old photo');
+    await time.wait(1_000);
+    await late.stop();
+    const second = await putPhoto(world, 'photos', 'new photo', first);
+    await time.wait(1_000);
+    await pass(world, 2 * hourMs);
+    await cluster.start(late);
+    await Operator.of(world).untilWell();
+    expect(await hostsWith(world, 'old photo')).toEqual([late.name]);
+    for (const line of [`GET /photos/cat/photo?rev=${first}`, `GET /photos/cat?rev=${first}&attachments=true`])
+      expect((await world.ask('admin', cluster.members.find(({ name }) => name === leader)!, line)).status).toBe(404);
+    expect((await Operator.of(world).run(runPromoteLeaderCommand, late, late.name)).code).toBe(0);
+    await world.insist('admin', 'POST /photos/_conflicts/cat', { keep: first, sides: [second] });
+    await pass(world, 2 * hourMs);
+    expect(await hostsWith(world, 'old photo')).toHaveLength(3);
+  }));
+
+it('a follower that is cut off keeps a content whose document it has not got yet', () =>
+  onNodes([undefined, undefined, undefined], async (world) => {
+    const { cluster, network, time } = world;
+    const { json } = await world.insist('admin', 'GET /_cluster/nodes');
+    const leader = cluster.members.find(({ name }) => name === json.leader)!;
+    const away = new URL(cluster.members.find((host) => host !== leader)!.url).hostname;
+    await world.insist('admin', 'PUT /photos?strategy=single-leader');
+    const database = leader.serving!.node.databases.get('photos');
+    const blob = await database.storeBlob(ReadableStream.from([Buffer.from('slow photo')]), 100);
+    await time.wait(1_000);
+    const heal = network.cut((from, to) => from === away || to === away);
+    const attachments = [{ kind: 'stored', name: 'photo', contentType: 'a/b', blob }] as const;
+    await database.edit([{ ...documentEdit('cat', {}), attachments }]);
+    await pass(world, 2 * hourMs);
+    await time.wait(20_000);
+    heal();
+    await Operator.of(world).untilWell();
+    expect(await hostsWith(world, 'slow photo')).toHaveLength(3);
+  }));
+
+it('a single node forgets the old tombstones of a leaderless database', () =>
+  onNodes([undefined], async (world) => {
+    await world.insist('admin', 'PUT /carts?strategy=leaderless');
+    const { rev } = (await world.insist('admin', 'PUT /carts/a', {})).json;
+    await world.insist('admin', `DELETE /carts/a?rev=${rev}`);
+    const tombstones = async () => (await world.insist('admin', 'GET /carts')).json.doc_del_count;
+    await pass(world, 24 * hourMs);
+    expect(await tombstones()).toBe(1);
+    await pass(world, 400 * 24 * hourMs);
+    expect(await tombstones()).toBe(0);
+  }));
