@@ -164,7 +164,9 @@ export class AntiEntropyScheduler extends BackgroundTask {
     const { tombstoneCollector, sets } = this.#options;
     return forEachConcurrently([...sets.takeChanged(), ...tombstoneCollector.takeDue()], 1, async (name) => {
       const set = sets.of(name);
-      if (set !== undefined) this.#due.add(set);
+      if (set === undefined) return;
+      this.#due.add(set);
+      await tombstoneCollector.collectIfOnlyOwner(set)?.catch((error: unknown) => this.#report(error));
     });
   }
 

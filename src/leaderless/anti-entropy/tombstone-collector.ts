@@ -53,6 +53,12 @@ export class TombstoneCollector {
     return set.isOwner && set.isCaughtUp ? this.#forget(set, state) : 0;
   }
 
+  /** An only owner has no rounds, and nobody to wait for. Undefined when the database has other owners. */
+  collectIfOnlyOwner(set: LeaderlessReplicaSet): Promise<number> | undefined {
+    const isAlone = set.isOwner && set.owners.length === 1;
+    return isAlone ? this.collectAfterRound(set, this.#self, set.database.place) : undefined;
+  }
+
   /** The names of the databases whose time has come. Each is named once, and needs a round. */
   takeDue(): readonly string[] {
     const nowMs = this.#clock.now();
