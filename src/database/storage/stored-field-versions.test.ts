@@ -58,6 +58,15 @@ describe('stored field versions', () => {
     expect(await countFieldVersions(database)).toBe(0);
   });
 
+  it('of an earlier rule go with a purge', async () => {
+    const database = await merging();
+    await database.insert([versioned('b', 'a')]);
+    await database.setResolver('last-write-wins');
+    expect(await countFieldVersions(database)).toBe(1);
+    await database.purge(new Map([['tea', ['2-b']]]));
+    expect(await countFieldVersions(database)).toBe(0);
+  });
+
   it('are taken by a known leaf only when it has none', async () => {
     const database = await merging();
     await database.insert([replicatedRevision('tea', 2, ['b', 'a'])]);

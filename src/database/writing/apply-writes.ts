@@ -295,6 +295,10 @@ export function purgeDocumentRevisions(
   if (purged.length === 0) return [];
   const graph = purgeLeafRevisions(head.graph, purged);
   deleteRemovedRevisionBodies(batch, head, head.graph, graph);
+  // An earlier rule for conflicts may have left field versions, which name the fields and hash their values.
+  for (const { revision } of batch.keepsFieldVersions ? [] : head.graph.nodes)
+    if (findRevisionGraphNode(graph, revision) === undefined && batch.fieldVersionsOf(id, revision) !== undefined)
+      batch.setFieldVersions(id, revision, undefined);
   if (graph.nodes.length === 0) batch.setHead(id, undefined);
   else storeWinnerInDocumentHead(batch, head, graph, undefined);
   return purged;
