@@ -46,8 +46,8 @@ async function serve(port: number, directory: string, kind: string): Promise<voi
   // Stamps and the rest stay: what is compared differs in the tree alone.
   if (kind === 'plain') LeaderlessWriteBatch.prototype.replaced = () => {};
   const access = await createAccessControl({
-    ...{ admins: new Map(), readUser: () => undefined, secret: undefined, clock: systemClock },
-    cookieSecret: Buffer.from('for one measurement'),
+    ...{ admins: new Map(), readUser: () => undefined, peerSecrets: [], clock: systemClock },
+    loginKeys: ['for one measurement'],
     sessionMs: 60_000,
   });
   const app = createHttpApp({

@@ -357,6 +357,8 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   await parts.start();
   warnOfUnencryptedPeers(peers(), log);
   if (settings.admins.size === 0) log.info({}, 'this node has no admin, so everybody may do everything');
+  if (settings.oldSecret !== undefined)
+    log.warn({ endsLogins: settings.endsLogins }, 'this node accepts an old secret too');
   log.info({ url, data: dataDirectory, peers: peerNames() }, 'listening');
   return {
     name,

@@ -30,8 +30,8 @@ async function openAccess(admins: Record<string, string> = { root: 'toor' }, cat
   const access = await createAccessControl({
     admins: new Map(Object.entries(admins)),
     readUser: (id) => users.get(id),
-    cookieSecret: Buffer.from('cookies'),
-    secret,
+    loginKeys: ['cookies'],
+    peerSecrets: [secret],
     clock,
     hashIterations,
     sessionMs: 600_000,
@@ -303,23 +303,23 @@ describe('peers', () => {
   test('a node with the secret is an admin that is a peer', async () => {
     const { access, clock } = await openAccess();
     const request = { method: 'GET', target: '/_users/_changes' };
-    const credentials = { ...nothing, ...request, peerProof: signPeerRequest(secret, 'n2', request, clock.now()) };
+    const credentials = { ...nothing, ...request, peerProof: signPeerRequest([secret], 'n2', request, clock.now()) };
     expect(access.authenticate(credentials)).toMatchObject({ name: 'n2', isAdmin: true, isPeer: true, by: 'peer' });
   });
 
   test('others are refused with what to correct', async () => {
     const { access, login, clock } = await openAccess();
-    const other = { ...nothing, peerProof: signPeerRequest('another secret', 'n2', nothing, clock.now()) };
+    const other = { ...nothing, peerProof: signPeerRequest(['another secret'], 'n2', nothing, clock.now()) };
     await expect(login(other)).rejects.toMatchObject({ status: 401, reason: expect.stringContaining('same secret') });
-    const behind = { ...nothing, peerProof: signPeerRequest(secret, 'n2', nothing, clock.now() - 20_000) };
+    const behind = { ...nothing, peerProof: signPeerRequest([secret], 'n2', nothing, clock.now() - 20_000) };
     await expect(login(behind)).rejects.toMatchObject({ status: 503, retryAfterSeconds: 20 });
-    const late = { ...nothing, peerProof: signPeerRequest(secret, 'n2', nothing, clock.now() - 120_000) };
+    const late = { ...nothing, peerProof: signPeerRequest([secret], 'n2', nothing, clock.now() - 120_000) };
     // The answer is not 401: the client whose request the peer forwards would believe that its own password is wrong.
     await expect(login(late)).rejects.toMatchObject({
       status: 503,
       reason: expect.stringContaining('differ by 120 s'),
     });
-    const old = { ...nothing, peerProof: signPeerRequest(secret, 'old', nothing, clock.now()) };
+    const old = { ...nothing, peerProof: signPeerRequest([secret], 'old', nothing, clock.now()) };
     await expect(login(old)).rejects.toMatchObject({ status: 503, reason: 'Upgrade it.' });
     expect(access.documentHooks?.('calendar')).toBeUndefined();
     expect(access.documentHooks?.('_users')).toBeDefined();

@@ -7,7 +7,7 @@
  */
 
 import { isUtf8 } from 'node:buffer';
-import { randomBytes, timingSafeEqual } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { limits } from '../config/config.ts';
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -17,6 +17,7 @@ import { createAuthWorkQueue } from './auth-work-queue.ts';
 import { createLiveEditingTokenSigner } from './editor-tokens.ts';
 import { invalidTokenError } from './jwt-claims.ts';
 import type { JwtVerifier } from './jwt-verifier.ts';
+import { equalsInConstantTime, type KeyRing } from './key-ring.ts';
 import { type LoginAccount, principalOfAccount, refreshPrincipal } from './login-account.ts';
 import { parseOnBehalfOfHeader } from './on-behalf-of.ts';
 import {
@@ -36,8 +37,10 @@ export interface AccessControlContext
   extends Omit<AccountLookupContext, 'admins'>,
     Omit<ServerAdminsContext, 'hash'>,
     Pick<UserDocumentHooksContext, 'beforeChange' | 'beforeCreation' | 'isNamedAdmin'> {
-  /** The secret that the nodes of the cluster share. */
-  readonly secret: string | undefined;
+  /** The secrets that the nodes of the cluster share. Empty: this node takes no peers. */
+  readonly peerSecrets: KeyRing;
+  /** Whether logins of the old secret end with it. Otherwise they are renewed under the new one. */
+  readonly endsLogins?: boolean;
   /** The nodes whose release is too old for a peer, each with the reason to refuse its requests. */
   readonly tooOldPeers?: ReadonlyMap<string, string>;
   readonly clock: Clock;
@@ -96,9 +99,9 @@ export async function createAccessControl(context: AccessControlContext): Promis
         return isRight;
       }),
   });
-  const cookies = createSessionCookieSigner(context.cookieSecret, context.sessionMs);
+  const cookies = createSessionCookieSigner(context.loginKeys, context.sessionMs, context);
   const peerProofVerifier =
-    context.secret === undefined ? undefined : createPeerAuthProofVerifier(context.secret, clock);
+    context.peerSecrets.length === 0 ? undefined : createPeerAuthProofVerifier(context.peerSecrets, clock);
   const withoutCredentials = admins.areNamed ? anonymous : adminParty;
   const hooks = createUserDocumentHooks({
     ...context,
@@ -147,8 +150,8 @@ export async function createAccessControl(context: AccessControlContext): Promis
     refreshPrincipal: (principal) => refreshPrincipal(principal, accounts.find),
     async openSession(name, password, remoteAddress) {
       const principal = await authenticator.check({ name, password }, remoteAddress, 'cookie');
-      const tag = accounts.find(name)?.sessionTag ?? '';
-      return { principal, setCookie: cookies.issue(name, tag, clock.now()) };
+      const tags = accounts.find(name)?.sessionTags ?? [];
+      return { principal, setCookie: cookies.issue(name, tags, clock.now()) };
     },
     async signUp(document, address) {
       const name = String(document._id).slice(userDocumentIdPrefix.length);
@@ -167,9 +170,9 @@ export async function createAccessControl(context: AccessControlContext): Promis
     renewedSessionCookie(credentials) {
       const cookieLogin = cookieLoginOf(credentials);
       if (cookieLogin === undefined || !cookies.needsRenewal(cookieLogin, clock.now())) return undefined;
-      return cookies.issue(cookieLogin.account.name, cookieLogin.account.sessionTag, clock.now());
+      return cookies.issue(cookieLogin.account.name, cookieLogin.account.sessionTags, clock.now());
     },
-    editorTokens: createLiveEditingTokenSigner(context.cookieSecret, accounts.find, clock),
+    editorTokens: createLiveEditingTokenSigner(context.loginKeys, accounts.find, clock),
     admins,
     documentHooks: (databaseName) => (databaseName === '_users' ? hooks : undefined),
   };
@@ -232,8 +235,6 @@ function accountOfCookie(
   const cookieLogin = cookies.read(cookie, clock.now());
   const account = cookieLogin && find(cookieLogin.name);
   if (cookieLogin === undefined || account === undefined) return undefined;
-  const given = Buffer.from(cookieLogin.tag);
-  const wanted = Buffer.from(account.sessionTag);
-  const isCurrent = given.length === wanted.length && timingSafeEqual(given, wanted);
+  const isCurrent = equalsInConstantTime(cookieLogin.tag, account.sessionTags[cookieLogin.keyIndex]!);
   return isCurrent ? { ...cookieLogin, account } : undefined;
 }

@@ -1,8 +1,8 @@
 /** The account of an admin or user, with its principal and session tag. Logins by password and cookie share it. */
 
-import { createHmac } from 'node:crypto';
 import { failure } from '../errors/errors.ts';
 import type { Principal } from '../services/node-services.ts';
+import { type KeyRing, signWithKey } from './key-ring.ts';
 import type { PasswordHash } from './password.ts';
 
 export interface LoginAccount {
@@ -12,8 +12,8 @@ export interface LoginAccount {
   readonly hash: PasswordHash;
   /** A text that changes whenever anything about the account does. */
   readonly state: string;
-  /** The part of a session cookie that changes with the password. It is the same on every node. */
-  readonly sessionTag: string;
+  /** The part of a session cookie that changes with the password, for each key of the ring. It is the same on every node. */
+  readonly sessionTags: readonly string[];
 }
 
 const principals = { basic: new WeakMap<LoginAccount, Principal>(), cookie: new WeakMap<LoginAccount, Principal>() };
@@ -36,16 +36,20 @@ export function refreshPrincipal(principal: Principal, find: (name: string) => L
   const origin = origins.get(principal);
   if (origin === undefined) return principal;
   const account = find(origin.account.name);
-  if (account?.sessionTag !== origin.account.sessionTag)
+  if (account === undefined || !haveSamePassword(account, origin.account))
     throw failure('unauthorized', 'The account is gone, or has a new password.');
   return account.state === origin.account.state ? principal : principalOfAccount(account, origin.by);
 }
 
-/** @param text contains the password or its hash */
-export function sessionCookieTagOf(secret: Uint8Array, text: string): string {
-  return createHmac('sha256', secret).update(text).digest('base64url').slice(0, 22);
+export function haveSamePassword(left: LoginAccount | undefined, right: LoginAccount | undefined): boolean {
+  return left?.sessionTags[0] === right?.sessionTags[0];
 }
 
-export function sessionCookieTagOfHash(secret: Uint8Array, { salt, derivedKey }: PasswordHash): string {
-  return sessionCookieTagOf(secret, `user ${salt} ${derivedKey.toString('hex')}`);
+/** @param text contains the password or its hash */
+export function sessionTagsOf(keys: KeyRing, text: string): readonly string[] {
+  return keys.map((key) => signWithKey(key, text).slice(0, 22));
+}
+
+export function sessionTagsOfHash(keys: KeyRing, { salt, derivedKey }: PasswordHash): readonly string[] {
+  return sessionTagsOf(keys, `user ${salt} ${derivedKey.toString('hex')}`);
 }

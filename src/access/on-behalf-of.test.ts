@@ -14,8 +14,8 @@ function openAccess(withSecret: string | undefined): Promise<AccessControl> {
   return createAccessControl({
     admins: new Map([['root', 'secret']]),
     readUser: () => undefined,
-    cookieSecret: Buffer.from('for tests'),
-    secret: withSecret,
+    loginKeys: ['for tests'],
+    peerSecrets: withSecret === undefined ? [] : [withSecret],
     clock,
     hashIterations: 10,
     sessionMs: 600_000,
@@ -43,7 +43,7 @@ test.each(['', 'e30', 'bnVsbA', '!!', Buffer.from('{"roles":[1]}').toString('bas
 test('a proved peer asks on behalf of whom it has authenticated', async () => {
   const access = await openAccess(secret);
   const onBehalfOf = formatOnBehalfOfHeader(anna);
-  const proof = signPeerRequest(secret, 'n2', { ...request, onBehalfOf }, clock.now());
+  const proof = signPeerRequest([secret], 'n2', { ...request, onBehalfOf }, clock.now());
   expect(await access.authenticate(credentials(onBehalfOf, proof))).toEqual(anna);
 });
 
@@ -63,7 +63,7 @@ test('the proof holds for no other name than the one it was made with', async ()
   const promoted = formatOnBehalfOfHeader({ ...anna, isAdmin: true });
   const ask = (onBehalfOf: string, proved: string | undefined) =>
     access.authenticate(
-      credentials(onBehalfOf, signPeerRequest(secret, 'n2', { ...request, onBehalfOf: proved }, clock.now())),
+      credentials(onBehalfOf, signPeerRequest([secret], 'n2', { ...request, onBehalfOf: proved }, clock.now())),
     );
   expect(() => ask(promoted, formatOnBehalfOfHeader(anna))).toThrow(/not valid/);
   expect(() => ask(promoted, undefined)).toThrow(/not valid/);

@@ -13,7 +13,7 @@ import { BoundedMap } from '../runtime/bounded-map.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Principal } from '../services/node-services.ts';
 import type { AuthWorkRequester } from './auth-work-queue.ts';
-import { type LoginAccount, principalOfAccount } from './login-account.ts';
+import { haveSamePassword, type LoginAccount, principalOfAccount } from './login-account.ts';
 import { createLoginLockout } from './login-lockout.ts';
 import { type PasswordHash, passwordBytesMax } from './password.ts';
 
@@ -86,7 +86,7 @@ export function createPasswordAuthenticator({ catchUp, clock, find, dummyHash, v
     const checked = await checkSlowly(login, account);
     if (checked === undefined) await catchUp?.();
     const latest = find(login.name);
-    if (latest?.sessionTag !== account?.sessionTag) return checkLatest(login, latest);
+    if (!haveSamePassword(latest, account)) return checkLatest(login, latest);
     if (checked === undefined || latest === undefined) throw wrongPasswordError();
     return latest;
   };

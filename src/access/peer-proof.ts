@@ -4,6 +4,8 @@
  *
  *   Tercet-Peer: <node> <time, ms> <nonce> <HMAC-SHA256 of node, time, nonce, method, target and on whose behalf>
  *
+ * While the secret is rotated, a proof ends with one signature for each secret (key-ring.ts).
+ *
  * The secret itself never travels. A proof is good for one request, at this method and target, within a minute of its
  * time, and only once: a node remembers the nonces of that minute. When too many arrive to remember, the node refuses
  * the oldest proofs instead of forgetting their nonces. A node that has just started does not know which proofs were
@@ -15,11 +17,10 @@
  * that others use.
  */
 
-import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import type { Clock } from '../runtime/ports.ts';
 import type { RequestCredentials } from '../services/node-services.ts';
-
-export const peerAuthProofHeader = 'tercet-peer';
+import { isSignedWithKey, type KeyRing, signWithKey } from './key-ring.ts';
 
 const windowMs = 60_000;
 const noncesMaxDefault = 100_000;
@@ -35,9 +36,10 @@ export type PeerAuthOutcome =
   /** The proof is genuine, but its time is too far from this node's: the clocks of the two nodes differ. */
   | { readonly kind: 'clocks_differ'; readonly differenceMs: number };
 
-export function signPeerRequest(secret: string, node: string, request: SignedPeerRequest, nowMs: number): string {
+export function signPeerRequest(secrets: KeyRing, node: string, request: SignedPeerRequest, nowMs: number): string {
   const claim = `${node} ${nowMs} ${randomBytes(12).toString('base64url')}`;
-  return `${claim} ${sign(secret, claim, request).toString('base64url')}`;
+  const text = signedTextOf(claim, request);
+  return [claim, ...secrets.map((secret) => signWithKey(keyOf(secret), text))].join(' ');
 }
 
 export interface PeerAuthProofVerifier {
@@ -45,7 +47,7 @@ export interface PeerAuthProofVerifier {
 }
 
 export function createPeerAuthProofVerifier(
-  secret: string,
+  secrets: KeyRing,
   clock: Clock,
   noncesMax = noncesMaxDefault,
 ): PeerAuthProofVerifier {
@@ -56,10 +58,11 @@ export function createPeerAuthProofVerifier(
   const startedAt = () => Math.floor(clock.now() - (clock.monotonic() - startedAtMonotonic));
   return {
     check(header, request) {
-      const match = /^(([\w.-]{1,63}) (\d{1,15}) [\w-]{16}) ([\w-]{43})$/.exec(header);
+      const match = /^(([\w.-]{1,63}) (\d{1,15}) [\w-]{16}) ([\w-]{43}(?: [\w-]{43})?)$/.exec(header);
       if (match === null) return { kind: 'refused' };
-      const [, claim = '', node = '', time = '', signature = ''] = match;
-      if (!timingSafeEqual(sign(secret, claim, request), Buffer.from(signature, 'base64url')))
+      const [, claim = '', node = '', time = '', signatures = ''] = match;
+      const text = signedTextOf(claim, request);
+      if (!secrets.some((secret) => isSignedWithKey(keyOf(secret), text, signatures.split(' '))))
         return { kind: 'refused' };
       const differenceMs = Number(time) - clock.now();
       if (Math.abs(differenceMs) > windowMs) return { kind: 'clocks_differ', differenceMs };
@@ -70,9 +73,13 @@ export function createPeerAuthProofVerifier(
   };
 }
 
-function sign(secret: string, claim: string, { method, target, onBehalfOf }: SignedPeerRequest): Buffer {
+function keyOf(secret: string): string {
+  return `tercet peer ${secret}`;
+}
+
+function signedTextOf(claim: string, { method, target, onBehalfOf }: SignedPeerRequest): string {
   const behalf = onBehalfOf === undefined ? '' : `\n${onBehalfOf}`;
-  return createHmac('sha256', `tercet peer ${secret}`).update(`${claim}\n${method}\n${target}${behalf}`).digest();
+  return `${claim}\n${method}\n${target}${behalf}`;
 }
 
 /** Remembers nonces in two generations, each of at most `noncesMax`, so that forgetting means dropping one set. */

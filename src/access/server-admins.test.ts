@@ -28,7 +28,7 @@ async function start(settings: ReturnType<typeof sharedSettings>, password: stri
     admins: new Map([['anna', password]]),
     settings,
     notifyOperator,
-    cookieSecret: Buffer.from('for tests'),
+    loginKeys: ['for tests'],
     hash: (text) => hashPassword(text, 10),
   });
   const takes = async (text: string) => {
@@ -63,8 +63,8 @@ test('an admin who was written first and named by --admin later has the password
   const { admins } = await start(settings, 'x');
   await admins.write('bela', 'written');
   const hash = (text: string) => hashPassword(text, 10);
-  const cookieSecret = Buffer.from('for tests');
-  const named = await openServerAdmins({ admins: new Map([['bela', 'option']]), settings, cookieSecret, hash });
+  const loginKeys = ['for tests'];
+  const named = await openServerAdmins({ admins: new Map([['bela', 'option']]), settings, loginKeys, hash });
   expect(await verifyPassword('option', named.find('bela')!.hash)).toBe(true);
 });
 

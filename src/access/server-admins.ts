@@ -10,7 +10,8 @@
 import { failure, TercetError } from '../errors/errors.ts';
 import type { AccessControl } from '../services/node-services.ts';
 import type { DynamicClusterConfig } from './dynamic-settings.ts';
-import { type LoginAccount, sessionCookieTagOf, sessionCookieTagOfHash } from './login-account.ts';
+import type { KeyRing } from './key-ring.ts';
+import { type LoginAccount, sessionTagsOf, sessionTagsOfHash } from './login-account.ts';
 import {
   type PasswordHash,
   passwordBytesMax,
@@ -24,7 +25,7 @@ export interface ServerAdminsContext {
   readonly admins: ReadonlyMap<string, string>;
   /** Where admins of all nodes are written; absent when that is not possible. */
   readonly settings?: Pick<DynamicClusterConfig, 'sections' | 'write'>;
-  readonly cookieSecret: Uint8Array;
+  readonly loginKeys: KeyRing;
   readonly hash: (password: string) => Promise<PasswordHash>;
   /** Tells the operator which of two passwords counts. */
   readonly notifyOperator?: (text: string) => void;
@@ -40,11 +41,11 @@ const section = 'admins';
 const replacedSection = 'replaced admins';
 
 export async function openServerAdmins(context: ServerAdminsContext): Promise<ServerAdmins> {
-  const { cookieSecret, settings } = context;
+  const { loginKeys, settings } = context;
   const byOption = new Map<string, LoginAccount>();
   for (const [name, password] of context.admins) {
-    const sessionTag = sessionCookieTagOf(cookieSecret, `admin ${name.length} ${name} ${password}`);
-    byOption.set(name, adminAccount(name, await context.hash(password), { state: 'admin', sessionTag }));
+    const sessionTags = sessionTagsOf(loginKeys, `admin ${name.length} ${name} ${password}`);
+    byOption.set(name, adminAccount(name, await context.hash(password), { state: 'admin', sessionTags }));
   }
   const storedHashOf = (name: string) => settings?.sections().get(section)?.get(name);
   const replacedHashOf = (name: string) => settings?.sections().get(replacedSection)?.get(name);
@@ -86,7 +87,7 @@ export async function openServerAdmins(context: ServerAdminsContext): Promise<Se
     if (known?.state === text) return known;
     const hash = passwordHashFromText(text);
     if (hash === undefined) return undefined;
-    const account = adminAccount(name, hash, { state: text, sessionTag: sessionCookieTagOfHash(cookieSecret, hash) });
+    const account = adminAccount(name, hash, { state: text, sessionTags: sessionTagsOfHash(loginKeys, hash) });
     accounts.set(name, account);
     return account;
   };
@@ -139,7 +140,7 @@ export async function openServerAdmins(context: ServerAdminsContext): Promise<Se
 function adminAccount(
   name: string,
   hash: PasswordHash,
-  rest: Pick<LoginAccount, 'state' | 'sessionTag'>,
+  rest: Pick<LoginAccount, 'state' | 'sessionTags'>,
 ): LoginAccount {
   return { name, roles: ['_admin'], isAdmin: true, hash, ...rest };
 }

@@ -4,11 +4,13 @@
  *
  *   AuthSession=<name in base64url>.<issued, ms in base 36>.<tag>.<signature>
  *
+ * While the secret is rotated, a second `.<tag>.<signature>` follows, for the new key (key-ring.ts).
+ *
  * `tag` is derived from the password or its hash, so a new password ends all sessions of the old one. A single cookie
  * cannot be revoked: after signing out, a copy of it is good until it expires.
  */
 
-import { createHmac, timingSafeEqual } from 'node:crypto';
+import { isSignedWithKey, type KeyRing, signWithKey } from './key-ring.ts';
 
 const sessionCookieName = 'AuthSession';
 /** The age at which a cookie is replaced with the next answer; a tenth of its life when that is less. */
@@ -17,40 +19,58 @@ const renewalMs = 60_000;
 const nameLengthMax = 1_024;
 /** A limit, because each cookie costs the check of a signature. */
 const cookiesMax = 8;
+const cookiePattern = /^([\w-]+)\.([0-9a-z]{1,11})\.([\w-]+)\.([\w-]{43})(?:\.([\w-]+)\.([\w-]{43}))?$/;
 
 export interface SessionCookiePayload {
   readonly name: string;
   readonly issuedAt: number;
+  /** The place in the ring of the newest key that has signed the cookie, and the tag for that key. */
+  readonly keyIndex: number;
   readonly tag: string;
 }
 
 export interface SessionCookieSigner {
   /** The Set-Cookie value of a new session. */
-  issue(name: string, tag: string, now: number): string;
+  issue(name: string, tags: readonly string[], now: number): string;
   /** The session of a Cookie header, if it is genuine and not expired. The caller checks whether `tag` still holds. */
   read(cookieHeader: string | undefined, now: number): SessionCookiePayload | undefined;
   /** Ends the session in the browser. */
   expiredCookie(): string;
-  /** This is soon true, so that a client that stops making requests keeps nearly the whole session time. */
+  /**
+   * This is soon true, so that a client that stops making requests keeps nearly the whole session time. For a cookie of the old key
+   * alone it is true at once, or never if logins are to end with that key.
+   */
   needsRenewal(session: SessionCookiePayload, now: number): boolean;
 }
 
-export function createSessionCookieSigner(secret: Uint8Array, sessionMs: number): SessionCookieSigner {
-  const sign = (text: string) => createHmac('sha256', secret).update(text).digest();
+export function createSessionCookieSigner(
+  keys: KeyRing,
+  sessionMs: number,
+  { endsLogins = false } = {},
+): SessionCookieSigner {
   const parse = (value: string): SessionCookiePayload | undefined => {
-    const match = /^([\w-]+)\.([0-9a-z]{1,11})\.([\w-]+)\.([\w-]{43})$/.exec(value);
+    const match = cookiePattern.exec(value);
     if (match === null || value.length > 2 * nameLengthMax) return undefined;
-    const [, name = '', issued = '', tag = '', signature = ''] = match;
-    const given = Buffer.from(signature, 'base64url');
-    if (!timingSafeEqual(sign(`${name}.${issued}.${tag}`), given)) return undefined;
-    return { name: Buffer.from(name, 'base64url').toString(), issuedAt: Number.parseInt(issued, 36), tag };
+    const [, name = '', issued = '', ...parts] = match;
+    for (let keyIndex = keys.length - 1; keyIndex >= 0; keyIndex -= 1) {
+      for (const [tag, signature = ''] of [parts.slice(0, 2), parts.slice(2)]) {
+        if (tag === undefined || !isSignedWithKey(keys[keyIndex]!, `${name}.${issued}.${tag}`, [signature])) continue;
+        return {
+          name: Buffer.from(name, 'base64url').toString(),
+          issuedAt: Number.parseInt(issued, 36),
+          keyIndex,
+          tag,
+        };
+      }
+    }
+    return undefined;
   };
   const attributes = (expires: number, seconds: number) =>
     `Version=1; Expires=${new Date(expires).toUTCString()}; Max-Age=${seconds}; Path=/; HttpOnly; SameSite=Strict`;
   return {
-    issue(name, tag, now) {
-      const payload = `${Buffer.from(name).toString('base64url')}.${now.toString(36)}.${tag}`;
-      const value = `${payload}.${sign(payload).toString('base64url')}`;
+    issue(name, tags, now) {
+      const head = `${Buffer.from(name).toString('base64url')}.${now.toString(36)}`;
+      const value = [head, ...keys.flatMap((key, at) => [tags[at], signWithKey(key, `${head}.${tags[at]}`)])].join('.');
       return `${sessionCookieName}=${value}; ${attributes(now + sessionMs, Math.floor(sessionMs / 1000))}`;
     },
     read(cookieHeader, now) {
@@ -63,7 +83,8 @@ export function createSessionCookieSigner(secret: Uint8Array, sessionMs: number)
       return undefined;
     },
     expiredCookie: () => `${sessionCookieName}=; ${attributes(0, 0)}`,
-    needsRenewal: (session, now) => now - session.issuedAt > Math.min(renewalMs, sessionMs / 10),
+    needsRenewal: ({ issuedAt, keyIndex }, now) =>
+      keyIndex < keys.length - 1 ? !endsLogins : now - issuedAt > Math.min(renewalMs, sessionMs / 10),
   };
 }
 

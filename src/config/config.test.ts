@@ -81,6 +81,15 @@ describe('safety', () => {
     expect(resolveNodeOptions({ ...minimal, peers }).secret).toBeUndefined();
   });
 
+  test.each([
+    [{ oldSecret: secret }, /needs a new one/],
+    [{ oldSecret: secret, secret }, /needs a new one/],
+    [{ oldSecret: 'short', secret }, /no node has had it/],
+    [{ endLogins: true, secret }, /add --old-secret-file/],
+  ])('%j is no rotation of the secret', (options, advice) => {
+    expect(() => resolveNodeOptions({ ...minimal, ...options })).toThrow(advice);
+  });
+
   test('a short secret is refused', () => {
     expect(() => resolveNodeOptions({ ...minimal, secret: 'short' })).toThrow(/openssl rand/);
   });

@@ -224,6 +224,10 @@ export interface NodeOptions extends PerUserDatabaseOptions {
   readonly noAdmin?: boolean;
   /** A shared secret, by which nodes prove themselves to each other. Needed as soon as a peer is not on loopback. */
   readonly secret?: string;
+  /** The secret that `secret` replaces. Restart the nodes one by one with both, and then one by one without this one. */
+  readonly oldSecret?: string;
+  /** With `oldSecret`: logins of the old secret are not renewed, so they end with it. Equal on all nodes. Default false. */
+  readonly endLogins?: boolean;
   /** File with the node's certificate in PEM form, and those of the authorities between. With it the node speaks HTTPS. */
   readonly tlsCert?: string;
   /** File with the private key of the certificate. */
@@ -309,6 +313,8 @@ export interface NodeSettings {
   readonly admins: ReadonlyMap<string, string>;
   readonly noAdmin: boolean;
   readonly secret: string | undefined;
+  readonly oldSecret: string | undefined;
+  readonly endsLogins: boolean;
   readonly tls: TlsSettings;
   readonly corsOrigins: readonly string[];
   readonly hasConsole: boolean;
@@ -351,6 +357,7 @@ const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserDatab
   copy: true,
   corsOrigins: true,
   dataDirectory: true,
+  endLogins: true,
   followerWrites: true,
   join: true,
   leaderChoice: true,
@@ -362,6 +369,7 @@ const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserDatab
   noAdmin: true,
   oldPassword: true,
   oldRevisionsBytesMax: true,
+  oldSecret: true,
   passwordIterations: true,
   peers: true,
   providers: true,
@@ -410,6 +418,8 @@ export function resolveNodeOptions(options: OpenOptions): NodeSettings {
     admins: checkedAdmins(options.admins ?? {}),
     noAdmin: options.noAdmin === true,
     secret: options.secret,
+    oldSecret: options.oldSecret,
+    endsLogins: options.endLogins ?? false,
     tls: tlsSettings(options),
     corsOrigins: (options.corsOrigins ?? []).map(parseCorsOrigin),
     hasConsole: options.console ?? true,
@@ -424,6 +434,7 @@ export function resolveNodeOptions(options: OpenOptions): NodeSettings {
     limits: resolveLimits(options.limits ?? {}),
   };
   checkSafety(settings);
+  checkSecretRotation(settings);
   return settings;
 }
 
@@ -473,6 +484,23 @@ function checkSafety({ copy, isListening, listen, admins, noAdmin, join, peers, 
   if (secret !== undefined && secret.length < secretLengthMin) {
     throw new OptionsError(
       `The shared secret is shorter than ${secretLengthMin} characters: make one with "openssl rand -hex 32".`,
+    );
+  }
+}
+
+function checkSecretRotation({ endsLogins, oldSecret, secret }: NodeSettings): void {
+  if (oldSecret === undefined) {
+    if (endsLogins)
+      throw new OptionsError(
+        '--end-logins ends the logins of an old secret: add --old-secret-file, or leave both out.',
+      );
+  } else if (secret === undefined || secret === oldSecret) {
+    throw new OptionsError(
+      'The old secret (--old-secret-file) needs a new one beside it: make one with "openssl rand -hex 32", and give it as --secret-file.',
+    );
+  } else if (oldSecret.length < secretLengthMin) {
+    throw new OptionsError(
+      `The old secret is shorter than ${secretLengthMin} characters, so no node has had it: check --old-secret-file.`,
     );
   }
 }

@@ -59,6 +59,7 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
       certificate: certificateOf(services, clock.now()),
       linked: node.peers.map(({ name }) => name).filter((name) => transport.linkState(name).kind === 'up'),
       refusals: node.peerRefusals?.() ?? [],
+      secret_fingerprints: node.secretFingerprints ?? [],
       hints: hints.reduce((sum, counts) => sum + counts.hints, 0),
       failing_replications: replications.metrics?.().states.crashing ?? 0,
       ...switchesOf(services),

@@ -10,6 +10,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TercetError } from '../errors/errors.ts';
+import { peerProofFromHeaders } from '../runtime/peer-proof-headers.ts';
 import { monitorPeerHeartbeat } from './heartbeat/heartbeat-monitor.ts';
 import {
   applicationFrameKindMax,
@@ -28,7 +29,6 @@ import {
   type PeerHandshakeAcceptance,
   type PeerHandshakeContext,
   type PeerHandshakeRefusal,
-  peerAuthHeaderName,
 } from './peer-handshake.ts';
 import type { PeerEndpointOptions, PeerLinkStateAfterDial } from './peer-link.ts';
 import { PeerStream } from './peer-stream.ts';
@@ -93,9 +93,8 @@ export class PeerAcceptor {
       return;
     }
     const { method = '', url: target = '', headers } = request;
-    const proof = headers[peerAuthHeaderName];
     const decision = decidePeerHandshake(
-      { method, target, upgrade: headers.upgrade, proof: typeof proof === 'string' ? proof : undefined },
+      { method, target, upgrade: headers.upgrade, proof: peerProofFromHeaders(headers) },
       { ...this.#options, findNameClash: (name, process) => this.#findNameClash(name, process) },
     );
     if (decision.kind === 'refused') this.#refuse(socket, decision);

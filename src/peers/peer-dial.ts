@@ -5,6 +5,7 @@ import { request as requestHttps } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { sharedDnsLookup } from '../runtime/dns-lookups.ts';
+import { peerProofFromHeaders, peerProofToHeaders } from '../runtime/peer-proof-headers.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { defaultTlsConnectOptions, type TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import { explainTlsError } from '../runtime/tls-errors.ts';
@@ -14,7 +15,6 @@ import {
   offersRetiredPeerProtocol,
   type PeerAuthenticator,
   type PeerHandshakeParameters,
-  peerAuthHeaderName,
   peerHandshakeRequestUrlPath,
   peerJustStartedErrorCode,
 } from './peer-handshake.ts';
@@ -68,7 +68,7 @@ function offer(
     agent: false,
     ...tlsOptions(),
     lookup: sharedDnsLookup,
-    headers: { Connection: 'Upgrade', Upgrade: versions.join(', '), [peerAuthHeaderName]: proof },
+    headers: { Connection: 'Upgrade', Upgrade: versions.join(', '), ...peerProofToHeaders(proof) },
   });
   let isFinished = false;
   const cancelDeadline = clock.after(connectMsMax, () =>
@@ -128,8 +128,7 @@ function whyNotTrusted(
   { proof, to, prover, versions }: Offered,
 ): string | undefined {
   if (statusCode !== 101 || !versions.includes(headers.upgrade ?? '')) return 'It is not a node of Tercet.';
-  const responseProof = headers[peerAuthHeaderName];
-  const outcome = prover.check(typeof responseProof === 'string' ? responseProof : '', handshakeResponseToSign(proof));
+  const outcome = prover.check(peerProofFromHeaders(headers) ?? '', handshakeResponseToSign(proof));
   if (outcome.kind !== 'proven') return explainPeerAuthFailure(outcome);
   return outcome.node === to ? undefined : `It is ${outcome.node}, not ${to}.`;
 }

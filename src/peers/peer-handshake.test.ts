@@ -14,13 +14,9 @@ import {
   textToBuffer,
   untilLinkUp,
 } from '../../test/support/peer-nodes.ts';
+import { peerAuthProofHeader } from '../runtime/peer-proof-headers.ts';
 import { packFramesIntoBuffers } from './peer-frames.ts';
-import {
-  formatHandshakeAcceptance,
-  handshakeResponseToSign,
-  peerAuthHeaderName,
-  peerHandshakeRequestUrlPath,
-} from './peer-handshake.ts';
+import { formatHandshakeAcceptance, handshakeResponseToSign, peerHandshakeRequestUrlPath } from './peer-handshake.ts';
 
 afterEach(closePeerNodes);
 
@@ -131,7 +127,7 @@ async function startReleased(takes: readonly string[]) {
     socket.write(
       formatHandshakeAcceptance(
         version,
-        createTestAuthenticator('n2').prove(handshakeResponseToSign(String(headers[peerAuthHeaderName]))),
+        createTestAuthenticator('n2').prove(handshakeResponseToSign(String(headers[peerAuthProofHeader]))),
       ),
     );
   });

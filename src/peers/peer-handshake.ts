@@ -19,6 +19,7 @@
  */
 
 import { STATUS_CODES } from 'node:http';
+import { peerAuthProofHeader, peerProofToHeaders } from '../runtime/peer-proof-headers.ts';
 import {
   explainPeerTooOld,
   heartbeatOnlyPeerProtocol,
@@ -27,8 +28,6 @@ import {
 } from './peer-versions.ts';
 
 const peerPath = '/_peer';
-/** The header of src/access/peer-proof.ts. */
-export const peerAuthHeaderName = 'tercet-peer';
 
 /** The code of a refusal that ends by itself, when the peer's clock has passed the start of the refusing node. */
 export const peerJustStartedErrorCode = 'just_started';
@@ -68,7 +67,7 @@ export function peerHandshakeRequestUrlPath({ at, from, to, cluster, process }: 
 
 /** The text that the accepting node proves: it shows that the node has seen this very request. */
 export function handshakeResponseToSign(requestProof: string): PeerRequestToSign {
-  return { method: '101', target: requestProof };
+  return { method: '101', target: peerProofToHeaders(requestProof)[peerAuthProofHeader]! };
 }
 
 /** Whether the `Upgrade` header asks for a stream between nodes, in any version. */
@@ -167,7 +166,7 @@ export function offersRetiredPeerProtocol(upgrade: string | undefined): boolean 
 export function explainPeerAuthFailure(outcome: PeerAuthFailure): string {
   switch (outcome.kind) {
     case 'refused':
-      return 'The proof of the peer is not valid: the nodes need the same secret.';
+      return 'The proof of the peer is not valid: the nodes need the same secret. To change it, use --old-secret-file.';
     case 'before_start':
       return `The node has just started, and the peer's clock is ${Math.ceil(outcome.waitMs / 1_000)} s behind: it is taken after that.`;
     case 'clocks_differ':
@@ -176,7 +175,8 @@ export function explainPeerAuthFailure(outcome: PeerAuthFailure): string {
 }
 
 export function formatHandshakeAcceptance(version: string, proof: string): string {
-  return headOf(101, ['Connection: Upgrade', `Upgrade: ${version}`, `Tercet-Peer: ${proof}`]);
+  const proofLines = Object.entries(peerProofToHeaders(proof)).map(([name, value]) => `${name}: ${value}`);
+  return headOf(101, ['Connection: Upgrade', `Upgrade: ${version}`, ...proofLines]);
 }
 
 export function formatHandshakeRefusal({ status, error, reason }: PeerHandshakeRefusal): string {

@@ -24,12 +24,13 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { PeerNode } from '../config/config.ts';
+import { peerProofToHeaders } from '../runtime/peer-proof-headers.ts';
 import type { RandomSource } from '../runtime/ports.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import { HeartbeatSender, type HeartbeatTarget } from './heartbeat/heartbeat-sender.ts';
 import { PeerAcceptor, type PeerMessageHandler, type PeerRequestHandler } from './peer-acceptor.ts';
 import type { PeerMessageBytes } from './peer-frames.ts';
-import { peerAuthHeaderName, peerHandshakeRequestUrlPath } from './peer-handshake.ts';
+import { peerHandshakeRequestUrlPath } from './peer-handshake.ts';
 import { defaultPeerTransportLimits, type PeerTransportLimits } from './peer-limits.ts';
 import {
   type PeerEndpointOptions,
@@ -131,7 +132,7 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
     if (address === undefined) return [];
     const target = peerHandshakeRequestUrlPath({ from: options.self, to: peer, cluster: options.cluster, process });
     const proof = options.prover.prove({ method: 'GET', target });
-    const headers = { Connection: 'Upgrade', Upgrade: heartbeatOnlyPeerProtocol, [peerAuthHeaderName]: proof };
+    const headers = { Connection: 'Upgrade', Upgrade: heartbeatOnlyPeerProtocol, ...peerProofToHeaders(proof) };
     return [{ peer, url: url + target, address, headers }];
   }
   async function leave(link: PeerLink): Promise<void> {

@@ -486,6 +486,8 @@ export interface NodeServices {
     readonly peers: readonly { readonly name: string; readonly url: string }[];
     /** Whether nobody needs credentials. Peers then have no credentials either that other clients lack. */
     readonly isOpen?: boolean;
+    /** The fingerprints of the node's secrets: that of the old one first, while it is rotated. */
+    readonly secretFingerprints?: readonly string[];
     readonly storeHealth: () => StoreHealth;
     /** Peers that answer but refuse this node, or are refused by it, and what to do. */
     readonly peerRefusals?: () => readonly { readonly peer: string; readonly reason: string }[];

@@ -1,12 +1,12 @@
 /** Builds authentication and per-user databases for node.ts, and connects them to `_users` and to the cluster. */
 
-import { createHmac } from 'node:crypto';
 import { createAccessControl } from '../access/authentication.ts';
 import { isDatabaseAdmin, isDatabaseMember, requireDatabaseMember } from '../access/database-security.ts';
 import type { DynamicClusterConfig } from '../access/dynamic-settings.ts';
 import { parseIdentityProviders } from '../access/identity-providers.ts';
 import type { JwksCacheContext } from '../access/jwks-cache.ts';
 import { JwtVerifier } from '../access/jwt-verifier.ts';
+import { type KeyRing, loginKeyOfSecret } from '../access/key-ring.ts';
 import { parseOnBehalfOfHeader } from '../access/on-behalf-of.ts';
 import type { ClusterNode } from '../cluster/cluster.ts';
 import type { NodeIdentity } from '../cluster/node-identity.ts';
@@ -34,7 +34,7 @@ interface AccessContext {
   readonly databases: Databases;
   readonly identity: NodeIdentity;
   readonly log: Logger;
-  readonly peerSecret: string | undefined;
+  readonly peerSecrets: KeyRing;
   readonly tooOldPeers: ReadonlyMap<string, string>;
   readonly sharing: DatabaseSharing;
   readonly stage: ReadinessStageTracker;
@@ -56,7 +56,7 @@ export function createJwtVerifier(
 }
 
 export function createNodeAccessControl(
-  { admins, hashIterations, needsOldPassword, secret, sessionMs, signUpByOption }: NodeSettings,
+  { admins, endsLogins, hashIterations, needsOldPassword, secret, sessionMs, signUpByOption }: NodeSettings,
   context: AccessContext,
 ): Promise<AccessControl> {
   const { clock, cluster, databases, identity, log, sharing, tokens, tooOldPeers, userDatabases, written } = context;
@@ -67,7 +67,8 @@ export function createNodeAccessControl(
     needsOldPassword,
     signUpByOption,
     tokens,
-    secret: context.peerSecret,
+    peerSecrets: context.peerSecrets,
+    endsLogins,
     tooOldPeers,
     clock,
     settings: written,
@@ -85,7 +86,7 @@ export function createNodeAccessControl(
         .readBarrier()
         .then(ignore, ignore)
         .then(() => written.refresh()),
-    cookieSecret: Buffer.from(cookieSecretOf(secret) ?? identity.cookieSecret),
+    loginKeys: secret === undefined ? [identity.cookieSecret] : context.peerSecrets.map(loginKeyOfSecret),
   });
 }
 
@@ -133,11 +134,6 @@ function readUser({ cluster, databases, stage }: AccessContext, id: string): Doc
 }
 
 function ignore(): void {}
-
-/** Derives the key that signs cookies. The secret itself is not used, so that the key is of no use for anything else. */
-function cookieSecretOf(secret: string | undefined): string | undefined {
-  return secret && createHmac('sha256', secret).update('tercet session cookies').digest('hex');
-}
 
 /** Finds out on the leader whether the author of a forwarded edit may write. */
 export const authorizeForwardedWrite: DocumentEditForwarderContext['requireWriter'] = (onBehalfOf, database) => {

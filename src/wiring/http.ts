@@ -2,6 +2,7 @@
 
 import { join } from 'node:path';
 import type { DynamicClusterConfig } from '../access/dynamic-settings.ts';
+import { fingerprintOfSecret } from '../access/key-ring.ts';
 import type { NodeSettings } from '../config/config.ts';
 import { createHttpApp, type HttpApp } from '../http/app.ts';
 import { corsSettingsForOrigins } from '../http/exchange/cors.ts';
@@ -46,6 +47,7 @@ export function createNodeHttpApp(
         return addresses.peers();
       },
       isOpen: settings.admins.size === 0,
+      secretFingerprints: context.peerSecrets.map(fingerprintOfSecret),
       storeHealth: () => store.health(),
       peerRefusals: () => [...refusals].map(([peer, reason]) => ({ peer, reason })),
       diskSpace: async () => (settings.isInMemory ? undefined : readDiskSpace(settings.dataDirectory)),

@@ -1,11 +1,7 @@
 /** Builds the network between nodes for node.ts: the address book, the authenticated transport and the inbox. */
 
-import {
-  createPeerAuthProofVerifier,
-  peerAuthProofHeader,
-  type SignedPeerRequest,
-  signPeerRequest,
-} from '../access/peer-proof.ts';
+import type { KeyRing } from '../access/key-ring.ts';
+import { createPeerAuthProofVerifier, type SignedPeerRequest, signPeerRequest } from '../access/peer-proof.ts';
 import { NodeAddressBook } from '../cluster/address-book.ts';
 import { type NodeIdentity, saveLearnedPeerAddresses } from '../cluster/node-identity.ts';
 import {
@@ -26,6 +22,7 @@ import { PeerInbox } from '../peers/inbox.ts';
 import { createPeerTransport, noopPeerTransport, type PeerTransport } from '../peers/peer-transport.ts';
 import { type PeerWiretap, tapPeerHandlers, tapPeerTransport } from '../peers/wiretap.ts';
 import type { Logger } from '../runtime/logger.ts';
+import { peerProofToHeaders } from '../runtime/peer-proof-headers.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 
@@ -38,8 +35,8 @@ export interface PeerNetwork {
   readonly inbox: PeerInbox;
   readonly wiretap: PeerWiretap;
   readonly tlsOptions: TlsConnectOptionsSource;
-  /** Undefined: this node takes no peers. */
-  readonly peerSecret: string | undefined;
+  /** Empty: this node takes no peers. */
+  readonly peerSecrets: KeyRing;
   /** Headers that prove this node to another one, for one request. */
   readonly peerHeaders: (request: SignedPeerRequest) => Record<string, string>;
   /** For each peer, why the two nodes do not speak with each other. This changes with every link. */
@@ -64,18 +61,17 @@ export async function openPeerNetwork(
   tlsOptions: TlsConnectOptionsSource,
   ports: ClockRandomAndLogger,
 ): Promise<PeerNetwork> {
-  const { name, secret: peerSecret = loopbackSecret(settings) } = settings;
+  const { name, oldSecret, secret = loopbackSecret(settings) } = settings;
+  const peerSecrets = [oldSecret, secret].filter((each) => each !== undefined);
   const peerHeaders: PeerNetwork['peerHeaders'] = (request) =>
-    peerSecret === undefined
-      ? {}
-      : { [peerAuthProofHeader]: signPeerRequest(peerSecret, name, request, ports.clock.now()) };
+    secret === undefined ? {} : peerProofToHeaders(signPeerRequest(peerSecrets, name, request, ports.clock.now()));
   const addresses = await openAddresses(settings, identity, { clock: ports.clock, peerHeaders, tlsOptions });
   const wiretap = { listener: undefined };
   const network = {
     addresses,
     wiretap,
     tlsOptions,
-    peerSecret,
+    peerSecrets,
     peerHeaders,
     inbox: new PeerInbox(name),
     refusals: new Map(),
@@ -137,11 +133,11 @@ function frameBytesMaxOf({ requestBodyBytesMax }: NodeSettings['limits']): numbe
 function createTransport(
   { name, limits }: NodeSettings,
   { clusterUuid: cluster }: NodeIdentity,
-  { addresses, inbox, peerSecret: secret, refusals, tooOldPeers, tlsOptions, wiretap }: Omit<PeerNetwork, 'transport'>,
+  { addresses, inbox, peerSecrets, refusals, tooOldPeers, tlsOptions, wiretap }: Omit<PeerNetwork, 'transport'>,
   { clock, log, random }: ClockRandomAndLogger,
 ): PeerTransport {
-  if (secret === undefined) return noopPeerTransport;
-  const { check } = createPeerAuthProofVerifier(secret, clock);
+  if (peerSecrets.length === 0) return noopPeerTransport;
+  const { check } = createPeerAuthProofVerifier(peerSecrets, clock);
   return createPeerTransport({
     self: name,
     cluster,
@@ -163,7 +159,7 @@ function createTransport(
       const url = normalizeNodeUrl(unknownPeer.url);
       if (url !== undefined) addresses.recordInboundPeer({ name: unknownPeer.name, url });
     },
-    prover: { prove: (request) => signPeerRequest(secret, name, request, clock.now()), check },
+    prover: { prove: (request) => signPeerRequest(peerSecrets, name, request, clock.now()), check },
     onState: (peer, state) => {
       if (state.kind === 'down' && state.isRefused) refusals.set(peer, state.reason.replace(/^\d{3}: /, ''));
       else if (state.kind !== 'connecting') refusals.delete(peer);

@@ -1,7 +1,7 @@
 /** Cluster services that do as a test says, and databases whose writes tell of the acknowledgement that it says. */
 
 import { onBehalfOfHeader } from '../../src/access/on-behalf-of.ts';
-import { peerAuthProofHeader, signPeerRequest } from '../../src/access/peer-proof.ts';
+import { signPeerRequest } from '../../src/access/peer-proof.ts';
 import type { Databases, WritePathFactory } from '../../src/database/databases.ts';
 import type { AckSettings } from '../../src/database/model.ts';
 import type {
@@ -11,6 +11,7 @@ import type {
 } from '../../src/database/writing/write-path.ts';
 import { failure, type TercetError } from '../../src/errors/errors.ts';
 import { buildDatabaseReplicationConfig } from '../../src/log/catalog/replication-choice.ts';
+import { peerAuthProofHeader } from '../../src/runtime/peer-proof-headers.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import type {
   ClusterServices,
@@ -201,7 +202,7 @@ function fakeCluster({ name, group, databases, listeners, time }: Fake): Cluster
     replaceOwner: async () => undefined,
     ...leadership(group),
     peerHeaders: (request) => ({
-      [peerAuthProofHeader]: signPeerRequest(secret, name, request, Date.now()),
+      [peerAuthProofHeader]: signPeerRequest([secret], name, request, Date.now()),
       [onBehalfOfHeader]: request.onBehalfOf,
     }),
   };

@@ -120,7 +120,7 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
       const outcome = databases.get('_users').read(id);
       return outcome.kind === 'found' ? outcome.document : undefined;
     },
-    ...{ cookieSecret: Buffer.from('for tests'), secret: options.secret, clock },
+    ...{ loginKeys: ['for tests'], peerSecrets: options.secret === undefined ? [] : [options.secret], clock },
     hashIterations: 10,
     sessionMs: 600_000,
   });

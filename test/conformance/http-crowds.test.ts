@@ -66,7 +66,7 @@ test.each([
   const established = [...(await crowd(3, get('anna', feedPath))), ...(await crowd(3, get('anna', '/db')))];
   await crowd(2 * connectionsMax, request, isAnswered);
   expect((await sendRaw(app.port, rawRequest('GET', '/livez', [], '')))?.status).toBe(200);
-  const proof = signPeerRequest(secret, 'n2', { method: 'GET', target: '/db' }, Date.now());
+  const proof = signPeerRequest([secret], 'n2', { method: 'GET', target: '/db' }, Date.now());
   expect((await sendRaw(app.port, rawRequest('GET', '/db', [`Tercet-Peer: ${proof}`], '')))?.status).toBe(200);
   expect((await sendRaw(app.port, put('anna', '/db/note')))?.status).toBe(201);
   expect(await refusals('connectionsMax')).toBeGreaterThanOrEqual(connectionsMax);

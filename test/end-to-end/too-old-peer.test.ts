@@ -4,7 +4,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { peerAuthProofHeader, signPeerRequest } from '../../src/access/peer-proof.ts';
+import { signPeerRequest } from '../../src/access/peer-proof.ts';
+import { peerAuthProofHeader } from '../../src/runtime/peer-proof-headers.ts';
 import { freePorts } from '../ports.ts';
 import { openHarness } from './harness.ts';
 
@@ -42,7 +43,7 @@ test('the log, "tercet status" and the answers to the old node say how to upgrad
   }
 
   // That release copies multi-leader databases over HTTP, without a stream.
-  const proof = signPeerRequest(secret, 'n2', { method: 'GET', target: '/_all_dbs' }, Date.now());
+  const proof = signPeerRequest([secret], 'n2', { method: 'GET', target: '/_all_dbs' }, Date.now());
   const answer = await fetch(`${node.url}/_all_dbs`, { headers: { [peerAuthProofHeader]: proof } });
   expect([answer.status, await answer.text()]).toEqual([503, expect.stringMatching(advice)]);
 });

@@ -58,8 +58,8 @@ export async function closePeerNodes(): Promise<void> {
 }
 
 export function createTestAuthenticator(name: string, secret = 'the secret of the cluster'): PeerAuthenticator {
-  const proofs = createPeerAuthProofVerifier(secret, systemClock);
-  return { prove: (request) => signPeerRequest(secret, name, request, systemClock.now()), check: proofs.check };
+  const proofs = createPeerAuthProofVerifier([secret], systemClock);
+  return { prove: (request) => signPeerRequest([secret], name, request, systemClock.now()), check: proofs.check };
 }
 
 /** Starts a node that listens and knows the names of `peers`. {@link linkPeerNodes} sets their addresses. */

@@ -37,6 +37,8 @@ test('every flag has its environment variable and its key in the config file, an
     cluster: 'shop',
     admin: 'anna:se:cret',
     'secret-file': 'secret',
+    'old-secret-file': 'secret',
+    'end-logins': 'on',
     'tls-cert': 'node.pem',
     'tls-key': 'node.key',
     'tls-ca': 'ca.pem',
@@ -167,6 +169,13 @@ test('lists are read as people write them', () => {
   ]) {
     expect(options(['--peers', text]).peers).toEqual(peers);
   }
+});
+
+test('the old secret comes from the same places as the secret', () => {
+  const [files, environment] = [{ a: 'secret of a\n' }, { TERCET_OLD_SECRET: 'direct' }];
+  expect(options(['--old-secret-file', 'a'], { environment, files }).oldSecret).toBe('secret of a');
+  expect(options([], { environment }).oldSecret).toBe('direct');
+  expect(options([], { environment: { TERCET_OLD_SECRET_FILE: 'a' }, files }).oldSecret).toBe('secret of a');
 });
 
 test('the secret comes from the flag first, then TERCET_SECRET, then a file named elsewhere', () => {

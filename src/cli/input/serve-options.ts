@@ -66,6 +66,14 @@ export const serveSettingFlags = {
     value: 'FILE',
     help: 'File with the secret by which nodes know each other; needed when a peer is\nnot on this machine, or a node has an admin.\nTERCET_SECRET carries the secret itself.',
   },
+  'old-secret-file': {
+    value: 'FILE',
+    help: 'File with the secret that the one above replaces (see docs/operating/security.md).\nTERCET_OLD_SECRET carries the secret itself.',
+  },
+  'end-logins': {
+    value: 'on/off',
+    help: 'on: logins of the old secret end with it (default off). The same on all nodes.',
+  },
   'tls-cert': {
     value: 'FILE',
     help: "The node's certificate (PEM), with those of the authorities between: the node\nspeaks HTTPS.",
@@ -158,13 +166,20 @@ export function readServeCommandOptions(sources: ServeOptionSources): ParsedServ
   const path = (fromFlags.config ?? fromEnvironment.config)?.[0];
   const file: FileSettings = path === undefined ? { settings: {}, limits: {} } : readConfigFile(path, readFile);
   const settings: Settings = { ...file.settings, ...fromEnvironment, ...fromFlags };
-  const secret = readSecret(fromFlags, settings, sources);
+  const secrets = {
+    secret: readSecret('secret', fromFlags, settings, sources),
+    oldSecret: readSecret('old-secret', fromFlags, settings, sources),
+  };
   const copy = copyChoice(read.values);
   const once = { ...(copy && { copy }), ...(read.values.has('no-admin') && { noAdmin: true }) };
-  return { kind: 'options', options: { ...toOptions(settings, file.limits, secret), ...once } };
+  return { kind: 'options', options: { ...toOptions(settings, file.limits, secrets), ...once } };
 }
 
-function toOptions(settings: Settings, limits: Partial<AdjustableLimits>, secret: string | undefined): NodeOptions {
+function toOptions(
+  settings: Settings,
+  limits: Partial<AdjustableLimits>,
+  secrets: Readonly<Record<'secret' | 'oldSecret', string | undefined>>,
+): NodeOptions {
   const one = (name: ServeFlag) => settings[name]?.[0];
   const onOff = (name: ServeFlag) => readOnOff(name, one(name));
   const present = {
@@ -180,7 +195,8 @@ function toOptions(settings: Settings, limits: Partial<AdjustableLimits>, secret
     topology: one('topology'),
     cluster: one('cluster'),
     admins: settings.admin && Object.fromEntries(settings.admin.map(parseAdmin)),
-    secret,
+    ...secrets,
+    endLogins: onOff('end-logins'),
     tlsCert: one('tls-cert'),
     tlsKey: one('tls-key'),
     tlsCa: one('tls-ca'),
@@ -219,7 +235,7 @@ function environmentName(flag: string): string {
   return `TERCET_${flag.replaceAll('-', '_').toUpperCase()}`;
 }
 
-const environmentNames = ['TERCET_SECRET', ...flagNames.map(environmentName)];
+const environmentNames = ['secret', 'old-secret', ...flagNames].map(environmentName);
 
 function readEnvironment(environment: ServeOptionSources['environment']): Settings {
   for (const name of Object.keys(environment)) {
@@ -287,16 +303,23 @@ function fileLimits(value: unknown): Partial<AdjustableLimits> {
   return value;
 }
 
-/** A secret file named by a flag comes first, then `TERCET_SECRET`, then a secret file named elsewhere. */
-function readSecret(fromFlags: Settings, settings: Settings, sources: ServeOptionSources): string | undefined {
-  const direct = sources.environment.TERCET_SECRET;
-  if (fromFlags['secret-file'] === undefined && direct !== undefined && direct !== '') return direct;
-  const path = settings['secret-file']?.[0];
+/** A secret file named by a flag comes first, then `TERCET_SECRET`, then a secret file named elsewhere. The same holds for the old secret. */
+function readSecret(
+  name: 'secret' | 'old-secret',
+  fromFlags: Settings,
+  settings: Settings,
+  sources: ServeOptionSources,
+): string | undefined {
+  const flag = `${name}-file` as const;
+  const direct = sources.environment[environmentName(name)];
+  if (fromFlags[flag] === undefined && direct !== undefined && direct !== '') return direct;
+  const path = settings[flag]?.[0];
   if (path === undefined) return undefined;
   // Any bytes may be a secret if all nodes read the same. A byte-order mark and line ends do not belong to it.
-  const bytes = readRequiredFile(path, 'secret file (--secret-file)', sources.readFile);
+  const bytes = readRequiredFile(path, `secret file (--${flag})`, sources.readFile);
   const secret = Buffer.from(bytes).toString('utf8').trim();
-  if (secret === '') throw new OptionsError(`The secret file ${path} is empty: openssl rand -hex 32 > ${path}`);
+  const remedy = name === 'secret' ? `openssl rand -hex 32 > ${path}` : `leave out --${flag}.`;
+  if (secret === '') throw new OptionsError(`The secret file ${path} is empty: ${remedy}`);
   return secret;
 }
 

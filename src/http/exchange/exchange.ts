@@ -2,12 +2,12 @@
 
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { peerAuthProofHeader } from '../../access/peer-proof.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentReader } from '../../database/reading/overlay-reads.ts';
 import type { DatabaseWriteOptions } from '../../database/writing/write-path.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { SessionPosition } from '../../replication/session-positions.ts';
+import { peerAuthProofHeader } from '../../runtime/peer-proof-headers.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import type { LeadershipServices, NodeServices, Principal } from '../../services/node-services.ts';
 import { parseQueryString, type QueryParameters } from '../input/query-parameters.ts';

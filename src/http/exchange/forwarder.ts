@@ -30,6 +30,7 @@ import type { PeerNode } from '../../config/config.ts';
 import { strategySwitchedError } from '../../database/write-gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { sharedDnsLookup } from '../../runtime/dns-lookups.ts';
+import { peerAuthProofHeader, secondSignatureHeader } from '../../runtime/peer-proof-headers.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { TimerGroup } from '../../runtime/timer-group.ts';
 import { defaultTlsConnectOptions, type TlsConnectOptionsSource } from '../../runtime/tls-certificates.ts';
@@ -60,7 +61,8 @@ const notForwarded: ReadonlySet<string> = new Set([
   'origin',
   'content-length',
   'x-http-method-override',
-  'tercet-peer',
+  peerAuthProofHeader,
+  secondSignatureHeader,
   onBehalfOfHeader,
   forwardedByNodeHeader,
 ]);

@@ -17,12 +17,12 @@ import {
   requireServerAdmin,
 } from '../../access/database-security.ts';
 import { onBehalfOfHeader } from '../../access/on-behalf-of.ts';
-import { peerAuthProofHeader } from '../../access/peer-proof.ts';
 import { metricsReaderRole, settingsAllowSignUp, userDocumentIdPrefix } from '../../access/user-documents.ts';
 import type { Database } from '../../database/database.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import { isDbLockedByRestore } from '../../database/unfinished-restores.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
+import { peerProofFromHeaders } from '../../runtime/peer-proof-headers.ts';
 import type { DocumentAccessHooks, Principal, RequestCredentials } from '../../services/node-services.ts';
 import type { HttpExchange, ReadWriteIntent } from '../exchange/exchange.ts';
 import { cookiesIfOriginTrusted, isClientUsingTls, proxyPathPrefixOf, requireLoopbackHost } from './browser-guard.ts';
@@ -64,7 +64,7 @@ function credentialsOf(exchange: HttpExchange): RequestCredentials {
   return {
     authorization: headers.authorization,
     cookie: cookiesIfOriginTrusted(exchange),
-    peerProof: exchange.header(peerAuthProofHeader),
+    peerProof: peerProofFromHeaders(headers),
     onBehalfOf: exchange.header(onBehalfOfHeader),
     method: exchange.method,
     target: url ?? '/',

@@ -139,6 +139,18 @@ const rules = {
   fewVoters: ({ answering, group }) =>
     group.electors.length < 3 && detailsOfNodes(answering.filter(({ cluster }) => cluster.kind === 'learner')),
   versionsDiffer: mismatchRule(({ cluster }) => cluster.version),
+  newSecretsDiffer: (state) => {
+    const { newSecrets, rotating } = secretRotationOf(state);
+    const other = rotating.map((node) => `${node.name} ${secretsOf(node).at(-1)}`).join(', ');
+    return newSecrets.size > 1 && { nodes: [], other };
+  },
+  newSecretMissing: (state) => detailsOfNodes(secretRotationOf(state).lacking),
+  // The operator goes on at this sentence, so every node has to confirm it.
+  oldSecretAccepted: (state) => {
+    const { lacking, newSecrets, rotating } = secretRotationOf(state);
+    const isKnown = state.silent.length === 0 && state.answering.every(({ health }) => health !== undefined);
+    return isKnown && lacking.length === 0 && newSecrets.size === 1 && detailsOfNodes(rotating);
+  },
 } satisfies Record<string, Rule>;
 
 export type HealthProblemCause = keyof typeof rules;
@@ -200,6 +212,20 @@ function refusalAmong(answering: readonly NodeWithStatusReport[]): HealthFinding
       .map(({ peer, reason }) => ({ nodes: [name, peer], other: reason })),
   );
   return refusals[0];
+}
+
+function secretsOf({ health }: NodeWithStatusReport): readonly string[] {
+  return health?.secret_fingerprints ?? [];
+}
+
+/** `rotating`: the nodes with two secrets. `lacking`: the nodes without a new one that these have. */
+function secretRotationOf({ answering }: ObservedClusterState) {
+  const rotating = answering.filter((node) => secretsOf(node).length > 1);
+  const newSecrets = new Set(rotating.map((node) => secretsOf(node).at(-1)));
+  const lacking = answering.filter(
+    (node) => rotating.length > 0 && node.health !== undefined && !newSecrets.has(secretsOf(node).at(-1)),
+  );
+  return { lacking, newSecrets, rotating };
 }
 
 function nodesWhere(predicate: (node: NodeWithStatusReport) => unknown): Rule {

@@ -156,6 +156,18 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
       '투표 노드가 셋이면 장애 하나를 견딥니다. `tercet node promote` 명령을 참고하세요.',
     ],
     versionsDiffer: ({ other }) => [`노드마다 버전이 다릅니다(${other}).`, '한 노드씩 업그레이드를 마치세요.'],
+    newSecretsDiffer: ({ other }) => [
+      `노드마다 새 비밀 키가 다릅니다(지문: ${other}).`,
+      '같은 `--secret-file`로 다시 시작하고, 그때까지 `--old-secret-file`을 유지하세요.',
+    ],
+    newSecretMissing: ({ nodes }) => [
+      `${nodes} 노드에는 아직 새 비밀 키가 없습니다.`,
+      '두 비밀 키를 모두 지정해 한 노드씩 다시 시작하세요.',
+    ],
+    oldSecretAccepted: ({ nodes }) => [
+      `모든 노드에 새 비밀 키가 있고, ${nodes} 노드는 이전 비밀 키도 받습니다.`,
+      '로그인이 갱신될 시간이 지나면 `--old-secret-file` 없이 한 노드씩 다시 시작하세요.',
+    ],
   },
   unreached: {
     what: '이 페이지에서 닿는 노드가 없습니다.',

@@ -160,6 +160,18 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
       `The nodes run different releases (${other}).`,
       'Finish the upgrade, one node after the other.',
     ],
+    newSecretsDiffer: ({ other }) => [
+      `The nodes have different new secrets (fingerprints: ${other}).`,
+      'Restart them with the same `--secret-file`, and keep `--old-secret-file` until then.',
+    ],
+    newSecretMissing: (values) => [
+      `${has(values)} not got the new secret yet.`,
+      `Restart ${values.nodes} with both secrets, one node after the other.`,
+    ],
+    oldSecretAccepted: ({ nodes }) => [
+      `All nodes have the new secret, and the old one still counts on ${nodes}.`,
+      `When logins have had their time to be renewed, restart ${nodes} without \`--old-secret-file\`, one node after the other.`,
+    ],
   };
 
 export const englishClusterHealthTexts = {

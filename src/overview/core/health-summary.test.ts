@@ -54,6 +54,7 @@ const placed = (owners: readonly string[], counts = {}) => ({
 });
 const notes = { health: { databases: { 'multi-leader': 1 } } };
 const behind = (from: string) => ({ links: [{ from, changes_pending: 5, lag_ms: 6_000, error: null }] });
+const secrets = (...fingerprints: string[]) => ({ health: { secret_fingerprints: fingerprints } });
 const writes = 'All databases take writes.';
 const notHere = 'Single-leader databases take no writes or linearizable reads through n2.';
 const unconfirmed = 'Too few nodes are in reach to confirm writes to ledger and 2 more.';
@@ -158,6 +159,9 @@ const table: readonly (readonly [
     'n3 has no vote',
   ],
   ['versionsDiffer', 'warn', { n3: { version: '2' } }, 'n2 1, n3 2'],
+  ['newSecretMissing', 'warn', { all: secrets('a'), n1: secrets('a', 'b') }, 'n2, n3 have not got'],
+  ['newSecretsDiffer', 'warn', { all: secrets('a', 'b'), n3: secrets('b', 'a') }, 'n2 b, n3 a'],
+  ['oldSecretAccepted', 'warn', { all: secrets('a', 'b'), n1: secrets('b') }, 'still counts on n2, n3'],
 ];
 
 const textOf = ({ action, effect, what }: ClusterHealthSummary) => `${what} ${effect} ${action}`;
@@ -180,6 +184,7 @@ test('a second fault is named too, and the consequences of the first are not', (
   const { cause, others } = askN2({ n1: lagging, n2: { health: { damaged_values: 1 } }, n3: dead });
   expect([cause, ...others.map((other) => other.cause)]).toEqual(['silent', 'damaged']);
   expect(askN2({ n1: dead }).others).toEqual([]);
+  expect(askN2({ all: secrets('a', 'b'), n3: dead }).others).toEqual([]);
   expect(askN2({ n1: { disk: 'read-only: disk_full' } })).toMatchObject({ tone: 'bad', others: [] });
   expect(askN2({ n3: { ...disk('disk_full'), ...behind('n1') } }).others).toEqual([]);
 });

@@ -43,6 +43,8 @@ export interface NodeHealth {
   readonly linked: readonly string[];
   /** The peers that run, and with which the node cannot speak. */
   readonly refusals: readonly { readonly peer: string; readonly reason: string }[];
+  /** Two while the secret is rotated: the old one, then the new one. Nodes before 0.5.0 send none. */
+  readonly secret_fingerprints?: readonly string[];
   readonly hints: number;
   readonly failing_replications: number;
   /** The databases that are being switched to another strategy. Absent: none. */

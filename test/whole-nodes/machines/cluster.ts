@@ -12,6 +12,10 @@ export class Cluster {
   readonly #hosts: Host[] = [];
   readonly #surroundings: Surroundings;
   isClosed = false;
+  /** For the nodes that start from now on. */
+  secrets: { readonly secret: string } & Pick<NodeOptions, 'endLogins' | 'oldSecret'> = {
+    secret: 'the secret of all nodes',
+  };
 
   constructor(regions: readonly (string | undefined)[], surroundings: Surroundings) {
     this.#surroundings = surroundings;
@@ -39,7 +43,7 @@ export class Cluster {
     if (this.isClosed) throw new Error('The run is over.');
     const peers = Object.fromEntries([host, ...this.members].map(({ name, url }) => [name, url]));
     const admins = { [admin.name]: admin.password };
-    const common = { admins, cluster: 'whole', secret: 'the secret of all nodes', passwordIterations: 1_000 };
+    const common = { admins, cluster: 'whole', ...this.secrets, passwordIterations: 1_000 };
     await host.start({ ...common, ...(way ?? (this.members.length > 1 && { peers })) });
   }
 
