@@ -192,14 +192,18 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   const guards = await openReadinessAndDbDropGuards({ ...base, cluster, region, leaderless, peers: peerNames });
   const { drops, keepsDropped, moving, readiness } = guards;
   const gate = new LeavingNodeWriteGate(() => clock.monotonic());
-  await openStoredDatabases(databases, {
-    'single-leader': singleLeader.routeWrites,
-    'multi-leader': addReadinessGuardsToWrites(
-      { ...guards, leaving: { gate, region } },
-      (...opened) => region.routeWrites(...opened) ?? cluster.routeWrites(...opened),
-    ),
-    leaderless: addReadinessGuardsToWrites(guards, leaderless.routeWrites),
-  });
+  await openStoredDatabases(
+    databases,
+    {
+      'single-leader': singleLeader.routeWrites,
+      'multi-leader': addReadinessGuardsToWrites(
+        { ...guards, leaving: { gate, region } },
+        (...opened) => region.routeWrites(...opened) ?? cluster.routeWrites(...opened),
+      ),
+      leaderless: addReadinessGuardsToWrites(guards, leaderless.routeWrites),
+    },
+    log,
+  );
   const content = { openRecovery: singleLeader.openRecovery, region: () => region.id(), keepsDropped };
   await region.open(parts.add(await openClusterRaftLog(cluster, clusterLog, { ...clusterContext, ...content })));
 
@@ -364,9 +368,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
     name,
     url,
     fetch,
-    databases: createEmbeddedDatabasesApi(databases, readiness, (err) =>
-      log.error({ err }, 'a listener of onUpdate threw'),
-    ),
+    databases: createEmbeddedDatabasesApi(databases, readiness, log),
     close: () => parts.close(),
     renewCertificates: () => certificates.renew(),
   };

@@ -9,6 +9,7 @@
 import type { Database } from '../database/database.ts';
 import { readSettingsWithoutUsersDb, serverSettingsDocumentId } from '../database/settings-document.ts';
 import { failure, TercetError } from '../errors/errors.ts';
+import type { AuditTrail } from '../runtime/audit-trail.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { ClusterConfigService, ConfigSections } from '../services/node-services.ts';
 import type { KeyValueStore } from '../store/store.ts';
@@ -57,7 +58,7 @@ export class DynamicClusterConfig implements ClusterConfigService {
       const stored =
         users === undefined ? store && readSettingsWithoutUsersDb(store) : users.readLocal(serverSettingsDocumentId);
       if (cached !== undefined && cached.revision === stored?.revision) return cached;
-      return { revision: stored?.revision, sections: parseSections(stored?.body) };
+      return { revision: stored?.revision, sections: parseConfigSections(stored?.body) };
     } catch (error) {
       if (cached === undefined || !(error instanceof TercetError)) throw error;
       return cached;
@@ -69,7 +70,7 @@ export class DynamicClusterConfig implements ClusterConfigService {
     this.#readAt = Number.NEGATIVE_INFINITY;
   }
 
-  async write(values: Parameters<ClusterConfigService['write']>[0]): Promise<void> {
+  async write(values: Parameters<ClusterConfigService['write']>[0], audit?: AuditTrail): Promise<void> {
     const users = this.#context.users();
     if (users === undefined) {
       throw failure(
@@ -79,7 +80,7 @@ export class DynamicClusterConfig implements ClusterConfigService {
     }
     for (let attempt = 1; ; attempt += 1) {
       const stored = users.readLocal(serverSettingsDocumentId);
-      const sections = new Map(parseSections(stored?.body));
+      const sections = new Map(parseConfigSections(stored?.body));
       for (const { section, name, value } of values) {
         const changed = new Map(sections.get(section));
         if (value === undefined) changed.delete(name);
@@ -87,7 +88,7 @@ export class DynamicClusterConfig implements ClusterConfigService {
         sections.set(section, changed);
       }
       try {
-        await users.writeLocal(serverSettingsDocumentId, stored?.revision, formatSections(sections));
+        await users.writeLocal(serverSettingsDocumentId, stored?.revision, formatSections(sections), { audit });
         this.refresh();
         return;
       } catch (error) {
@@ -98,7 +99,7 @@ export class DynamicClusterConfig implements ClusterConfigService {
   }
 }
 
-function parseSections(body: Uint8Array | undefined): ConfigSections {
+export function parseConfigSections(body: Uint8Array | undefined): ConfigSections {
   const value: unknown = body === undefined ? {} : JSON.parse(Buffer.from(body).toString());
   return new Map(
     entriesOf(value).map(([section, values]) => {

@@ -22,10 +22,12 @@ const formatted = new WeakMap<Principal, string>();
 export function formatOnBehalfOfHeader(principal: Principal): string {
   const known = formatted.get(principal);
   if (known !== undefined) return known;
-  const { name, roles, isAdmin, isPeer, untilMs } = principal;
+  const { name, roles, isAdmin, isPeer, untilMs, address } = principal;
   // Earlier releases refuse an authentication method that they do not know. `untilMs` tells the others that it was a token.
   const by = principal.by === 'token' ? 'basic' : principal.by;
-  const text = Buffer.from(JSON.stringify({ name, roles, isAdmin, isPeer, by, untilMs })).toString('base64url');
+  const text = Buffer.from(JSON.stringify({ name, roles, isAdmin, isPeer, by, untilMs, address })).toString(
+    'base64url',
+  );
   formatted.set(principal, text);
   return text;
 }
@@ -34,7 +36,7 @@ export function formatOnBehalfOfHeader(principal: Principal): string {
 export function parseOnBehalfOfHeader(text: string): Principal | undefined {
   const value = parseObject(text);
   if (value === undefined) return undefined;
-  const { name, roles, isAdmin, isPeer, by, untilMs } = value;
+  const { name, roles, isAdmin, isPeer, by, untilMs, address } = value;
   const isValid =
     (name === undefined || typeof name === 'string') &&
     Array.isArray(roles) &&
@@ -43,7 +45,7 @@ export function parseOnBehalfOfHeader(text: string): Principal | undefined {
     typeof isPeer === 'boolean' &&
     isAuthMethod(by);
   if (!isValid) return undefined;
-  const principal = { name, roles, isAdmin, isPeer, by };
+  const principal = { name, roles, isAdmin, isPeer, by, ...(typeof address === 'string' && { address }) };
   return typeof untilMs === 'number' ? { ...principal, by: 'token', untilMs } : principal;
 }
 

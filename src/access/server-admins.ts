@@ -106,7 +106,7 @@ export async function openServerAdmins(context: ServerAdminsContext): Promise<Se
       const found = [...new Set(names)].toSorted().map((name) => [name, find(name)] as const);
       return new Map(found.flatMap(([name, account]) => (account ? [[name, passwordHashToText(account.hash)]] : [])));
     },
-    async write(name, password) {
+    async write(name, password, audit) {
       if (settings === undefined || byOption.size === 0) {
         throw failure(
           'forbidden',
@@ -122,17 +122,20 @@ export async function openServerAdmins(context: ServerAdminsContext): Promise<Se
           );
         }
         if (storedHashOf(name) === undefined) throw failure('not_found', 'unknown_config_value');
-        await settings.write([{ section, name, value: undefined }]);
+        await settings.write([{ section, name, value: undefined }], audit);
         return;
       }
       checkAdmin(name, password);
       const isNothingNew = own !== undefined && find(name) === own && (await verifyPassword(password, own.hash));
       if (isNothingNew) return;
       const hash = passwordHashFromText(password) ?? (await context.hash(password));
-      await settings.write([
-        { section, name, value: passwordHashToText(hash) },
-        { section: replacedSection, name, value: own && passwordHashToText(own.hash) },
-      ]);
+      await settings.write(
+        [
+          { section, name, value: passwordHashToText(hash) },
+          { section: replacedSection, name, value: own && passwordHashToText(own.hash) },
+        ],
+        audit,
+      );
     },
   };
 }

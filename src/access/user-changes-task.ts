@@ -6,6 +6,7 @@
 
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
+import { AuditTrail } from '../runtime/audit-trail.ts';
 import { BackgroundTask, type RetryBackoff } from '../runtime/background-task.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -23,6 +24,7 @@ export interface UsersFeedBackgroundTaskContext {
 
 export abstract class UsersFeedBackgroundTask<Context extends UsersFeedBackgroundTaskContext> extends BackgroundTask {
   protected readonly context: Context;
+  protected readonly audit: AuditTrail;
   #listeners: readonly (() => void)[] = [];
 
   /** @param warning the message in the log for a run that has failed */
@@ -41,6 +43,7 @@ export abstract class UsersFeedBackgroundTask<Context extends UsersFeedBackgroun
       backoff,
     });
     this.context = context;
+    this.audit = new AuditTrail(context.log, { by: 'node' });
   }
 
   override start(): void {

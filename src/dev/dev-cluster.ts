@@ -106,7 +106,9 @@ export class DevCluster {
         ...['--data', data, '--peers', peers, '--region', region, '--cluster', directory.cluster],
         ...['--log-level', 'warn', '--cors-origins', this.#options.corsOrigins],
       ];
-      const onLog = (line: string) => progress.print(formatLogLine(line, name));
+      // The developer has made these changes, and needs no line about each.
+      const onLog = (line: string) =>
+        void (line.endsWith('"msg":"audit"}') || progress.print(formatLogLine(line, name)));
       const onEnd = (how: string) =>
         progress.print(`\n${name} ${how}. Start it again with:\n\n   ${command.map(quoteShellArgument).join(' ')} &\n`);
       this.#started.push(startDevNodeProcess({ name, data, command, url: `http://${listen}`, region, onLog, onEnd }));

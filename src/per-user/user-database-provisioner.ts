@@ -180,8 +180,10 @@ export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabas
     if (!isNew && !isLowered && recorded !== undefined) return;
     if (isNew) await this.#createAndAuthorize(name, user, right);
     else if (isLowered && databases.has(name))
-      await changes.changeSecurity(databases.get(name), (latest) =>
-        latest.admins.names.includes(user) ? addUserToSecurity(latest, user, right) : undefined,
+      await changes.changeSecurity(
+        databases.get(name),
+        (latest) => (latest.admins.names.includes(user) ? addUserToSecurity(latest, user, right) : undefined),
+        this.audit,
       );
     const grant: Grant = { database: name, right, incarnation: users.incarnation };
     await users.replaceLocal({ id, named: undefined, body: Buffer.from(JSON.stringify(grant)) });
@@ -190,19 +192,25 @@ export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabas
   async #revoke({ name, user }: { readonly user: string; readonly name: string }): Promise<void> {
     const { changes, cluster, databases, section } = this.context;
     if (!databases.has(name)) return;
-    if (section().delete_dbs === 'true') return cluster.deleteDatabase(name);
-    await changes.changeSecurity(databases.get(name), (latest) => removeUserFromSecurity(latest, user));
+    if (section().delete_dbs === 'true')
+      return this.audit.run(
+        () => cluster.deleteDatabase(name),
+        () => [{ action: 'database.delete', target: name }],
+      );
+    await changes.changeSecurity(databases.get(name), (latest) => removeUserFromSecurity(latest, user), this.audit);
   }
 
   /** Creates the database if it is missing, and gives the user the right there. */
   async #createAndAuthorize(name: string, user: string, right: PerUserDatabaseOwnerRight): Promise<void> {
     const { changes, cluster, databases, replicationOf, section } = this.context;
+    // The first right in a new database follows from a sign-up, which has no audit line either.
+    const audit = databases.has(name) ? this.audit : undefined;
     if (!databases.has(name))
       await cluster.createDatabase(name, replicationOf(section().strategy)).catch((cause: unknown) => {
         // An admin has created the database at the same moment.
         if (!(cause instanceof TercetError) || cause.code !== 'file_exists') throw cause;
       });
-    await changes.changeSecurity(databases.get(name), (latest) => addUserToSecurity(latest, user, right));
+    await changes.changeSecurity(databases.get(name), (latest) => addUserToSecurity(latest, user, right), audit);
   }
 
   #ownerRight(): PerUserDatabaseOwnerRight {

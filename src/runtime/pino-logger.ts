@@ -58,11 +58,21 @@ interface LogLine {
 export function formatLogLineForTerminal(line: string): string {
   const { level, time, node, msg, err, ...fields } = JSON.parse(line) as LogLine;
   const clock = new Date(time).toTimeString().slice(0, 8);
+  // Users choose the texts of an audit line. Without quotes a name could pass for further fields.
   const fieldTexts = Object.entries(fields).map(
-    ([name, value]) => `${name}: ${typeof value === 'string' ? value : JSON.stringify(value)}`,
+    ([name, value]) =>
+      `${name}: ${escapeControls(typeof value === 'string' && !('audit' in fields) ? value : JSON.stringify(value))}`,
   );
   const details = fieldTexts.length === 0 ? '' : ` (${fieldTexts.join(', ')})`;
   const { stack, message } = (err ?? {}) as Partial<Error>;
   const cause = err === undefined ? '' : `\n  ${stack ?? message ?? JSON.stringify(err)}`;
   return `${clock} ${node} ${pino.levels.labels[level]}: ${msg ?? ''}${details}${cause}\n`;
+}
+
+/** A terminal would take these for a new line, a command, or a change of the writing direction. */
+function escapeControls(text: string): string {
+  return text.replaceAll(
+    /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu,
+    (control) => `\\u${control.codePointAt(0)!.toString(16).padStart(4, '0')}`,
+  );
 }

@@ -11,6 +11,8 @@ import type { Databases } from '../database/databases.ts';
 import type { AckSettings, ReplicationStrategyChoice } from '../database/model.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import type { TercetError } from '../errors/errors.ts';
+import type { AuditTrail } from '../runtime/audit-trail.ts';
+import type { Logger } from '../runtime/logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { StoreHealth } from '../store/store.ts';
 import type { DesignFunctionService } from './design-functions.ts';
@@ -39,6 +41,8 @@ export interface Principal {
   readonly by: 'admin-party' | 'anonymous' | 'basic' | 'cookie' | 'peer' | 'token';
   /** The end of an identity provider's token, in milliseconds since 1970. Present exactly if `by` is `token`. */
   readonly untilMs?: number;
+  /** The address of the client, as the node that has forwarded its request reports it. */
+  readonly address?: string;
 }
 
 export interface IdentityProviderState {
@@ -100,7 +104,7 @@ export interface AccessControl {
     /** The password hash of each admin, in CouchDB's form. */
     hashes(): ReadonlyMap<string, string>;
     /** Runs on the leader only. Without a password the admin is removed. @throws TercetError with what to do instead */
-    write(name: string, password: string | undefined): Promise<void>;
+    write(name: string, password: string | undefined, audit?: AuditTrail): Promise<void>;
   };
   /** Only `_users` has rules for its documents: it hashes passwords, and users see only their own document. */
   documentHooks?(databaseName: string): DocumentAccessHooks | undefined;
@@ -114,7 +118,10 @@ export interface ClusterConfigService {
   /** Returns the same object until something changes. */
   sections(): ConfigSections;
   /** Runs on the leader only. No value removes the name. @throws TercetError `not_leader`, `service_unavailable` */
-  write(values: readonly { section: string; name: string; value: string | undefined }[]): Promise<void>;
+  write(
+    values: readonly { section: string; name: string; value: string | undefined }[],
+    audit?: AuditTrail,
+  ): Promise<void>;
 }
 
 /** Takes over a connection on which a peer opens a stream between nodes. */
@@ -510,6 +517,7 @@ export interface NodeServices {
    * page itself does not learn the reason.
    */
   readonly reportBlockedWebPage?: (text: string) => void;
+  readonly auditLog?: Pick<Logger, 'warn'>;
   readonly warn?: (fields: object, message: string) => void;
 }
 

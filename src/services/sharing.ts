@@ -2,6 +2,7 @@
 
 import type { Database } from '../database/database.ts';
 import type { SecurityObject } from '../database/model.ts';
+import type { AuditTrail } from '../runtime/audit-trail.ts';
 import type { DocumentAccessHooks, Principal } from './node-services.ts';
 
 /** In ascending order: each right includes those before it. */
@@ -11,7 +12,9 @@ export type DatabaseRight = (typeof databaseRights)[number];
 export const grantableRights = ['read', 'write', 'manage'] as const;
 export type GrantableRight = (typeof grantableRights)[number];
 
-export type SharingPrincipal = Pick<Principal, 'isAdmin' | 'name' | 'roles'>;
+export type SharingPrincipal = Pick<Principal, 'isAdmin' | 'name' | 'roles'> & {
+  readonly audit?: AuditTrail | undefined;
+};
 export type UserNameAndRoles = Pick<SharingPrincipal, 'name' | 'roles'>;
 
 export interface SharingInvitation {
@@ -54,7 +57,11 @@ export interface DatabaseSharingCommands {
   /** Takes a name out of all shared databases. */
   leaveAll(name: string, by: SharingPrincipal): Promise<void>;
   /** Replaces the `_security` of any database, between its other changes. `next` checks the right, and gives undefined for no change. */
-  changeSecurity(database: Database, next: (latest: SecurityObject) => SecurityObject | undefined): Promise<void>;
+  changeSecurity(
+    database: Database,
+    next: (latest: SecurityObject) => SecurityObject | undefined,
+    audit: AuditTrail | undefined,
+  ): Promise<void>;
 }
 
 export interface DatabaseSharingServices {

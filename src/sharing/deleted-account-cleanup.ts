@@ -45,7 +45,7 @@ export class DeletedAccountCleanup extends UsersFeedBackgroundTask<DeletedAccoun
     const users = databases.get('_users');
     const [id, body] = [`${recordPrefix}${name}`, Buffer.from(JSON.stringify({ deletion }))];
     if (body.equals(users.readLocal(id)?.body ?? Buffer.alloc(0))) return;
-    await changes.leaveAllIf(name, () => accountDeletionRevisionOf(name, this.context) === deletion);
+    await changes.leaveAllIf(name, () => accountDeletionRevisionOf(name, this.context) === deletion, this.audit);
     await users.replaceLocal({ id, named: undefined, body });
   }
 

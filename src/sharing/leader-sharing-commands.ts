@@ -27,6 +27,7 @@ import { isDbLockedByRestore } from '../database/unfinished-restores.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import { DocumentIdLocks } from '../log/writes/document-id-locks.ts';
+import type { AuditTrail } from '../runtime/audit-trail.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type {
   DatabaseRight,
@@ -34,6 +35,7 @@ import type {
   SharingInvitation,
   SharingPrincipal,
 } from '../services/sharing.ts';
+import { type SecurityAuditAction, setSecurityAudited } from './audited-security.ts';
 import { readDatabasesReplacedByRestore } from './restore-replacements.ts';
 import {
   addSharingInvitation,
@@ -125,7 +127,7 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
     by: SharingPrincipal,
     { days, id, right, uses }: Parameters<DatabaseSharingCommands['invite']>[2],
   ): Promise<SharingInvitation> {
-    const security = await this.#change(name, by, undefined, (before) => {
+    const security = await this.#change('security.invite', name, by, undefined, (before) => {
       this.#requireShared(name, before, by);
       const nowMs = this.#context.clock.now();
       const expires = new Date(nowMs + Math.ceil(days * dayMs)).toISOString();
@@ -135,7 +137,7 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
   }
 
   async withdraw(name: string, by: SharingPrincipal, id: string): Promise<void> {
-    await this.#change(name, by, undefined, (before) => {
+    await this.#change('security.withdraw', name, by, undefined, (before) => {
       this.#requireShared(name, before, by);
       return withdrawSharingInvitation(before, by, id);
     });
@@ -143,7 +145,7 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
 
   async join(name: string, by: SharingPrincipal, secret: string): Promise<DatabaseRight> {
     const { clock, index } = this.#context;
-    const security = await this.#change(name, by, by.name, (before) => {
+    const security = await this.#change('security.join', name, by, by.name, (before) => {
       this.#requireAccount(by);
       // The admin of any other database could write an invitation into its `_security`, and escape the limits.
       if (index.templateOf(name) === undefined) throw notSharedError('forbidden');
@@ -158,7 +160,7 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
     change: Parameters<DatabaseSharingCommands['setRight']>[2],
   ): Promise<void> {
     let isNamed = false;
-    await this.#change(name, by, change.name, (before) => {
+    await this.#change('security.right', name, by, change.name, (before) => {
       isNamed = listGrantedRights(before, 'names').has(change.name);
       if (!by.isAdmin || change.right === 'manage') this.#requireShared(name, before, by);
       return changeSharedDatabaseMemberRight(before, by, change);
@@ -173,11 +175,11 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
 
   async leaveAll(person: string, by: SharingPrincipal): Promise<void> {
     this.#enforceRateLimit(by);
-    await this.leaveAllIf(person, () => true);
+    await this.leaveAllIf(person, () => true, by.audit);
   }
 
   /** @param isDue is asked before each step, because a deleted account may have been created again meanwhile */
-  leaveAllIf(person: string, isDue: () => boolean): Promise<void> {
+  leaveAllIf(person: string, isDue: () => boolean, audit: AuditTrail | undefined): Promise<void> {
     const { cluster, databases, index } = this.#context;
     return this.#withPersonLock(person, async () => {
       await cluster.log.barrier();
@@ -187,22 +189,30 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
           if (!isDue() || index.templateOf(name) === undefined) return;
           const database = databases.get(name);
           const security = removeDeletedUserFromSharing(database.security(), person);
-          if (security === undefined) await cluster.deleteDatabase(name);
-          else if (security !== database.security()) await database.setSecurity(security);
+          const drop = () => cluster.deleteDatabase(name);
+          if (security === undefined)
+            await (audit?.run(drop, () => [{ action: 'database.delete', target: name }]) ?? drop());
+          else if (security !== database.security())
+            await setSecurityAudited(database, security, 'security.leave', audit);
         });
       }
     });
   }
 
-  changeSecurity(database: Database, next: Parameters<DatabaseSharingCommands['changeSecurity']>[1]): Promise<void> {
+  changeSecurity(
+    database: Database,
+    next: Parameters<DatabaseSharingCommands['changeSecurity']>[1],
+    audit: AuditTrail | undefined,
+  ): Promise<void> {
     return this.#withDatabaseLock(database.name, async () => {
       const security = next(database.security());
-      if (security !== undefined) await database.setSecurity(security);
+      if (security !== undefined) await setSecurityAudited(database, security, 'security.set', audit);
     });
   }
 
   /** @param person somebody whom the change may add */
   #change(
+    action: SecurityAuditAction,
     name: string,
     by: SharingPrincipal,
     person: string | undefined,
@@ -215,7 +225,7 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
       if (after === before) return after;
       const isAdded = person !== undefined && !listGrantedRights(before, 'names').has(person);
       if (isAdded && this.#context.index.templateOf(name) !== undefined) this.#requireCapacityFor(person);
-      await database.setSecurity(after);
+      await setSecurityAudited(database, after, action, by.audit);
       return after;
     };
     return this.#withPersonLock(person, () => this.#afterReadBarrier(name, change));

@@ -1,6 +1,7 @@
 /** The steps of a node's start (node.ts) that read its disk: finds its cluster identity, and opens its databases. */
 
 import { enforceAdminMarkerFile } from '../access/admin-marker.ts';
+import { withAuditedWrites } from '../access/audited-writes.ts';
 import type { NodeAddressBook } from '../cluster/address-book.ts';
 import {
   createInMemoryNodeIdentity,
@@ -14,7 +15,9 @@ import type { NodeSettings } from '../config/config.ts';
 import { Databases } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { DesignFunctionDispatcher } from '../functions/design-function-dispatcher.ts';
+import { AuditTrail } from '../runtime/audit-trail.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
+import type { Logger } from '../runtime/logger.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import type { WriteRoutesByStrategy } from '../services/strategy.ts';
 import { forceNewCluster } from './force-new-cluster.ts';
@@ -40,6 +43,7 @@ export async function establishNodeIdentity(
   if (identity.mustSeparate === true) {
     await forceNewCluster({ ...disk, diskUuid, databases: createLocalDatabases(disk) });
     await saveNewClusterIdentity(settings, identity);
+    new AuditTrail(disk.log, { by: 'node' }).record({ action: 'cluster.new', target: disk.self }, 'done');
     disk.log.info({ cluster: identity.clusterUuid }, 'the copied data directory is a cluster of its own now');
   }
   return identity;
@@ -64,9 +68,14 @@ export function createLocalDatabases(
   });
 }
 
-export async function openStoredDatabases(databases: Databases, routes: WriteRoutesByStrategy): Promise<void> {
-  await databases.open(
-    (database, replication, local) => routes[replication.strategy](database, replication, local) ?? local,
+export async function openStoredDatabases(
+  databases: Databases,
+  routes: WriteRoutesByStrategy,
+  log: Logger,
+): Promise<void> {
+  const audit = new AuditTrail(log, { by: 'node' });
+  await databases.open((database, replication, local) =>
+    withAuditedWrites(database, routes[replication.strategy](database, replication, local) ?? local, audit),
   );
   if (!databases.has('_replicator')) await databases.create('_replicator');
 }

@@ -13,16 +13,43 @@ import { parseLosslessJson } from '../document/json/lossless-json.ts';
 import { JsonParseError } from '../document/json/lossless-json-parser.ts';
 import { exceedsJsonDepth } from '../document/json/nesting.ts';
 import { failure } from '../errors/errors.ts';
+import { type AuditedChange, AuditTrail } from '../runtime/audit-trail.ts';
+import type { Logger } from '../runtime/logger.ts';
+import { withOverrides } from '../runtime/with-overrides.ts';
+import { setSecurityAudited } from '../sharing/audited-security.ts';
 import type { Databases as EmbeddedDatabases } from './embedded.ts';
 
 /** The program gets no database of which the node has only a part. The types are in embedded.ts. */
 export function createEmbeddedDatabasesApi(
   databases: Databases,
   readiness: NodeReadinessGate,
-  onListenerError: (error: unknown) => void,
+  log: Logger,
 ): Databases & EmbeddedDatabases {
+  const audit = new AuditTrail(log, { by: 'program' });
+  // A program may compare databases, or use them as keys.
+  const guards = new WeakMap<Database, ReturnType<typeof guard>>();
+  const guarded = (database: Database) => {
+    if (!guards.has(database)) guards.set(database, guard(database, audit));
+    return guards.get(database)!;
+  };
   return withOverrides(databases, {
-    create: async (...all) => guarded(await databases.create(...all)),
+    create: async (...all) =>
+      guarded(
+        await audit.run(
+          () => databases.create(...all),
+          () => [{ action: 'database.create', target: all[0] }],
+        ),
+      ),
+    delete: (target) =>
+      audit.run(
+        () => databases.delete(target),
+        () => [{ action: 'database.delete', target }],
+      ),
+    drop: (target, withIt) =>
+      audit.run(
+        () => databases.drop(target, withIt),
+        () => [{ action: 'database.delete', target }],
+      ),
     load: async (...all) => guarded(await databases.load(...all)),
     get(name) {
       readiness.requireReadable(name);
@@ -33,25 +60,32 @@ export function createEmbeddedDatabasesApi(
       databases.onUpdate((update) => {
         try {
           listener(update);
-        } catch (error) {
-          onListenerError(error);
+        } catch (err) {
+          log.error({ err }, 'a listener of onUpdate threw');
         }
       }),
   });
 }
 
-/** A program may compare databases, or use them as keys. */
-const guards = new WeakMap<Database, ReturnType<typeof guard>>();
-
-function guarded(database: Database) {
-  if (!guards.has(database)) guards.set(database, guard(database));
-  return guards.get(database)!;
-}
-
-function guard(database: Database) {
-  const { feed } = database;
+function guard(database: Database, audit: AuditTrail) {
+  const { feed, name: target } = database;
+  const audited = <Result>(action: AuditedChange['action'], change: object, work: () => Promise<Result>) =>
+    audit.run(work, () => [{ action, target, change }]);
   return withOverrides(database, {
-    edit: async (edits, options?) => database.edit(edits.map(withCanonicalBody), options),
+    edit: async (edits, options?) => database.edit(edits.map(withCanonicalBody), { ...options, audit }),
+    insert: (revisions, options?) => database.insert(revisions, { ...options, audit }),
+    transact: (transaction, options?) => database.transact(transaction, { ...options, audit }),
+    writeLocal: (id, base, body, options?) => database.writeLocal(id, base, body, { ...options, audit }),
+    replaceLocal: (local, options?) => database.replaceLocal(local, { ...options, audit }),
+    deleteLocal: (id, base, options?) => database.deleteLocal(id, base, { ...options, audit }),
+    purge: (request, options?) =>
+      audited('database.purge', { documents: request.size }, () => database.purge(request, { ...options, audit })),
+    setSecurity: async (security) => setSecurityAudited(database, security, 'security.set', audit),
+    setResolver: (resolver) => audited('database.replication', { resolver }, () => database.setResolver(resolver)),
+    setRevisionsLimit: (limit) =>
+      audited('database.settings', { revs_limit: limit }, () => database.setRevisionsLimit(limit)),
+    setPurgedInfosLimit: (limit) =>
+      audited('database.settings', { purged_infos_limit: limit }, () => database.setPurgedInfosLimit(limit)),
     // Released programs know these methods and properties of the database and of its feed by these names.
     inTurn: database.batchContext,
     get mending() {
@@ -88,17 +122,4 @@ function withCanonicalBody(edit: DocumentEdit): DocumentEdit {
     const isOfBody = error instanceof JsonParseError || error instanceof CharsetDecodingError;
     throw isOfBody ? refusal(`is not JSON: ${error.message}`) : error;
   }
-}
-
-function withOverrides<Engine extends object, Own extends Partial<Engine>>(
-  engine: Engine,
-  overrides: Own,
-): Own & Engine {
-  return new Proxy(engine, {
-    get(_, key) {
-      const member: unknown = Reflect.get(Object.hasOwn(overrides, key) ? overrides : engine, key);
-      // Methods reach private fields, which a proxy does not have.
-      return typeof member === 'function' ? member.bind(engine) : member;
-    },
-  }) as Own & Engine;
 }

@@ -76,6 +76,7 @@ export function createNodeHttpApp(
     ...(transport.takesPeers && { acceptPeer: transport.accept }),
     reportBlockedWebPage: (text) => log.warn({}, text),
     reportDefect: (error, request) => log.error({ err: error, request }, 'answered 500, which is a defect'),
+    auditLog: log,
     warn: (fields, message) => log.warn(fields, message),
   };
   return createHttpApp({ ...services, monitoring: createClusterMonitoring(services, context) });

@@ -25,7 +25,11 @@ test('the replica of a region answers only when the documents of the own one wer
     drops: { isDropPending: () => false },
     clock: systemClock,
   });
-  const embedded = createEmbeddedDatabasesApi(databases, readiness, (error) => expect.unreachable(String(error)));
+  const embedded = createEmbeddedDatabasesApi(databases, readiness, {
+    info() {},
+    warn() {},
+    error: (_, text) => expect.unreachable(text),
+  });
   const strategy = 'multi-leader';
   await writeDocument(await embedded.create('notes'), 'own', {});
   await databases.setAside('notes', 'notes-local-1', { strategy, movesInto: 'notes', movesIntoIdentity: 'aa' });

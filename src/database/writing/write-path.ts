@@ -7,6 +7,7 @@
 import type { RevisionId } from '../../document/graph/revision.ts';
 import type { QuorumOverrides } from '../../leaderless/core/presets.ts';
 import type { QuorumWriteAcks } from '../../leaderless/core/write-coordinator.ts';
+import type { AuditTrail } from '../../runtime/audit-trail.ts';
 import type { StorageQuotaReservation } from '../admission/storage-quota.ts';
 import type {
   AckSettings,
@@ -25,6 +26,8 @@ import type { WriteBatch } from './write-batch.ts';
 /** The options and callbacks of one write. Most apply only to replicated logs or leaderless databases. */
 export interface DatabaseWriteOptions {
   readonly ack?: RequestedAckSettings | undefined;
+  /** Names the writer in the audit log, where the database has audited writes. Default: the node itself. */
+  readonly audit?: AuditTrail | undefined;
   /** The author of a local document, whom the size of the database may limit. Edits name their own. */
   readonly author?: WriteUserContext | undefined;
   /** Whether that author may write nothing but local documents. */

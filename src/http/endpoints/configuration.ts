@@ -57,15 +57,15 @@ export async function handleWriteConfigKey(exchange: HttpExchange, path: readonl
   const value = exchange.method === 'DELETE' ? undefined : textOf(await readJsonBody(exchange));
   const current = buildCouchConfigSections(exchange)[currentName(section)] ?? {};
   const before = Object.hasOwn(current, name) ? current[name] : '';
-  if (section === 'admins') await exchange.services.access.admins?.write(name, value);
+  if (section === 'admins') await exchange.services.access.admins?.write(name, value, exchange.audit);
   else await write(exchange, key, value);
   sendJsonResponse(exchange, 200, before);
 }
 
-async function write({ services }: HttpExchange, key: string, value: string | undefined): Promise<void> {
+async function write({ audit, services }: HttpExchange, key: string, value: string | undefined): Promise<void> {
   if (value !== undefined) check(key, value);
   const [section = '', name = ''] = key.split('/');
-  await services.settings?.write([{ section, name, value }]);
+  await services.settings?.write([{ section, name, value }], audit);
 }
 
 /** @throws TercetError `bad_request` */

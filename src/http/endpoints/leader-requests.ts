@@ -21,7 +21,8 @@ export async function readForwardableBody(
   exchange: HttpExchange,
   { bytesMax, depthMax }: Readonly<Record<'bytesMax' | 'depthMax', number>>,
 ): Promise<JsonObject> {
-  return requireJsonObject(parseRequestJson(await bufferRawBody(exchange, bytesMax), depthMax));
+  exchange.requested = requireJsonObject(parseRequestJson(await bufferRawBody(exchange, bytesMax), depthMax));
+  return exchange.requested;
 }
 
 /** Returns whether the leader has confirmed that this node has all changes. */

@@ -78,7 +78,7 @@ export async function handlePostClusterSetup(exchange: HttpExchange): Promise<vo
     const [name, password] = [ownJsonField(wanted, 'username'), ownJsonField(wanted, 'password')];
     if (typeof name !== 'string' || typeof password !== 'string') return sendJsonResponse(exchange, 201, { ok: true });
     if (await forwardAdminRequestIfNotLeader(exchange, 'always')) return;
-    await exchange.services.access.admins?.write(name, password);
+    await exchange.services.access.admins?.write(name, password, exchange.audit);
     return sendJsonResponse(exchange, 201, { ok: true });
   }
   throw failure('bad_request', 'Cluster is already finished: nodes are named by the --peers flag.');

@@ -60,7 +60,8 @@ export async function handleSetSecurity(exchange: HttpExchange, database: Databa
     requireDatabaseAdmin(exchange.principal, latest);
     return security;
   };
-  await (exchange.services.sharing?.changes.changeSecurity(database, next) ?? database.setSecurity(security));
+  await (exchange.services.sharing?.changes.changeSecurity(database, next, exchange.audit) ??
+    database.setSecurity(security));
   // No list of misspellings is complete, and an app may keep fields of its own here.
   const fields = Object.keys(security).filter((name) => name !== 'tercet_restoring');
   if (isPublicDatabase(security) && fields.length + Object.keys(security.members).length > 4)
@@ -134,6 +135,7 @@ export function handleGetRevsLimit(exchange: HttpExchange, database: Database): 
 
 export async function handleSetRevsLimit(exchange: HttpExchange, database: Database): Promise<void> {
   const limit = asLimit(await readJsonBody(exchange), limits.revisionsLimitMax);
+  exchange.requested = { revs_limit: limit };
   await database.setRevisionsLimit(limit);
   const isAlone = (exchange.services.cluster?.status().members.length ?? 1) === 1;
   if (isAlone || limit <= limits.clusterRevisionsMax) return sendJsonResponse(exchange, 200, { ok: true });
@@ -147,7 +149,9 @@ export function handleGetPurgedInfosLimit(exchange: HttpExchange, database: Data
 }
 
 export async function handleSetPurgedInfosLimit(exchange: HttpExchange, database: Database): Promise<void> {
-  await database.setPurgedInfosLimit(asLimit(await readJsonBody(exchange), Number.MAX_SAFE_INTEGER));
+  const limit = asLimit(await readJsonBody(exchange), Number.MAX_SAFE_INTEGER);
+  exchange.requested = { purged_infos_limit: limit };
+  await database.setPurgedInfosLimit(limit);
   sendJsonResponse(exchange, 200, { ok: true });
 }
 
@@ -201,6 +205,8 @@ export async function handleEnsureFullCommit(exchange: HttpExchange, database: D
 
 export async function handlePurge(exchange: HttpExchange, database: Database): Promise<void> {
   const request = parseRevisionsByDocumentId(await readJsonObjectBody(exchange), limits.purgedRevisionsMax);
+  // An id may name the person who is being erased.
+  exchange.requested = { documents: request.size };
   const { purged, purgeSequence } = await database.purge(request, exchange.writeOptions);
   // Object.fromEntries defines own properties, so an id `__proto__` is handled like any other.
   sendJsonResponse(exchange, 201, { purge_seq: purgeSequence, purged: Object.fromEntries(purged) });

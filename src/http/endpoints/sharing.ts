@@ -16,7 +16,7 @@ import { isSystemDatabase, templatesDatabaseName } from '../../database/database
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { formatUnknownNameMessage } from '../../errors/nearest-name.ts';
-import { type DatabaseSharingServices, grantableRights } from '../../services/sharing.ts';
+import { type DatabaseSharingServices, grantableRights, type SharingPrincipal } from '../../services/sharing.ts';
 import { formatSharedDatabasesCursor, wasClusterRolledBack } from '../devices/shared-list-position.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
@@ -58,7 +58,7 @@ export async function handleSetUserRightOnDatabase(exchange: HttpExchange, datab
     requireServerAdmin(exchange.principal);
     throw failure('bad_request', 'A system database has rules of its own, and no people.');
   }
-  await sharingOf(exchange).changes.setRight(database.name, exchange.principal, { name, right });
+  await sharingOf(exchange).changes.setRight(database.name, senderOf(exchange), { name, right });
   sendJsonResponse(exchange, 200, { ok: true });
 }
 
@@ -70,19 +70,19 @@ export async function handleCreateInvitation(exchange: HttpExchange, database: D
     throw failure('bad_request', `\`days\` must be more than 0, and at most ${limits.sharedInvitationDaysMax}.`);
   const uses = readIntegerParameter(requestParameterReaderOfJson(body), 'uses', { max: limits.sharedPeopleMax }) ?? 1;
   const request = { id, right: rightIn(body, grantableRights), days, uses };
-  const invitation = await sharingOf(exchange).changes.invite(database.name, exchange.principal, request);
+  const invitation = await sharingOf(exchange).changes.invite(database.name, senderOf(exchange), request);
   sendJsonResponse(exchange, 201, { ok: true, ...invitation });
 }
 
 export async function handleRevokeInvitation(exchange: HttpExchange, database: Database): Promise<void> {
-  await sharingOf(exchange).changes.withdraw(database.name, exchange.principal, invitationId(exchange));
+  await sharingOf(exchange).changes.withdraw(database.name, senderOf(exchange), invitationId(exchange));
   sendJsonResponse(exchange, 200, { ok: true });
 }
 
 export async function handleAcceptInvitation(exchange: HttpExchange, database: Database): Promise<void> {
   const secret = ownJsonField(await readKnownFields(exchange, ['secret']), 'secret');
   if (typeof secret !== 'string') throw failure('bad_request', '`secret` must be a text.');
-  const right = await sharingOf(exchange).changes.join(database.name, exchange.principal, secret);
+  const right = await sharingOf(exchange).changes.join(database.name, senderOf(exchange), secret);
   sendJsonResponse(exchange, 200, { ok: true, right });
 }
 
@@ -146,7 +146,7 @@ function listPositionOf(exchange: HttpExchange): { readonly mark: string; readon
 export async function handleLeaveSharedDatabases(exchange: HttpExchange): Promise<void> {
   const name = personOf(exchange);
   if (await forwardAdminRequestIfNotLeader(exchange, 'as_configured')) return;
-  await sharingOf(exchange).changes.leaveAll(name, exchange.principal);
+  await sharingOf(exchange).changes.leaveAll(name, senderOf(exchange));
   sendJsonResponse(exchange, 200, { ok: true });
 }
 
@@ -156,6 +156,10 @@ function personOf({ principal, query }: HttpExchange): string {
   if (name === undefined) throw failure('unauthorized', 'Sign in to use shared databases.');
   if (name !== principal.name) requireServerAdmin(principal);
   return name;
+}
+
+function senderOf({ audit, principal }: HttpExchange): SharingPrincipal {
+  return { ...principal, audit };
 }
 
 function sharingOf({ services }: HttpExchange): DatabaseSharingServices {

@@ -5,8 +5,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Database } from '../../database/database.ts';
 import type { DocumentReader } from '../../database/reading/overlay-reads.ts';
 import type { DatabaseWriteOptions } from '../../database/writing/write-path.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { SessionPosition } from '../../replication/session-positions.ts';
+import type { AuditTrail } from '../../runtime/audit-trail.ts';
 import { peerAuthProofHeader } from '../../runtime/peer-proof-headers.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import type { LeadershipServices, NodeServices, Principal } from '../../services/node-services.ts';
@@ -180,6 +182,11 @@ export class HttpExchange {
   /** The sizes up to which this request may write. Only a restore has others than the node. */
   contentLimits: { readonly documentBytesMax: number; readonly attachmentBytesMax: number };
   trace: RequestTrace | undefined;
+  /** Present for a request whose changes the audit log records; see request/audit.ts. */
+  audit: AuditTrail | undefined;
+  /** The small body of an admin's request, or a handler's summary of a larger one, for the audit log. */
+  requested: JsonObject | undefined;
+  isAnsweredByPeer = false;
 
   /** @throws TercetError `bad_request` for a target that cannot be understood */
   constructor(
@@ -211,7 +218,12 @@ export class HttpExchange {
   }
 
   get writeOptions(): DatabaseWriteOptions {
-    return this.handling.writeOptions ?? noWriteOptions;
+    const options = this.handling.writeOptions ?? noWriteOptions;
+    return this.audit === undefined ? options : { ...options, audit: this.audit };
+  }
+
+  get clientAddress(): string {
+    return this.principal.address ?? this.request.socket.remoteAddress ?? '';
   }
 
   /** To be called after a wait, so that no more work is done for nobody. @throws clientDisconnectedError */

@@ -189,7 +189,9 @@ function headersFor(exchange: HttpExchange, target: string): Record<string, stri
   const kept = Object.entries(headers).filter(
     (entry): entry is [string, string | string[]] => entry[1] !== undefined && !notForwarded.has(entry[0]),
   );
-  const onBehalfOf = formatOnBehalfOfHeader(exchange.principal);
+  const { audit, principal } = exchange;
+  // Only the audit log needs the address, and a header without it can be reused.
+  const onBehalfOf = formatOnBehalfOfHeader(audit ? { ...principal, address: exchange.clientAddress } : principal);
   const { cluster, node } = exchange.services;
   return {
     ...Object.fromEntries(kept),
@@ -308,6 +310,7 @@ function relayResponse(exchange: HttpExchange, reply: IncomingMessage): void {
     const name = reply.rawHeaders[at] ?? '';
     if (!notRelayed.has(name.toLowerCase())) headers.push(name, reply.rawHeaders[at + 1] ?? '');
   }
+  exchange.isAnsweredByPeer = true;
   writeResponseHead(exchange, reply.statusCode ?? 502, headers);
   // The client of a quiet feed learns from the head that it is connected.
   if (reply.headers['content-length'] === undefined) exchange.response.flushHeaders();

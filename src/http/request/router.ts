@@ -23,6 +23,7 @@ import {
   type ServerAccessLevel,
   setRequestPrincipal,
 } from './access-control.ts';
+import { auditedRouteOf, handleWithAudit } from './audit.ts';
 import { catchUpBeforeDenyingAccess } from './catch-up-rights.ts';
 import { requireSignedInAsDeviceUser } from './device-user.ts';
 import { handleOrForwardToLeader } from './leader-forwarding.ts';
@@ -118,7 +119,11 @@ function begin(routes: HttpRouteTable, exchange: HttpExchange, principal: Princi
 
 function routeWithRights(routes: HttpRouteTable, exchange: HttpExchange): Outcome {
   const first = exchange.segments[0];
-  const outcome = route(routes, exchange, first);
+  const audited = first === undefined ? undefined : auditedRouteOf(exchange, isOfServer(first));
+  const outcome =
+    audited === undefined
+      ? route(routes, exchange, first)
+      : handleWithAudit(exchange, audited, () => route(routes, exchange, first));
   abortRequestIfAccessRevoked(exchange, first === undefined || isOfServer(first) ? undefined : first);
   return outcome;
 }

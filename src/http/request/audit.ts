@@ -1,0 +1,137 @@
+/**
+ * The routes whose changes the audit log records (runtime/audit-trail.ts), and what a line says of each. The router runs their
+ * requests through here. A test fails for a writing route that is neither in this table nor known to change no right or setting.
+ *
+ * The node that answers writes the line. A node that has forwarded the request writes one only if it loses that answer.
+ */
+
+import { type AuditedChange, AuditTrail, mayHaveHappened } from '../../runtime/audit-trail.ts';
+import { clientDisconnectedError, type HttpExchange } from '../exchange/exchange.ts';
+import { booleanQueryParameter } from '../input/query-parameters.ts';
+import { classifyReadOrWrite } from './strategy-routing.ts';
+
+interface AuditedRoute {
+  /** Undefined for a dry run. */
+  readonly describe: (exchange: HttpExchange) => AuditedChange | undefined;
+  /** A layer below the handler knows what changes, and writes the lines to `exchange.audit`. */
+  readonly isLoggedBelow?: true;
+}
+
+const ofDatabase = (action: AuditedChange['action']): AuditedRoute => ({
+  describe: ({ requested, segments }) => ({ action, target: segments[0]!, change: requested }),
+});
+const below = (
+  action: AuditedChange['action'],
+  targetOf = ({ segments }: HttpExchange) => segments[0]!,
+): AuditedRoute => ({
+  describe: (exchange) => ({ action, target: targetOf(exchange) }),
+  isLoggedBelow: true,
+});
+const settingOf = ({ segments }: HttpExchange) => segments.slice(3).join('/');
+
+export const auditedRoutes: ReadonlyMap<string, AuditedRoute> = new Map([
+  ['PUT /{db}', { describe: ({ segments }) => ({ action: 'database.create', target: segments[0]! }) }],
+  ['DELETE /{db}', ofDatabase('database.delete')],
+  ['PUT /{db}/_replication', { describe: describeReplicationChange }],
+  ['DELETE /{db}/_replication', ofDatabase('database.cancel_switch')],
+  ['PUT /{db}/_revs_limit', ofDatabase('database.settings')],
+  ['PUT /{db}/_purged_infos_limit', ofDatabase('database.settings')],
+  ['POST /{db}/_purge', ofDatabase('database.purge')],
+  ['PUT /{db}/_security', below('security.set')],
+  ['PUT /{db}/_people', below('security.right')],
+  ['PUT /{db}/_invitations', below('security.invite')],
+  ['DELETE /{db}/_invitations', below('security.withdraw')],
+  ['POST /{db}/_join', below('security.join')],
+  ['DELETE /_shared', below('security.leave')],
+  ['PUT /_node', below('config.set', settingOf)],
+  ['DELETE /_node', below('config.delete', settingOf)],
+  ['POST /_cluster_setup', below('admin.set')],
+  ['POST /_cluster', { describe: describeClusterChange }],
+  ['DELETE /_cluster', { describe: describeRemoval }],
+]);
+
+/** For all other writes to these databases. */
+const auditedDatabases: ReadonlyMap<string, AuditedRoute> = new Map([
+  ['_users', below('user.change', ({ segments }) => segments.join('/'))],
+  ['_templates', below('template.set', ({ segments }) => segments.join('/'))],
+]);
+
+/** @param isOfServer the path names no database */
+export function auditedRouteOf(exchange: HttpExchange, isOfServer: boolean): AuditedRoute | undefined {
+  const {
+    method,
+    segments: [first = '', second],
+  } = exchange;
+  if (method === 'GET' || method === 'HEAD') return undefined;
+  const path = isOfServer ? `/${first}` : second === undefined ? '/{db}' : `/{db}/${second}`;
+  return (
+    auditedRoutes.get(`${method} ${path}`) ??
+    (classifyReadOrWrite(exchange) === 'write' ? auditedDatabases.get(first) : undefined)
+  );
+}
+
+export async function handleWithAudit(
+  exchange: HttpExchange,
+  route: AuditedRoute,
+  handle: () => void | Promise<void>,
+): Promise<void> {
+  const { clientAddress: address, principal, services } = exchange;
+  if (services.auditLog === undefined) return handle();
+  const user = principal.isPeer ? undefined : principal.name;
+  const forwardedFor = exchange.header('x-forwarded-for');
+  const audit = new AuditTrail(services.auditLog, {
+    by: principal.isPeer ? 'node' : 'client',
+    user,
+    address,
+    forwardedFor,
+  });
+  const record = (outcome: 'done' | 'unknown') => {
+    const change = route.describe(exchange);
+    if (change !== undefined) audit.record(change, outcome);
+  };
+  exchange.audit = audit;
+  try {
+    await handle();
+  } catch (cause) {
+    // A follower forwards the requests of strangers too, which the leader would have refused.
+    const isStranger = user === undefined && !principal.isAdmin;
+    if (cause !== clientDisconnectedError && mayHaveHappened(cause) && !audit.hasUnknownOutcome && !isStranger)
+      record('unknown');
+    throw cause;
+  }
+  if (route.isLoggedBelow !== true && !exchange.isAnsweredByPeer) record('done');
+}
+
+function describeReplicationChange({ requested, response, segments }: HttpExchange): AuditedChange | undefined {
+  if (requested?.dry_run === true) return undefined;
+  const isSwitch = response.statusCode === 202;
+  return { action: isSwitch ? 'database.switch' : 'database.replication', target: segments[0]!, change: requested };
+}
+
+function describeClusterChange({
+  query,
+  requested = {},
+  segments: [, kind, member],
+}: HttpExchange): AuditedChange | undefined {
+  const option = (name: string) => requested[name] ?? booleanQueryParameter(query, name);
+  if (kind === 'nodes') {
+    const partner = query.get('with');
+    if (member !== undefined)
+      return { action: 'member.promote', target: member, change: { with: partner, replaces: query.get('replaces') } };
+    // The rest of a URL may hold a password.
+    const host = URL.canParse(String(requested.url)) ? new URL(String(requested.url)).host : undefined;
+    return {
+      action: 'member.add',
+      target: String(requested.name),
+      change: { host, kind: requested.kind ?? 'learner', with: partner },
+    };
+  }
+  const target = String(requested.node ?? query.get('node') ?? '');
+  if (kind === 'transfer') return { action: 'cluster.transfer', target };
+  return option('dry_run') ? undefined : { action: 'cluster.promote', target, change: { force: option('force') } };
+}
+
+function describeRemoval({ query, segments: [, , target = ''] }: HttpExchange): AuditedChange | undefined {
+  if (booleanQueryParameter(query, 'dry_run')) return undefined;
+  return { action: 'member.remove', target, change: { force: booleanQueryParameter(query, 'force') } };
+}
