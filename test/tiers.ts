@@ -95,7 +95,13 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
   TERCET_IMAGE: ['yes', 'test/docker.'],
   TERCET_FAULTS: ['all', 'test/end-to-end/switching-faults.', 'test/end-to-end/health-summary.'],
   TERCET_LAB_SEEDS: ['60', 'simulation/laboratory/', 'console/laboratory/experiment/'],
-  TERCET_LARGE: ['yes', 'test/end-to-end/limits.', 'test/console/laboratory.', 'test/device/browser.'],
+  TERCET_LARGE: [
+    'yes',
+    'test/conformance/many-databases.',
+    'test/end-to-end/limits.',
+    'test/console/laboratory.',
+    'test/device/browser.',
+  ],
   TERCET_MERGE_SEEDS: ['1000', 'src/document/merge/merge-law.', 'test/apps/series-law.'],
   TERCET_ROUNDS: [
     '10',

@@ -100,6 +100,7 @@ export async function openLeaderlessStrategy(
     server,
     attachments,
     sets,
+    willFetch: (identity, peer) => bootstrapper.willFetch(sets.byIdentity(identity), peer),
     readiness: (identity) =>
       reportLocalCaughtUpStatus(sets.byIdentity(identity), { bootstrapper, members: sets.members() }),
   });
@@ -180,11 +181,12 @@ async function openComponents({ sets }: LeaderlessStrategy, options: OpenLeaderl
       pace: { bucket: createFullTokenBucket(pace, clock.monotonic()) },
     },
     roots: new MerkleRootComparer({ transport, clock, onDefect }),
+    willFetch: (set, peer) => bootstrapper.willFetch(set, peer),
     onCaughtUp: options.onCaughtUp ?? (() => undefined),
   });
   const retryMs = settings.bootstrapRetryMs;
   const { isReplaying } = options;
-  const bootstrapper = new ReplicaBootstrapper({
+  const bootstrapper: ReplicaBootstrapper = new ReplicaBootstrapper({
     sets,
     antiEntropy,
     liveness,

@@ -1,4 +1,4 @@
-/** What whole nodes spend on databases that nobody uses, and the limit of their number. */
+/** What whole nodes spend on databases that nobody uses, also when a node returns, and the limit of their number. */
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { NodeOptions } from '../../src/config/config.ts';
 import { Databases } from '../../src/database/databases.ts';
+import { decodeMerkleTreeRequest } from '../../src/leaderless/messages/merkle-tree-codec.ts';
+import { multiLeaderStreamPeerRequests } from '../../src/multi-leader/stream/codec.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { peerMessageRegistry } from '../../src/peers/messages.ts';
 import { PeerLink } from '../../src/peers/peer-link.ts';
@@ -15,6 +17,7 @@ import { freePorts } from '../ports.ts';
 const waitOptions = { timeout: 40_000, interval: 20 };
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 const perStrategy = 20;
+const returningPerStrategy = process.env.TERCET_LARGE === 'yes' ? 2_000 : 30;
 const design = {
   validate_doc_update: 'function (doc) { if (doc.bad) throw { forbidden: "bad" }; }',
   views: { all: { map: 'function (doc) { emit(doc._id); }' } },
@@ -29,7 +32,8 @@ afterEach(async () => {
   await rm(directory, { recursive: true });
 });
 
-async function start(options: readonly Partial<NodeOptions>[]): Promise<void> {
+/** Returns a function that starts one of the nodes again. */
+async function start(options: readonly Partial<NodeOptions>[]) {
   directory = await mkdtemp(join(tmpdir(), 'tercet-many-'));
   const ports = await freePorts(options.length);
   const peers = Object.fromEntries(ports.map((port, at) => [`n${at}`, `http://127.0.0.1:${port}`]));
@@ -44,10 +48,17 @@ async function start(options: readonly Partial<NodeOptions>[]): Promise<void> {
     });
   nodes.push(...(await Promise.all(options.map(open))));
   await vi.waitUntil(() => nodes.every(({ databases }) => databases.has('_users')), waitOptions);
+  const voters = [{ kind: 'voter' }, { kind: 'voter' }];
+  if ('region' in options[0]!)
+    await vi.waitFor(
+      async () => expect((await ask('GET', '_cluster')).json).toMatchObject({ region: { nodes: voters } }),
+      waitOptions,
+    );
+  return (at: number) => open(options[at]!, at);
 }
 
-async function ask(method: string, path: string, body?: object) {
-  const response = await fetch(`${nodes[0]?.url}/${path}`, {
+async function ask(method: string, path: string, body?: object, at = 0) {
+  const response = await fetch(`${nodes[at]?.url}/${path}`, {
     method,
     ...(body && { body: JSON.stringify(body) }),
   });
@@ -76,19 +87,15 @@ async function idleWork() {
   return work;
 }
 
-test.each([
+const layouts = [
   ['without regions', [{}, {}, {}]],
   ['in two regions', [{ region: 'seoul' }, { region: 'seoul' }, { region: 'oregon' }]],
-])(
+] as const;
+
+test.each(layouts)(
   'unused databases with a view and a validation cost no timer, connection or request, %s',
   async (_, options) => {
     await start(options);
-    const voters = [{ kind: 'voter' }, { kind: 'voter' }];
-    if ('region' in options[0]!)
-      await vi.waitFor(
-        async () => expect((await ask('GET', '_cluster')).json).toMatchObject({ region: { nodes: voters } }),
-        waitOptions,
-      );
     const before = { timers: countOpen('Timeout'), sockets: countOpen('TCPSocketWrap') };
     const lists = vi.spyOn(Databases.prototype, 'names');
     const names = Array.from({ length: 3 * perStrategy }, (_, at) => `person-${at}`);
@@ -114,6 +121,83 @@ test.each([
     }, waitOptions);
   },
   120_000,
+);
+
+/** Spies on the requests that concern one database, and gives the identities of those databases. */
+function watchComparedDatabases(): () => ReadonlySet<string> {
+  const { calls } = vi.spyOn(PeerLink.prototype, 'request').mock;
+  const identitiesIn = ([kind, body]: (typeof calls)[number]): readonly string[] => {
+    const bytes = Buffer.concat([body].flat());
+    if (kind === peerMessageRegistry.replicaCompare.kind) return [decodeMerkleTreeRequest(bytes).identity];
+    const { streamBatch } = multiLeaderStreamPeerRequests;
+    return kind === streamBatch.kind ? [streamBatch.request.decode(bytes).database] : [];
+  };
+  return () => new Set(calls.flatMap(identitiesIn));
+}
+
+async function countCheckpoints(name: string, at: number): Promise<number> {
+  return ((await ask('GET', `${name}/_local_docs`, undefined, at)).json.rows as unknown[]).length;
+}
+
+/** The number of anti-entropy rounds that have found two replicas equal. */
+async function countEqualRounds(at: number): Promise<number> {
+  const metrics = await (await fetch(`${nodes[at]?.url}/metrics`)).text();
+  return Number(/^tercet_anti_entropy_rounds_total\{outcome="equal"\} (\d+)/m.exec(metrics)?.[1]);
+}
+
+test.each(layouts)(
+  'under steady writes, a returning node asks only about changed databases and an emptied one is ready with all, %s',
+  async (layout, options) => {
+    const startAgain = await start(options);
+    const [pulled, compared] = ['multi-leader', 'leaderless'].map((strategy) =>
+      Array.from({ length: returningPerStrategy }, (_, at) => `${strategy}_${at}`),
+    ) as [string[], string[]];
+    const names = [...pulled, ...compared];
+    await forEachConcurrently(names, 16, async (name) => {
+      expect(await ask('PUT', `${name}?strategy=${name.split('_')[0]}`)).toMatchObject({ status: 201 });
+      expect(await ask('PUT', `${name}/note`, {})).toMatchObject({ status: 201 });
+    });
+    const links = layout === 'without regions' ? 2 : 1;
+    for (const at of nodes.keys())
+      for (const name of pulled)
+        await vi.waitUntil(async () => (await countCheckpoints(name, at)) === links, waitOptions);
+    // In two regions, this node is a whole region.
+    const away = 2;
+    const busy = [pulled[0]!, compared[0]!];
+    const written = new Map(names.map((name) => [name, 1]));
+    const write = async () => {
+      for (const name of busy) {
+        expect(await ask('PUT', `${name}/note-${written.get(name)}`, {})).toMatchObject({ status: 201 });
+        written.set(name, written.get(name)! + 1);
+      }
+    };
+    const lacking = (counts: ReadonlyMap<string, number>) =>
+      names.filter((name) => nodes[away]!.databases.get(name).documentCount() < counts.get(name)!);
+    const terms = async () => {
+      const { region, term } = (await ask('GET', '_cluster')).json as { term: number; region?: { term: number } };
+      return [term, region?.term];
+    };
+
+    for (const isEmptied of [false, true]) {
+      await nodes[away]!.close();
+      if (isEmptied) await rm(join(directory, `${away}`), { recursive: true });
+      await write();
+      await vi.waitUntil(async () => (await ask('GET', 'readyz')).status === 200, waitOptions);
+      const [termsBefore, missed, comparedDatabases] = [await terms(), new Map(written), watchComparedDatabases()];
+      nodes[away] = await startAgain(away);
+      const isReady = async () => (await ask('GET', 'readyz', undefined, away)).status === 200;
+      await vi.waitUntil(() => write().then(isReady), { ...waitOptions, interval: 100, timeout: 200_000 });
+      if (isEmptied) expect(lacking(missed)).toEqual([]);
+      await vi.waitFor(() => expect(lacking(written)).toEqual([]), waitOptions);
+      if (!isEmptied) {
+        await vi.waitUntil(async () => (await countEqualRounds(away)) >= 2 * (compared.length - 1), waitOptions);
+        expect(comparedDatabases().size).toBeLessThanOrEqual(busy.length);
+      }
+      expect(await terms()).toEqual(termsBefore);
+      vi.restoreAllMocks();
+    }
+  },
+  600_000,
 );
 
 test('a cluster takes as many databases as its limit says, also at once, and another one after a deletion', async () => {

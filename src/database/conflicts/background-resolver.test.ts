@@ -355,3 +355,16 @@ describe('a rule that is chosen later', () => {
     expect(database.place).toBe(place);
   });
 });
+
+it('lets only a few databases begin their merges at once when a bootstrap ends, and reaches them all', async () => {
+  const store = createMemoryStore();
+  const databases = await openTestDatabases(store);
+  let isBootstrapping = true;
+  databases.holdMergesWhile(() => isBootstrapping);
+  for (let at = 0; at < 200; at += 1) await (await databases.create(`person-${at}`)).setResolver('merge');
+  const scans = vi.spyOn(store, 'scan');
+  isBootstrapping = false;
+  databases.resolveConflicts();
+  expect(scans.mock.calls.length).toBeLessThan(50);
+  await vi.waitUntil(() => scans.mock.calls.length === 2 * databases.count);
+});

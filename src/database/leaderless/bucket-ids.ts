@@ -45,6 +45,9 @@ export class MerkleBucketDocIdIndex {
   #buffer = emptyBuffer;
   #waitingBytes = 0;
   #waitingCount = 0;
+  /** Whether there were records of ids at the first use. Most databases are too small to have any, and then need no scans. */
+  #hadRecords: Promise<boolean> | undefined;
+  #hasFlushed = false;
 
   /** @param waiting the ids that the deltas contain */
   constructor(context: DatabaseStoreAndKeyBuilder, waiting: readonly EncodedMerkleBucketDocIds[]) {
@@ -65,7 +68,9 @@ export class MerkleBucketDocIdIndex {
   async of(bucket: number): Promise<string[]> {
     const { keys, store } = this.#context;
     const first = bucket - (bucket % spanBuckets);
-    const scan = store.scan(keys.bucketIdsOf(first, spanBuckets));
+    // If the search fails, the scan below reports the cause.
+    this.#hadRecords ??= this.#findRecord().catch(() => true);
+    const scan = (await this.#hadRecords) || this.#hasFlushed ? store.scan(keys.bucketIdsOf(first, spanBuckets)) : [];
     const ids = new Set<string>();
     for (const { id } of decodeMerkleBucketDocIds(this.waiting.bytes, 0, bucket)) ids.add(id);
     for await (const entries of scan) {
@@ -74,9 +79,16 @@ export class MerkleBucketDocIdIndex {
     return [...ids].sort();
   }
 
+  async #findRecord(): Promise<boolean> {
+    const { keys, store } = this.#context;
+    for await (const _ of store.scan(keys.range(databaseKeyKinds.bucketIds), { keysOnly: true, limit: 1 })) return true;
+    return false;
+  }
+
   /** Takes over the ids of a batch that is durable now. */
   adopt(added: EncodedMerkleBucketDocIds, areFlushed: boolean): void {
     if (!areFlushed) return this.#wait(added);
+    this.#hasFlushed = true;
     this.#buffer = emptyBuffer;
     this.#waitingBytes = 0;
     this.#waitingCount = 0;

@@ -98,15 +98,21 @@ export class MerkleTree {
     return indexes.map((index) => this.#sums.hex(level, index));
   }
 
-  /** The entries of a bucket now: documents in the order of their ids, then graves in the order of their digests. */
-  async entries(bucket: number): Promise<MerkleBucketEntry[]> {
+  /**
+   * The entries of a bucket now: documents in the order of their ids, then graves in the order of their digests.
+   * @param hasGraves false if the database counts none
+   */
+  async entries(bucket: number, hasGraves = true): Promise<MerkleBucketEntry[]> {
     const { keys, store } = this.#context;
     const entries: MerkleBucketEntry[] = [];
-    for (const id of await this.#ids.of(bucket)) {
+    const ids = await this.#ids.of(bucket);
+    for (const id of ids) {
       // A document that the disk lost has no entry until a copy replaces it.
       const head = readUnlessDamaged(() => readDocumentHeadRecord(this.#context, id));
       if (head !== undefined) entries.push({ kind: 'document', id, leaves: this.#treeLeavesOf(id, head) });
     }
+    // A grave can be read in the place of its document a moment before it is counted.
+    if (!hasGraves && entries.length === ids.length) return entries;
     for await (const part of store.scan(keys.gravesOf(bucket))) {
       for (const { key, value } of part)
         entries.push({ kind: 'grave', ...createDocumentGrave(idDigestOfGraveKey(key), decodeGraveRecord(value)) });

@@ -242,12 +242,13 @@ export async function handleMerkleTreeRequest(
 }
 
 async function entriesOf(
-  { database }: Pick<LeaderlessReplicaSet, 'database'>,
+  set: Pick<LeaderlessReplicaSet, 'database'>,
   buckets: readonly number[],
 ): Promise<readonly MerkleBucketEntry[]> {
+  const state = leaderlessStateOf(set);
   const entries: MerkleBucketEntry[][] = new Array(buckets.length);
   await forEachConcurrently(buckets.entries(), bucketsAtOnce, async ([at, bucket]) => {
-    entries[at] = (await database.leaderless?.tree.entries(bucket)) ?? [];
+    entries[at] = await state.tree.entries(bucket, state.counts().graves > 0);
   });
   return entries.flat();
 }

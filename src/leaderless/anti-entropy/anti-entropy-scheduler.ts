@@ -17,7 +17,7 @@ import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
 import type { LeaderlessReplicaSet, LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
 import { AntiEntropyRound, type AntiEntropyRoundContext, type AntiEntropyRoundResult } from './anti-entropy-round.ts';
 import { DueAntiEntropyRounds } from './due-rounds.ts';
-import type { MerkleRootComparer } from './merkle-roots.ts';
+import type { MerkleRootComparer, MerkleRootOutcome } from './merkle-roots.ts';
 import type { TombstoneCollector } from './tombstone-collector.ts';
 
 export interface AntiEntropySchedulerOptions {
@@ -33,6 +33,8 @@ export interface AntiEntropySchedulerOptions {
   readonly intervalMs: number;
   /** Delay after a peer came back; hints reach it meanwhile. */
   readonly peerReturnDelayMs: number;
+  /** Whether the replica here still has to bootstrap from that peer. */
+  readonly willFetch: (set: LeaderlessReplicaSet, peer: string) => boolean;
   /** Called after a round, when the peer has everything up to this sequence of this node's feed. */
   readonly onCaughtUp: (database: Database, peer: string, sequence: string) => void;
 }
@@ -50,10 +52,19 @@ export interface ActiveAntiEntropyRound extends AntiEntropyRoundCounts {
   readonly startedAtMs: number;
 }
 
+interface RoundStart {
+  /** The end of this replica's feed. */
+  readonly place: number;
+  readonly collectsTombstones: boolean;
+  /** By the wall clock, and by the monotonic one. */
+  readonly startedAtMs: number;
+  readonly beganMs: number;
+}
+
 /** So many databases are compared at once, so that their roots share a frame. */
 const comparedAtOnce = 500;
 /** Rounds that copy at the same time share their fsyncs, and each of them holds a batch of documents in memory. */
-const copyingAtOnce = 8;
+const copyingAtOnce = 32;
 const noCounts: AntiEntropyRoundCounts = { questions: 0, buckets: 0, fetched: 0, sent: 0 };
 
 export class AntiEntropyScheduler extends BackgroundTask {
@@ -92,28 +103,36 @@ export class AntiEntropyScheduler extends BackgroundTask {
     });
   }
 
-  /** Compares with one other owner, now, and forgets the old tombstones that all owners have. @throws TercetError */
+  /** Compares with one other owner, now. @throws TercetError */
   async compare(set: LeaderlessReplicaSet, peer: string): Promise<FinishedAntiEntropyRound> {
-    const { tombstoneCollector, log } = this.#options;
-    const { name, place } = set.database;
-    const round = await this.#runAndRecord(set, peer);
-    if (!isPeerCaughtUp(round)) return round;
-    const forgotten = await tombstoneCollector.collectAfterRound(set, peer, place);
-    if (forgotten > 0) log.info({ database: name, forgotten }, 'forgot deletions that everybody knows of');
-    return round;
+    const start = this.#startOf(set);
+    return this.#finish(set, peer, start, await this.#options.roots.compare(set, peer));
   }
 
-  async #runAndRecord(set: LeaderlessReplicaSet, peer: string): Promise<FinishedAntiEntropyRound> {
-    const { clock, log } = this.#options;
+  #startOf({ database: { place } }: LeaderlessReplicaSet, collectsTombstones = true): RoundStart {
+    const { clock } = this.#options;
+    return { place, collectsTombstones, startedAtMs: clock.now(), beganMs: clock.monotonic() };
+  }
+
+  /** The rest of a round whose roots are compared. */
+  async #finish(
+    set: LeaderlessReplicaSet,
+    peer: string,
+    { beganMs, collectsTombstones, place, startedAtMs }: RoundStart,
+    roots: MerkleRootOutcome,
+  ): Promise<FinishedAntiEntropyRound> {
+    const { clock, tombstoneCollector, log } = this.#options;
     const { database } = set;
-    const startedAtMs = clock.now();
-    const beganMs = clock.monotonic();
-    const result = await this.#run(set, peer);
+    const { name } = database;
+    const result = await this.#run(set, peer, roots);
     const round = { peer, startedAtMs, elapsedMs: clock.monotonic() - beganMs, ...result };
     this.#counts[result.outcome] += 1;
     const withOthers = this.lastRounds(database).filter((other) => other.peer !== peer);
     this.#lastRounds.set(database, [...withOthers, round]);
-    if (result.outcome !== 'equal') log.info({ database: database.name, ...round }, 'compared with a replica');
+    if (result.outcome !== 'equal') log.info({ database: name, ...round }, 'compared with a replica');
+    if (!collectsTombstones || !isPeerCaughtUp(result)) return round;
+    const forgotten = await tombstoneCollector.collectAfterRound(set, peer, place);
+    if (forgotten > 0) log.info({ database: name, forgotten }, 'forgot deletions that everybody knows of');
     return round;
   }
 
@@ -176,16 +195,20 @@ export class AntiEntropyScheduler extends BackgroundTask {
     return forEachConcurrently(names ?? due, comparedAtOnce, async (name) => {
       const set = this.isClosed ? undefined : this.#due.current(name, peer);
       if (set === undefined) return;
-      const compare = () => (due.has(name) ? this.compare(set, peer) : this.#runAndRecord(set, peer));
-      const round = this.#options.liveness.isSuspected(peer)
-        ? undefined
-        : await compare().catch((error: unknown) => this.#report(error));
+      const round = await this.#scheduledRound(set, peer, due.has(name)).catch((error: unknown) => this.#report(error));
       if (round?.outcome !== 'equal') this.#due.add(set, peer);
     });
   }
 
-  async #run(set: LeaderlessReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
+  /** Undefined: the round is put off. A replica that bootstraps runs its own, and would get every document twice. */
+  async #scheduledRound(set: LeaderlessReplicaSet, peer: string, collectsTombstones: boolean) {
+    if (this.#options.liveness.isSuspected(peer) || this.#options.willFetch(set, peer)) return undefined;
+    const start = this.#startOf(set, collectsTombstones);
     const roots = await this.#options.roots.compare(set, peer);
+    return roots.kind === 'may_differ' && roots.willPeerFetch ? undefined : this.#finish(set, peer, start, roots);
+  }
+
+  async #run(set: LeaderlessReplicaSet, peer: string, roots: MerkleRootOutcome): Promise<AntiEntropyRoundResult> {
     switch (roots.kind) {
       case 'equal':
         return { outcome: 'equal', comparedBytes: roots.comparedBytes, isRejected: false, ...noCounts, questions: 1 };

@@ -30,10 +30,11 @@ function create({ databases }: LeaderlessTestNode, name: string) {
   return databases.create(name, { incarnation: systemRandom.hex(8), replication });
 }
 
-/** A clock on which the test decides when anti-entropy runs. The rounds after the return of a peer never begin. */
+/** A clock on which the test decides when anti-entropy runs. The rounds after the return of a peer begin with `peerReturns`. */
 function steppedClock() {
   let aheadMs = 0;
   let dueRound: (() => void) | undefined;
+  let returnRound: (() => void) | undefined;
   const clock: Clock = {
     // The failure detector suspects no peer, however busy the machine is.
     monotonic: () => 0,
@@ -41,6 +42,7 @@ function steppedClock() {
     after: (delayMs, callback) => {
       if (delayMs < 1_000) return systemClock.after(delayMs, callback);
       if (delayMs > 20_000 && delayMs < 60_000) dueRound = callback;
+      if (delayMs > 1_000 && delayMs < 3_000) returnRound = callback;
       return () => {};
     },
   };
@@ -53,12 +55,13 @@ function steppedClock() {
   const hourPasses = () => {
     aheadMs += 1.1 * hourMs;
   };
-  return { clock, runRound, hourPasses };
+  const peerReturns = async () => (await vi.waitUntil(() => returnRound, waitOptions))();
+  return { clock, runRound, hourPasses, peerReturns };
 }
 
 /** Two nodes with a database for each person. Only n1 runs anti-entropy, and `asked` has the kinds of its requests. */
 async function started() {
-  const { clock, hourPasses, runRound } = steppedClock();
+  const { clock, hourPasses, peerReturns, runRound } = steppedClock();
   const asked: number[] = [];
   const refused = new Set<number>();
   const onRequest = (kind: number) => {
@@ -68,7 +71,7 @@ async function started() {
   const n1 = await startLeaderlessNode('n1', { names, settings, clock });
   const n2 = await startLeaderlessNode('n2', { names, settings, clock: steppedClock().clock, onRequest });
   for (const name of people) await Promise.all([create(n1, name), create(n2, name)]);
-  return { asked, clock, hourPasses, n1, n2, refused, runRound };
+  return { asked, clock, hourPasses, n1, n2, onRequest, peerReturns, refused, runRound };
 }
 
 it('compares all databases in one message, and then neither asks about them nor looks at them', async () => {
@@ -108,6 +111,52 @@ it('finds after a restart what the node had not compared yet, and what only the 
   await runRound();
   expect(n2.databases.get('person-1').documentCount()).toBe(1);
   expect(back.databases.get('person-2').documentCount()).toBe(1);
+});
+
+it('neither scans nor writes an unchanged database when a peer returns, also one with tombstones', async () => {
+  const { asked, n1, peerReturns, runRound } = await started();
+  for (const name of people) {
+    const [made] = await n1.databases.get(name).edit([documentEdit('note', {})]);
+    await n1.databases.get(name).edit([documentEdit('note', {}, writtenRevisionOf(made), true)]);
+  }
+  await runRound();
+  asked.length = 0;
+  const uses = [vi.spyOn(n1.store, 'scan'), vi.spyOn(n1.store, 'commit')];
+  const { equal } = n1.replicas.metrics().rounds;
+  await peerReturns();
+  await vi.waitUntil(() => n1.replicas.metrics().rounds.equal > equal + people.length, waitOptions);
+  expect(asked).toEqual([peerMessageRegistry.replicaRoots.kind]);
+  for (const use of uses) expect(use).not.toHaveBeenCalled();
+});
+
+it('leaves the copying to an emptied node, which scans each small database once', async () => {
+  const { asked, n1, n2, onRequest, runRound } = await started();
+  const notes = ['a', 'b', 'c'].map((id) => documentEdit(id, {}));
+  for (const name of people) await n1.databases.get(name).edit(notes);
+  await n2.close();
+  let isReplaying = true;
+  const own = steppedClock();
+  const disk = '11111111';
+  const emptied = await startLeaderlessNode('n2', {
+    ...{ names, settings, onRequest, disk },
+    clock: own.clock,
+    isReplaying: () => isReplaying,
+  });
+  for (const isCatalogHere of [false, true]) {
+    if (isCatalogHere) for (const name of people) await create(emptied, name);
+    asked.length = 0;
+    await vi.waitUntil(() => runRound().then(() => asked.length > 0), waitOptions);
+    expect(asked).toEqual([peerMessageRegistry.replicaRoots.kind]);
+  }
+  await own.runRound();
+  expect(emptied.replicas.bootstrappingReplicas()?.count).toBe(people.length + 1);
+  expect(emptied.databases.get('person-1').documentCount()).toBe(0);
+
+  const scans = vi.spyOn(emptied.store, 'scan');
+  isReplaying = false;
+  await vi.waitUntil(() => emptied.replicas.bootstrappingReplicas() === undefined, waitOptions);
+  expect(people.filter((name) => emptied.databases.get(name).documentCount() !== notes.length)).toEqual([]);
+  expect(scans.mock.calls.length).toBeLessThanOrEqual(people.length);
 });
 
 it.each([

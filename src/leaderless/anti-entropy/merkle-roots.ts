@@ -4,9 +4,9 @@
  * databases share a frame.
  *
  *   request    for each database: utf8 identity │ 16 bytes of root │ utf8 sequence at which the requester had that root
- *   response   for each database: u8 1 if the roots are equal, 2 if the database is not there, otherwise 0
+ *   response   for each database: u8, one of `answers`
  *
- * A node before release 0.5.0 answers 0 for 2, and reads 2 as 0. The full round then fails instead.
+ * A node before release 0.5.0 answers only 0 or 1, and reads every other answer as 0. That costs it a full round.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -26,9 +26,9 @@ interface RootRequest {
   readonly sequence: string;
 }
 
-type RootOutcome =
+export type MerkleRootOutcome =
   | { readonly kind: 'equal'; readonly comparedBytes: number }
-  | { readonly kind: 'may_differ' }
+  | { readonly kind: 'may_differ'; readonly willPeerFetch: boolean }
   | { readonly kind: 'unanswered'; readonly reason: string };
 
 interface RootComparerContext {
@@ -38,7 +38,8 @@ interface RootComparerContext {
 }
 
 const responseTimeoutMs = 15_000;
-const answers = { mayDiffer: 0, equal: 1, noDatabase: 2 } as const;
+/** `willFetch`: the roots may differ, and the replica that answers is about to bootstrap from the requester. */
+const answers = { mayDiffer: 0, equal: 1, noDatabase: 2, willFetch: 3 } as const;
 
 export class MerkleRootComparer {
   readonly #batches: PeerCallBatcher<RootRequest, number>;
@@ -54,7 +55,7 @@ export class MerkleRootComparer {
   }
 
   /** Compares the root that the replica has at the call. */
-  compare({ database, identity }: LeaderlessReplicaSet, peer: string): Promise<RootOutcome> {
+  compare({ database, identity }: LeaderlessReplicaSet, peer: string): Promise<MerkleRootOutcome> {
     if (database.leaderless?.isTreeStale === true)
       return Promise.resolve({ kind: 'unanswered', reason: merkleTreeNotReadyMessage });
     const request = { identity, root: rootOf(database), sequence: database.currentSequence() };
@@ -64,7 +65,7 @@ export class MerkleRootComparer {
         const [answer] = reply.answers;
         if (answer === answers.equal) resolve({ kind: 'equal', comparedBytes: bytesOf(request) + 1 });
         else if (answer === answers.noDatabase) resolve({ kind: 'unanswered', reason: 'the database is not there' });
-        else resolve({ kind: 'may_differ' });
+        else resolve({ kind: 'may_differ', willPeerFetch: answer === answers.willFetch });
       });
     });
   }
@@ -87,12 +88,17 @@ async function requestRootComparison(
 export async function handleMerkleRootsRequest(
   bytes: Uint8Array,
   databaseOf: (identity: string) => Database | undefined,
+  willFetch: (identity: string) => boolean,
 ): Promise<Uint8Array> {
   const reader = new ByteReader(bytes);
   const roots: RootRequest[] = [];
   while (!reader.isAtEnd)
     roots.push({ identity: reader.utf8(), root: reader.hex(merkleSumBytes), sequence: reader.utf8() });
-  return Uint8Array.from(await Promise.all(roots.map((request) => answerRoot(databaseOf(request.identity), request))));
+  const answerOf = async (request: RootRequest) => {
+    const answer = await answerRoot(databaseOf(request.identity), request);
+    return answer === answers.mayDiffer && willFetch(request.identity) ? answers.willFetch : answer;
+  };
+  return Uint8Array.from(await Promise.all(roots.map(answerOf)));
 }
 
 /** If the roots are equal, readers of this replica's feed can continue in that of the requester. */

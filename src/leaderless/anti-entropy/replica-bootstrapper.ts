@@ -38,7 +38,7 @@ export interface ReplicaBootstrapperOptions {
 }
 
 /** Small databases that bootstrap at the same time share their frames and fsyncs. */
-const bootstrappedAtOnce = 32;
+const bootstrappedAtOnce = 128;
 
 interface Bootstrap {
   readonly startedAtMs: number;
@@ -67,6 +67,13 @@ export class ReplicaBootstrapper extends BackgroundTask {
     const needed = Math.max(0, bootstrapSourcesNeeded(set.settings) - taken.filter(({ isWhole }) => isWhole).length);
     const documents = set.database.documentCount();
     return { startedAtMs, present: currentSource, taken, needed, documents, expected, error };
+  }
+
+  /** Whether the replica bootstraps, and has still to take everything from that owner. */
+  willFetch(set: LeaderlessReplicaSet | undefined, peer: string): boolean {
+    if (set === undefined || !set.isOwner || set.isCaughtUp || !set.owners.includes(peer)) return false;
+    const state = this.#bootstraps.get(set.identity)?.state;
+    return state?.isFor(set) !== true || state.needsCopyFrom(peer);
   }
 
   async #bootstrapAll(): Promise<void> {

@@ -26,6 +26,8 @@ export interface ReplicaRequestRouterContext {
   readonly server: ReplicaRpcServer;
   readonly attachments: PeerAttachmentSender;
   readonly sets: LeaderlessReplicaSetRegistry;
+  /** Whether the replica here still has to bootstrap from that peer. */
+  readonly willFetch: (identity: string, peer: string) => boolean;
   /** @throws TercetError of the store */
   readonly readiness: (identity: string) => Promise<ReplicaCaughtUpStatus>;
 }
@@ -53,8 +55,12 @@ export class ReplicaRequestRouter {
     route(peerMessageRegistry.replicaContent, (_, bytes) =>
       receiveAttachmentChunk(bytes, (identity) => sets.databaseOf(identity)),
     );
-    route(peerMessageRegistry.replicaRoots, (_, bytes) =>
-      handleMerkleRootsRequest(bytes, (identity) => sets.databaseOf(identity)),
+    route(peerMessageRegistry.replicaRoots, (from, bytes) =>
+      handleMerkleRootsRequest(
+        bytes,
+        (identity) => sets.databaseOf(identity),
+        (identity) => this.#context.willFetch(identity, from),
+      ),
     );
     route(peerMessageRegistry.replicaCompare, (_, bytes) => this.#compare(bytes));
     inbox.handleRequest(replicaControlPeerRequest, (from, request) => {
