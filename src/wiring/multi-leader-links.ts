@@ -23,7 +23,12 @@ export function createMultiLeaderLinks(context: LinksContext) {
   const { addresses, databases, region, replications } = context;
   const { scheduler } = replications;
   const copied = new MultiLeaderReplicaRegistry(databases);
-  const source = new MultiLeaderStreamServer({ ...context, copied, isCurrent: () => region.isCurrent });
+  const source = new MultiLeaderStreamServer({
+    ...context,
+    copied,
+    isCurrent: () => region.isCurrent,
+    hasRegion: () => region.id() !== undefined,
+  });
   const links = new PeerPullLinks({ ...context, copied, scheduler, others: () => region.others() });
   replications.showStreams(() => links.streamedDatabases());
   const follow = () => links.follow(region.sources());

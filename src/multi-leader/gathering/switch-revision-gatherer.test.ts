@@ -35,6 +35,7 @@ async function gatheringOf(
       clock: skipShortDelaysClock,
       random: systemRandom,
       isCurrent: () => true,
+      hasRegion: () => false,
     });
   }
   const reader = createLossyReaderContext((node) => others[Number(node)]!.inbox, fates);

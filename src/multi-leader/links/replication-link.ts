@@ -47,6 +47,7 @@ export class ReplicationLink {
     this.#stream = new MultiLeaderReplicationStream({
       ...context,
       peer: context.peer.name,
+      expectsNoRegion: context.peer.region === undefined,
       checkpointIdOf: ({ name }) => context.scheduler.replicationIdOf(this.#requestFor(name)),
       onRefused: (replica, refusal) => this.#recordSkipped(replica, refusal),
     });

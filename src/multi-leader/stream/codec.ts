@@ -49,8 +49,14 @@ const timeoutMs = 300_000;
 
 export const multiLeaderStreamPeerRequests = {
   streamUpdates: declarePeerRequest('streamUpdates', {
-    /** `heardElsewhere`: nodes whose writes reach the reader on another way, so that their bodies need not come along. */
-    request: json.object({ position: position.optional(), mayWait: json.boolean, heardElsewhere: json.strings }),
+    request: json.object({
+      position: position.optional(),
+      mayWait: json.boolean,
+      /** Nodes whose writes reach the reader on another way, so that their bodies need not come along. */
+      heardElsewhere: json.strings,
+      /** The reader knows of no region of the source. A node before release 0.5.0 neither sends nor reads this. */
+      expectsNoRegion: json.boolean.optional(),
+    }),
     response: withParts(json.object({ position, databases, hasMore: json.boolean, hasBodies: json.boolean })),
     timeoutMs,
   }),

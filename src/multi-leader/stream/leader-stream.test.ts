@@ -64,6 +64,7 @@ async function startSource(disk: MemoryStore): Promise<void> {
     clock: systemClock,
     random: systemRandom,
     isCurrent: () => true,
+    hasRegion: () => false,
   });
 }
 

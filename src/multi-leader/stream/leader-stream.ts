@@ -24,6 +24,8 @@ import { applyChangeBatch, type ChangeBatchApplyOptions } from './write-changes.
 
 export interface MultiLeaderStreamContext {
   readonly peer: string;
+  /** Whether the checkpoints are those of the peer alone, and not those of its region. */
+  readonly expectsNoRegion?: boolean;
   readonly copied: MultiLeaderReplicaRegistry;
   readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
   readonly clock: Clock;
@@ -146,8 +148,8 @@ export class MultiLeaderReplicationStream {
   }
 
   async #requestUpdates(request: FeedUpdatesRequest): Promise<Event> {
-    const heardElsewhere = this.#context.heardElsewhere();
-    return { kind: 'news', news: await this.#source.updates({ ...request, heardElsewhere }) };
+    const [{ expectsNoRegion }, heardElsewhere] = [this.#context, this.#context.heardElsewhere()];
+    return { kind: 'news', news: await this.#source.updates({ ...request, heardElsewhere, expectsNoRegion }) };
   }
 
   async #execute(effect: Task): Promise<Event> {

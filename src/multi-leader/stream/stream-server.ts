@@ -40,6 +40,7 @@ export interface MultiLeaderStreamServerContext {
   readonly random: RandomSource;
   /** False while this node has lost the leader of its region, and so cannot tell whether it has all changes. */
   readonly isCurrent: () => boolean;
+  readonly hasRegion: () => boolean;
 }
 
 export class MultiLeaderStreamServer implements LifecycleComponent {
@@ -96,9 +97,11 @@ export class MultiLeaderStreamServer implements LifecycleComponent {
   }
 
   async #updates(
-    { heardElsewhere, mayWait, position: known }: MultiLeaderStreamRequests['streamUpdates'],
+    { expectsNoRegion, heardElsewhere, mayWait, position: known }: MultiLeaderStreamRequests['streamUpdates'],
     isOldest: boolean,
   ): Promise<MultiLeaderStreamResponse<'streamUpdates'>> {
+    // A reader that has just started may not have heard of the region. It would miss its checkpoints, and compare every database.
+    if (expectsNoRegion === true && this.#context.hasRegion()) throw new PeerRequestRefusal('it is in a region');
     if (mayWait && !this.#changed.hasChangesSince(known)) await this.#nextChange();
     if (!this.#context.isCurrent()) throw new PeerRequestRefusal('its region has no leader');
     const { databases: changed, hasMore, position } = this.#changed.since(known, databasesPerUpdateMax);
