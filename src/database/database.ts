@@ -59,6 +59,7 @@ import type {
 } from './model.ts';
 import { tellStoreToExpectNewIds } from './new-documents.ts';
 import { readAllDocsRowsByIds, readAllDocuments } from './reading/all-documents.ts';
+import { LiveDocumentList } from './reading/live-list.ts';
 import {
   computeRevsDiff,
   countRevisions,
@@ -107,6 +108,7 @@ export class Database {
   readonly gate: StrategySwitchWriteGate;
   readonly feed: ReplicaChangesFeed;
   readonly admission: WriteAdmissionControl;
+  readonly liveList: LiveDocumentList;
   /** The replica is empty, although its log has gone on. It takes only settings until a fetched one replaces it. */
   readonly needsBootstrap: boolean;
   readonly #context: ServerDatabaseContext & DocumentReadContext;
@@ -146,6 +148,7 @@ export class Database {
     this.#stamping = { node, nowMs: () => clock.now() };
     this.#policySelector = new ConflictPolicyChooser(context, this);
     this.gate = new StrategySwitchWriteGate(clock);
+    this.liveList = new LiveDocumentList(this.#context, this);
     this.feed = new ReplicaChangesFeed(this.#context, this, buckets);
     this.#writer = new DatabaseBatchWriter({
       tenant: () => `database:${this.name}`,
@@ -267,7 +270,7 @@ export class Database {
 
   /** Documents in chunks, from one snapshot. */
   allDocuments(query: AllDocumentsQuery): AsyncIterable<readonly AllDocumentsRow[]> {
-    return readAllDocuments(this.#records, query);
+    return readAllDocuments(this.#records, query, this.liveList);
   }
 
   /** Rows in the order of the ids; undefined for a document that never existed. */
@@ -577,6 +580,7 @@ export class Database {
     await resolverClosed;
     await this.#writer.idle();
     await this.admission.idle();
+    await this.liveList.idle();
     await this.#compactor?.running;
   }
 
@@ -660,6 +664,7 @@ export class Database {
     const whole = listed === undefined ? batch : { ...batch, operations: [...batch.operations, ...listed] };
     await this.feed.commit(whole, options, (stored) => this.#adopt(batch, stored));
     this.#backgroundResolver()?.update(batch);
+    this.liveList.update();
   }
 
   /** Brings the parts in memory up to a batch that is durable. */

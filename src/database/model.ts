@@ -237,6 +237,8 @@ export interface ChangesQuery {
   readonly limit?: number;
   readonly includeDocuments?: boolean;
   readonly conflicts?: boolean;
+  /** Leaves out the deleted documents up to this place, for a reader that never had them. Not with `descending`. */
+  readonly omitsDeletionsThrough?: number;
   /** Selects rows. */
   readonly filter?: ChangesFilter;
   /** Whether to wait for more rows after the last one, until `signal` or `patience` aborts. */

@@ -45,6 +45,8 @@ async function openStored(context: ServerDatabaseContext): Promise<Database> {
   if (context.isCopy === true || database.needsBootstrap) return database;
   if (stored === 'lost') await database.repairer.look();
   database.resolveConflicts();
+  // A crash or a snapshot may have left the id of a purged document in the list.
+  if (counters.purgeSequence > 0) database.liveList.update();
   if (isRequestedCompactionPending(context, database.applySettings())) database.compact();
   return database;
 }

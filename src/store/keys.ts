@@ -29,6 +29,7 @@
  *     r id* revision             field versions of a revision, where a rule merges: see database/storage/stored-field-versions.ts
  *     q sequence                 by-sequence index: one entry per document, at its latest change
  *     k bucket                   how many entries the index has in a range of sequences (for `pending`)
+ *     L                          the live documents, where many are deleted: see database/reading/live-list.ts (JSON)
  *     l id                       local document
  *     a sha256                   blob record: digest, length, where its chunks are
  *     A chunk-set number         blob chunks
@@ -90,6 +91,7 @@ export const databaseKeyKinds = {
   fieldVersions: 0x72,
   sequence: 0x71,
   bucket: 0x6b,
+  liveList: 0x4c,
   local: 0x6c,
   blob: 0x61,
   chunk: 0x41,
@@ -263,6 +265,13 @@ export class DatabaseKeyBuilder {
       if (unit > 0x7f) return this.#withTail(kind, encoder.encode(text));
       key[databaseKeyPrefixLength + index] = unit;
     }
+    return key;
+  }
+
+  /** Like {@link ofText}, for a text that has one character for each byte. */
+  ofByteText(kind: KeyKind, text: string): Uint8Array {
+    const key = this.#blank(kind, text.length);
+    for (let index = 0; index < text.length; index++) key[databaseKeyPrefixLength + index] = text.charCodeAt(index);
     return key;
   }
 

@@ -23,7 +23,9 @@ export function readRawLevelDbValue(
   key: Uint8Array,
   view: LevelDbReadView | undefined,
 ): Uint8Array | undefined {
-  return view === undefined ? level.getSync(key) : level.getSync(key, view);
+  if (view === undefined) return level.getSync(key);
+  // Without the encodings, classic-level copies the options, which doubles the cost of the read.
+  return level.getSync(key, { snapshot: view.snapshot, keyEncoding: 'view', valueEncoding: 'view' });
 }
 
 /**

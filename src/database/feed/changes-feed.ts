@@ -23,6 +23,7 @@ import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, sequenceOrBucketOfStoreKey } from '../../store/keys.ts';
 import type { StoreEntry } from '../../store/store.ts';
 import type { ChangeRow, ChangesBatch, ChangesFilter, ChangesQuery, DocumentRevision } from '../model.ts';
+import type { LiveDocumentList } from '../reading/live-list.ts';
 import {
   closeUnreadStoreScan,
   type DatabaseScanContext,
@@ -52,6 +53,7 @@ export interface ChangesFeedContext extends DatabaseScanContext {
   /** The position of a place in the form for readers. */
   readonly positionAt: (place: number) => FeedPosition;
   readonly buckets: ReadonlyMap<number, number>;
+  readonly liveList: LiveDocumentList;
   /** Absent in a single-leader database, whose replicas count alike. */
   readonly otherFeeds: PeerFeedSequenceMapper | undefined;
   readonly commits: Pick<CommitNotifier, 'throwIfEnded' | 'next'>;
@@ -182,8 +184,10 @@ class FeedReader {
   }
 
   #chunksUpTo(end: number): Chunks {
-    const { keys, store } = this.#context;
-    const { descending = false, includeDocuments, tenant } = this.#query;
+    const { keys, liveList, store } = this.#context;
+    const { descending = false, includeDocuments, omitsDeletionsThrough = 0, tenant } = this.#query;
+    const listed = liveList.scanChanges({ after: this.place, omitsThrough: omitsDeletionsThrough, through: end });
+    if (listed !== undefined) return listed;
     // Scans pace a crowd that reads large documents. Without them it leaves garbage faster than V8 collects it.
     const mayReadByKey = !descending && includeDocuments !== true;
     if (mayReadByKey && end - this.place <= Math.min(pointReadsMax, this.#left)) return [this.#entriesUpTo(end)];
@@ -299,8 +303,9 @@ class FeedReader {
   }
 
   #row(place: number, record: ChangesFeedRecord, known?: DocumentRevision): ChangeRow | undefined {
-    const { filter, includeDocuments, style } = this.#query;
+    const { filter, includeDocuments, omitsDeletionsThrough = 0, style } = this.#query;
     const { id, deleted, winner } = record;
+    if (deleted && place <= omitsDeletionsThrough) return undefined;
     if (filter?.kind === 'ids' && !filter.ids.has(id)) return undefined;
     if (filter?.kind === 'design' && !id.startsWith('_design/')) return undefined;
     const document = includeDocuments === true ? (known ?? this.#document(id, winner)) : undefined;

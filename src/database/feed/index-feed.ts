@@ -13,6 +13,7 @@
 import { type FeedChapter, feedChapterAt, isPositionInFeedChapters } from '../../replication/feed-chapters.ts';
 import { databaseKeyKinds, sequenceOrBucketOfStoreKey } from '../../store/keys.ts';
 import type { DocumentRevision } from '../model.ts';
+import type { LiveDocumentList } from '../reading/live-list.ts';
 import {
   closeUnreadStoreScan,
   type DatabaseScanContext,
@@ -50,6 +51,7 @@ export interface IndexerChangesFeed {
 
 export interface IndexerChangesFeedContext extends DatabaseScanContext {
   readonly chapters: readonly FeedChapter[];
+  readonly liveList: LiveDocumentList;
   /** The place of the newest counted change. */
   readonly place: number;
 }
@@ -72,7 +74,7 @@ export function openIndexerChangesFeed(
   context: IndexerChangesFeedContext,
   seen: IndexerFeedPosition | undefined,
 ): IndexerChangesFeed {
-  const { chapters, keys, place, store } = context;
+  const { chapters, keys, liveList, place, store } = context;
   const removed = readPurgedDocumentsRecord(context);
   const isOfThisFeed = seen !== undefined && isPositionInFeedChapters(chapters, seen, place);
   const missed = isOfThisFeed ? purgedDocumentIdsSince(removed, seen) : undefined;
@@ -80,7 +82,11 @@ export function openIndexerChangesFeed(
   const from = seen === undefined || isAnew ? 0 : seen.place;
   // The range has no upper limit, because a document that has just changed may be behind the last counted place.
   const { to } = keys.range(databaseKeyKinds.sequence);
-  const entries = store.scan({ from: keys.ofNumber(databaseKeyKinds.sequence, from + 1), to });
+  // An empty index has no rows that a deletion could remove.
+  const omitsThrough = seen === undefined || isAnew ? place : 0;
+  const entries =
+    liveList.scanChanges({ after: from, omitsThrough }) ??
+    store.scan({ from: keys.ofNumber(databaseKeyKinds.sequence, from + 1), to });
   if (from > 0 && readPurgedDocumentsRecord(context).forgottenPlace > from) {
     // A deletion was forgotten right before the scan, so the scan lacks it.
     void closeUnreadStoreScan(entries);

@@ -118,6 +118,7 @@ export class ReplicaChangesFeed {
       uncounted: () => this.#uncounted(),
       positionAt: (place) => this.#positionAt(place),
       buckets: this.buckets,
+      liveList: this.#database.liveList,
       otherFeeds: this.#peerFeeds,
       commits: this.#commits,
     };
@@ -281,7 +282,8 @@ export class ReplicaChangesFeed {
   }
 
   #indexFeedContext() {
-    return { ...this.#context, chapters: this.#chapters.all, place: this.#database.place };
+    const { liveList, place } = this.#database;
+    return { ...this.#context, chapters: this.#chapters.all, liveList, place };
   }
 
   changesAfter(place: number): Promise<number> {

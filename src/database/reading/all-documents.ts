@@ -8,6 +8,7 @@ import { type DatabaseKeyBuilder, databaseKeyKinds, documentIdOfKey, successorKe
 import type { StoreEntry, StoreKeyRange } from '../../store/store.ts';
 import type { AllDocumentsQuery, AllDocumentsRow } from '../model.ts';
 import { decodeDocumentHeadSummary } from '../storage/records.ts';
+import type { LiveDocumentList } from './live-list.ts';
 import {
   type DatabaseScanContext,
   decodeWinnerWithConflicts,
@@ -23,6 +24,7 @@ type IdRange = Pick<AllDocumentsQuery, 'startKey' | 'endKey' | 'inclusiveEnd' | 
 export async function* readAllDocuments(
   context: DatabaseScanContext,
   query: AllDocumentsQuery,
+  liveList?: LiveDocumentList,
 ): AsyncIterable<readonly AllDocumentsRow[]> {
   let left = query.limit ?? Number.POSITIVE_INFINITY;
   let skip = query.skip ?? 0;
@@ -31,7 +33,8 @@ export async function* readAllDocuments(
   const reverse = query.descending === true;
   let lost: StoreEntry[] = [];
   const onLost = (entry: StoreEntry) => lost.push(entry);
-  const found = context.store.scan(range, { reverse, ...(query.showsLost === true && { onLost }) });
+  const options = { reverse, ...(query.showsLost === true && { onLost }) };
+  const found = liveList?.scanHeads(range, options) ?? context.store.scan(range, options);
   const rowsOf = (entries: readonly StoreEntry[]) => {
     const rows: AllDocumentsRow[] = [];
     const listed = lost.length === 0 ? entries : inOrder([...entries, ...lost], reverse);

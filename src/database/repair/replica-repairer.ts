@@ -99,6 +99,7 @@ interface DamagedDocumentEntry extends DamagedDocumentState, DamagedDocument {
 const dispensable: ReadonlySet<number | undefined> = new Set([
   databaseKeyKinds.counters,
   databaseKeyKinds.bucket,
+  databaseKeyKinds.liveList,
   databaseKeyKinds.merklePart,
   databaseKeyKinds.merkleDelta,
   databaseKeyKinds.legacyMerkleDelta,
