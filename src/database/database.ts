@@ -13,6 +13,7 @@ import type { Tenant } from '../runtime/time-slices.ts';
 import { readUnlessDamaged } from '../store/damaged-values.ts';
 import { databaseKeyKinds } from '../store/keys.ts';
 import type { StoreCommitOptions, StoreOperation } from '../store/store.ts';
+import { screenOutdatedCopies } from './admission/outdated-copies.ts';
 import { WriteAdmissionControl } from './admission/write-admission.ts';
 import { BackgroundConflictResolver } from './conflicts/background-resolver.ts';
 import {
@@ -245,7 +246,10 @@ export class Database {
 
   /** `new_edits: false`: joins revisions that were made elsewhere. Returns only the failures. */
   async insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions = {}): Promise<EditOutcome[]> {
-    const outcomes = await this.#throughGate(options, () => this.admission.insert(revisions, options));
+    const outcomes = await this.#throughGate(options, async () => {
+      const { admitted, refused } = screenOutdatedCopies(this.#context, revisions);
+      return refused.concat(await this.admission.insert(admitted, options));
+    });
     return outcomes.filter((outcome) => outcome.kind === 'failed');
   }
 

@@ -202,6 +202,12 @@ const data: Checks = {
     expect([replicated.status, replicated.json.error]).toEqual([403, 'forbidden']);
     expect(replicated.json.reason).toContain('_unknown');
   },
+  'outdated-copies': async () => {
+    const path = await newDatabase();
+    await request('PUT', `${path}/d?new_edits=false`, { _deleted: true, _revisions: { start: 300, ids: ['c', 'b'] } });
+    expect((await request('PUT', `${path}/d?new_edits=false`, { _rev: '44-a' })).status).toBe(403);
+    expect((await request('PUT', `${path}/d?new_edits=false`, { _rev: '45-a' })).status).toBe(201);
+  },
   'instance-start-time': async () => {
     const [one, other] = [await newDatabase(), await newDatabase()];
     const started = async (path: string) => (await request('GET', path)).json.instance_start_time;
