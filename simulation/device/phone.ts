@@ -1,7 +1,7 @@
 /** A phone: the cores of src/device, with a simulated line and storage in place of the drivers that need a browser. */
 
 import { portableDigest128 } from '../../src/client/sha256.ts';
-import { type DeviceWriteContext, hasUnsentRevisions } from '../../src/device/core/document-entry.ts';
+import { awaitsAnswerById, type DeviceWriteContext, hasUnsentRevisions } from '../../src/device/core/document-entry.ts';
 import { createFieldMerger } from '../../src/device/core/field-merger.ts';
 import {
   type DeviceReplicaChange,
@@ -109,6 +109,8 @@ export class SyncingPhone {
     if (access === 'durable') this.#durable = this.#stored;
     for (const [page, entries] of added) this.pages.apply(page, entries);
     if (this.#open().some(hasUnsentRevisions)) this.step({ kind: 'due', work: 'push' });
+    if (!this.#isBehind && change.entries?.some(({ cut, unsent }) => cut && unsent))
+      this.step({ kind: 'due', work: 'pull' });
     this.#show();
     return true;
   }
@@ -131,8 +133,7 @@ export class SyncingPhone {
 
   #pull(): void {
     const { position } = this.pages.facts;
-    const stale = () => this.#open().filter(({ isStale }) => isStale);
-    const ids = stale().map(({ id }) => id);
+    const ids = this.#open().flatMap((entry) => (entry.isStale || awaitsAnswerById(entry) ? entry.id : []));
     this.#ask(
       (node) => [node.pull(position, ids), { node, content: node.content, restores: node.restores }] as const,
       ([pulled, heard]) => {
@@ -144,7 +145,7 @@ export class SyncingPhone {
           this.writing,
         );
         const isStored = this.store(change, 'relaxed');
-        const hasMore = pulled.end === 'more' || (!pulled.lag && !stale().every(hasUnsentRevisions));
+        const hasMore = pulled.end === 'more' || (!pulled.lag && this.#open().some(awaitsAnswerById));
         if (hasMore) this.step({ kind: 'due', work: 'pull' });
         else if (isStored) this.#isResumed = false;
         if (isStored && !hasMore && pulled.lag)
@@ -161,7 +162,7 @@ export class SyncingPhone {
     const taker = `${this.node.name} ${this.pages.facts.comparison}`;
     if (!this.store(receipts.resend(taker)?.(this.pages), 'durable')) return this.#end(false);
     receipts.moveTo(taker);
-    const unsent = this.#open().filter(hasUnsentRevisions);
+    const unsent = this.#open().filter((entry) => hasUnsentRevisions(entry) && !entry.cut);
     if (unsent.length === 0) return this.#end(true);
     const entries = unsent.map(freezeDraftRevisions);
     if (entries.some((entry, at) => entry !== unsent[at]) && !this.store({ entries }, 'durable'))

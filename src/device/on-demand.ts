@@ -3,7 +3,7 @@
 import { retryRefusedEdit } from './core/retry-refused.ts';
 import { followDeviceChanges } from './database/changes.ts';
 import { compileDeviceQuery } from './database/compiled-query.ts';
-import { followDeviceConflicts } from './database/conflicts.ts';
+import { followDeviceConflicts, resolvingWriteOf } from './database/conflicts.ts';
 import { importPouchDbRevisions } from './database/foreign-revisions.ts';
 import type { LazyLoadedDeviceFunctions } from './database/open-device-database.ts';
 import { DeviceSharingManager } from './database/sharing.ts';
@@ -19,6 +19,7 @@ export const lazyDeviceFunctions: LazyLoadedDeviceFunctions = {
   conflicts: followDeviceConflicts,
   query: compileDeviceQuery,
   retry: retryRefusedEdit,
+  settle: resolvingWriteOf,
   Sharing: DeviceSharingManager,
   missing_stub: recoverFromLostAttachments,
 };

@@ -38,7 +38,7 @@ export interface SyncedDocument {
   /** The number of live leaves. Their versions come first, beginning with the winner. */
   readonly sides: number;
   readonly versions: readonly SyncedRevision[];
-  /** The history leaves out the generations up to this one. */
+  /** The history leaves out the generations up to this one. In a device's entry, see device/core/partial-entries.ts. */
   readonly cut?: number | undefined;
 }
 
@@ -66,6 +66,8 @@ export interface SyncResponseFirstLine {
   readonly doubted?: boolean;
   /** Says that the node still waits for data which the device saw elsewhere. The device asks again, and takes nothing for lost. */
   readonly lag?: string | undefined;
+  /** Deleted documents are left out. So a device that does not know an id cannot conclude that it is free. */
+  readonly isPartial?: boolean | undefined;
 }
 
 /** All changes up to `position` have been sent. The last line of a response has `end`. */

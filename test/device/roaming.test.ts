@@ -106,6 +106,28 @@ describe.each([
     expect([await idsIn(notes), notes.sync.refused]).toMatchObject([[], [{ id: 'new', error: 'lost' }]]);
   });
 
+  it('a device that got no old deletions shows no deleted document of a node that lags', async (context) => {
+    const nodes = await openNodes(context, options, `/notes?strategy=${strategy}`);
+    const docs = Array.from({ length: 500 }, (_, at) => ({ _id: `gone${at}`, _rev: '1-a', _deleted: true }));
+    await ask(nodes[0], 'POST /notes/_bulk_docs', { docs, new_edits: false });
+    const { rev } = (await ask(nodes[2], 'PUT /notes/old', {})).json;
+    await until(async () => (await ask(nodes[0], 'GET /notes/old')).status === 200);
+    const release = holdCopying(context, nodes[0].databases.get('notes').incarnation);
+    await ask(nodes[0], `DELETE /notes/old?rev=${rev}`);
+    const { line, moveTo, notes } = phone(context, nodes);
+    await notes.synced();
+    // The first node does not know how far the other one is, so that one sends all of its documents.
+    line.position = (text) => text.replace(/~\d+-[\w.]+/g, '');
+    await moveTo(nodes[2]);
+    await until(() => lag.test(notes.sync.reason ?? ''));
+    expect([line.answers.join().includes('"id":"old"'), await idsIn(notes)]).toEqual([true, []]);
+    line.position = (text) => text;
+    await moveTo(nodes[0]);
+    release();
+    await notes.synced();
+    expect([await idsIn(notes), notes.sync.refused]).toEqual([[], []]);
+  });
+
   // The feed of another region is always read from its beginning.
   if (options === alone)
     it('a device that roams gets no old document again', async (context) => {

@@ -81,6 +81,8 @@ export interface DeviceWriteContext {
 
 export type DeviceEntryChange = (entry: DeviceDocumentEntry, context: DeviceWriteContext) => DeviceDocumentEntry;
 
+/** The `cut` of an id that may have a deleted past; see partial-entries.ts. */
+export const unknownPastCut = -1;
 /** As on a node that has the default setting. */
 const revisionsLimit = 1_000;
 /** A device tells no other replica which branches have ended, so it remembers fewer of them than a node. */
@@ -114,6 +116,11 @@ export function findDescendantLeaf(
 
 export function hasUnsentRevisions(entry: DeviceDocumentEntry): boolean {
   return Boolean(entry.unsent?.length);
+}
+
+/** Whether the entry cannot go on before a node has answered for its id. Other unsent entries may be stale until they are sent. */
+export function awaitsAnswerById(entry: DeviceDocumentEntry): boolean {
+  return Boolean(hasUnsentRevisions(entry) ? entry.cut : entry.isStale);
 }
 
 export function hasUnsentOrRefusedEdits(entry: DeviceDocumentEntry): boolean {

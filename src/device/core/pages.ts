@@ -9,10 +9,11 @@
  */
 
 import { removedSyncedDocument, type SyncResponseFirstLine } from '../../document/synced-document.ts';
-import { type DeviceDocumentEntry, hasUnsentOrRefusedEdits } from './document-entry.ts';
+import { type DeviceDocumentEntry, hasUnsentOrRefusedEdits, unknownPastCut } from './document-entry.ts';
 
 /** Every page stores this under `facts`, so entries and the position that they lead to are stored together. */
-export interface DeviceSyncMetadata extends Partial<Pick<SyncResponseFirstLine, 'instance' | 'isTimed' | 'rule'>> {
+export interface DeviceSyncMetadata
+  extends Partial<Pick<SyncResponseFirstLine, 'instance' | 'isPartial' | 'isTimed' | 'rule'>> {
   readonly sequence: number;
   readonly position?: string | undefined;
   /** The first sync has ended. This key and the next one are part of the stored format. */
@@ -69,7 +70,8 @@ export class DeviceReplicaPageIndex {
   }
 
   entry(id: string): DeviceDocumentEntry {
-    return this.entries.get(id) ?? removedSyncedDocument(id);
+    const entry = this.entries.get(id) ?? removedSyncedDocument(id);
+    return entry.history || !this.facts.isPartial ? entry : { ...entry, cut: unknownPastCut };
   }
 
   /** Gives the ids that have changed. */

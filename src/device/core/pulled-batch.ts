@@ -19,6 +19,7 @@ import {
 } from './document-entry.ts';
 import { reconcileLostRevisions } from './lost-revisions.ts';
 import type { DeviceReplicaChange, DeviceReplicaPageIndex, DeviceSyncMetadata } from './pages.ts';
+import { completePartialEntry } from './partial-entries.ts';
 import { applyPulledDocument } from './pulled-documents.ts';
 
 export interface PulledDocumentBatch extends SyncResponseFirstLine, SyncCheckpointLine {
@@ -38,6 +39,7 @@ export function replicaChangeFromPull(
 ): DeviceReplicaChange | undefined {
   const { anew, asked, documents, end, instance, isTimed, lag, position, rule } = pulled;
   const { facts } = pages;
+  const isPartial = facts.isPartial ?? pulled.isPartial;
   const isAnother = (facts.instance ?? instance) !== instance;
   const mayLack = pulled.rewound || pulled.doubted || isAnother;
   const comparison = mayLack ? (facts.comparison ?? 0) + 1 : facts.comparison;
@@ -49,12 +51,19 @@ export function replicaChangeFromPull(
     const versions = entry.versions.map((each) => ({ ...each, isOwn: unsent?.includes(each.rev) }));
     changed.set(id, { ...entry, unsent, versions });
   }
+  // A node may know these unsent revisions as the past of a deletion, which would then never come.
+  for (const [id, entry] of isPartial === facts.isPartial ? [] : pages.pending)
+    changed.set(id, { cut: 1, ...(changed.get(id) ?? entry), isStale: true });
   for (const [at, document] of documents.entries()) {
     const before = changed.get(document.id) ?? pages.entry(document.id);
     // A node that lags cannot tell that a version is lost, so the entry stays stale.
     if (lag && at < asked && !document.history) continue;
-    const apply = at < asked && !lag ? applyRequestedDocument : applyFeedDocument;
-    const entry = apply(before, document, comparison, context);
+    const entry =
+      at < asked && !lag
+        ? applyRequestedDocument(completePartialEntry(before, document, context), document, comparison, context)
+        : before.cut && (before.history || lag)
+          ? { ...before, isStale: true }
+          : applyFeedDocument({ ...before, cut: undefined }, document, comparison, context);
     const isChanged = refillsFrom !== undefined || JSON.stringify(entry) !== JSON.stringify(before);
     if (isChanged && (entry.history || entry.isStale || before.history || before.isStale)) changed.set(entry.id, entry);
   }
@@ -74,7 +83,10 @@ export function replicaChangeFromPull(
     position === facts.position && rule === facts.rule && isTimed === facts.isTimed && facts.takenFrom === undefined;
   if (changed.size === 0 && isSame) return undefined;
   const progress = end === 'all' ? { isFilled: true, refillsFrom: undefined, takenFrom: undefined } : { refillsFrom };
-  return { entries: [...changed.values()], facts: { instance, isTimed, position, rule, comparison, ...progress } };
+  return {
+    entries: [...changed.values()],
+    facts: { instance, isPartial, isTimed, position, rule, comparison, ...progress },
+  };
 }
 
 export function syncMetadataAfterPush({ facts }: DeviceReplicaPageIndex): Partial<DeviceSyncMetadata> {

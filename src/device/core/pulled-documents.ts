@@ -32,7 +32,7 @@ export function applyPulledDocument(
 ): DeviceDocumentEntry {
   const { cut, history } = pulled;
   if (history === '') return hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearDeviceEntryRevisions(entry);
-  if (entry.sequence === undefined && entry.history === '' && !cut) return pulled;
+  if (entry.sequence === undefined && entry.history === '') return pulled;
   const theirs = parseRevisionHistory(history);
   const joined = unionRevisionGraphs(parseRevisionHistory(entry.history), theirs);
   const unknownThere = liveLeafRevisionsOf(joined).filter(
@@ -92,6 +92,8 @@ export function mergeDeviceDocumentEntries(
   const theirs = parseRevisionHistory(other.history);
   const next = {
     ...entry,
+    // Nodes may have had these revisions, so they must not be made again on top of a deletion.
+    cut: entry.cut && 1,
     versions: [...other.versions, ...entry.versions],
     unsent: [...(entry.unsent ?? []), ...(other.unsent?.filter(isNew) ?? [])],
     refused: [...(entry.refused ?? []), ...(other.refused?.filter(({ rev }) => isNew(rev)) ?? [])],

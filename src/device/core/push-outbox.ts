@@ -46,7 +46,9 @@ export class PushOutbox {
   ): [foreground: DeviceDocumentEntry[], background: DeviceDocumentEntry[]] {
     const inFlight = new Set([...this.background].flat());
     const fresh = new Map(
-      entries.filter((entry) => hasUnsentRevisions(entry) && !inFlight.has(entry.id)).map((entry) => [entry.id, entry]),
+      entries
+        .filter((entry) => hasUnsentRevisions(entry) && !entry.cut && !inFlight.has(entry.id))
+        .map((entry) => [entry.id, entry]),
     );
     const due: DeviceDocumentEntry[] = [];
     let rowsMax = documentsMax;

@@ -1,5 +1,7 @@
 /** Lists the unresolved conflicts of the browser's offline replica, for an app's `conflicts` and `liveConflicts`. */
 
+import type { Database } from '../../client/client.ts';
+import { invalidCallError } from '../../client/client-errors.ts';
 import type { Call, Conflict } from '../../client/client-types.ts';
 import { formatFieldPath } from '../../document/json/field-paths.ts';
 import { diffDocumentFields, type FieldValueOrMissing } from '../../document/merge/field-differences.ts';
@@ -7,6 +9,7 @@ import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '.
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
+import { type IncomingDocumentWrite, parseDocumentWrite } from './writes.ts';
 
 /** The latest conflict first. */
 export async function* followDeviceConflicts<Body>(
@@ -50,4 +53,23 @@ function toComparable({ attachments = [], body }: SyncedRevision) {
     ...JSON.parse(body),
     _attachments: Object.fromEntries(attachments.map(({ digest, name }) => [name, digest])),
   };
+}
+
+/** The write that resolves a conflict as the person has chosen. It fails when the sides have changed since. */
+export async function resolvingWriteOf<Body extends object>(
+  database: OpenedDeviceDatabase<Body>,
+  ...[{ id, sides }, choice]: Parameters<Database<Body>['settle']>
+): Promise<IncomingDocumentWrite> {
+  const document = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
+  if (!document) throw invalidCallError('`keep` must be one of the sides.');
+  const incoming = parseDocumentWrite({ ...document, _id: id, _rev: sides[0]?.rev });
+  const entry = (await database.loaded()).pages.entry(id);
+  // The stored text of a side has its long numbers unrounded.
+  const { body } = ('keep' in choice && findRevisionInDeviceEntry(entry, choice.keep)) || incoming;
+  const seen = String(sides.map(({ rev }) => rev).sort());
+  const seenSidesOf = (present: DeviceDocumentEntry) => {
+    const revisions = deviceEntryLiveLeaves(present).map(({ rev }) => rev);
+    return String(revisions.toSorted()) === seen ? revisions : undefined;
+  };
+  return { ...incoming, body, seenSidesOf };
 }

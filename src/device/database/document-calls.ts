@@ -1,7 +1,7 @@
 /** Implements the HTTP client's calls (`get`, `put`, `find`…) on the browser's offline replica, for `tercet/device`. */
 
 import type { Database } from '../../client/client.ts';
-import { ConflictError, invalidCallError, toFailedBulkWriteOutcome } from '../../client/client-errors.ts';
+import { ConflictError, toFailedBulkWriteOutcome } from '../../client/client-errors.ts';
 import type { ChangesOptions, New, Query, WriteOptions, Written } from '../../client/client-types.ts';
 import { DocumentWriteQueue } from '../../client/document-write-queue.ts';
 import { idAndRevisionOf } from '../../client/id-and-revision.ts';
@@ -34,11 +34,10 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenedD
     incoming: IncomingDocumentWrite,
     options: WriteOptions = {},
     store = database.writer(),
-    sides?: readonly string[],
   ): Promise<Written> {
     checkDeviceCallOptions(options);
     await check(incoming);
-    const outcome = (await store((replica) => writeDeviceDocuments(replica, [incoming], sides)))[0]!;
+    const outcome = (await store((replica) => writeDeviceDocuments(replica, [incoming])))[0]!;
     if ('failure' in outcome) throw outcome.failure;
     return outcome;
   }
@@ -127,15 +126,9 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenedD
       for await (const conflicts of (await database.onDemand()).conflicts(database, call)) return yield* conflicts;
     },
 
-    async settle({ id, sides }, choice, options) {
+    async settle(conflict, choice, options) {
       const store = database.writer();
-      const document = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
-      if (!document) throw invalidCallError('`keep` must be one of the sides.');
-      const incoming = parseDocumentWrite({ ...document, _id: id, _rev: sides[0]?.rev });
-      // The stored text of a side has its long numbers unrounded.
-      const { body } = ('keep' in choice && findRevisionInDeviceEntry(await entryOf(id), choice.keep)) || incoming;
-      const seen = sides.map(({ rev }) => rev);
-      return write({ ...incoming, body }, options, store, seen);
+      return write(await (await database.onDemand()).settle(database, conflict, choice), options, store);
     },
 
     async attach(document, name, content, options = {}) {

@@ -37,6 +37,8 @@ export async function importPouchDbRevisions(
     const changed = new Map<string, DeviceDocumentEntry>();
     for (const other of others)
       changed.set(other.id, mergeDeviceDocumentEntries(changed.get(other.id) ?? pages.entry(other.id), other));
-    return { entries: [...changed.values()].map((entry) => resolveDeviceConflict(entry, context)) };
+    // No feed tells of an old deletion of these documents, so the device asks for it.
+    const entries = [...changed.values()].map((entry) => (entry.cut ? { ...entry, isStale: true } : entry));
+    return { entries: entries.map((entry) => resolveDeviceConflict(entry, context)) };
   });
 }

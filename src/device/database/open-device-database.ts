@@ -22,7 +22,7 @@ import { notSignedInFailure, type SyncLoopStatus, startSyncLoop } from '../sync/
 import type { BrowserTabCoordinator } from '../sync/tab-coordinator.ts';
 import type { followDeviceChanges } from './changes.ts';
 import type { compileDeviceQuery } from './compiled-query.ts';
-import type { followDeviceConflicts } from './conflicts.ts';
+import type { followDeviceConflicts, resolvingWriteOf } from './conflicts.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 import type { importPouchDbRevisions } from './foreign-revisions.ts';
 import { validateAndSerializeDocument } from './input-checks.ts';
@@ -46,6 +46,7 @@ export interface LazyLoadedDeviceFunctions extends LazyLoadedSyncFunctions {
   readonly conflicts: typeof followDeviceConflicts;
   readonly query: typeof compileDeviceQuery;
   readonly retry: typeof retryRefusedEdit;
+  readonly settle: typeof resolvingWriteOf;
   readonly Sharing: typeof DeviceSharingManager;
 }
 

@@ -5,8 +5,8 @@ import type { New, Written } from '../../client/client-types.ts';
 import { generateAscendingId } from '../../client/random-ids.ts';
 import { attachmentUrlPath } from '../../client/url-paths.ts';
 import type { AttachmentStub } from '../../document/document.ts';
-import type { RevisionId } from '../../document/graph/revision.ts';
-import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
+import { removedSyncedDocument } from '../../document/synced-document.ts';
+import { type DeviceDocumentEntry, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import { checkDeviceDocumentId, updateConflictError, validateAndSerializeDocument } from './input-checks.ts';
@@ -17,6 +17,10 @@ export interface IncomingDocumentWrite {
   readonly body: string;
   readonly deleted: boolean;
   readonly attachments: readonly (readonly [name: string, given: GivenAttachment<Blob>])[];
+  /** The id was made here, so no deleted document has had it. */
+  readonly isNew?: boolean;
+  /** Of a write that resolves a conflict: its parents. Undefined when the entry has other sides than the person saw. */
+  readonly seenSidesOf?: typeof parentRevisionsForEdit;
 }
 
 interface GivenAttachment<Data> {
@@ -39,17 +43,13 @@ export function parseDocumentWrite(document: New<object>): IncomingDocumentWrite
       return [name, { ...given, data: content && new Blob([content]) }] as const;
     },
   );
-  return { id, base, body, deleted: _deleted === true, attachments };
+  return { id, base, body, deleted: _deleted === true, attachments, isNew: !document._id };
 }
 
-/**
- * Each document succeeds or fails alone.
- * @param sides those of the conflict that the only document resolves
- */
+/** Each document succeeds or fails alone. */
 export async function writeDeviceDocuments(
   replica: DeviceReplica,
   documents: readonly IncomingDocumentWrite[],
-  sides?: readonly string[],
 ): Promise<Outcome[]> {
   const added: AttachmentStub[][] = [];
   for (const document of documents) added.push(await storeAttachmentContents(replica, document));
@@ -57,15 +57,16 @@ export async function writeDeviceDocuments(
   await replica.change((pages, context) => {
     const changed = new Map<string, DeviceDocumentEntry>();
     outcomes = documents.map((document, at) => {
-      const { base, deleted, id } = document;
-      const before = changed.get(id) ?? pages.entry(id);
-      const parents = sides ? seenSides(before, sides) : parentRevisionsForEdit(before, base);
+      const { base, deleted, id, seenSidesOf } = document;
+      const before = changed.get(id) ?? (document.isNew ? removedSyncedDocument(id) : pages.entry(id));
+      const parents = (seenSidesOf ?? parentRevisionsForEdit)(before, base);
       if (!parents || (deleted && !base)) return { id, failure: updateConflictError() };
       const inherited = parents.flatMap((parent) => findRevisionInDeviceEntry(before, parent)?.attachments ?? []);
       const attachments: AttachmentStub[] = [];
       for (const [name, { digest }] of document.attachments) {
         const named = [...added[at]!, ...inherited].filter((stub) => stub.name === name);
-        const stub = (sides && named.find((each) => each.digest === digest || digest?.endsWith(each.blob))) ?? named[0];
+        const stub =
+          (seenSidesOf && named.find((each) => each.digest === digest || digest?.endsWith(each.blob))) ?? named[0];
         if (!stub)
           return {
             id,
@@ -80,11 +81,6 @@ export async function writeDeviceDocuments(
     return { entries: [...changed.values()] };
   });
   return outcomes;
-}
-
-function seenSides(entry: DeviceDocumentEntry, seen: readonly string[]): readonly RevisionId[] | undefined {
-  const sides = deviceEntryLiveLeaves(entry).map(({ rev }) => rev);
-  return String(sides.toSorted()) === String(seen.toSorted()) ? sides : undefined;
 }
 
 export async function storeAttachmentContents(

@@ -4,7 +4,7 @@ import { hasHttpStatus } from '../../client/client-errors.ts';
 import { databaseCreationBody } from '../../client/database-creation-body.ts';
 import { readResponseLines } from '../../client/failover.ts';
 import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '../../document/synced-document.ts';
-import { hasUnsentRevisions } from '../core/document-entry.ts';
+import { awaitsAnswerById } from '../core/document-entry.ts';
 import { replicaChangeFromPull } from '../core/pulled-batch.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
 
@@ -28,14 +28,14 @@ export async function pullDocumentsIntoDevice(
   onAnswer: () => void,
 ): Promise<boolean> {
   const { create, nodes, path, replica, selector, signal } = link;
-  const stale = () => replica.pending().filter(({ isStale }) => isStale);
-  // An unsent document may stay stale until it is sent, so the others go first.
-  const ids = stale()
-    .sort((a, b) => Number(hasUnsentRevisions(a)) - Number(hasUnsentRevisions(b)))
+  const ids = replica
+    .pending()
+    .filter((entry) => entry.isStale || awaitsAnswerById(entry))
+    .sort((a, b) => Number(awaitsAnswerById(b)) - Number(awaitsAnswerById(a)))
     .slice(0, idsMax)
     .map(({ id }) => id);
   const { position } = replica.pages.facts;
-  const body = { user: replica.options.user, position, selector, ids, fine: true };
+  const body = { user: replica.options.user, position, selector, ids, fine: true, partial: true };
   // Another person's session would be denied before the node reads the body.
   const user = link.createIfNew && body.user;
   try {
@@ -43,7 +43,7 @@ export async function pullDocumentsIntoDevice(
       onAnswer();
       return store(link, progress, body, readResponseLines(chunks));
     });
-    return end === 'more' || (!progress.lag && stale().some((entry) => !hasUnsentRevisions(entry)));
+    return end === 'more' || (!progress.lag && replica.pending().some(awaitsAnswerById));
   } catch (error) {
     // A creation that broke off has left a closed database.
     if (hasHttpStatus(error, 403, 404) && (await link.createIfNew?.())) return true;

@@ -2,7 +2,7 @@
 
 import { hasHttpStatus, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import { onAbort } from '../../client/waiting.ts';
-import { hasUnsentRevisions } from '../core/document-entry.ts';
+import { awaitsAnswerById, hasUnsentRevisions } from '../core/document-entry.ts';
 import {
   initialSyncSchedule,
   type SyncDirection,
@@ -150,12 +150,8 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
 
   const stop = replica.subscribe(() => {
     requestPush();
-    // The browser has deleted the storage, or the app has discarded an edit.
-    if (
-      !isBehind &&
-      (!replica.pages.facts.isFilled || replica.pending().some((entry) => entry.isStale && !hasUnsentRevisions(entry)))
-    )
-      requestPull();
+    // The browser has deleted the storage, or the app has discarded an edit or written to a partial entry.
+    if (!isBehind && (!replica.pages.facts.isFilled || replica.pending().some(awaitsAnswerById))) requestPull();
   });
   onWindowEvents(['online', 'offline', 'visibilitychange'], signal, wake);
   onAbort(signal, () => {

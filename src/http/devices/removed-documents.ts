@@ -14,7 +14,8 @@ export async function createSyncRemovalInfoLookup(
 ): Promise<(document: SyncedDocument, isSent: boolean) => SyncedDocumentRemovalInfo> {
   const purged = new Set<string>();
   let recorded = 0;
-  for await (const records of database.purgeRecords()) {
+  // Even a scan that finds nothing steps over the deleted keys behind its range, of which the feed has many.
+  for await (const records of database.counters.purgeSequence > 0 ? database.purgeRecords() : []) {
     for (const { id } of records) purged.add(id);
     recorded += records.length;
   }

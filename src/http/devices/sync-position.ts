@@ -2,9 +2,10 @@
  * Parses, checks and formats the checkpoint of an offline device: how far it has read a database. The handlers of
  * `_sync` and `_news` use it. The device keeps the text, and may send it to any node.
  *
- *     basis expiry since~v5f1c….42.1767225600000_a1b2c3d4~s1767225609000 from
+ *     basis expiry since~v5f1c….42.1767225600000_a1b2c3d4~s1767225609000~p from
  *
- * The trail of visits (replication/device-visits.ts) stands behind `since`, where nodes of 0.3.0 pass over it.
+ * The trail of visits (replication/device-visits.ts) stands behind `since`, where nodes of 0.3.0 pass over it. So does
+ * the `p` of a partial first sync, which a node that does not know it drops.
  */
 
 import { usesLogReplication } from '../../config/strategies.ts';
@@ -30,6 +31,8 @@ export interface DeviceSyncPosition {
   readonly since: string;
   /** In a first sync: the end of the feed at its beginning. */
   readonly from: string | undefined;
+  /** In a first sync of a new device that has met no other replica: it may leave out old deletions and ancestors. */
+  readonly isPartial?: boolean;
   readonly trail: DeviceReplicaVisitHistory;
 }
 
@@ -39,6 +42,7 @@ export interface DeviceSyncStart extends Pick<SyncResponseFirstLine, 'anew' | 'd
 
 const visitPattern = /~v([\w.]{1,32})\.(\d{1,15})\.(\d{1,15})(?:_([0-9a-f]{1,16}))?/g;
 const strandedPattern = /~s(\d{1,15})/;
+const partialFlag = '~p';
 const lag = 'This node has not yet got everything that the device saw at another node.';
 
 export function initialSyncPosition(exchange: HttpExchange, database: Database, selector: unknown): DeviceSyncPosition {
@@ -94,6 +98,8 @@ export async function decideDeviceSyncStart(
     start: {
       ...(anew ? initial : { ...received, expiresMs: expiresMs || initial.expiresMs }),
       ...(isBroken && { since: '0' }),
+      // Otherwise the device may hold a document that is deleted here, in a place before `from`.
+      isPartial: received.isPartial === true && !anew && !isBroken && own !== undefined && others.length === 0,
       trail: { ...trail, visits: kept },
     },
     anew,
@@ -126,8 +132,9 @@ function parseSyncPosition(text: unknown): DeviceSyncPosition {
   return {
     basis,
     expiresMs: Number(expires),
-    since: since.replace(visitPattern, '').replace(strandedPattern, ''),
+    since: since.replace(visitPattern, '').replace(strandedPattern, '').replace(partialFlag, ''),
     from,
+    isPartial: since.includes(partialFlag),
     trail: { visits, strandedMs: stranded === undefined ? undefined : Number(stranded) },
   };
 }
@@ -143,6 +150,7 @@ export function formatSyncPosition(database: Database, position: DeviceSyncPosit
     ({ chapter, feed, ms, place }) => `~v${feed}.${place}.${Math.ceil(ms)}${chapter ? `_${chapter}` : ''}`,
   );
   if (trail.strandedMs !== undefined) texts.push(`~s${trail.strandedMs}`);
+  if (position.isPartial === true) texts.push(partialFlag);
   // A token can have further parts only behind the name of a feed.
   return `${basis} ${expiresMs} ${since === '0' ? '0-0' : since}${texts.join('')} ${from}`.trimEnd();
 }

@@ -2,10 +2,13 @@
  * HTTP handler (routes.ts) of `POST /{db}/_sync`, by which an offline device pulls the changes after its position. Each
  * comes with its history and content, as a line of JSON.
  *
- *     {"position": …, "selector": …, "ids": […], "fine": true}   ─►   a header, then documents and checkpoints
+ *     {"position": …, "selector": …, "ids": […], "fine": true, "partial": true}   ─►   a header, then documents and checkpoints
  *
  * document/synced-document.ts has the lines. An answer is finite and holds no snapshot. The device asks again while there is
  * more, and then waits at `_news`. Documents that `ids` names come first, with their whole history.
+ *
+ * A new device that allows a `partial` sync gets short histories, and none of a database's many old deletions. It asks by `ids` for
+ * what it needs of them (device/core/partial-entries.ts).
  */
 
 import type { Database } from '../../database/database.ts';
@@ -43,11 +46,14 @@ const checkpointIntervalLength = 400_000;
 const fineCheckpointIntervalLength = 16_000;
 /** A device that follows the changes knows the earlier history, or asks for it by `ids`. */
 const recentGenerations = 20;
+/** In a partial first sync, a document with no more generations than these comes whole, and needs no second request. */
+const partialGenerations = 32;
 
 interface SyncContext {
   readonly stream: StreamedResponse;
   readonly database: Database;
   readonly isWanted: (document: SyncedDocument) => Promise<boolean>;
+  readonly omitsDeletions: boolean;
   readonly tenant: Tenant;
   /** Adds a document. A checkpoint that follows it names `since`. Gives the length of all documents so far. */
   readonly add: (document: SyncedDocument & SyncedDocumentRemovalInfo, since: string) => number;
@@ -60,7 +66,13 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
   const selector = ownJsonField(body, 'selector');
   const isWanted = await compileDocumentFilter(exchange, selector);
   const first = initialSyncPosition(exchange, database, selector);
-  const { start, ...header } = await decideDeviceSyncStart(exchange, database, ownJsonField(body, 'position'), first);
+  const [position, mayBePartial] = [ownJsonField(body, 'position'), ownJsonField(body, 'partial') === true];
+  const { start, ...header } = await decideDeviceSyncStart(exchange, database, position, {
+    ...first,
+    isPartial: mayBePartial,
+  });
+  const omitsDeletions = mayBePartial && start.isPartial === true && database.liveList.hasManyDeleted;
+  const hasGraves = (database.counters.leaderless?.graves ?? 0) > 0;
   const removalInfoOf = ids.length > 0 ? await createSyncRemovalInfoLookup(database) : undefined;
   const stream = new StreamedResponse(exchange, { contentType: 'application/x-ndjson' });
   const add = createCheckpointingWriter(stream, ownJsonField(body, 'fine') === true, (since) =>
@@ -70,6 +82,7 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
     ...rulesOf(exchange, database),
     instance: databaseInstanceStartTime(exchange, database),
     ...header,
+    isPartial: omitsDeletions || (mayBePartial && hasGraves && (header.anew || header.rewound)) || undefined,
   });
   for (const id of ids) {
     await stream.throttle();
@@ -78,7 +91,8 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
     add({ ...(isSent ? document : removedSyncedDocument(id)), ...removalInfoOf?.(document, isSent) }, start.since);
     if (stream.isFull) await stream.flush();
   }
-  const { end, since } = await sendChanges({ add, stream, database, isWanted, tenant: exchange.tenant }, start);
+  const context = { add, stream, database, isWanted, omitsDeletions, tenant: exchange.tenant };
+  const { end, since } = await sendChanges(context, start);
   const reached = end === 'all' ? { ...first, from: undefined, trail: start.trail } : start;
   addLine(stream, { position: formatSyncPosition(database, { ...reached, since }), end });
   stream.end();
@@ -86,13 +100,18 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
   exchange.services.sessions?.spread(database, [database.feed.visiblePosition()]);
 }
 
-async function sendChanges({ add, stream, database, isWanted, tenant }: SyncContext, start: DeviceSyncPosition) {
+async function sendChanges(
+  { add, stream, database, isWanted, omitsDeletions, tenant }: SyncContext,
+  start: DeviceSyncPosition,
+) {
   let { since } = start;
   // In a first sync the device has no document that is older than its beginning, and so need not hear that it is gone.
   const unknownThrough = start.from === undefined ? 0 : (database.feed.readThrough(start.from) ?? 0);
-  const generations = start.from === undefined ? recentGenerations : undefined;
+  const firstGenerations = start.isPartial === true ? partialGenerations : undefined;
+  const generations = start.from === undefined ? recentGenerations : firstGenerations;
+  const omitsDeletionsThrough = omitsDeletions ? unknownThrough : 0;
   let [rows, length] = [0, 0];
-  for await (const batch of database.changes({ since, style: 'main_only', tenant })) {
+  for await (const batch of database.changes({ since, style: 'main_only', omitsDeletionsThrough, tenant })) {
     for (const { id, sequence } of batch.rows) {
       await stream.throttle();
       const document = database.readSynced(id, generations);

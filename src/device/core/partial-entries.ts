@@ -1,0 +1,43 @@
+/**
+ * Completes the entries of which the browser's offline replica (the device) knows only a part, for pulled-batch.ts. A
+ * first sync leaves out old ancestors and old deletions, so that it costs what the live documents cost. An entry's `cut`
+ * says that something may be missing:
+ *
+ *     above 0            older revisions than those in its history
+ *     `unknownPastCut`   everything: the device did not know the id, but a deleted document may have had it
+ *
+ * Invariants:
+ * 1. A partial entry is not pushed. A node would take a new document with the first body of a deleted one for an ancestor of the
+ *    deletion, and an edit with a short path for a conflict.
+ * 2. A partial entry takes nothing from a node that lags, which may show a deleted document or an ancestor as a side. Only an id
+ *    without revisions takes a document from the feed.
+ * 3. So the device asks for the whole history by id, when it has an edit of the document or hears of a change.
+ */
+
+import {
+  parseRevisionHistory,
+  type SyncedDocument,
+  type SyncedDocumentRemovalInfo,
+} from '../../document/synced-document.ts';
+import {
+  clearDeviceEntryRevisions,
+  type DeviceDocumentEntry,
+  type DeviceWriteContext,
+  unknownPastCut,
+} from './document-entry.ts';
+import { applyDeviceEdit } from './edits.ts';
+
+/** The entry into which the answer is joined. A document that was created here over a deletion is made again on top of it. */
+export function completePartialEntry(
+  entry: DeviceDocumentEntry,
+  answer: SyncedDocument & SyncedDocumentRemovalInfo,
+  context: DeviceWriteContext,
+): DeviceDocumentEntry {
+  const history = answer.history || answer.known || '';
+  const [winner] = parseRevisionHistory(history).leaves;
+  if (entry.cut !== unknownPastCut || !winner?.deleted) return { ...entry, cut: undefined };
+  const deleted = { ...clearDeviceEntryRevisions(entry), history };
+  return entry.sides
+    ? applyDeviceEdit(deleted, { ...entry.versions[0]!, parents: [winner.revision] }, context).entry
+    : deleted;
+}
