@@ -139,14 +139,6 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
     return this.#replicatedLog.removal();
   }
 
-  policies(): ReadonlyMap<string, AckSettings> {
-    const known = this.#databases.names().flatMap((name) => {
-      const { ack } = this.#databases.replication(name);
-      return ack === undefined ? [] : [[name, ack] as const];
-    });
-    return new Map(known);
-  }
-
   /** False for a witness, which keeps none of the group's databases. */
   hasDocuments(): boolean {
     const { id, members } = this.#group.status();

@@ -482,6 +482,8 @@ export class Database {
     const key = this.#context.keys.single(databaseKeyKinds.lostData);
     await this.submit((batch) => batch.add({ kind: 'put', key, value: new Uint8Array(0) }));
     this.#hasLostData = true;
+    // The listeners of the commit ran before the line above.
+    this.#context.onCommit(false);
   }
 
   #changeSettings(change: Partial<DatabaseSettings>): Promise<void> {

@@ -24,6 +24,7 @@ import {
 import type { StoreOperation } from '../store/store.ts';
 import type { StorageQuotaRules } from './admission/storage-quota.ts';
 import type { DatabaseTemplateValidationFunction } from './admission/write-validator.ts';
+import { DatabaseCensus } from './census.ts';
 import type { ServerDatabaseContext } from './context.ts';
 import type { Database } from './database.ts';
 import type { DatabaseReplicationConfig } from './model.ts';
@@ -97,6 +98,7 @@ export class Databases {
   /** The store through which all open databases write. */
   readonly store: CommitNotifyingStore;
   readonly compactions: CompactionQueue;
+  readonly census = new DatabaseCensus();
   readonly #context: DatabasesContext;
   readonly #holds = new CompactionHolds();
   readonly #open = new Map<string, Database>();
@@ -209,7 +211,7 @@ export class Databases {
     return this.#open.size;
   }
 
-  /** In byte order. Work that runs on a timer, a write or a creation uses {@link follow} instead. */
+  /** In byte order. Work that runs on a timer, a write or a creation uses {@link follow} instead, and status {@link census}. */
   names(): readonly string[] {
     this.#sortedNames ??= [...this.#open.keys()].sort();
     return this.#sortedNames;
@@ -567,10 +569,13 @@ export class Databases {
     this.#open.get(name)?.gate.follow(replication?.switching?.closed);
     // The rule of a leaderless database is a part of its record.
     if (replication?.settings !== undefined) this.#open.get(name)?.resolveConflicts();
+    if (this.#open.has(name)) this.census.place(this.get(name), this.replication(name));
+    else this.census.remove(name);
     for (const listener of this.#recordListeners) listener(name);
   }
 
   #committed(name: string, hasChanges: boolean): void {
+    this.census.recount(name);
     for (const listener of this.#commitListeners) listener(name);
     if (hasChanges) this.#notify({ name, kind: 'updated' });
   }

@@ -118,6 +118,10 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
     return { ...summary, canRefillLostDisk: false };
   }
 
+  bootstrappingDatabases(): Iterable<string> {
+    return this.sets.bootstrapping();
+  }
+
   /** Owners that probably answer, the best one first. */
   reachableOwners(database: string): readonly string[] {
     const { liveness, self } = this.#requireOpen(this.#parts);

@@ -18,17 +18,25 @@ interface ClusterEventMonitorContext
 
 export class ClusterEventMonitor {
   readonly #context: ClusterEventMonitorContext;
-  /** Databases that have changed since the last poll. */
+  /** The databases that had conflicts at the last poll, and those for which the answer has changed since. */
+  readonly #conflicted = new Set<string>();
   readonly #changed = new Set<string>();
   #members: readonly string[] = [];
 
   constructor(context: ClusterEventMonitorContext) {
     this.#context = context;
-    context.databases.onUpdate(({ name }) => this.#changed.add(name));
+    context.databases.onUpdate(({ name }) => {
+      if (this.#hasConflicts(name) !== this.#conflicted.has(name)) this.#changed.add(name);
+    });
+  }
+
+  #hasConflicts(name: string): boolean {
+    const { databases } = this.#context;
+    return databases.has(name) && Boolean(databases.get(name).openConflicts());
   }
 
   readonly poll = (): void => {
-    const { cluster, databases, events, node, region, transport } = this.#context;
+    const { cluster, events, node, region, transport } = this.#context;
     for (const { name: peer } of node.peers)
       events.record({ kind: 'link', peer, up: transport.linkState(peer).kind === 'up' });
     events.record({ kind: 'disk', trouble: diskFaultOf(node.storeHealth()) });
@@ -37,17 +45,19 @@ export class ClusterEventMonitor {
     if (ofCluster) this.#pollMembers(ofCluster);
     if (ofRegion) events.record({ ...roleIn(ofRegion), region: node.region ?? '' });
     for (const database of this.#changed) {
-      const open = databases.has(database) && Boolean(databases.get(database).openConflicts());
+      const open = this.#hasConflicts(database);
+      if (open) this.#conflicted.add(database);
+      else this.#conflicted.delete(database);
       events.record({ kind: 'conflict', database, open });
     }
     this.#changed.clear();
   };
 
-  /** Also counts failing replications. That takes time for each database, so it is done only while somebody watches. */
+  /** Also counts failing replications. That takes time for each of them, so it is done only while somebody watches. */
   readonly pollWithReplications = (): void => {
     const { events, replications } = this.#context;
     this.poll();
-    events.record({ kind: 'replication', failing: replications.metrics?.().states.crashing ?? 0 });
+    events.record({ kind: 'replication', failing: replications.states?.().crashing ?? 0 });
   };
 
   #pollMembers({ members }: RaftGroupStatus): void {

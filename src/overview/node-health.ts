@@ -1,7 +1,8 @@
 /** Measures a node's health for `GET /_cluster/overview`: disk space, certificate, links, conflicts and replicas. */
 
 import type { ReplicationStrategyName } from '../config/strategies.ts';
-import { isDbLockedByRestore, listUnfinishedRestores } from '../database/unfinished-restores.ts';
+import type { DatabaseGroup } from '../database/census.ts';
+import { listUnfinishedRestores } from '../database/unfinished-restores.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -15,7 +16,6 @@ import type {
   WriteAckRequirement,
 } from './core/overview.ts';
 import { listedDatabaseNamesMax } from './core/replica-shortfalls.ts';
-import { memoizeWithTtlByDatabaseCount } from './memoize-by-database-count.ts';
 
 const diskMsMax = 100;
 const noDatabases: DatabaseCountAndNames = { databases: 0, names: [] };
@@ -29,12 +29,6 @@ interface NodeHealthContext {
 export function createNodeHealthReader({ clock, services, transport }: NodeHealthContext): () => Promise<NodeHealth> {
   const { leaderless, node, replications } = services;
   let unfinishedRestores: ReadonlySet<string> = new Set();
-  const counted = memoizeWithTtlByDatabaseCount({ clock, databases: services.databases }, () => ({
-    ...countDatabases(services),
-    ...copiesOf(services),
-    ...incompleteIn(services, unfinishedRestores),
-    counted_at: new Date(clock.now()).toISOString(),
-  }));
   let space: NodeHealth['room'] = null;
   let measuring: Promise<void> | undefined;
   const measure = async () => {
@@ -61,9 +55,12 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
       refusals: node.peerRefusals?.() ?? [],
       secret_fingerprints: node.secretFingerprints ?? [],
       hints: hints.reduce((sum, counts) => sum + counts.hints, 0),
-      failing_replications: replications.metrics?.().states.crashing ?? 0,
+      failing_replications: replications.states?.().crashing ?? 0,
       ...switchesOf(services),
-      ...counted(),
+      ...countDatabases(services),
+      placements: placementsOf(services),
+      ...incompleteIn(services, unfinishedRestores),
+      counted_at: new Date(clock.now()).toISOString(),
     };
   };
 }
@@ -85,70 +82,69 @@ function certificateOf({ tls }: NodeServices, now: number): NodeHealth['certific
 
 function countDatabases(
   services: NodeServices,
-): Pick<NodeHealth, 'changes' | 'databases' | 'needs' | 'open_conflicts'> {
-  const { databases } = services;
+): Pick<NodeHealth, 'changes' | 'databases' | 'local' | 'needs' | 'open_conflicts'> {
   const counts: Partial<Record<ReplicationStrategyName, number>> = {};
   const needs = new Map<string, AckRequirementWithDatabaseCount>();
+  let local = noDatabases;
   let conflicts = 0;
   let changes = 0;
-  for (const name of databases.names()) {
-    const { strategy } = databases.replication(name);
-    if (!name.startsWith('_')) counts[strategy] = (counts[strategy] ?? 0) + 1;
-    conflicts += databases.get(name).openConflicts() ?? 0;
-    changes += databases.get(name).place;
-    const need = ackRequirementOf(services, name);
+  for (const { names, profile, ...sums } of services.databases.census.groups()) {
+    if (!profile.isSystem) counts[profile.strategy] = (counts[profile.strategy] ?? 0) + names.length;
+    if (!profile.isSystem && !profile.isInCatalog) local = withDatabases(local, names);
+    conflicts += sums.openConflicts;
+    changes += sums.changes;
+    const need = ackRequirementOf(services, names[0]!);
     if (need === undefined) continue;
     const key = JSON.stringify(need);
-    const group = needs.get(key) ?? { ...need, databases: 0, example: name };
-    needs.set(key, { ...group, databases: group.databases + 1 });
+    const known = needs.get(key) ?? { ...need, databases: 0, example: names[0]! };
+    needs.set(key, { ...known, databases: known.databases + names.length });
   }
-  return { changes, databases: counts, needs: [...needs.values()], open_conflicts: conflicts };
+  return { changes, databases: counts, local, needs: [...needs.values()], open_conflicts: conflicts };
 }
 
-function copiesOf({ databases, leaderless, owners }: NodeServices): Pick<NodeHealth, 'local' | 'placements'> {
+function placementsOf({ databases: { census }, leaderless, owners }: NodeServices): DatabasesWithSameOwnerNodes[] {
+  const bootstrapping = new Map<DatabaseGroup | undefined, string[]>(census.groups().map((group) => [group, []]));
+  for (const name of leaderless?.bootstrappingDatabases() ?? []) bootstrapping.get(census.groupOf(name))?.push(name);
   const placements = new Map<string, DatabasesWithSameOwnerNodes>();
-  const wanted = owners?.wanted();
-  let local = noDatabases;
-  for (const name of databases.names()) {
-    const placement = leaderless?.placementOf(name);
-    if (placement === undefined) {
-      if (databases.replication(name).reference === undefined && !name.startsWith('_'))
-        local = withDatabase(local, name);
-      continue;
-    }
+  for (const group of census.groups()) {
+    const placement = leaderless?.placementOf(group.names[0]!);
+    if (placement === undefined) continue;
     const { n, r } = placement.settings;
-    const counts = { owners: placement.owners.toSorted(), wanted: wanted?.get(name) ?? n, r };
-    const key = JSON.stringify(counts);
-    const group = placements.get(key) ?? { ...noDatabases, filling: noDatabases };
-    const bootstrapping =
-      placement.isOwner && !placement.isCaughtUp ? withDatabase(group.filling, name) : group.filling;
-    placements.set(key, { ...counts, ...withDatabase(group, name), filling: bootstrapping });
+    // A database without chosen owners does not grow.
+    const byWanted = (names: readonly string[]) =>
+      owners !== undefined && Array.isArray(group.profile.owners) ? owners.groupByWanted(names) : new Map([[n, names]]);
+    const bootstrappingByWanted = byWanted(bootstrapping.get(group)!.sort());
+    for (const [wanted, names] of byWanted(group.names)) {
+      const counts = { owners: placement.owners.toSorted(), wanted, r };
+      const key = JSON.stringify(counts);
+      const known = placements.get(key) ?? { ...noDatabases, filling: noDatabases };
+      placements.set(key, {
+        ...counts,
+        ...withDatabases(known, names),
+        filling: withDatabases(known.filling, bootstrappingByWanted.get(wanted) ?? []),
+      });
+    }
   }
-  return { local, placements: [...placements.values()] };
+  return [...placements.values()];
 }
 
 function incompleteIn(
-  { databases }: NodeServices,
+  { databases: { census } }: NodeServices,
   unfinishedRestores: ReadonlySet<string>,
 ): Pick<NodeHealth, 'lost' | 'restoring'> {
-  const open = databases
-    .names()
-    .map((name) => databases.get(name))
-    .filter(({ needsBootstrap, isRetired }) => !needsBootstrap && !isRetired);
-  const namesWhere = (predicate: (database: (typeof open)[number]) => boolean) =>
-    open.filter(predicate).map(({ name }) => name);
-  const restoring = new Set([
-    ...unfinishedRestores,
-    ...namesWhere((database) => isDbLockedByRestore(database.security())),
-  ]);
+  const namesWhere = (flag: 'hasLostData' | 'isLockedByRestore') =>
+    census.groups().flatMap(({ names, profile }) => (profile[flag] ? [names] : []));
+  const onlyInJournal = [...unfinishedRestores].filter((name) => !census.groupOf(name)?.profile.isLockedByRestore);
   return {
-    lost: namesWhere(({ hasLostData }) => hasLostData).reduce(withDatabase, noDatabases),
-    restoring: [...restoring].reduce(withDatabase, noDatabases),
+    lost: namesWhere('hasLostData').reduce(withDatabases, noDatabases),
+    restoring: [onlyInJournal.sort(), ...namesWhere('isLockedByRestore')].reduce(withDatabases, noDatabases),
   };
 }
 
-function withDatabase({ databases, names }: DatabaseCountAndNames, name: string): DatabaseCountAndNames {
-  return { databases: databases + 1, names: names.length < listedDatabaseNamesMax ? [...names, name] : names };
+/** @param more in byte order */
+function withDatabases({ databases, names }: DatabaseCountAndNames, more: readonly string[]): DatabaseCountAndNames {
+  const candidates = [...names, ...more.slice(0, listedDatabaseNamesMax)];
+  return { databases: databases + more.length, names: candidates.sort().slice(0, listedDatabaseNamesMax) };
 }
 
 function ackRequirementOf({ databases, leaderless }: NodeServices, name: string): WriteAckRequirement | undefined {

@@ -24,3 +24,15 @@ export interface MultiLeaderCopyProgress {
   /** Counted since the stream began. `passedOver` includes the checkpoint's number. */
   readonly counts: MultiLeaderRevisionCounts;
 }
+
+/** The progress of copying one database from another node or region. */
+export interface ReplicationLinkMetrics {
+  readonly database: string;
+  readonly peer: string;
+  /** The changes of the peer that are not here yet; undefined while the peer cannot be asked. */
+  readonly pending: number | undefined;
+  /** How long ago everything of the peer was here, or copying began; 0: everything is here. */
+  readonly lagMs: number;
+  /** Why copying does not go on; undefined when it does. */
+  readonly error: string | undefined;
+}

@@ -1,7 +1,7 @@
 /** Formats the replicator's jobs for `/_scheduler/jobs`, `/_scheduler/docs`, `/_active_tasks` and the metrics. */
 
-import type { MultiLeaderCopyProgress } from '../replication/stream-progress.ts';
-import type { ReplicationLinkMetrics, ReplicatorAndLinkMetrics } from '../services/node-services.ts';
+import type { MultiLeaderCopyProgress, ReplicationLinkMetrics } from '../replication/stream-progress.ts';
+import type { ReplicationStateCounts } from '../services/node-services.ts';
 import { replicationAttemptStateOf } from './core/replicator-attempt.ts';
 import type { ReplicationJobCoreState } from './core/replicator-model.ts';
 import type { ReplicationEndpointSpec } from './replication-request.ts';
@@ -147,20 +147,17 @@ function pidOf(job: ListedReplication): string | null {
 }
 
 /** @param stranded the number of replications whose node is missing */
-export function computeReplicatorAndLinkMetrics(
-  jobs: readonly ListedReplication[],
-  stranded = 0,
-): ReplicatorAndLinkMetrics {
+export function countReplicationStates(
+  jobs: readonly ScheduledReplicationJob[],
+  stranded: number,
+): ReplicationStateCounts {
   const states = { pending: 0, running: 0, crashing: stranded };
-  const links: ReplicationLinkMetrics[] = [];
-  for (const scheduled of jobs) {
-    if ('progress' in scheduled) {
-      const { error, lagMs, pending } = scheduled.progress;
-      const database = replicationEndpointDisplayName(scheduled.request.target);
-      links.push({ database, peer: scheduled.origin.name, pending, lagMs: Math.ceil(lagMs), error });
-    } else states[schedulerDocStateOf(scheduled)] += 1;
-  }
+  for (const scheduled of jobs) states[schedulerDocStateOf(scheduled)] += 1;
+  return states;
+}
+
+export function sortLinksByBacklog(links: readonly ReplicationLinkMetrics[]): readonly ReplicationLinkMetrics[] {
   // A peer that cannot be asked may have more changes than all others, and must not be left out of a long list.
   const toCopy = ({ pending = Number.MAX_SAFE_INTEGER }: ReplicationLinkMetrics) => pending;
-  return { states, links: links.sort((one, other) => toCopy(other) - toCopy(one)) };
+  return links.toSorted((one, other) => toCopy(other) - toCopy(one));
 }

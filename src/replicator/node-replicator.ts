@@ -5,12 +5,14 @@ import { failure } from '../errors/errors.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
 import { json } from '../peers/json-shapes.ts';
 import { declarePeerRequest, type PeerRequester, trySendPeerRequest } from '../peers/typed-requests.ts';
+import type { ReplicationLinkMetrics } from '../replication/stream-progress.ts';
 import type { ActiveTask, Principal, ReplicatorService } from '../services/node-services.ts';
 import { probeReplicationEndpoints, replicationEndpointProbeMsMax } from './endpoint-probe.ts';
 import {
-  computeReplicatorAndLinkMetrics,
+  countReplicationStates,
   type MultiLeaderStreamJobStatus,
   replicationEndpointDisplayName,
+  sortLinksByBacklog,
   toActiveTaskRow,
   toSchedulerJobRow,
 } from './job-views.ts';
@@ -70,7 +72,7 @@ const replicationsPeerRequest = declarePeerRequest('replications', {
 export interface NodeReplicator extends ReplicatorService {
   readonly scheduler: ReplicationScheduler;
   /** Shows the databases of the streams between leaders beside the jobs of the scheduler. */
-  showStreams(streamed: ListStreamedDatabases): void;
+  showStreams(streamed: ListStreamedDatabases, metrics: () => readonly ReplicationLinkMetrics[]): void;
   /** Stops all replications. They resume from their checkpoints at the next start. */
   close(): Promise<void>;
 }
@@ -93,6 +95,7 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
   });
   const documents = new ReplicatorDatabaseWatcher({ ...options, scheduler });
   let streamed: ListStreamedDatabases = () => [];
+  let linkMetrics = (): readonly ReplicationLinkMetrics[] => [];
   const allJobs = () => [...scheduler.jobs(), ...streamed()];
   const jobsOf = (jobs: readonly (ScheduledReplicationJob | MultiLeaderStreamJobStatus)[]) =>
     jobs.map((job) => toSchedulerJobRow(job, self));
@@ -123,8 +126,9 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
 
   return {
     scheduler,
-    showStreams: (list) => {
+    showStreams: (list, metrics) => {
       streamed = list;
+      linkMetrics = metrics;
     },
     replicate: (request, principal) => replicate(scheduler, streamed, request, principal),
     async probeEndpoints(body) {
@@ -149,7 +153,8 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
       return [...new Map([...documents.rows(), ...runnerRows].map((row) => [row.doc_id, row])).values()];
     },
     activeTasks: async () => [...(await rowsFromPeers('tasks')), ...tasksOf(allJobs())],
-    metrics: () => computeReplicatorAndLinkMetrics(allJobs(), documents.countStranded()),
+    states: () => countReplicationStates(scheduler.jobs(), documents.countStranded()),
+    links: () => sortLinksByBacklog(linkMetrics()),
     close: async () => {
       await documents.close();
       await scheduler.close();

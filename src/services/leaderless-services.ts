@@ -31,6 +31,8 @@ export interface QuorumReadResult {
 export interface LeaderlessServices {
   /** Undefined when there is no such database, or it has another strategy. */
   placementOf(database: string): LeaderlessPlacement | undefined;
+  /** The databases of which this node is an owner whose replica has not caught up. */
+  bootstrappingDatabases(): Iterable<string>;
   /** Other owners that probably answer. They should be asked before the rest. */
   reachableOwners(database: string): readonly string[];
   /**

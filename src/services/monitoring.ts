@@ -5,8 +5,10 @@ import type { ClusterOverview } from '../overview/core/overview.ts';
 import type { ReplicaShortfalls } from '../overview/core/replica-shortfalls.ts';
 import type { TracedDocument, WriteTrace, WriteTraceStep } from '../traces/core/trace.ts';
 
+export const listedAckPoliciesDefault = 1_000;
+
 export interface NodeStatusReportOptions {
-  /** The most databases whose ack policies each node lists. Undefined: all. */
+  /** The most databases whose ack policies each node lists. Without it, a node before 0.5.0 lists all. */
   readonly limit?: number | undefined;
   /** How many of its last events each node adds. */
   readonly events?: number | undefined;

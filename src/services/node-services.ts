@@ -8,9 +8,10 @@ import type { Duplex } from 'node:stream';
 import type { AdjustableLimits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import type { AckSettings, ReplicationStrategyChoice } from '../database/model.ts';
+import type { ReplicationStrategyChoice } from '../database/model.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import type { TercetError } from '../errors/errors.ts';
+import type { ReplicationLinkMetrics } from '../replication/stream-progress.ts';
 import type { AuditTrail } from '../runtime/audit-trail.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
@@ -174,28 +175,13 @@ export interface ReplicatorService {
   jobs(): Listed<object>;
   documents(): Listed<object>;
   activeTasks(): Listed<ActiveTask>;
-  /** Counts only the replications that this node runs. */
-  metrics?(): ReplicatorAndLinkMetrics;
+  /** How many of the replications that this node runs are in each state. Links between nodes do not count. */
+  states?(): ReplicationStateCounts;
+  /** For each link between nodes, the databases that lack something, and the first of the others. */
+  links?(): readonly ReplicationLinkMetrics[];
 }
 
-export interface ReplicatorAndLinkMetrics {
-  /** The number of replications in each state. Links between nodes do not count. */
-  readonly states: Readonly<Record<'pending' | 'running' | 'crashing', number>>;
-  /** The links between nodes: those whose peer cannot be asked, then those with most to copy. */
-  readonly links: readonly ReplicationLinkMetrics[];
-}
-
-/** The progress of copying one database from another node or region. */
-export interface ReplicationLinkMetrics {
-  readonly database: string;
-  readonly peer: string;
-  /** The changes of the peer that are not here yet; undefined while the peer cannot be asked. */
-  readonly pending: number | undefined;
-  /** How long ago everything of the peer was here, or copying began; 0: everything is here. */
-  readonly lagMs: number;
-  /** Why copying does not go on; undefined when it does. */
-  readonly error: string | undefined;
-}
+export type ReplicationStateCounts = Readonly<Record<'pending' | 'running' | 'crashing', number>>;
 
 export interface RaftGroupLogPosition {
   readonly term: number;
@@ -325,6 +311,8 @@ export interface LaggingDatabasesService {
 export interface LeaderlessOwnersService {
   /** How many owners each leaderless database gets when the cluster has enough voters, by its name. */
   wanted(): ReadonlyMap<string, number>;
+  /** Sorts databases with equal owners and settings by that number, and keeps their order. It seldom looks at more than the first. */
+  groupByWanted(databases: readonly string[]): ReadonlyMap<number, readonly string[]>;
   /**
    * Runs on the leader only. Adds an owner, which then bootstraps from the other owners.
    * @throws TercetError `bad_request`, `conflict`, `service_unavailable`
@@ -399,8 +387,6 @@ export interface ClusterServices extends LeadershipServices {
   committedMembership(): object | undefined;
   /** Why this node is no longer a member, and what to do. Undefined when it is one, or does not know of its removal. */
   removal(): string | undefined;
-  /** How the writes of each single-leader database are acknowledged. */
-  policies(): ReadonlyMap<string, AckSettings>;
   /** The number of members that can own leaderless databases. Undefined when this node does not know the members yet. */
   ownersMax(): number | undefined;
   /** False on a witness, which passes reads of the group's databases on to the leader. */

@@ -6,7 +6,6 @@ import { ClusterEventLog } from '../overview/cluster-event-log.ts';
 import { ClusterEventMonitor } from '../overview/cluster-event-monitor.ts';
 import { replicaShortfallsInOverview } from '../overview/core/replica-shortfalls.ts';
 import type { ClusterStatusResponse } from '../overview/core/status-responses.ts';
-import { memoizeWithTtlByDatabaseCount } from '../overview/memoize-by-database-count.ts';
 import { createNodeHealthReader } from '../overview/node-health.ts';
 import { ClusterOverviewCollector } from '../overview/overview-collector.ts';
 import type { ClusterMonitoringService } from '../services/monitoring.ts';
@@ -19,12 +18,10 @@ export interface MonitoredNodeServices extends NodeServices {
 }
 
 export function createClusterMonitoring(
-  parts: MonitoredNodeServices,
+  services: MonitoredNodeServices,
   { inbox, transport }: PeerNetwork,
 ): ClusterMonitoringService {
-  const { clock, cluster, databases, node, random, region, replications } = parts;
-  const metrics = replications.metrics && memoizeWithTtlByDatabaseCount({ clock, databases }, replications.metrics);
-  const services = { ...parts, replications: { ...replications, ...(metrics && { metrics }) } };
+  const { clock, cluster, node, random, region } = services;
   const events = new ClusterEventLog({ self: node.name, clock, random });
   const { poll, pollWithReplications } = new ClusterEventMonitor({ ...services, events, transport });
   cluster.onLeaderChange(poll);

@@ -30,7 +30,10 @@ export function createMultiLeaderLinks(context: LinksContext) {
     hasRegion: () => region.id() !== undefined,
   });
   const links = new PeerPullLinks({ ...context, copied, scheduler, others: () => region.others() });
-  replications.showStreams(() => links.streamedDatabases());
+  replications.showStreams(
+    () => links.streamedDatabases(),
+    () => links.metrics(),
+  );
   const follow = () => links.follow(region.sources());
   return {
     copied,

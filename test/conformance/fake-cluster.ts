@@ -3,7 +3,6 @@
 import { onBehalfOfHeader } from '../../src/access/on-behalf-of.ts';
 import { signPeerRequest } from '../../src/access/peer-proof.ts';
 import type { Databases, WritePathFactory } from '../../src/database/databases.ts';
-import type { AckSettings } from '../../src/database/model.ts';
 import type {
   DatabaseWriteOptions,
   RequestedAckSettings,
@@ -37,7 +36,6 @@ export interface FakeGroup {
   /** What edits fail with. */
   refusal: TercetError | undefined;
   status: Partial<RaftGroupStatus>;
-  policies: ReadonlyMap<string, AckSettings>;
   isWitness: boolean;
   /** True says so only: there is nobody to take an edit to. */
   forwardsEdits: boolean;
@@ -88,7 +86,6 @@ function fakeGroup(listeners: ReadonlySet<() => void>): FakeGroup {
     receipt: {},
     refusal: undefined,
     status: {},
-    policies: new Map(),
     isWitness: false,
     forwardsEdits: false,
     ...{ requestedAcks: [], barriers: { count: 0 }, promotions: [], transfers: [], nodeChanges: [] },
@@ -156,7 +153,6 @@ function fakeCluster({ name, group, databases, listeners, time }: Fake): Cluster
       return group.forwardsEdits;
     },
     ...{ leaderChoice: 'elected', readLease: false },
-    policies: () => group.policies,
     hasDocuments: () => !group.isWitness,
     status: () => statusOf(name, group),
     removal: () => (group.place.kind === 'removed' ? group.place.advice : undefined),

@@ -1,15 +1,9 @@
 /** What operators see and do: `/_cluster`, its actions, replication settings, probes and metrics. */
 
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { RaftGroupStatus } from '../../src/services/node-services.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
-
-const policy = { followers: 'majority', onTimeout: 'fail', timeoutMs: 5_000 } as const;
-const policies = new Map([
-  ['ledger', { policy: 'semi-sync', ...policy } as const],
-  ['log', { policy: 'async', ...policy } as const],
-]);
 
 let leader: FakeNode;
 let follower: FakeNode;
@@ -33,6 +27,14 @@ afterAll(async () => {
   await leader.app.close();
   expect([...leader.app.defects, ...follower.app.defects]).toEqual([]);
 });
+
+async function startWithPolicies(): Promise<FakeNode> {
+  const node = await startFakeNode('n1');
+  onTestFinished(() => node.app.close());
+  await node.app.request('PUT', '/log?strategy=single-leader&ack=async');
+  await node.app.request('PUT', '/ledger?strategy=single-leader');
+  return node;
+}
 
 describe('a single-leader database', () => {
   it('is created at the leader, whoever is asked', async () => {
@@ -208,8 +210,8 @@ describe('a leaderless database', () => {
 
 describe('/_cluster', () => {
   it('shows the group as the node sees it', async () => {
+    const leader = await startWithPolicies();
     leader.group.stalenessMs = 1.2345;
-    leader.group.policies = policies;
     leader.group.status = {
       quorum: { voters: 3, needed: 2, inTouch: 3 },
       epochs: [{ term: 3, leader: 'n2', firstIndex: 1 }],
@@ -369,8 +371,8 @@ describe('probes', () => {
 
 describe('/metrics', () => {
   it('is what Prometheus reads, with the state of the group', async () => {
+    const leader = await startWithPolicies();
     leader.group.stalenessMs = 1_500;
-    leader.group.policies = policies;
     leader.group.status = {
       quorum: { voters: 3, needed: 2, inTouch: 3 },
       members: [

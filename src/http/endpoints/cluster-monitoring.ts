@@ -2,7 +2,7 @@
 
 import { failure } from '../../errors/errors.ts';
 import { Ticker } from '../../runtime/ticker.ts';
-import type { ClusterMonitoringService } from '../../services/monitoring.ts';
+import { type ClusterMonitoringService, listedAckPoliciesDefault } from '../../services/monitoring.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { startFeedResponse } from '../feeds/feed.ts';
@@ -16,7 +16,8 @@ export async function handleClusterOverview(
   monitoring: ClusterMonitoringService,
 ): Promise<void> {
   const { query } = exchange;
-  const options = { limit: integerQueryParameter(query, 'limit'), events: integerQueryParameter(query, 'events') };
+  const limit = integerQueryParameter(query, 'limit') ?? listedAckPoliciesDefault;
+  const options = { limit, events: integerQueryParameter(query, 'events') };
   sendJsonResponse(exchange, 200, await monitoring.overview(options));
 }
 

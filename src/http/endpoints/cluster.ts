@@ -2,6 +2,7 @@
 
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
+import { listedAckPoliciesDefault } from '../../services/monitoring.ts';
 import type { ClusterServices, NodeServices, RaftGroupStatus } from '../../services/node-services.ts';
 import { describeDiskFault, diskFaultCodeOf, diskLostWritesErrorText } from '../exchange/disk-faults.ts';
 import { forwardedByNodeHeader, type HttpExchange } from '../exchange/exchange.ts';
@@ -48,10 +49,10 @@ export function handleGetClusterStatus(exchange: HttpExchange): void | Promise<v
 export function clusterStatusToJson(
   services: NodeServices,
   cluster: ClusterServices,
-  limit: number | undefined,
+  limit = listedAckPoliciesDefault,
 ): object {
   const { name, region, storeHealth, version } = services.node;
-  const policies = [...cluster.policies()];
+  const policies = services.databases.census.ackPolicies(limit);
   const health = storeHealth();
   const status = cluster.status();
   const { role, term, leader, kind, hasQuorum, quorum, commit, applied, epochs, members, removal } = status;
@@ -79,8 +80,8 @@ export function clusterStatusToJson(
     leader_choice: cluster.leaderChoice,
     follower_writes: cluster.followerWrites,
     read_lease: cluster.readLease,
-    acknowledgement: Object.fromEntries(policies.slice(0, limit).map(([name, ack]) => [name, ackSettingsToJson(ack)])),
-    acknowledgement_total: policies.length,
+    acknowledgement: Object.fromEntries(policies.listed.map(([name, ack]) => [name, ackSettingsToJson(ack)])),
+    acknowledgement_total: policies.total,
     epochs: epochs.map((epoch) => ({ term: epoch.term, leader: epoch.leader, first_index: epoch.firstIndex })),
     nodes: members.map((each) => clusterMemberToJson(services, each, leader)),
     left_behind: status.leftBehind ?? [],
@@ -122,7 +123,7 @@ function topologyToJson({ region }: NodeServices): object | null {
  * long this node has lacked some.
  */
 function linksToJson(services: NodeServices): readonly object[] {
-  const links = services.replications.metrics?.().links ?? [];
+  const links = services.replications.links?.() ?? [];
   const peers = [...new Set(links.map(({ peer }) => peer))].toSorted();
   return peers.map((from) => {
     const ofPeer = links.filter(({ peer }) => peer === from);

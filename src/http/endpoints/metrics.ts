@@ -11,8 +11,7 @@ import type {
   IdentityProviderState,
   NodeServices,
   RaftGroupStatus,
-  ReplicationLinkMetrics,
-  ReplicatorAndLinkMetrics,
+  ReplicatorService,
 } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { httpLatencyBucketBounds } from '../exchange/http-counters.ts';
@@ -33,9 +32,9 @@ export async function handlePrometheusMetrics(exchange: HttpExchange): Promise<v
     ...timestampMetrics(exchange),
     ...providerMetrics(exchange.services.access.providers?.()),
     ...diskMetrics(await node.diskSpace?.()),
-    ...replicationMetrics(replications.metrics?.()),
+    ...replicationMetrics(replications),
     ...liveEditingMetrics(collaboration?.metrics()),
-    ...(cluster === undefined ? [] : groupMetrics(cluster)),
+    ...(cluster === undefined ? [] : groupMetrics(cluster, exchange.services.databases)),
     ...regionMetrics(exchange.services),
     ...silenceMetrics(exchange.services),
     ...(await riskMetrics(exchange.services)),
@@ -105,7 +104,7 @@ function nodeMetrics({ services, shared: { counters, feeds } }: HttpExchange): M
     ),
     gauge('damaged_values', 'Values that the disk changed, and that are lost here.', { value: lost }),
     counter('mended_bytes_total', 'Bytes that the disk changed and that were put right.', [{ value: repairedBytes }]),
-    gauge('databases', 'Databases of this node.', { value: databases.names().length }),
+    gauge('databases', 'Databases of this node.', { value: databases.count }),
     gauge(
       'open_conflicts',
       'Documents with more than one leaf that is not deleted, by the strategy of their databases.',
@@ -124,10 +123,8 @@ function nodeMetrics({ services, shared: { counters, feeds } }: HttpExchange): M
 
 function openConflicts(databases: Databases): readonly Sample[] {
   const counts = new Map<string, number>();
-  for (const name of databases.names()) {
-    const { strategy } = databases.replication(name);
-    counts.set(strategy, (counts.get(strategy) ?? 0) + (databases.get(name).openConflicts() ?? 0));
-  }
+  for (const { openConflicts, profile } of databases.census.groups())
+    counts.set(profile.strategy, (counts.get(profile.strategy) ?? 0) + openConflicts);
   return [...counts].map(([strategy, value]) => ({ labels: { strategy }, value }));
 }
 
@@ -200,11 +197,10 @@ function liveEditingMetrics(metrics: LiveEditingMetrics | undefined): MetricFami
   ];
 }
 
-function replicationMetrics(metrics: ReplicatorAndLinkMetrics | undefined): MetricFamily[] {
-  if (metrics === undefined) return [];
-  const states = Object.entries(metrics.states).map(([state, value]) => ({ labels: { state }, value }));
-  const links = metrics.links.slice(0, labelledDatabasesMax);
-  const perLink = (measure: (link: ReplicationLinkMetrics) => number | undefined) =>
+function replicationMetrics(replications: ReplicatorService): MetricFamily[] {
+  const states = Object.entries(replications.states?.() ?? {}).map(([state, value]) => ({ labels: { state }, value }));
+  const links = replications.links?.().slice(0, labelledDatabasesMax) ?? [];
+  const perLink = (measure: (link: (typeof links)[number]) => number | undefined) =>
     links.flatMap((link): Sample[] => {
       const { database, peer } = link;
       const value = measure(link);
@@ -221,7 +217,7 @@ function replicationMetrics(metrics: ReplicatorAndLinkMetrics | undefined): Metr
   ].filter(({ samples }) => samples.length > 0);
 }
 
-function groupMetrics(cluster: ClusterServices): MetricFamily[] {
+function groupMetrics(cluster: ClusterServices, { census }: Databases): MetricFamily[] {
   const { applied, commit, epochs, hasQuorum, leader, members, quorum, role, term } = cluster.status();
   const stalenessMs = cluster.stalenessMs();
   const common = [
@@ -241,7 +237,7 @@ function groupMetrics(cluster: ClusterServices): MetricFamily[] {
     gauge(
       'group_ack_policy',
       '1 for the acknowledgement of each single-leader database.',
-      ...[...cluster.policies()].slice(0, labelledDatabasesMax).map(policySample),
+      ...census.ackPolicies(labelledDatabasesMax).listed.map(policySample),
     ),
     gauge(
       'group_lag_entries',

@@ -98,7 +98,7 @@ function readinessChecks({ services, shared }: HttpExchange): Readonly<Record<st
   const status = cluster.status();
   const membership = membershipOf(status);
   const logs = { ...regionOf(services), ...(status.isCatchingUp && { log: catchingUpWith('the cluster') }) };
-  const needsLeader = databases.names().some((name) => usesLogReplication(databases.replication(name)));
+  const needsLeader = databases.census.groups().some(({ profile }) => usesLogReplication(profile));
   if (!needsLeader || membership !== 'ok') return { store, membership, ...logs };
   const cause = explainPeerHandshakeFailure({ services }) ?? explainLostQuorum(services, cluster);
   const leader = cause === undefined ? 'no leader is known' : `no leader is known. ${cause}`;

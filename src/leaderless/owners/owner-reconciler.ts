@@ -101,6 +101,22 @@ export class ReplicaPlacementReconciler extends BackgroundTask implements Leader
     return new Map(owned.map((each) => [each.name, desiredReplicaCountOf(each, seniority)]));
   }
 
+  groupByWanted(databases: readonly string[]): ReadonlyMap<number, readonly string[]> {
+    const [first] = this.#ownersOf(databases.slice(0, 1));
+    if (first === undefined) return new Map();
+    const seniority = this.#context.cluster.seniority();
+    const wantedIfCreatedAt = (reference: number) => desiredReplicaCountOf({ ...first, reference }, seniority);
+    // Age matters only for settings of an earlier release, until the leader has recorded their choice.
+    if (wantedIfCreatedAt(0) === wantedIfCreatedAt(Infinity)) return new Map([[wantedIfCreatedAt(0), databases]]);
+    const groups = new Map<number, string[]>();
+    for (const { name, reference } of this.#ownersOf(databases)) {
+      const wanted = wantedIfCreatedAt(reference);
+      if (!groups.has(wanted)) groups.set(wanted, []);
+      groups.get(wanted)!.push(name);
+    }
+    return groups;
+  }
+
   async add(database: string, node: string): Promise<void> {
     const [owned] = this.#ownersOf([database]);
     if (owned === undefined) throw failure('bad_request', 'The database has no owners that were chosen.');

@@ -7,6 +7,7 @@
  */
 
 import type { DatabaseSelection, SkippedDocumentsNotice } from '../../replication/feed-progress.ts';
+import type { ReplicationLinkMetrics } from '../../replication/stream-progress.ts';
 import type { MultiLeaderStreamJobStatus } from '../../replicator/job-views.ts';
 import { ReplicationLink, type ReplicationLinkContext } from './replication-link.ts';
 import type { DatabasePullProgress, ReplicationPeer } from './replication-peer.ts';
@@ -65,6 +66,10 @@ export class PeerPullLinks {
 
   streamedDatabases(): readonly MultiLeaderStreamJobStatus[] {
     return [...this.#links.values()].flatMap((link) => link.streamedDatabases());
+  }
+
+  metrics(): readonly ReplicationLinkMetrics[] {
+    return [...this.#links.values()].flatMap((link) => link.metrics());
   }
 
   close(): void {

@@ -2,6 +2,7 @@
 
 import type { Database } from '../../database/database.ts';
 import type { DatabaseSelection } from '../../replication/feed-progress.ts';
+import type { ReplicationLinkMetrics } from '../../replication/stream-progress.ts';
 import { type MultiLeaderStreamJobStatus, replicationEndpointDisplayName } from '../../replicator/job-views.ts';
 import type { NodeReplicatorOptions } from '../../replicator/node-replicator.ts';
 import type { RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
@@ -73,15 +74,28 @@ export class ReplicationLink {
     return selection.flatMap((name) => copied.identityOf(name) ?? []);
   }
 
-  /** All databases of the stream that lack something, and the first of the others. */
   streamedDatabases(): readonly MultiLeaderStreamJobStatus[] {
+    const { replicas } = this.#context.copied;
+    return this.#listedIdentities().map((identity) => this.#statusOf(identity, replicas.get(identity)!));
+  }
+
+  metrics(): readonly ReplicationLinkMetrics[] {
+    const { replicas } = this.#context.copied;
+    return this.#listedIdentities().map((identity) => {
+      const { error, lagMs, pending } = this.#stream.progress(identity);
+      return { database: replicas.get(identity)!.name, peer: this.name, pending, lagMs: Math.ceil(lagMs), error };
+    });
+  }
+
+  /** All databases of the stream that lack something, and the first of the others. */
+  #listedIdentities(): readonly string[] {
     const [{ replicas }, { incomplete }] = [this.#context.copied, this.#stream];
     const listed = [...incomplete];
     for (const identity of replicas.keys()) {
       if (listed.length === incomplete.size + listedCompleteMax) break;
       if (!incomplete.has(identity)) listed.push(identity);
     }
-    return listed.map((identity) => this.#statusOf(identity, replicas.get(identity)!));
+    return listed;
   }
 
   close(): void {
@@ -93,10 +107,7 @@ export class ReplicationLink {
     const request = this.#requestFor(replica.name);
     const progress = this.#stream.progress(identity);
     return {
-      // The id costs a digest, and metrics do not need it.
-      get id() {
-        return scheduler.jobIdOf(request);
-      },
+      id: scheduler.jobIdOf(request),
       request,
       origin: { kind: 'peer', name: this.name },
       addedAt: this.#startedAt,

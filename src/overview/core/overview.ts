@@ -54,7 +54,7 @@ export interface NodeHealth {
     readonly to: ReplicationStrategyName;
     readonly state: 'copying' | 'closed';
   }[];
-  /** The time of the counts below. A node with thousands of databases counts them only every few seconds. */
+  /** The time of the counts below. A node before 0.5.0 with thousands of databases counts them only every few seconds. */
   readonly counted_at: string;
   readonly open_conflicts: number;
   /** The changes that all present databases have had here. */
