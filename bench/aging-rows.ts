@@ -10,6 +10,8 @@ const databaseFigures = {
   'status-down': { title: 'that request while a node is down', unit: 'milliseconds' },
   metrics: { title: '/metrics', unit: 'milliseconds' },
   'metrics-down': { title: '/metrics while a node is down', unit: 'milliseconds' },
+  'status-growth': { title: 'the request of tercet status, against the first size', unit: 'times', ...atMost(2) },
+  'metrics-growth': { title: '/metrics, against the first size', unit: 'times', ...atMost(2) },
   'return-ready': { title: 'a returning node is ready', unit: 'seconds' },
   'return-read': { title: 'the slowest read that it gets at that moment', unit: 'seconds' },
   'return-whole': { title: 'it has the writes that it missed', unit: 'seconds' },

@@ -32,6 +32,11 @@ import { type BenchPart, type BenchPartContext, inDirectory } from './part.ts';
 
 type Note = (figure: DatabaseCountFigure, value: number) => void;
 
+interface StatusTimes {
+  readonly statusMs: number;
+  readonly metricsMs: number;
+}
+
 const missedDatabasesMax = 100;
 const steadyWritesPerSecond = 50;
 const creatingConnections = 128;
@@ -56,6 +61,7 @@ class GrowingCluster {
   /** The acknowledged documents of each database. */
   readonly #documents: number[] = [];
   #written = 0;
+  #firstStatusTimes: StatusTimes | undefined;
 
   constructor(
     context: BenchPartContext,
@@ -106,7 +112,15 @@ class GrowingCluster {
 
   async measureStatus(note: Note): Promise<void> {
     const { writer } = await this.#roles();
-    await this.#underWrites(writer, () => timeStatus(writer, '', note));
+    await this.#underWrites(writer, async () => {
+      // The first requests of a process are slow, which would flatter the later sizes.
+      if (this.#firstStatusTimes === undefined) await timeStatus(writer, '', () => {});
+      const times = await timeStatus(writer, '', note);
+      this.#firstStatusTimes ??= times;
+      if (times === this.#firstStatusTimes) return;
+      note('status-growth', times.statusMs / this.#firstStatusTimes.statusMs);
+      note('metrics-growth', times.metricsMs / this.#firstStatusTimes.metricsMs);
+    });
   }
 
   async measureReturns(note: Note): Promise<void> {
@@ -219,7 +233,7 @@ async function termsAt({ url }: RunningNode): Promise<number> {
   return term + (region?.term ?? 0);
 }
 
-async function timeStatus({ address }: RunningNode, suffix: '' | '-down', note: Note): Promise<void> {
+async function timeStatus({ address }: RunningNode, suffix: '' | '-down', note: Note): Promise<StatusTimes> {
   // The other nodes need a moment to notice that one is down.
   if (suffix === '-down') await pause(2_000);
   const requests = [`/_cluster/overview?limit=${statusListedDatabasesMax}`, '/metrics'];
@@ -229,6 +243,7 @@ async function timeStatus({ address }: RunningNode, suffix: '' | '-down', note: 
   );
   note(`status${suffix}`, statusMs!);
   note(`metrics${suffix}`, metricsMs!);
+  return { statusMs: statusMs!, metricsMs: metricsMs! };
 }
 
 async function measure(context: BenchPartContext, strategy: BenchStrategy, samples: BenchSample[]): Promise<void> {
