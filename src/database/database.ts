@@ -54,6 +54,7 @@ import type {
   EditOutcome,
   OpenRevsReadOutcome,
   PurgeOutcome,
+  ReplicatedPurge,
   ReplicatedRevision,
   RevsDiffResult,
   SecurityObject,
@@ -85,7 +86,14 @@ import {
 import { revisionRecordBytes } from './storage/batch-garbage.ts';
 import { AttachmentBlobStore, type BlobContent } from './storage/blobs.ts';
 import { DatabaseCompactor } from './storage/compaction.ts';
-import { type PurgeRecord, readPurgeRecords } from './storage/purge-records.ts';
+import {
+  type PurgeRecord,
+  type PurgeRecordSource,
+  purgeCursorOf,
+  type ReplicatedPurgePage,
+  readPurgeRecords,
+  readReplicatedPurges,
+} from './storage/purge-records.ts';
 import { bytesWrittenByOperations } from './storage/storage-usage.ts';
 import { isStrategySwitchedError, StrategySwitchWriteGate } from './write-gate.ts';
 import type { RevisionWriteSettings } from './writing/apply-writes.ts';
@@ -115,7 +123,7 @@ export class Database {
   readonly #context: ServerDatabaseContext & DocumentReadContext;
   readonly #writer: DatabaseBatchWriter;
   readonly #writePath: DatabaseWritePath;
-  readonly #stamping: WriteBatchContext['stamping'];
+  readonly #stamping: WriteBatchContext['writer'];
   readonly #policySelector: ConflictPolicyChooser;
   /** Most databases never need these parts, so each is made at its first use. */
   #blobs: AttachmentBlobStore | undefined;
@@ -266,8 +274,30 @@ export class Database {
     return { purged, purgeSequence: this.#purgeToken() };
   }
 
+  /** The last `_purged_infos_limit` purges. */
   purgeRecords(): AsyncIterable<readonly PurgeRecord[]> {
-    return readPurgeRecords(this.#records);
+    return readPurgeRecords(this.#records, this.#counters.purgeSequence - this.purgedInfosLimit() + 1);
+  }
+
+  /** Applies the purges of another replica, unless they are here already. */
+  async insertPurges(purges: readonly ReplicatedPurge[], options: DatabaseWriteOptions = {}): Promise<void> {
+    if (purges.length > 0)
+      await this.#throughGate(options, () => this.#writePath.purge(new Map(), { ...options, purges }));
+  }
+
+  /** The next purges for another replica, which has those through this cursor. */
+  replicatedPurges(after: string | undefined): ReplicatedPurgePage {
+    return readReplicatedPurges(this.#purgeRecordSource(), after, this.purgedInfosLimit());
+  }
+
+  /** The cursor after the last purge. Undefined: there has been none. */
+  purgeCursor(): string | undefined {
+    return this.#counters.purgeSequence === 0 ? undefined : purgeCursorOf(this.#purgeRecordSource());
+  }
+
+  #purgeRecordSource(): PurgeRecordSource {
+    const { keys, store } = this.#records;
+    return { keys, get: (key) => store.get(key), purgeSequence: this.#counters.purgeSequence };
   }
 
   // --- lists
@@ -655,6 +685,7 @@ export class Database {
       bucketCount: (bucket) => this.feed.buckets.get(bucket) ?? 0,
       willNameBlob: (blob) => this.blobs.willBeNamed(blob),
       leaderless: this.leaderless?.begin(this.#counters.leaderless),
+      writer: this.#stamping,
       stamping: this.#policySelector.needsStamps ? this.#stamping : undefined,
       keepsFieldVersions: this.keepsFieldVersions,
       forgetsBranches: this.forgetsMergedBranches && isLogged !== true,

@@ -397,6 +397,17 @@ export type DatabaseReplicationConfig =
 
 export type PurgeOutcome = ReadonlyMap<string, readonly RevisionId[]>;
 
+/** The purge of one document, as replicas pass it on; see writing/purge.ts. */
+export interface ReplicatedPurge {
+  readonly id: string;
+  /** The leaves that were purged. */
+  readonly revisions: readonly RevisionId[];
+  /** The revisions that only these leaves kept. */
+  readonly ancestors: readonly RevisionId[];
+  /** A revision with a later stamp was written again, and stays. */
+  readonly timeMs: number;
+}
+
 export interface SecurityGroup {
   readonly names: readonly string[];
   readonly roles: readonly string[];

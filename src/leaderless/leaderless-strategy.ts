@@ -2,10 +2,8 @@
 
 import type { Database } from '../database/database.ts';
 import type { WritePathFactory } from '../database/databases.ts';
-import type { PurgeOutcome } from '../database/model.ts';
 import { formatTruncatedNameList } from '../database/name-list.ts';
 import type { RepairCopyFetcher } from '../database/repair/replica-repairer.ts';
-import { applyPurgeRequest } from '../database/writing/local-store-write-path.ts';
 import type { RequestedQuorum } from '../database/writing/write-path.ts';
 import { databaseNotFoundError, failure } from '../errors/errors.ts';
 import type { PeerRequester } from '../peers/typed-requests.ts';
@@ -94,7 +92,7 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
       setOf: (name) => this.sets.of(name),
       catchUp: (set, ids) => this.#requireOpen(this.#parts).applier.catchUp(set, ids),
       changeSettings: this.#options.changeSettings,
-      purge: (set, request) => this.#purge(set, request),
+      purge: (set, request) => purgeOnAllReplicas(set, request, this.#requireOpen(this.#parts)),
     });
   };
 
@@ -230,22 +228,6 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
       readRepairs: this.#readRepairs,
       phi: new Map(liveness.health().map(({ peer, phi }) => [peer, Math.min(phi, reportedFailureDetectorPhiMax)])),
     };
-  }
-
-  async #purge(set: LeaderlessReplicaSet, request: ReadonlyMap<string, readonly string[]>): Promise<PurgeOutcome> {
-    const { liveness, transport } = this.#requireOpen(this.#parts);
-    const purgeLocally = () =>
-      set.database.submit((batch) => applyPurgeRequest(batch, request, set.database.batchContext));
-    const others = set.owners.filter((node) => node !== this.sets.self);
-    return purgeOnAllReplicas({
-      identity: set.identity,
-      others,
-      fallbackNodes: set.fallbackNodes,
-      request,
-      purgeLocally,
-      liveness,
-      transport,
-    });
   }
 
   #setOf(database: string): LeaderlessReplicaSet {

@@ -21,6 +21,7 @@ import { createCancellableClock } from './cancellable-clock.ts';
 import type { FailureDetectorOptions } from './core/failure-detector.ts';
 import { defaultHintedHandoffLimits, HintDeliveryScheduler, type HintedHandoffLimits } from './core/hint-scheduler.ts';
 import { createFullTokenBucket, type TokenBucketRate } from './core/token-bucket.ts';
+import { FallbackPurgeCopier } from './fallback-purges.ts';
 import { openHintStore } from './hints/hint-store.ts';
 import { createHandoffHint, HintedHandoff } from './hints/hinted-handoff.ts';
 import type { LeaderlessStrategy, LeaderlessStrategyComponents } from './leaderless-strategy.ts';
@@ -116,6 +117,7 @@ export async function openLeaderlessStrategy(
       // A comparison may wait for a peer.
       void antiEntropy.close();
       void bootstrapper.close();
+      void parts.fallbackPurges.close();
       sets.end();
       timers.close();
       await handoff.close();
@@ -125,6 +127,7 @@ export async function openLeaderlessStrategy(
 
 interface OpenComponents extends LeaderlessStrategyComponents {
   readonly attachments: PeerAttachmentSender;
+  readonly fallbackPurges: FallbackPurgeCopier;
 }
 
 async function openComponents({ sets }: LeaderlessStrategy, options: OpenLeaderlessOptions): Promise<OpenComponents> {
@@ -140,8 +143,10 @@ async function openComponents({ sets }: LeaderlessStrategy, options: OpenLeaderl
     onPeerReturned: (peer) => {
       handoff.onOwnerReturned(peer);
       antiEntropy.onPeerReturned(peer);
+      fallbackPurges.onPeerReturned(peer);
     },
   });
+  const fallbackPurges = new FallbackPurgeCopier({ self, sets, liveness, transport, clock, onDefect });
   const caller = new ReplicaRpcClient({
     transport,
     onDefect,
@@ -198,7 +203,7 @@ async function openComponents({ sets }: LeaderlessStrategy, options: OpenLeaderl
     retryMs,
   });
   const messaging = { transport, caller, attachments, delivery, applier };
-  return { ...messaging, self, clock, liveness, hints, handoff, antiEntropy, bootstrapper };
+  return { ...messaging, self, clock, liveness, hints, handoff, antiEntropy, bootstrapper, fallbackPurges };
 }
 
 /** Stores hints for the owners of these revisions: a fallback node counts only once they are durable. */

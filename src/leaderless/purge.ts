@@ -1,33 +1,46 @@
 /**
- * Carries out `_purge` on a leaderless database, for its write path. Every replica has to purge the revision at once: a
- * replica that still has it would bring it back to the others.
+ * Brings purges to the replicas of a leaderless database: for `_purge` in the write path, and for replicas that missed them.
+ *
+ * `_purge` needs every owner, because a quorum read shows a revision that any one of them has. It takes two rounds. The replicas say
+ * what they would purge, and then all apply the union, so an owner that lags loses the ancestor that it has as its leaf.
+ * A new owner copies the purges in anti-entropy, and a fallback node when it hears of an owner again (fallback-purges.ts).
  */
 
-import type { PurgeOutcome } from '../database/model.ts';
-import type { RevisionId } from '../document/graph/revision.ts';
+import type { Database } from '../database/database.ts';
+import type { PurgeOutcome, ReplicatedPurge } from '../database/model.ts';
+import { applyPurgePlan, type PurgeRequest, planPurge } from '../database/writing/purge.ts';
 import { failure } from '../errors/errors.ts';
-import { type PeerRequester, trySendPeerRequest } from '../peers/typed-requests.ts';
-import { replicaControlPeerRequest } from './messages/control-messages.ts';
+import { type PeerRequester, sendPeerRequest, trySendPeerRequest } from '../peers/typed-requests.ts';
+import {
+  type ReplicaControlRequest,
+  type ReplicaControlResponse,
+  replicaControlPeerRequest,
+} from './messages/control-messages.ts';
 import type { PeerLivenessMonitor } from './owners/liveness-monitor.ts';
+import type { LeaderlessReplicaSet } from './owners/replica-sets.ts';
 
-export interface ReplicaPurgeOptions {
-  readonly identity: string;
-  /** All owners but this node. */
-  readonly others: readonly string[];
-  /** Fallback nodes keep what they took for an owner, and a switch of strategy would gather it from there. */
-  readonly fallbackNodes: readonly string[];
-  readonly request: ReadonlyMap<string, readonly string[]>;
-  readonly purgeLocally: () => Promise<PurgeOutcome>;
+type PurgeMessage = Extract<ReplicaControlRequest, { op: 'purge' }>;
+type PurgeResponse = Extract<ReplicaControlResponse, { kind: 'purged' }>;
+
+/** The messages name the ancestors of each document, which may be thousands. */
+const documentsPerMessageMax = 250;
+
+export interface ReplicaPurgeContext {
+  readonly self: string;
   readonly liveness: Pick<PeerLivenessMonitor, 'isSuspected'>;
   readonly transport: PeerRequester;
 }
 
 /**
  * Resolves with the revisions that any of the replicas purged.
- * @throws TercetError `service_unavailable` when a replica is away; `write_outcome_unknown` when one went away during the purge
+ * @throws TercetError `service_unavailable` when an owner is away; `write_outcome_unknown` when one went away during the purge
  */
-export async function purgeOnAllReplicas(options: ReplicaPurgeOptions): Promise<PurgeOutcome> {
-  const { purgeLocally, liveness, others } = options;
+export async function purgeOnAllReplicas(
+  { database, fallbackNodes, identity, owners }: LeaderlessReplicaSet,
+  request: PurgeRequest,
+  { liveness, self, transport }: ReplicaPurgeContext,
+): Promise<PurgeOutcome> {
+  const others = owners.filter((node) => node !== self);
   const unreachable = others.filter((node) => liveness.isSuspected(node));
   if (unreachable.length > 0) {
     throw failure(
@@ -36,31 +49,88 @@ export async function purgeOnAllReplicas(options: ReplicaPurgeOptions): Promise<
     );
   }
   // No read asks a fallback node, so the purge does not depend on one.
-  const fallbackNodes = options.fallbackNodes.filter((node) => !liveness.isSuspected(node));
-  const outcomes = await Promise.all([...others, ...fallbackNodes].map((node) => purgeOn(node, options)));
-  const purged = [await purgeLocally(), ...outcomes.flatMap((outcome) => (outcome === undefined ? [] : [outcome]))];
-  const failed = others.filter((_, at) => outcomes[at] === undefined);
-  if (failed.length > 0) {
-    throw failure(
-      'write_outcome_unknown',
-      `${failed.join(', ')} did not say that the revisions are purged there; purge them again.`,
+  const optional = fallbackNodes.filter((node) => node !== self && !liveness.isSuspected(node));
+  /** The responses of the owners come first. */
+  const round = async (message: PurgeMessage): Promise<readonly PurgeResponse[]> => {
+    const responses = await Promise.all(
+      [...others, ...optional].map((node) => trySendPeerRequest(transport, node, replicaControlPeerRequest, message)),
     );
+    const own = await handlePurgeMessage(database, message);
+    const failed = others.filter((_, at) => responses[at]?.kind !== 'purged');
+    if (failed.length === 0) return [own, ...responses.filter((response) => response?.kind === 'purged')];
+    const reason = `${failed.join(', ')} did not say that the revisions are purged there; purge them again.`;
+    throw failure('write_outcome_unknown', reason);
+  };
+  const outcome = new Map<string, PurgeResponse['purged'][number][1]>([...request.keys()].map((id) => [id, []]));
+  for (let rest = [...request]; rest.length > 0; rest = rest.slice(documentsPerMessageMax)) {
+    const part = rest.slice(0, documentsPerMessageMax);
+    const plans = await round({ op: 'purge', identity, request: [], plan: part });
+    // An owner before 0.5.0 gives a revision that is written again no later stamp, so the others must not drop it.
+    const isUnderstood = plans.slice(0, 1 + others.length).every(({ planned }) => planned !== undefined);
+    const purges = isUnderstood ? joinPurges(plans.flatMap(({ planned = [] }) => planned)) : undefined;
+    const responses = await round({ op: 'purge', identity, request: part, purges });
+    for (const [id, revisions] of responses.flatMap(({ purged }) => purged)) {
+      const requested = revisions.filter((revision) => request.get(id)?.includes(revision));
+      outcome.set(id, union(outcome.get(id) ?? [], requested));
+    }
   }
-  return union(purged);
+  return outcome;
 }
 
-async function purgeOn(
-  node: string,
-  { identity, request, transport }: ReplicaPurgeOptions,
-): Promise<PurgeOutcome | undefined> {
-  const message = { op: 'purge', identity, request: [...request] } as const;
-  const response = await trySendPeerRequest(transport, node, replicaControlPeerRequest, message);
-  return response?.kind === 'purged' ? new Map(response.purged) : undefined;
+function union<Item>(some: readonly Item[], others: readonly Item[]): readonly Item[] {
+  return [...new Set([...some, ...others])];
 }
 
-function union(outcomes: readonly PurgeOutcome[]): PurgeOutcome {
-  const all = new Map<string, Set<RevisionId>>();
-  for (const [id, revisions] of outcomes.flatMap((outcome) => [...outcome]))
-    all.set(id, new Set([...(all.get(id) ?? []), ...revisions]));
-  return new Map([...all].map(([id, revisions]) => [id, [...revisions]]));
+/** One purge for each document. */
+function joinPurges(purges: readonly ReplicatedPurge[]): readonly ReplicatedPurge[] {
+  const joined = new Map<string, ReplicatedPurge>();
+  for (const purge of purges) {
+    const { ancestors, id, revisions, timeMs } = joined.get(purge.id) ?? purge;
+    joined.set(id, {
+      id,
+      revisions: union(revisions, purge.revisions),
+      ancestors: union(ancestors, purge.ancestors),
+      timeMs: Math.max(timeMs, purge.timeMs),
+    });
+  }
+  return [...joined.values()];
+}
+
+export async function handlePurgeMessage(database: Database, message: PurgeMessage): Promise<PurgeResponse> {
+  const { after, plan, purges = [] } = message;
+  const settings = database.applySettings();
+  if (after !== undefined) return { kind: 'purged', purged: [], page: database.replicatedPurges(after) };
+  if (plan !== undefined) {
+    // A batch sees the writes that this replica has sent to others before its own disk had them.
+    const planned = await database.submit((batch) => planPurge(batch, new Map(plan), settings).purges);
+    return { kind: 'purged', purged: [], planned };
+  }
+  const purged = await database.submit((batch) => {
+    const replicated = planPurge(batch, new Map(), { digest: settings.digest, purges });
+    // Stamps decide, because the message may be late. They cannot be read from a damaged document.
+    const isNamed = (id: string) => message.purges === undefined || batch.isDamaged(id);
+    const request = new Map([...message.request.filter(([id]) => isNamed(id)), ...replicated.request]);
+    return applyPurgePlan(batch, { ...replicated, request }, settings);
+  });
+  return { kind: 'purged', purged: [...purged] };
+}
+
+/** For each replica, how far it has copied the purges of each peer. After a restart it compares them once more. */
+const cursors = new WeakMap<Database, Map<string, string>>();
+
+/** @throws PeerRequestError, TercetError */
+export async function copyPurgesFromReplica(
+  { database, identity }: Pick<LeaderlessReplicaSet, 'database' | 'identity'>,
+  peer: string,
+  transport: PeerRequester,
+): Promise<void> {
+  for (let hasMore = true; hasMore; ) {
+    const message = { op: 'purge', identity, request: [], after: cursors.get(database)?.get(peer) ?? '' } as const;
+    const response = await sendPeerRequest(transport, peer, replicaControlPeerRequest, message);
+    const page = response.kind === 'purged' ? response.page : undefined;
+    if (page === undefined) return;
+    await database.insertPurges(page.purges);
+    cursors.set(database, (cursors.get(database) ?? new Map()).set(peer, page.through));
+    hasMore = page.hasMore;
+  }
 }

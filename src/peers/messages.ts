@@ -95,6 +95,8 @@ export const peerMessageRegistry = {
   streamRevisions: { kind: 82, form: 'request', body: 'mixed', by: 'multi-leader/stream/stream-server.ts' },
   /** Asks for a piece of an attachment's content. */
   streamContent: { kind: 83, form: 'request', body: 'mixed', by: 'multi-leader/stream/stream-server.ts' },
+  /** Asks for the next purges of a database. */
+  streamPurges: { kind: 88, form: 'request', body: 'json', by: 'multi-leader/stream/stream-server.ts' },
 
   /** Asks whether a replica has the data that the session of a client has seen. */
   sessionPositions: { kind: 90, form: 'request', body: 'json', by: 'sessions/session-peer-requests.ts' },

@@ -13,6 +13,7 @@ import { ClusterReplicatorCheckpoints } from './cluster-checkpoint-store.ts';
 import type { RemoteDatabaseAddress } from './http-client.ts';
 import { HttpReplicationEndpoint } from './http-endpoint.ts';
 import { LocalReplicationEndpoint } from './local-endpoint.ts';
+import { movePurges } from './move-purges.ts';
 import type { ReplicationCheckpointStore, ReplicationEndpoint } from './replication-endpoint.ts';
 import {
   type ReplicationEndpointSpec,
@@ -41,7 +42,7 @@ export interface ReplicationEndpoints {
   /** Where the checkpoints of each endpoint are kept. */
   readonly checkpoints: { readonly source: ReplicationCheckpointStore; readonly target: ReplicationCheckpointStore };
   /** Resolves when the local ones of the two databases are ready. @throws TercetError `service_unavailable` */
-  admit?(): Promise<void>;
+  admit?(signal: AbortSignal): Promise<void>;
   close(): void;
 }
 
@@ -70,7 +71,7 @@ export function createReplicationEndpoints(
       source: checkpointStoreOf(request.source, source),
       target: checkpointStoreOf(request.target, target),
     },
-    admit: () => admit(request, context),
+    admit: (signal) => admit(request, context, signal),
     close: () => {
       source.close();
       target.close();
@@ -78,14 +79,29 @@ export function createReplicationEndpoints(
   };
 }
 
-async function admit(
-  { source, target }: ReplicationRequest,
-  { databases, readiness }: ReplicationEndpointsContext,
-): Promise<void> {
+async function admit(request: ReplicationRequest, context: ReplicationEndpointsContext, signal: AbortSignal) {
+  const { connectionsMax, idleMs, source, target } = request;
+  const { databases, readiness, tlsOptions } = context;
   // A move into a region makes the node ready, so it cannot wait for that.
-  if (source.kind === 'local' && 'movesInto' in databases.replication(source.name)) return;
+  if (source.kind === 'local' && isMove(request, context)) {
+    if (target.kind !== 'local') return;
+    const [replica, address] = [databases.get(target.name), ledAddressOf(target.name, true, context)];
+    return movePurges(databases.get(source.name), { replica, address, connectionsMax, idleMs, tlsOptions }, signal);
+  }
   if (source.kind === 'local') await readiness?.admit(source.name, 'read');
   if (target.kind === 'local') await readiness?.admit(target.name, 'write');
+}
+
+function isMove({ source }: ReplicationRequest, { databases }: ReplicationEndpointsContext): boolean {
+  return source.kind === 'local' && 'movesInto' in databases.replication(source.name);
+}
+
+/** Undefined: this node writes the database itself. */
+function ledAddressOf(name: string, isMoved: boolean, { led, peerHeaders }: ReplicationEndpointsContext) {
+  const url = led?.urlOf(name);
+  // A single-leader database takes the documents of a replica that moves in as late writes, which displace nothing.
+  const headers: RemoteDatabaseAddress['headers'] = isMoved ? { [deposedLeaderRevisionsHeader]: 'true' } : {};
+  return url === undefined ? undefined : { url, headers, prove: peerHeaders };
 }
 
 interface EndpointOptions {
@@ -107,14 +123,19 @@ function createEndpoint(
     new HttpReplicationEndpoint({ address, identity, selection, create, idleMs, connectionsMax, tlsOptions });
   // A replication uses only the given credentials, even when the URL is that of a peer.
   if (spec.kind === 'remote') return overHttp({ url: spec.url, headers: spec.headers });
-  const url = led?.urlOf(spec.name);
-  const { source } = request;
-  const isMove = isTarget && source.kind === 'local' && 'movesInto' in databases.replication(source.name);
-  // A single-leader database takes the documents of a replica that moves in as late writes, which displace nothing.
-  const headers: RemoteDatabaseAddress['headers'] = isMove ? { [deposedLeaderRevisionsHeader]: 'true' } : {};
-  if (url !== undefined) return overHttp({ url, headers, prove: context.peerHeaders });
+  const isMoved = (isTarget && isMove(request, context)) || undefined;
+  const address = ledAddressOf(spec.name, isMoved === true, context);
+  if (address !== undefined) return overHttp(address);
   const createDatabase = create ? (led?.create ?? localDatabaseCreator(databases)) : undefined;
-  return new LocalReplicationEndpoint({ databases, functions, name: spec.name, identity, selection, createDatabase });
+  return new LocalReplicationEndpoint({
+    databases,
+    functions,
+    name: spec.name,
+    identity,
+    selection,
+    createDatabase,
+    isMoved,
+  });
 }
 
 function localDatabaseCreator(databases: Databases): (name: string) => Promise<void> {

@@ -60,6 +60,8 @@ export interface LocalReplicationEndpointOptions {
   readonly functions: DesignFunctionService;
   /** Creates the database when it is missing. Undefined: it must exist. */
   readonly createDatabase: ((name: string) => Promise<void>) | undefined;
+  /** See DatabaseWriteOptions. */
+  readonly isMoved?: true | undefined;
 }
 
 export class LocalReplicationEndpoint implements ReplicationEndpoint {
@@ -170,7 +172,11 @@ export class LocalReplicationEndpoint implements ReplicationEndpoint {
   ): Promise<ReplicationTargetWriteReport> {
     const target = this.#database();
     const taken = target.keepsFieldVersions ? documents : documents.map(withoutFieldVersions);
-    return writeRevisionsToReplica(target, taken, { author: replicationsAuthor, signal });
+    return writeRevisionsToReplica(target, taken, {
+      author: replicationsAuthor,
+      isMoved: this.#options.isMoved,
+      signal,
+    });
   }
 
   async ensureFullCommit(): Promise<void> {
@@ -277,6 +283,7 @@ interface InsertOptions {
   readonly author: WriteUserContext | undefined;
   /** See DatabaseWriteOptions. */
   readonly isGathered?: true | undefined;
+  readonly isMoved?: true | undefined;
   readonly results: ReplicationWriteFailureCollector;
   readonly signal: AbortSignal;
   /** Whether to reuse contents that leaves of the document already have here, instead of reading them again. */
@@ -287,7 +294,7 @@ interface InsertOptions {
 export async function writeRevisionsToReplica(
   target: Database,
   documents: readonly RevisionInTransit[],
-  options: Pick<InsertOptions, 'author' | 'isGathered' | 'signal'>,
+  options: Pick<InsertOptions, 'author' | 'isGathered' | 'isMoved' | 'signal'>,
 ): Promise<ReplicationTargetWriteReport> {
   const results = new ReplicationWriteFailureCollector();
   const missing = await insertAll(target, documents, { ...options, results, reuse: true });
@@ -302,7 +309,7 @@ async function insertAll(
   documents: readonly RevisionInTransit[],
   options: InsertOptions,
 ): Promise<readonly RevisionInTransit[]> {
-  const { author, isGathered, results, reuse } = options;
+  const { author, isGathered, isMoved, results, reuse } = options;
   const found: (ReplicatedRevision | undefined)[] = new Array(documents.length);
   const reading = new BoundedTaskGroup(readTogetherBytes);
   try {
@@ -321,7 +328,7 @@ async function insertAll(
   const revisions = found.filter((revision) => revision !== undefined);
   if (revisions.length === 0) return [];
   const missing: RevisionInTransit[] = [];
-  for (const outcome of await target.insert(revisions, { isCopy: author === undefined, isGathered })) {
+  for (const outcome of await target.insert(revisions, { isCopy: author === undefined, isGathered, isMoved })) {
     if (outcome.kind !== 'failed') continue;
     const { error, id } = outcome;
     const matching = documents.filter((document) => document.id === id);

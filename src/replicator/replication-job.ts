@@ -195,7 +195,7 @@ export class ReplicationJob {
     const { admit, checkpoints, source, target } = this.#endpoints;
     await source.open(signal);
     await target.open(signal);
-    await admit?.();
+    await admit?.(signal);
     if (!replicator.continuous) this.#goal ??= await source.newestSequence(signal);
     if (!replicator.useCheckpoints) return { kind: 'checkpoints_read', source: undefined, target: undefined };
     const { former, id } = await this.#options.checkpointIds(source, signal);

@@ -33,7 +33,8 @@
  *     l id                       local document
  *     a sha256                   blob record: digest, length, where its chunks are
  *     A chunk-set number         blob chunks
- *     p purge-sequence           purge record
+ *     p purge-sequence           purge record: see database/storage/purge-records.ts (JSON)
+ *     P id                       the purges of a document, by which late copies are dropped: see there, too (JSON)
  *     z                          the last compaction that ended here: see database/storage/compaction.ts
  *     e                          chapters of the changes feed: see database/feed/feed-chapters.ts (JSON)
  *     u                          chapters that a log has named: see database/feed/log-chapters.ts (JSON)
@@ -96,6 +97,7 @@ export const databaseKeyKinds = {
   blob: 0x61,
   chunk: 0x41,
   purge: 0x70,
+  purgeFence: 0x50,
   compacted: 0x7a,
   chapters: 0x65,
   logChapters: 0x75,
@@ -256,7 +258,7 @@ export class DatabaseKeyBuilder {
     this.#prefix = prefixed(DATABASE, u32(number));
   }
 
-  /** A key whose last part is text: kinds head and local. */
+  /** A key whose last part is text: kinds head, local and purgeFence. */
   ofText(kind: KeyKind, text: string): Uint8Array {
     // Most ids are ASCII, where code units are bytes. This is three times faster than the encoder on short ids.
     const key = this.#blank(kind, text.length);

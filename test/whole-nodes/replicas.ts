@@ -30,9 +30,9 @@ async function leavesAt(world: World, host: Host, name: string): Promise<Revisio
   return (leaves as Revision[]).filter(({ _deleted }) => !_deleted);
 }
 
-/** `id rev` for each revision, in one order. Purged documents are left out, because replicas may differ in them. */
-export function namesOf({ documents }: Database, revisions: readonly Revision[]): string[] {
-  const compared = revisions.filter(({ _id }) => !documents.purged.has(_id) && !_id.startsWith('_'));
+/** `id rev` for each revision, in one order. */
+export function namesOf(revisions: readonly Revision[]): string[] {
+  const compared = revisions.filter(({ _id }) => !_id.startsWith('_'));
   return compared.map(({ _id, _rev }) => `${_id} ${_rev}`).sort();
 }
 
@@ -45,7 +45,7 @@ export async function agreedLeaves(world: World, database: Database, name = data
   await world.eventually('replicas agree', async () => {
     const { members } = world.cluster;
     const replicas = await Promise.all(members.map((host) => leavesAt(world, host, name)));
-    const shown = replicas.map((each) => (typeof each === 'string' ? each : namesOf(database, each).join(', ')));
+    const shown = replicas.map((each) => (typeof each === 'string' ? each : namesOf(each).join(', ')));
     if (replicas.some((each) => typeof each === 'string') || new Set(shown).size > 1)
       return members.map((host, at) => `${name} at ${host.name}: ${shown[at]}`).join('\n');
     leaves = replicas[0] as Revision[];
@@ -71,20 +71,16 @@ export async function winnersOf(world: World, { name }: Database): Promise<Revis
 
 /** A complaint for `eventually`, unless a client has the winning revisions and no others. */
 export async function difference(world: World, database: Database, client: string, revisions: readonly Revision[]) {
-  const [had, wanted] = [revisions, await winnersOf(world, database)].map((each) => namesOf(database, each).join(', '));
+  const [had, wanted] = [revisions, await winnersOf(world, database)].map((each) => namesOf(each).join(', '));
   return had === wanted ? undefined : `${client} has ${had}, but ${database.name} has ${wanted}`;
 }
 
 /** The leaves that the other end of a replication does not know. It may know later revisions too, as after a restore. */
 export async function lackedOf(
-  database: Database,
   leaves: readonly Revision[],
   revsDiff: (asked: object) => Promise<Record<string, { readonly missing: readonly string[] }>>,
 ): Promise<string[]> {
   const revsOf = (id: string) => leaves.filter(({ _id }) => _id === id).map(({ _rev }) => _rev);
   const lacked = await revsDiff(Object.fromEntries(leaves.map(({ _id }) => [_id, revsOf(_id)])));
-  return namesOf(
-    database,
-    leaves.filter(({ _id, _rev }) => lacked[_id]?.missing.includes(_rev!)),
-  );
+  return namesOf(leaves.filter(({ _id, _rev }) => lacked[_id]?.missing.includes(_rev!)));
 }

@@ -77,7 +77,7 @@ export class ReplicaChangesFeed {
     options: StoreCommitOptions,
     adopt: (stored: readonly StoreOperation[]) => void,
   ) {
-    const { lastSequence, logChapter } = this.#database.counters;
+    const { lastSequence, logChapter, purgeSequence } = this.#database.counters;
     const hasChanges = batch.counters.lastSequence !== lastSequence;
     const chapter = hasChanges ? this.#chapters.next(lastSequence) : undefined;
     const operations = chapter ? [...batch.operations, chapter.operation] : batch.operations;
@@ -93,7 +93,8 @@ export class ReplicaChangesFeed {
     for (const [bucket, count] of batch.buckets) this.buckets.set(bucket, count);
     adopt(operations);
     if (hasChanges) this.#commits.committed();
-    this.#context.onCommit(hasChanges);
+    // A replica passes a purge on even if it had nothing to remove.
+    this.#context.onCommit(hasChanges || batch.counters.purgeSequence !== purgeSequence);
   }
 
   /** Fails the live readers. */

@@ -107,6 +107,7 @@ const dispensable: ReadonlySet<number | undefined> = new Set([
   databaseKeyKinds.grave,
   databaseKeyKinds.quarantine,
   databaseKeyKinds.purge,
+  databaseKeyKinds.purgeFence,
   databaseKeyKinds.compacted,
   databaseKeyKinds.chapters,
   databaseKeyKinds.logChapters,

@@ -56,7 +56,7 @@ export async function measureStorageUsage(
 ): Promise<DatabaseStorageUsage> {
   const usage = { ...noUsage };
   const contents = new Map<string, { readonly bytes: number; part: Part }>();
-  // Only chunks lie before the records of contents. A value that the disk lost must not stop all writes.
+  // Only chunks and the fences of purges lie before the records of contents. A value that the disk lost must not stop all writes.
   const records = { from: context.keys.range(databaseKeyKinds.blob).from, to: context.range.to };
   for await (const entries of context.store.scan(records, { onLost: () => {} })) {
     for (const entry of entries) {
@@ -102,6 +102,7 @@ function partOf(context: UsageContext, { key, value }: StoreEntry, exemptThrough
     case databaseKeyKinds.grave:
     case databaseKeyKinds.merkleDelta:
     case databaseKeyKinds.merklePart:
+    case databaseKeyKinds.purge:
       return 'exempt';
     default:
       return 'documents';

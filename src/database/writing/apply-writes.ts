@@ -49,6 +49,7 @@ import {
   readRevisionBodyInBatch,
   resolveAttachmentStubs,
 } from './edited-revision.ts';
+import { isCoveredByPurge } from './purge-fence.ts';
 import { deleteRemovedRevisionBodies, storeNewRevision, storeWinnerInDocumentHead } from './store-revision.ts';
 import { retryAfterValidationOutcome } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
@@ -60,6 +61,8 @@ export interface RevisionWriteSettings extends RevisionCreationSettings {
   readonly forgetsBranches?: boolean;
   /** Whether an entry of a log is applied. Its leader has given each revision a sequence, so every replica must. */
   readonly isEntry?: boolean;
+  /** Whether a client brings the replicated revisions, and so may write a purged one again; see purge-fence.ts. */
+  readonly isOfClient?: boolean;
 }
 
 interface ValidEdit {
@@ -152,11 +155,12 @@ export function applyReplicatedRevision(
   if (isLocal(id)) return failed(id, localIsNoDocument());
   if (!hasValidParentsAndStamp(arrival)) return failed(id, failure('bad_request', 'Malformed parents or stamp.'));
   if (arrival.stamp !== undefined) batch.seeStamp(arrival.stamp);
+  const written: EditOutcome = { kind: 'written', id, revision };
+  if (!settings.isEntry && !settings.isOfClient && isCoveredByPurge(batch, id, arrival)) return written;
   const present = readDocumentHeadForReplication(batch, id);
   if (present instanceof TercetError) return failed(id, present);
   const head =
     present ?? (batch.leaderless === undefined ? restoreTombstonesFromGrave : documentHeadFromGrave)(batch, id);
-  const written: EditOutcome = { kind: 'written', id, revision };
   const known = head === undefined ? undefined : findRevisionGraphNode(head.graph, revision);
   if (head !== undefined && known !== undefined && (known.stored || !isLeafRevision(head.graph, revision))) {
     if (batch.isDamaged(id) && !restoreBody(batch, head, arrival)) {
@@ -444,7 +448,7 @@ function keepEarlierStamp(
   const record = head && readRevisionBodyInBatch(batch, head, revision);
   if (stamp === undefined || head === undefined || record === undefined) return;
   const merged = mergeHlcStamps(record.stamp, stamp);
-  if (merged === record.stamp) return;
+  if (merged === record.stamp || isCoveredByPurge(batch, id, { revision, stamp })) return;
   if (revision === head.winner) batch.keepSequence(id, { ...head, stamp: merged });
   else batch.setBody(id, revision, { ...record, stamp: merged });
 }

@@ -3,7 +3,6 @@
  * `Database` uses it unless a replication strategy supplies another path.
  */
 
-import { parseRevision, type RevisionId } from '../../document/graph/revision.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import {
@@ -17,16 +16,17 @@ import { applyLocalDocumentUpdate } from '../local-documents.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, PurgeOutcome, ReplicatedRevision } from '../model.ts';
 import { type DatabaseSettings, decodeDatabaseSettings, encodeDatabaseSettings } from '../settings.ts';
 import type { BlobContent } from '../storage/blobs.ts';
-import { recordPurge, trimPurgeRecords } from '../storage/purge-records.ts';
-import {
-  applyDocumentEdits,
-  applyReplicatedRevisions,
-  purgeDocumentRevisions,
-  type RevisionWriteSettings,
-} from './apply-writes.ts';
+import { trimPurgeRecords } from '../storage/purge-records.ts';
+import { applyDocumentEdits, applyReplicatedRevisions, type RevisionWriteSettings } from './apply-writes.ts';
+import { applyPurgePlan, type PurgeRequest, planPurge } from './purge.ts';
 import type { WriteBatch } from './write-batch.ts';
 import { processInWriteBatches, writeCostWeights } from './write-batch-cost.ts';
-import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from './write-path.ts';
+import {
+  type DatabaseWriteOptions,
+  type DatabaseWritePath,
+  type LocalDocumentUpdate,
+  settingsForInsert,
+} from './write-path.ts';
 
 export interface WriteBatchStorageContext extends DatabaseStoreAndKeyBuilder {
   readonly settings: () => RevisionWriteSettings & DatabaseSettings;
@@ -45,17 +45,20 @@ export class LocalStoreWritePath implements DatabaseWritePath {
     );
   }
 
-  insert(revisions: readonly ReplicatedRevision[]): Promise<EditOutcome[]> {
+  insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     return this.#writeInBatches(revisions, (batch, part) => {
-      const settings = this.#database.applySettings();
+      const settings = settingsForInsert(this.#database.applySettings(), options);
       const outcomes = applyReplicatedRevisions(batch, part, settings);
       for (const id of idsToMergeAfterReplication(batch, outcomes)) mergeReplicatedConflict(batch, id, settings);
       return outcomes;
     });
   }
 
-  purge(request: ReadonlyMap<string, readonly string[]>): Promise<PurgeOutcome> {
-    return this.#database.submitPastGate((batch) => applyPurgeRequest(batch, request, this.#database.batchContext));
+  purge(request: PurgeRequest, options: DatabaseWriteOptions): Promise<PurgeOutcome> {
+    return this.#database.submitPastGate((batch) => {
+      const settings = this.#database.applySettings();
+      return applyPurgePlan(batch, planPurge(batch, request, { ...options, digest: settings.digest }), settings);
+    });
   }
 
   writeLocal(write: LocalDocumentUpdate): Promise<string> {
@@ -119,22 +122,6 @@ function* chargingForBytes<Write extends AnyWrite>(batch: WriteBatch, writes: re
   }
 }
 
-export function applyPurgeRequest(
-  batch: WriteBatch,
-  request: ReadonlyMap<string, readonly string[]>,
-  context: WriteBatchStorageContext,
-): PurgeOutcome {
-  const purged = new Map<string, readonly RevisionId[]>();
-  for (const [id, texts] of request) {
-    const wanted = texts.map((text) => parseRevision(text)).filter((revision) => revision !== undefined);
-    const revisions = purgeDocumentRevisions(batch, id, wanted);
-    purged.set(id, revisions);
-    if (revisions.length === 0) continue;
-    recordPurge(batch, context.keys, { id, revisions }, context.settings().purgedInfosLimit);
-  }
-  return purged;
-}
-
 export function applyDatabaseSettingsChange(
   batch: WriteBatch,
   change: Partial<DatabaseSettings>,
@@ -146,5 +133,5 @@ export function applyDatabaseSettingsChange(
   const before = decodeDatabaseSettings(current);
   const now = { ...before, ...change };
   batch.add({ kind: 'put', key, value: encodeDatabaseSettings(now) });
-  trimPurgeRecords(batch, keys, { before: before.purgedInfosLimit, now: now.purgedInfosLimit });
+  trimPurgeRecords(batch, { before: before.purgedInfosLimit, now: now.purgedInfosLimit });
 }

@@ -22,6 +22,7 @@ import { assert } from '../../errors/errors.ts';
 import { removeGraveOfRevivedDocument } from '../leaderless/forgetting.ts';
 import { revisionRecordBytes } from '../storage/batch-garbage.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
+import { stampAfterPurges } from './purge-fence.ts';
 import type { WriteBatch } from './write-batch.ts';
 
 interface NewRevision {
@@ -35,9 +36,11 @@ export function storeNewRevision(
   id: string,
   head: DocumentHead | undefined,
   grown: RevisionGraph,
-  added: NewRevision,
+  made: NewRevision,
   settings: { readonly revisionsLimit: number; readonly forgetsBranches?: boolean },
 ): void {
+  const stamp = stampAfterPurges(batch, id, { revision: made.revision, stamp: made.record.stamp });
+  const added = stamp === made.record.stamp ? made : { ...made, record: { ...made.record, stamp } };
   // A path can be longer than the limit only when the graph has more nodes than the limit.
   const graph =
     grown.nodes.length > settings.revisionsLimit ? stemRevisionGraph(grown, settings.revisionsLimit) : grown;
@@ -46,7 +49,7 @@ export function storeNewRevision(
     const winner = winningLeafOf(graph);
     assert(winner?.revision === added.revision, 'the first revision of a document wins');
     const deleted = winner.deleted;
-    const { attachments, body, stamp } = added.record;
+    const { attachments, body } = added.record;
     batch.setHead(id, { id, sequence: 0, graph, winner: added.revision, deleted, attachments, body, stamp });
     return;
   }

@@ -38,6 +38,7 @@ import type { ValidatableWrite, ValidationFunctions } from '../model.ts';
 import { readDocumentHead, readDocumentHeadRecord } from '../reading/reads.ts';
 import type { DatabaseCounterCorrection } from '../repair/recount.ts';
 import { BatchGarbage, storedBodyBytes } from '../storage/batch-garbage.ts';
+import { type PurgeFence, type PurgeRecordSource, readPurgeFences } from '../storage/purge-records.ts';
 import {
   changeRecordLeavesMax,
   type DocumentHead,
@@ -121,8 +122,9 @@ export interface WriteBatchContext extends Pick<ServerDatabaseContext, 'digest' 
   /** See AttachmentBlobStore.willBeNamed. */
   readonly willNameBlob: (blob: string) => boolean;
   readonly leaderless?: LeaderlessWriteBatch | undefined;
-  /** The node and the clock for new stamps. Absent in a database that makes none. */
-  readonly stamping?: { readonly node: string; readonly nowMs: () => number } | undefined;
+  readonly writer: { readonly node: string; readonly nowMs: () => number };
+  /** The same, for new stamps. Absent in a database that makes none. */
+  readonly stamping?: WriteBatchContext['writer'] | undefined;
   readonly keepsFieldVersions?: boolean;
   readonly forgetsBranches?: boolean;
   /** Documents of which the disk lost the head or a leaf, by id. */
@@ -139,6 +141,8 @@ export interface DamagedDocumentState {
   /** Whether no replica has the document. A revision that is joined then replaces it. */
   readonly isGivenUp: boolean;
 }
+
+const noPurgeFences: readonly PurgeFence[] = [];
 
 export class WriteBatch {
   readonly leaderless: LeaderlessWriteBatch | undefined;
@@ -249,6 +253,17 @@ export class WriteBatch {
   /** The name of this node, in a database that several nodes write. */
   get node(): string | undefined {
     return this.#context.stamping?.node;
+  }
+
+  /** The name of this node, in any database. */
+  get ownNode(): string {
+    return this.#context.writer.node;
+  }
+
+  /** The wall-clock time, or that of the highest stamp seen here if it is later. */
+  get latestTimeMs(): number {
+    const { counters, writer } = this.#context;
+    return Math.max(Math.floor(writer.nowMs()), this.#seen?.ms ?? 0, counters.leaderless?.seen.ms ?? 0);
   }
 
   /** A stamp for a new revision, above all stamps that were made or seen here. Undefined when the database has no stamps. */
@@ -456,8 +471,18 @@ export class WriteBatch {
     this.#supersededBytes = Math.max(this.#supersededBytes + bytes, 0);
   }
 
-  get purgeSequence(): number {
-    return this.#purgeSequence;
+  get purgeRecords(): PurgeRecordSource {
+    const { keys, store } = this.#context;
+    const get = (key: Uint8Array) => {
+      const pending = this.added(key) ?? { kind: 'put', value: store.get(key) };
+      return pending.kind === 'put' ? pending.value : undefined;
+    };
+    return { keys, get, purgeSequence: this.#purgeSequence };
+  }
+
+  /** Reads nothing in a database that has had no purge. */
+  purgeFencesOf(id: string): readonly PurgeFence[] {
+    return this.#purgeSequence === 0 ? noPurgeFences : readPurgeFences(this.purgeRecords, id);
   }
 
   nextPurgeSequence(): number {

@@ -15,11 +15,13 @@ import type {
   DocumentEdit,
   EditOutcome,
   PurgeOutcome,
+  ReplicatedPurge,
   ReplicatedRevision,
   WriteUserContext,
 } from '../model.ts';
 import type { DatabaseSettings } from '../settings.ts';
 import type { BlobContent } from '../storage/blobs.ts';
+import type { RevisionWriteSettings } from './apply-writes.ts';
 import type { MultiDocumentTransaction, TransactionOutcome } from './transaction.ts';
 import type { WriteBatch } from './write-batch.ts';
 
@@ -52,6 +54,10 @@ export interface DatabaseWriteOptions {
   readonly onOvertaken?: (overtaken: OvertakenDeposedLeaderRevision) => void;
   /** The revisions are copies from another node of the cluster, so no client is told that this node has them. */
   readonly isCopy?: boolean | undefined;
+  /** The revisions come from a replica that was replaced, or from a deposed leader. No client writes them now. */
+  readonly isMoved?: true | undefined;
+  /** For a purge without a request: the purges of another replica. */
+  readonly purges?: readonly ReplicatedPurge[];
   /** The base of a switch has gathered the write from another replica, so it passes a gate that is shut. */
   readonly isGathered?: true | undefined;
   /** The client sends a leaderless write to the other replicas itself, so this node stores it only here. */
@@ -60,6 +66,14 @@ export interface DatabaseWriteOptions {
   readonly quorum?: RequestedQuorum;
   /** Called with the receipt of a leaderless write; for a long write, once for each part. */
   readonly onQuorum?: (receipt: QuorumWriteReceipt) => void;
+}
+
+/** The settings by which a write path joins the revisions of an insert. */
+export function settingsForInsert(
+  settings: RevisionWriteSettings,
+  { isCopy, isMoved }: DatabaseWriteOptions,
+): RevisionWriteSettings {
+  return isCopy === true || isMoved === true ? settings : { ...settings, isOfClient: true };
 }
 
 export interface OvertakenDeposedLeaderRevision {

@@ -1,7 +1,7 @@
 /**
  * Shrinks a document's revision graph, for the write path of a database and for devices. Stemming forgets distant
- * ancestors, a purge removes leaves as if they had never existed, and compaction forgets bodies. None of this is
- * replicated: a replica that still has the removed parts brings them back by a union.
+ * ancestors, a purge removes leaves as if they had never existed, and compaction forgets bodies. A union with a replica
+ * that still has the removed parts brings them back; database/writing/purge.ts prevents that for a purge.
  *
  * The children of a stemmed node still name it (invariant 3 of revision-graph.ts), so that the last forgotten ancestor
  * does not count as a conflict when it arrives again.

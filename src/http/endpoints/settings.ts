@@ -9,7 +9,7 @@ import {
 import { limits } from '../../config/config.ts';
 import { usesLogReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
-import type { SecurityObject } from '../../database/model.ts';
+import type { ReplicatedPurge, SecurityObject } from '../../database/model.ts';
 import { type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
 import { stringifyLosslessJson } from '../../document/json/lossless-json.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
@@ -24,6 +24,8 @@ import { startStreamedResponse } from '../exchange/streamed-response.ts';
 import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { requireDatabaseAccessLevel } from '../request/access-control.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
+import { isOfMovingReplica } from '../request/moving-replica.ts';
+import { fetchMissingRevisions } from '../request/roaming.ts';
 import { listIndexDefinitionsInUse } from '../views/design-views.ts';
 import { forwardAdminRequestIfNotLeader, tryClusterReadBarrier } from './leader-requests.ts';
 
@@ -204,9 +206,15 @@ export async function handleEnsureFullCommit(exchange: HttpExchange, database: D
 }
 
 export async function handlePurge(exchange: HttpExchange, database: Database): Promise<void> {
+  if (isOfMovingReplica(exchange)) {
+    await database.insertPurges((await readJsonBody(exchange)) as readonly ReplicatedPurge[], exchange.writeOptions);
+    return sendJsonResponse(exchange, 201, { ok: true });
+  }
   const request = parseRevisionsByDocumentId(await readJsonObjectBody(exchange), limits.purgedRevisionsMax);
   // An id may name the person who is being erased.
   exchange.requested = { documents: request.size };
+  // The client may have read the revisions at another node.
+  await fetchMissingRevisions(exchange, database, request);
   const { purged, purgeSequence } = await database.purge(request, exchange.writeOptions);
   // Object.fromEntries defines own properties, so an id `__proto__` is handled like any other.
   sendJsonResponse(exchange, 201, { purge_seq: purgeSequence, purged: Object.fromEntries(purged) });

@@ -29,6 +29,7 @@ import {
 } from '../exchange/exchange.ts';
 import { readEnumParameter, readIntegerParameter, requestParameterReaderOfQuery } from '../input/parameter-source.ts';
 import { bufferSmallRequestBody } from './leader-forwarding.ts';
+import { isOfMovingReplica } from './moving-replica.ts';
 import { withSessionConsistency } from './session-consistency.ts';
 
 /** Endpoints that give the same answer on all nodes, or that concern one node only. */
@@ -165,18 +166,22 @@ const noRequestedQuorum: RequestedQuorum = {};
 // --- writes
 
 function writeHandling(
-  { services }: HttpExchange,
+  exchange: HttpExchange,
   { owners: all, settings }: LeaderlessPlacement,
   quorum: RequestedQuorum,
 ): RequestConsistencyOptions {
   const receipts: QuorumWriteReceipt[] = [];
   return {
-    writeOptions: { quorum, onQuorum: (receipt) => receipts.push(receipt) },
+    writeOptions: {
+      quorum,
+      isMoved: isOfMovingReplica(exchange) || undefined,
+      onQuorum: (receipt) => receipts.push(receipt),
+    },
     consistencyHeaders: consistencyHeadersForWrite(receipts, () => quorumHeader(receipts, quorum.w ?? settings.w)),
     sessionPositions: () =>
       receipts.length === 0
         ? [heldBy(all)]
-        : receipts.map(({ owners }) => heldBy(owners.length > 0 ? owners : [services.node.name])),
+        : receipts.map(({ owners }) => heldBy(owners.length > 0 ? owners : [exchange.services.node.name])),
   };
 }
 

@@ -10,7 +10,6 @@
 
 import { formatOnBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { leaderWaitTimeoutMs } from '../../config/config.ts';
-import { deposedLeaderRevisionsHeader } from '../../database/writing/late-revision.ts';
 import type { SingleLeaderAckReceipt } from '../../database/writing/write-path.ts';
 import { type ErrorSubcode, failure, TercetError } from '../../errors/errors.ts';
 import { laterLogPosition } from '../../replication/feed-position.ts';
@@ -34,6 +33,7 @@ import {
   forwardUnlessLeader,
   localCauseOfNoLeader,
 } from './leader-forwarding.ts';
+import { isOfMovingReplica } from './moving-replica.ts';
 import { parseSessionPositionsHeader, sessionNotReachedErrorText } from './session-consistency.ts';
 
 /** @throws TercetError at once, even though other errors reject the promise */
@@ -55,7 +55,7 @@ export function routeSingleLeaderRequest(
 // --- writes
 
 /** The sender needs no word of overtaken revisions, whose tombstones keep their content. */
-const lateRevisionOptions = { onOvertaken: () => {} };
+const lateRevisionOptions = { isMoved: true, onOvertaken: () => {} } as const;
 
 async function routeWrite(exchange: HttpExchange, cluster: LeadershipServices): Promise<NodeRoutingResult> {
   const ack = parseRequestedWriteAck(exchange.query);
@@ -80,9 +80,7 @@ async function routeWrite(exchange: HttpExchange, cluster: LeadershipServices): 
       ack,
       onBehalfOf: isForwarded ? formatOnBehalfOfHeader(exchange.principal) : undefined,
       onReceipt: (receipt) => receipts.push(receipt),
-      ...(exchange.principal.isPeer &&
-        exchange.header(deposedLeaderRevisionsHeader) !== undefined &&
-        lateRevisionOptions),
+      ...(isOfMovingReplica(exchange) && lateRevisionOptions),
     },
     consistencyHeaders: consistencyHeadersForWrite(receipts, () => (wantsReceipt ? receiptHeader(receipts) : [])),
     position: () =>

@@ -40,6 +40,7 @@ import {
   type RevisionDeliveryOutcome,
 } from '../messages/revision-sender.ts';
 import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
+import { copyPurgesFromReplica } from '../purge.ts';
 
 export interface AntiEntropyRoundContext {
   readonly transport: PeerRequester;
@@ -77,6 +78,7 @@ export class AntiEntropyRound {
   readonly #peer: string;
   #comparedBytes = 0;
   #error: string | undefined;
+  #purgesCopied: Promise<void> | undefined;
 
   constructor(context: AntiEntropyRoundContext, set: LeaderlessReplicaSet, peer: string) {
     this.#context = context;
@@ -106,6 +108,9 @@ export class AntiEntropyRound {
         case 'ask':
           return await this.#requestMerkleTree(effect.request);
         case 'read':
+          // A replica that lacks a purge would keep the revision, and offer it in every round.
+          this.#purgesCopied ??= copyPurgesFromReplica(this.#set, this.#peer, this.#context.transport);
+          await this.#purgesCopied;
           return { kind: 'read', entries: await entriesOf(this.#set, effect.buckets) };
         case 'dig':
           await leaderlessStateOf(this.#set).bury(effect.graves);

@@ -1,5 +1,6 @@
 /** Declares the rare JSON requests between leaderless replicas, which bootstrap, purge and anti-entropy send. */
 
+import { purgePageFieldShapes, replicatedPurgesShape } from '../../cluster/purge-codec.ts';
 import { DamagedRevisionGraphError } from '../../document/graph/graph-bytes.ts';
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
@@ -17,6 +18,8 @@ type GraveJson = DecodedValueOf<typeof grave>;
 const identity = json.string;
 /** `graph` is in base64, as document/graph/graph-codec.ts writes it. */
 const grave = json.object({ idDigest: json.string, graph: json.string });
+
+const purgeRequest = json.array(json.tuple(json.string, json.strings));
 
 const bootstrapProgress = json.objectOf<ReplicaBootstrapProgress>({
   startedAtMs: json.number,
@@ -36,8 +39,17 @@ export const replicaControlPeerRequest = declarePeerRequest('replicaControl', {
     bury: { identity, graves: json.array(grave) },
     /** Asks for the replica's readiness. This key, `isWhole` (caught up) and `fill` (bootstrap) are part of the format. */
     standing: { identity },
-    /** Asks to remove these revisions of these documents as if they had never existed. */
-    purge: { identity, request: json.array(json.tuple(json.string, json.strings)) },
+    /** Asks to remove these revisions as if they had never existed. Nodes before 0.5.0 know only `request`. */
+    purge: {
+      identity,
+      request: purgeRequest,
+      /** What the owners have planned for the request. */
+      purges: replicatedPurgesShape.optional(),
+      /** Asks only what the replica would purge for this request. */
+      plan: purgeRequest.optional(),
+      /** Asks only for the replica's purges after this cursor. */
+      after: json.string.optional(),
+    },
   }),
   response: json.union('kind', {
     done: {},
@@ -56,7 +68,11 @@ export const replicaControlPeerRequest = declarePeerRequest('replicaControl', {
       /** The nodes that it counts as owners. */
       owners: json.strings.optional(),
     },
-    purged: { purged: json.array(json.tuple(json.string, json.array(json.stringOf<RevisionId>()))) },
+    purged: {
+      purged: json.array(json.tuple(json.string, json.array(json.stringOf<RevisionId>()))),
+      planned: replicatedPurgesShape.optional(),
+      page: json.object(purgePageFieldShapes).optional(),
+    },
   }),
   timeoutMs: 5_000,
 });

@@ -2,7 +2,6 @@
 
 import type { Database } from '../../database/database.ts';
 import { merkleTreeNotReadyMessage } from '../../database/leaderless/leaderless-replica.ts';
-import { applyPurgeRequest } from '../../database/writing/local-store-write-path.ts';
 import { TercetError } from '../../errors/errors.ts';
 import type { PeerInbox, PeerInboxRequestHandler, PeerRequestRegistryRow } from '../../peers/inbox.ts';
 import { peerMessageRegistry } from '../../peers/messages.ts';
@@ -10,6 +9,7 @@ import { PeerRequestRefusal, toPeerRequestRefusal } from '../../peers/peer-accep
 import { handleMerkleTreeRequest } from '../anti-entropy/anti-entropy-round.ts';
 import { handleMerkleRootsRequest } from '../anti-entropy/merkle-roots.ts';
 import type { LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
+import { handlePurgeMessage } from '../purge.ts';
 import { type PeerAttachmentSender, receiveAttachmentChunk } from './attachment-transfer.ts';
 import {
   graveFromJson,
@@ -95,12 +95,10 @@ export class ReplicaRequestRouter {
       }
       case 'standing':
         return { kind: 'standing', ...(await this.#readiness(request.identity)) };
-      case 'purge': {
-        const database = this.#databaseOf(request.identity);
-        const revisionsById = new Map(request.request);
-        const purged = await database.submit((batch) => applyPurgeRequest(batch, revisionsById, database.batchContext));
-        return { kind: 'purged', purged: [...purged] };
-      }
+      case 'purge':
+        return handlePurgeMessage(this.#databaseOf(request.identity), request).catch((error: unknown) => {
+          throw toPeerRequestRefusal(error);
+        });
     }
   }
 

@@ -26,12 +26,14 @@ import {
   applyReplicatedRevisions,
   type RevisionWriteSettings,
 } from '../../database/writing/apply-writes.ts';
+import type { PurgeRequest } from '../../database/writing/purge.ts';
 import { isDesignDocId, type WriteBatch } from '../../database/writing/write-batch.ts';
-import type {
-  DatabaseWriteOptions,
-  DatabaseWritePath,
-  LocalDocumentUpdate,
-  QuorumWriteReceipt,
+import {
+  type DatabaseWriteOptions,
+  type DatabaseWritePath,
+  type LocalDocumentUpdate,
+  type QuorumWriteReceipt,
+  settingsForInsert,
 } from '../../database/writing/write-path.ts';
 import { clampHlcStampToNow } from '../../document/hlc-stamp.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
@@ -60,8 +62,6 @@ export interface QuorumWritePathContext {
   readonly changeSettings: (database: string, change: Partial<DatabaseSettings>) => Promise<void>;
   readonly purge: (set: LeaderlessReplicaSet, request: PurgeRequest) => Promise<PurgeOutcome>;
 }
-
-type PurgeRequest = Parameters<DatabaseWritePath['purge']>[0];
 
 export class QuorumWritePath implements DatabaseWritePath {
   readonly #context: QuorumWritePathContext;
@@ -102,7 +102,9 @@ export class QuorumWritePath implements DatabaseWritePath {
   insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     if (options.isGathered === true) return this.#context.local.insert(revisions, options);
     if (options.coordinator === 'client') return this.#insertLocally(revisions, options);
-    return this.#writeInParts(revisions, options, applyReplicatedRevisions);
+    return this.#writeInParts(revisions, options, (batch, part, settings) =>
+      applyReplicatedRevisions(batch, part, settingsForInsert(settings, options)),
+    );
   }
 
   #insertLocally(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
@@ -114,7 +116,9 @@ export class QuorumWritePath implements DatabaseWritePath {
     return this.#context.local.insert(arrivals, options);
   }
 
-  purge(request: PurgeRequest): Promise<PurgeOutcome> {
+  purge(request: PurgeRequest, options: DatabaseWriteOptions): Promise<PurgeOutcome> {
+    // Anti-entropy brings the purges of another replica to the owners that lack them.
+    if (options.purges !== undefined) return this.#context.local.purge(request, options);
     return this.#context.purge(this.#set(), request);
   }
 

@@ -8,7 +8,8 @@ import type { Database } from '../../database/database.ts';
 import { putLocalDocument } from '../../database/local-documents.ts';
 import type { AttachmentEdit, EditOutcome, ReplicatedRevision } from '../../database/model.ts';
 import { applyReplicatedRevision, type RevisionWriteSettings } from '../../database/writing/apply-writes.ts';
-import { applyDatabaseSettingsChange, applyPurgeRequest } from '../../database/writing/local-store-write-path.ts';
+import { applyDatabaseSettingsChange } from '../../database/writing/local-store-write-path.ts';
+import { applyPurgePlan, planPurge } from '../../database/writing/purge.ts';
 import type { WriteBatch } from '../../database/writing/write-batch.ts';
 import { processInWriteBatches, takeUntilBatchFull } from '../../database/writing/write-batch-cost.ts';
 import type { KeyValueStore, StoreCommitOptions } from '../../store/store.ts';
@@ -194,7 +195,7 @@ function unappliableError(
   );
 }
 
-type EverySetting = Record<keyof RevisionWriteSettings, unknown>;
+type EverySetting = Record<Exclude<keyof RevisionWriteSettings, 'isOfClient'>, unknown>;
 
 function toReplicatedRevision(logged: RaftLoggedRevision): ReplicatedRevision {
   const { body, deleted, id, marks: fieldVersions, parents, path, revision, stamp } = logged;
@@ -219,9 +220,13 @@ function applyCommand(batch: WriteBatch, command: BatchCommand, { batchContext }
     case 'local':
       putLocalDocument(batch, batchContext, command);
       return;
-    case 'purge':
-      applyPurgeRequest(batch, new Map(command.request), batchContext);
+    case 'purge': {
+      const [request, settings] = [new Map(command.request), batchContext.settings()];
+      const { purges = [], timeMs: nowMs } = command;
+      const plan = nowMs === undefined ? { request, purges } : planPurge(batch, request, { ...settings, nowMs });
+      applyPurgePlan(batch, plan, settings);
       return;
+    }
     case 'settings':
       applyDatabaseSettingsChange(batch, command.change, batchContext);
       return;

@@ -13,6 +13,7 @@ import type {
   AckSettings,
   ActiveStrategySwitch,
   LeaderlessOwnerNode,
+  ReplicatedPurge,
   ReplicationStrategyChoice,
 } from '../../database/model.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
@@ -125,6 +126,10 @@ export type RaftCommand =
       readonly kind: 'purge';
       readonly database: DatabaseRaftRef;
       readonly request: readonly (readonly [id: string, revisions: readonly string[]])[];
+      /** The time of a client's purge. Each replica finds the ancestors itself. Leaders before 0.5.0 name no time. */
+      readonly timeMs?: number;
+      /** The purges of another region, which cover the leaves in `request`. */
+      readonly purges?: readonly ReplicatedPurge[];
     })
   | (WithIdentity & {
       readonly kind: 'chunk';

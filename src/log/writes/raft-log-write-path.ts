@@ -30,7 +30,7 @@ import type { DatabaseSettings } from '../../database/settings.ts';
 import type { BlobContent } from '../../database/storage/blobs.ts';
 import { applyDocumentEdit, applyReplicatedRevision } from '../../database/writing/apply-writes.ts';
 import { applyDeposedLeaderRevision } from '../../database/writing/late-revision.ts';
-import { applyPurgeRequest } from '../../database/writing/local-store-write-path.ts';
+import { applyPurgePlan, type PurgeRequest, planPurge } from '../../database/writing/purge.ts';
 import {
   type MultiDocumentTransaction,
   type TransactionOutcome,
@@ -38,10 +38,11 @@ import {
 } from '../../database/writing/transaction.ts';
 import type { WriteBatch } from '../../database/writing/write-batch.ts';
 import { takeUntilBatchFull } from '../../database/writing/write-batch-cost.ts';
-import type {
-  DatabaseWriteOptions,
-  DatabaseWritePath,
-  LocalDocumentUpdate,
+import {
+  type DatabaseWriteOptions,
+  type DatabaseWritePath,
+  type LocalDocumentUpdate,
+  settingsForInsert,
 } from '../../database/writing/write-path.ts';
 import { keptBranchGenerationsMin } from '../../document/graph/old-branches.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
@@ -217,14 +218,15 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
 
   insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     const check = (batch: WriteBatch, incoming: ReplicatedRevision): ValidatedDocumentWrite => {
+      const settings = settingsForInsert(this.#settings(), options);
       const { lastSequence } = batch;
       const localFieldVersions = () =>
         incoming.marks === undefined ? undefined : batch.fieldVersionsOf(incoming.id, incoming.revision);
       const fieldVersionsBefore = localFieldVersions();
       const { outcome, keptBy } =
         options.onOvertaken === undefined
-          ? { outcome: applyReplicatedRevision(batch, incoming, this.#settings()), keptBy: undefined }
-          : applyDeposedLeaderRevision(batch, incoming, this.#settings());
+          ? { outcome: applyReplicatedRevision(batch, incoming, settings), keptBy: undefined }
+          : applyDeposedLeaderRevision(batch, incoming, settings);
       // A revision that is known already need not be logged again, unless it lacked its field versions.
       const mustBeLogged =
         outcome.kind === 'written' &&
@@ -305,12 +307,27 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
     return { result, logged: await log.tryPropose(commands, ack, options) };
   }
 
-  async purge(request: ReadonlyMap<string, readonly string[]>, options: DatabaseWriteOptions): Promise<PurgeOutcome> {
-    const { database } = this.#context;
-    return this.#locked([...request.keys()], () => {
-      const purged = database.preview((batch) => applyPurgeRequest(batch, request, database.batchContext));
-      return this.#propose(purged, this.#command({ kind: 'purge', request: [...request] }), options);
-    });
+  /** A deposed leader brings no purge back, so even with `async` one is acknowledged only once it is committed. */
+  async purge(request: PurgeRequest, requested: DatabaseWriteOptions): Promise<PurgeOutcome> {
+    const { ack, database, log } = this.#context;
+    const isAsync = (requested.ack?.policy ?? ack().policy) === 'async';
+    const options = isAsync ? withAckOnlyAfterCommit(ack(), requested) : requested;
+    const { purges } = options;
+    const logPurge = async () => {
+      const { commands, result } = database.preview((batch) => {
+        const settings = this.#settings();
+        const plan = planPurge(batch, request, { digest: settings.digest, purges });
+        const source = purges === undefined ? { timeMs: batch.latestTimeMs } : { purges: plan.purges };
+        const command = this.#command({ kind: 'purge', request: [...plan.request], ...source });
+        return {
+          result: applyPurgePlan(batch, plan, settings),
+          commands: source.purges?.length === 0 ? [] : [command],
+        };
+      });
+      return { result, logged: await log.tryPropose(commands, ack(), options) };
+    };
+    // The stream compares revisions next. It must not take a purged one for known.
+    return this.#locked([...new Set(purges?.map(({ id }) => id) ?? request.keys())], logPurge, 'applied');
   }
 
   async writeLocal(write: LocalDocumentUpdate, options: DatabaseWriteOptions): Promise<string> {

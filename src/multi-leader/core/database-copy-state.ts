@@ -98,9 +98,9 @@ export class DatabasePullState<Rows> {
    */
   takeUpdateBatch(): ChangeFeedBatch<Rows> | undefined {
     if (this.#update === undefined || this.reading !== undefined) return undefined;
-    const { batch, end } = this.#update;
+    const { batch, end, purges } = this.#update;
     this.#update = undefined;
-    if (isAtEnd(this.received, end)) return undefined;
+    if (isAtEnd(this.received, end) && purges === this.received?.purges) return undefined;
     this.mustRead = true;
     return batch !== undefined && continues(batch, this.received) ? batch : undefined;
   }

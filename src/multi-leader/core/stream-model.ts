@@ -25,6 +25,8 @@ export interface SourceFeedCursor {
   readonly end: FeedPosition;
   /** The changes up to `place` include all entries of the source region's log through this one. */
   readonly entry?: number | undefined;
+  /** The source's last purge at the time of reading. Absent: it has had none, or runs a release before 0.5.0. */
+  readonly purges?: string | undefined;
 }
 
 /** The record in a replica that says how much of a source's replica it has. */
@@ -54,6 +56,8 @@ export interface DatabaseFeedUpdate<Rows> {
   readonly database: string;
   /** The end of its feed. */
   readonly end: FeedPosition;
+  /** Its last purge; see SourceFeedCursor. */
+  readonly purges?: string | undefined;
   /** Its last changes, if they are few. */
   readonly batch: ChangeFeedBatch<Rows> | undefined;
 }
@@ -100,8 +104,14 @@ export type MultiLeaderStreamEffect<Rows> =
   | { readonly kind: 'ask'; readonly request: FeedUpdatesRequest }
   | { readonly kind: 'wake'; readonly timer: MultiLeaderStreamTimer; readonly delayMs: number }
   | { readonly kind: 'read'; readonly task: number; readonly request: ChangeBatchRequest }
-  /** Compare the rows, fetch revisions that are missing and did not come along, and commit them to the present replica. */
-  | { readonly kind: 'write'; readonly task: number; readonly database: string; readonly batch: ChangeFeedBatch<Rows> }
+  /** Copy new purges, compare the rows, fetch missing revisions that did not come along, and commit them to the present replica. */
+  | {
+      readonly kind: 'write';
+      readonly task: number;
+      readonly database: string;
+      readonly batch: ChangeFeedBatch<Rows>;
+      readonly purgesAfter: string | undefined;
+    }
   | {
       readonly kind: 'save';
       readonly task: number;

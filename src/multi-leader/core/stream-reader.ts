@@ -236,7 +236,8 @@ export class MultiLeaderStreamReader<Rows> {
     const [next] = copy.batches;
     if (next === undefined) return;
     const task = this.#begin({ kind: 'write', copy, holds: next.kind });
-    this.#effects.push({ kind: 'write', task, database: copy.database, batch: next.batch });
+    const purgesAfter = copy.committed?.purges;
+    this.#effects.push({ kind: 'write', task, database: copy.database, batch: next.batch, purgesAfter });
   }
 
   #onBatchWritten(copy: DatabasePullState<Rows>, counts: MultiLeaderRevisionCounts): void {

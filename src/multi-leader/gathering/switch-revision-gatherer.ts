@@ -171,6 +171,7 @@ class GatheredFeed {
       database,
       replica,
       batch,
+      purgesAfter: since?.purges,
       clock: this.#clock,
       signal,
       onRefused,

@@ -25,7 +25,8 @@ export function readMultiLeaderStreamCheckpoint(replica: Database, id: string): 
   if (stored?.session_id !== replica.incarnation) return checkpointAfterSwitch(replica);
   const { doc_write_failures: passedOver, source_end_seq: end, source_last_seq: sequence } = stored;
   const isValid = typeof sequence === 'string' && typeof end === 'string' && typeof passedOver === 'number';
-  return isValid ? checkpointOf({ sequence, end, passedOver }) : noCheckpoint;
+  const purges = typeof stored.source_purges === 'string' ? stored.source_purges : undefined;
+  return isValid ? checkpointOf({ sequence, end, passedOver, purges }) : noCheckpoint;
 }
 
 /** After a switch all replicas begin with the feed of its base, which they need not compare. */
@@ -47,6 +48,7 @@ export async function writeMultiLeaderStreamCheckpoint(
     session_id: replica.incarnation,
     source_end_seq: reach && formatFeedPosition(reach.end),
     source_last_seq: reach?.sequence,
+    source_purges: reach?.purges,
   };
   await replica.replaceLocal({ id: `_local/${id}`, named: undefined, body: Buffer.from(JSON.stringify(stored)) });
 }
@@ -66,9 +68,10 @@ function checkpointOf(stored: {
   readonly sequence: string;
   readonly end: string;
   readonly passedOver: number;
+  readonly purges?: string | undefined;
 }): MultiLeaderStreamCheckpoint {
-  const { passedOver, sequence } = stored;
+  const { passedOver, purges, sequence } = stored;
   const [reached, end] = [sequence, stored.end].map((token) => feedPositionsInToken(parseSinceToken(token))[0]);
   if (reached === undefined || end === undefined || reached.place > end.place) return noCheckpoint;
-  return { reach: { place: reached.place, sequence, end }, passedOver };
+  return { reach: { place: reached.place, sequence, end, purges }, passedOver };
 }

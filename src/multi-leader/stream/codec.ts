@@ -8,6 +8,7 @@
  */
 
 import { feedPositionFieldSchemas } from '../../cluster/feed-position-fields.ts';
+import { purgePageFieldShapes } from '../../cluster/purge-codec.ts';
 import {
   decodeWireRevision,
   encodeWireRevision,
@@ -31,7 +32,8 @@ export const revisionFetchResponseBytesMax = 1_048_576;
 const [database, end] = [json.string, json.object(feedPositionFieldSchemas)];
 const namedLeaves = json.array(json.tuple(json.string, json.string));
 const position = json.object({ run: json.string, after: json.number, through: json.number });
-const reach = json.object({ place: json.number, sequence: json.string, end, entry: json.number.optional() });
+const purges = json.string.optional();
+const reach = json.object({ place: json.number, sequence: json.string, end, entry: json.number.optional(), purges });
 /** In the JSON of an answer, the rows of a batch are the number of its parts. */
 const batchShape = json.objectOf<ChangeFeedBatch<number>>({
   after: json.number,
@@ -42,7 +44,7 @@ const batchShape = json.objectOf<ChangeFeedBatch<number>>({
   functions: namedLeaves.optional(),
 });
 const batch = batchShape.optional();
-const databases = json.array(json.objectOf<DatabaseFeedUpdate<number>>({ database, end, batch }));
+const databases = json.array(json.objectOf<DatabaseFeedUpdate<number>>({ database, end, purges, batch }));
 const failed = json.object({ id: json.string, revision: json.string, reason: json.string });
 /** The transport notices a silent peer within seconds. This time only has to let all answers pass a slow line. */
 const timeoutMs = 300_000;
@@ -77,6 +79,12 @@ export const multiLeaderStreamPeerRequests = {
     request: json.object({ database, end, leaves: namedLeaves }),
     /** The parts have the first `answered` leaves, or those that came from them. */
     response: withParts(json.object({ answered: json.number, failed: json.array(failed) })),
+    timeoutMs,
+  }),
+  streamPurges: declarePeerRequest('streamPurges', {
+    request: json.object({ database, after: purges }),
+    /** `leaves`: those that the purged documents still have. */
+    response: json.object({ ...purgePageFieldShapes, leaves: json.array(json.tuple(json.string, json.strings)) }),
     timeoutMs,
   }),
   streamContent: declarePeerRequest('streamContent', {

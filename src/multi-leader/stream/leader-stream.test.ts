@@ -141,6 +141,21 @@ async function attach(database: Database, id: string, content: Buffer): Promise<
   return blob.blob;
 }
 
+test('a purge that removes nothing at the source is passed on, and is not read again after a restart', async () => {
+  const [from, to] = await createBoth('notes');
+  await writeDocument(from, 'kept', {});
+  const revision = await writeDocument(to, 'purged', {});
+  startStream();
+  await untilSaved('notes');
+  await from.insertPurges([{ id: 'purged', revisions: [revision], ancestors: [], timeMs: Date.now() }]);
+  await until(() => expect(to.read('purged').kind).toBe('missing'));
+  await writeDocument(from, 'later', {});
+  await untilSaved('notes');
+  startStream();
+  await untilSaved('notes');
+  expect(countOf(peerMessageRegistry.streamPurges)).toBe(1);
+});
+
 test('marks come along with their revisions, whether these are carried or fetched', async () => {
   const [from, to] = await createBoth('notes');
   for (const database of [from, to]) await database.setResolver('merge');

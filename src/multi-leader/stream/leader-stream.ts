@@ -90,7 +90,9 @@ export class MultiLeaderReplicationStream {
     const replica = this.#replica(database);
     try {
       for await (const batch of this.#source.feed(database)) {
-        await this.#write({ batch, database, replica, onRefused: callbacks.onRefused });
+        // The stream copies the purges.
+        const purgesAfter = batch.reach.purges;
+        await this.#write({ batch, database, purgesAfter, replica, onRefused: callbacks.onRefused });
         if (batch.pending === 0) return undefined;
         callbacks.onPending(batch.pending);
       }
@@ -161,8 +163,14 @@ export class MultiLeaderReplicationStream {
       await writeMultiLeaderStreamCheckpoint(replica, checkpointIdOf(replica), effect.checkpoint);
       return { kind: 'saved', task };
     }
-    const { batch, database } = effect;
-    const counts = await this.#write({ batch, database, replica, onRefused: (refusal) => onRefused(replica, refusal) });
+    const { batch, database, purgesAfter } = effect;
+    const counts = await this.#write({
+      batch,
+      database,
+      purgesAfter,
+      replica,
+      onRefused: (refusal) => onRefused(replica, refusal),
+    });
     return { kind: 'written', task, counts };
   }
 

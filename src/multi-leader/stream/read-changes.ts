@@ -90,7 +90,13 @@ export async function readChangeFeedBatch(
   const parts = writer.endPart();
   const reached = positionOf(sequence);
   const entry = pending === 0 ? lastEntry : undefined;
-  const reach = { place: reached.place, sequence, entry, end: reached.place > end.place ? reached : end };
+  const reach = {
+    place: reached.place,
+    sequence,
+    entry,
+    end: reached.place > end.place ? reached : end,
+    purges: database.purgeCursor(),
+  };
   const { bytes, hasBodies } = writer;
   const functions = rowCount > 0 && database.hasValidation && { functions: validationDesignsOf(database) };
   return { batch: { after, reach, rows: parts.length, rowCount, pending, ...functions }, parts, bytes, hasBodies };

@@ -38,9 +38,10 @@ export class MultiLeaderStreamClient {
   async updates(request: MultiLeaderStreamRequests['streamUpdates']): Promise<FeedUpdatesResponse<EncodedChangeRows>> {
     const { json, parts } = await this.#request(multiLeaderStreamPeerRequests.streamUpdates, request);
     const left = [...parts];
-    const databases = json.databases.map(({ batch, database, end }) => ({
+    const databases = json.databases.map(({ batch, database, end, purges }) => ({
       database,
       end,
+      purges,
       batch: batch && { ...batch, rows: left.splice(0, batch.rows) },
     }));
     return { ...json, databases };
@@ -65,6 +66,10 @@ export class MultiLeaderStreamClient {
       if (batch.pending === 0) return;
       since = batch.reach;
     }
+  }
+
+  purges(request: MultiLeaderStreamRequests['streamPurges']): Promise<MultiLeaderStreamResponse<'streamPurges'>> {
+    return this.#request(multiLeaderStreamPeerRequests.streamPurges, request);
   }
 
   async *revisions(request: MultiLeaderStreamRequests['streamRevisions']): AsyncIterable<{

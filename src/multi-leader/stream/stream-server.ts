@@ -15,6 +15,7 @@ import {
   type MultiLeaderStreamResponse,
   multiLeaderStreamPeerRequests,
 } from './codec.ts';
+import { readPurgesWithLeaves } from './copy-purges.ts';
 import {
   type ChangeFeedBatchReadOptions,
   type EncodedChangeBatch,
@@ -62,6 +63,9 @@ export class MultiLeaderStreamServer implements LifecycleComponent {
     this.#handle(multiLeaderStreamPeerRequests.streamBatch, (request, isOldest) => this.#batch(request, isOldest));
     this.#handle(multiLeaderStreamPeerRequests.streamRevisions, (request, isOldest) =>
       this.#revisions(request, isOldest),
+    );
+    this.#handle(multiLeaderStreamPeerRequests.streamPurges, async ({ after, database }) =>
+      readPurgesWithLeaves(this.#replica(database), after),
     );
     this.#handle(multiLeaderStreamPeerRequests.streamContent, ({ blob, database, start }) =>
       readAttachmentChunk(this.#replica(database), blob, start),
@@ -116,7 +120,8 @@ export class MultiLeaderStreamServer implements LifecycleComponent {
         after === undefined
           ? undefined
           : await lastChanges(replica, { after, bytesMax: bytesLeft, bodiesExceptOf: heardElsewhere, isOldest });
-      databases.push({ database, end: read?.batch.reach.end ?? feedEndPositionOf(replica), batch: read?.batch });
+      const { end, purges } = read?.batch.reach ?? { end: feedEndPositionOf(replica), purges: replica.purgeCursor() };
+      databases.push({ database, end, purges, batch: read?.batch });
       if (read === undefined) continue;
       parts.push(...read.parts);
       bytesLeft -= read.bytes;

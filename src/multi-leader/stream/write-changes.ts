@@ -25,6 +25,7 @@ import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
 import { runInTimeSlices } from '../../runtime/time-slices.ts';
 import type { ChangeFeedBatch } from '../core/stream-model.ts';
 import { decodeLeafRevisions, type EncodedChangeRows } from './codec.ts';
+import { copyPurges } from './copy-purges.ts';
 import type { MultiLeaderStreamClient } from './stream-client.ts';
 
 /** One part is compared while others wait for the disk or the network. */
@@ -42,6 +43,8 @@ export interface ChangeBatchApplyOptions
     Pick<ReplicationDocumentRetryContext, 'clock' | 'onRefused' | 'signal'> {
   readonly replica: Database;
   readonly batch: ChangeFeedBatch<EncodedChangeRows>;
+  /** The replica has the purges of the source through this cursor. */
+  readonly purgesAfter: string | undefined;
   /** See DatabaseWriteOptions. */
   readonly isGathered?: true;
 }
@@ -71,6 +74,7 @@ export async function applyChangeBatch(options: ChangeBatchApplyOptions): Promis
   const fetch = async (wanted: RevisionsByDocumentId) => {
     for await (const fetched of fetchDocumentsWithRetries(wanted, retryContext)) await write(fetched.documents);
   };
+  for await (const missing of copyPurges(options)) await fetch(missing);
   for (const [id, revision] of batch.functions ?? []) {
     const wanted = new Map([[id, [revision]]]);
     if (replica.revisionsDifference(wanted).has(id)) await fetch(wanted);

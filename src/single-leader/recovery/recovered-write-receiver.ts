@@ -64,6 +64,7 @@ export class RecoveredWriteReceiver {
       attachments: revision.attachments.map(attachmentEditFromRaftStub),
     }));
     const failures = await database.insert(arrivals, {
+      isMoved: true,
       onOvertaken: (overtaken) => keptBy.set(overtaken.id, overtaken.keptBy),
     });
     const reasons = new Map(

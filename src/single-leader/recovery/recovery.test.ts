@@ -356,6 +356,15 @@ describe('What is worth bringing back', () => {
     expect(brought(epoch + 1)).toEqual(['b1', 'b2']);
   });
 
+  it('is nothing that the present leader has purged since it came back the first time', async () => {
+    const { now, old, tail } = await parted([]);
+    const revision = await writeDocument(old.ledger, 'late', {});
+    await bringBack(now, tail());
+    await now.ledger.purge(new Map([['late', [revision]]]));
+    await bringBack(now, tail());
+    expect(winnerOf(now.ledger, 'late')).toBe('missing');
+  });
+
   it('is nothing that was purged later, nor what that was made from', async () => {
     const { now, old, tail } = await parted([]);
     for (const id of ['purged', 'written again']) {

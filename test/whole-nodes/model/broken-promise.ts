@@ -3,6 +3,7 @@ export type Law =
   | 'acknowledged writes stay'
   | 'refused writes do not appear'
   | 'deleted revisions stay deleted'
+  | 'purged revisions are gone'
   | 'contents stay as written'
   | 'validation holds'
   | 'transactions are whole'

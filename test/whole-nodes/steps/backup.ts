@@ -31,7 +31,7 @@ export const step: Step = {
         const last = await takeBackup(world, random);
         if (last === undefined) throw new BrokenPromise(law, 'A cluster that is well gives no whole backup.');
         await restoreCopy(last.file, `last-${copy}`);
-        const read = async (name: string) => namesOf(database, await agreedLeaves(world, database, name)).join(', ');
+        const read = async (name: string) => namesOf(await agreedLeaves(world, database, name)).join(', ');
         const [source, restored] = [await read(database.name), await read(`last-${copy}`)];
         if (source !== restored) throw new BrokenPromise(law, `${database.name} has ${source}, its copy ${restored}`);
       }),

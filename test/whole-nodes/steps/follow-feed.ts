@@ -36,8 +36,8 @@ export const step: Step = {
     world.endings.close.push(() => stop.abort());
     world.endings.check.push(() =>
       world.eventually('feeds skip nothing', async () => {
-        const names = namesOf(database, heard);
-        const missed = namesOf(database, await winnersOf(world, database)).filter((name) => !names.includes(name));
+        const names = namesOf(heard);
+        const missed = namesOf(await winnersOf(world, database)).filter((name) => !names.includes(name));
         return missed.length === 0 ? undefined : `the live feed of ${database.name} has not told ${missed}`;
       }),
     );

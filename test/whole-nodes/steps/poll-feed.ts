@@ -13,8 +13,8 @@ export const step: Step = {
     const reader = world.keep(`reader of ${database.name}`, () => {
       world.endings.check.push(async () => {
         note(await world.insist('anna', line()));
-        const names = namesOf(database, reader.heard);
-        const missed = namesOf(database, await agreedLeaves(world, database)).filter((name) => !names.includes(name));
+        const names = namesOf(reader.heard);
+        const missed = namesOf(await agreedLeaves(world, database)).filter((name) => !names.includes(name));
         if (missed.length > 0) throw new BrokenPromise('feeds skip nothing', `${database.name} has not told ${missed}`);
       });
       return { since: '0', heard: [] as Revision[] };

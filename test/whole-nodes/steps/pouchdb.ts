@@ -16,6 +16,7 @@ let opened = 0;
 
 function openPouch(world: World, database: Database) {
   const local = new PouchDB(`whole-${++opened}`, { adapter: 'memory' });
+  database.documents.oldRevisionsComeFrom.add('PouchDB');
   const writes: Write[] = [];
   const denied = new Set<string>();
   const fetch = async (url: string, { body, headers, method }: RequestInit) => {
@@ -51,7 +52,7 @@ function openPouch(world: World, database: Database) {
     world.eventually('synced clients agree', async () => {
       await syncAtLast();
       const leaves = await agreedLeaves(world, database);
-      const missing = await lackedOf(database, leaves, (asked) => local.revsDiff(asked));
+      const missing = await lackedOf(leaves, (asked) => local.revsDiff(asked));
       return missing.length === 0 ? undefined : `PouchDB lacks ${missing} of ${database.name}`;
     }),
   );

@@ -1,24 +1,86 @@
-/** The operator purges the leaves of a document that one node shows. */
+/**
+ * The operator purges the leaves of a document that one node shows. No replica may have them at the end, or an ancestor as its leaf.
+ * Sometimes the document is a new one, which a client then writes again as the very same revision. That one must stay.
+ */
 
+import type { SeededRandom } from '../../../simulation/random.ts';
 import { ids } from '../edits.ts';
+import type { Host } from '../machines/host.ts';
+import { BrokenPromise } from '../model/broken-promise.ts';
+import { type Revision, tokensOf } from '../model/documents.ts';
+import { Operator } from '../operator.ts';
+import { agreedLeaves } from '../replicas.ts';
 import type { Step } from '../steps.ts';
-import { isOk, textOf } from '../world.ts';
+import { type Database, isOk, textOf, type World } from '../world.ts';
+
+interface Leaf extends Revision {
+  readonly _rev: string;
+  readonly _revisions: { readonly start: number; readonly ids: readonly string[] };
+}
+
+/** @returns the leaves that the node says it has purged */
+async function purge(world: World, { documents, name }: Database, host: Host, id: string): Promise<readonly Leaf[]> {
+  const read = await world.ask('admin', host, `GET /${name}/${id}?open_revs=all&revs=true`);
+  if (!isOk(read)) return [];
+  const leaves: Leaf[] = read.json.map(({ ok }: { ok: Leaf }) => ok);
+  const tokens = leaves.flatMap(tokensOf);
+  const endExcuse = documents.mayLose(
+    'the document was purged (multi-leader.md)',
+    (write) => write.id === id && (write.isDeletion || tokens.includes(write.token)),
+  );
+  const answer = await world.ask('admin', host, `POST /${name}/_purge`, { [id]: leaves.map(({ _rev }) => _rev) });
+  endExcuse();
+  world.say(`purge ${name}/${id} at ${host.name}: ${textOf(answer)}`);
+  return isOk(answer) ? leaves.filter(({ _rev }) => answer.json.purged[id].includes(_rev)) : [];
+}
+
+async function expectGone(world: World, database: Database, purged: readonly Leaf[]): Promise<void> {
+  for (const { _id, _rev, _revisions } of purged) {
+    const line = _revisions.ids.map((digest, back) => `${_revisions.start - back}-${digest}`);
+    await world.eventually('purged revisions are gone', async () => {
+      const back = (await agreedLeaves(world, database)).find((leaf) => leaf._id === _id && line.includes(leaf._rev!));
+      if (back !== undefined) return `${database.name}/${_id} has ${back._rev}, although ${_rev} was purged`;
+      for (const host of world.cluster.members) {
+        const { status } = await world.ask('admin', host, `GET /${database.name}/${_id}?rev=${_rev}`);
+        if (status !== 404) return `${host.name} answers ${status} for ${database.name}/${_id} ${_rev}`;
+      }
+      return undefined;
+    });
+  }
+}
+
+/** @returns the request that makes its first revision */
+async function writeNewDocument(world: World, random: SeededRandom, host: Host, path: string) {
+  const create = () => world.ask('anna', host, `PUT ${path}`, { a: 0, b: 0 });
+  const { rev } = (await create()).json;
+  await world.time.wait(random.pick([1, 500]));
+  if (rev !== undefined && random.chance(0.5)) await world.ask('anna', host, `PUT ${path}`, { _rev: rev, a: 1, b: 0 });
+  await world.time.wait(random.pick([1, 500, 3_000]));
+  return create;
+}
 
 export const step: Step = {
   weight: 1,
   async run(world, random) {
-    const { documents, name } = random.pick(world.databases);
-    const [host, id] = [random.pick(world.cluster.members), random.pick(ids)];
-    const read = await world.ask('admin', host, `GET /${name}/${id}?open_revs=all`);
-    if (!isOk(read)) return;
-    const leaves = read.json.map(({ ok }: { ok: { _rev: string } }) => ok._rev);
-    const readAtMs = world.time.monotonic();
-    documents.purged.add(id);
-    documents.mayLose(
-      'the document was purged (multi-leader.md)',
-      (write) => write.id === id && write.beganAtMs <= readAtMs,
-    )();
-    const answer = await world.ask('admin', host, `POST /${name}/_purge`, { [id]: leaves });
-    world.say(`purge ${name}/${id} at ${host.name}: ${textOf(answer)}`);
+    const [database, host] = [random.pick(world.databases), random.pick(world.cluster.members)];
+    const { documents, name } = database;
+    const operator = Operator.of(world);
+    const { losses } = operator;
+    const id = random.pick([...ids, `purged-${random.hex(4)}`, `purged-${random.hex(4)}`]);
+    const create = ids.includes(id) ? undefined : await writeNewDocument(world, random, host, `/${name}/${id}`);
+    const purged = await purge(world, database, host, id);
+    const again = purged.length > 0 && random.chance(0.6) ? await create?.() : undefined;
+    if (again !== undefined) world.say(`anna writes ${name}/${id} again at ${host.name}: ${textOf(again)}`);
+    world.endings.check.push(async () => {
+      if (operator.losses > losses || documents.oldRevisionsComeFrom.has('set-back')) return;
+      // A device sends its edit again when the answer was lost.
+      const checked = purged.filter((leaf) => !documents.hasEditOfDevice(leaf));
+      if (again === undefined && documents.oldRevisionsComeFrom.size === 0) await expectGone(world, database, checked);
+      if (again?.status === 201 && !(await agreedLeaves(world, database)).some(({ _id }) => _id === id))
+        throw new BrokenPromise(
+          'acknowledged writes stay',
+          `${name}/${id} was written again after its purge, and is gone`,
+        );
+    });
   },
 };

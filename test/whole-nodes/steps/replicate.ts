@@ -23,7 +23,6 @@ export const step: Step = {
         await agreedLeaves(world, database, mirror);
         const leaves = await agreedLeaves(world, database);
         const missing = await lackedOf(
-          database,
           leaves,
           async (asked) => (await world.insist('admin', `POST /${mirror}/_revs_diff`, asked)).json,
         );

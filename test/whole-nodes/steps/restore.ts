@@ -10,12 +10,8 @@ export const step: Step = {
   async run(world, random) {
     const backup = await someBackup(world, random);
     if (backup === undefined) return;
-    await Operator.of(world).insist(
-      runRestoreCommand,
-      random,
-      backup.file,
-      '--database',
-      random.pick(world.databases).name,
-    );
+    const { documents, name } = random.pick(world.databases);
+    documents.oldRevisionsComeFrom.add('restore');
+    await Operator.of(world).insist(runRestoreCommand, random, backup.file, '--database', name);
   },
 };

@@ -13,6 +13,7 @@ export const step: Step = {
     const backup = await someBackup(world, random);
     if (backup === undefined) return;
     await operator.change(async () => {
+      documents.oldRevisionsComeFrom.add('set-back');
       const excuse = 'the database was set back to a backup (backup.md)';
       const end = documents.mayLose(excuse, ({ endedAtMs }) => endedAtMs >= backup.beganAtMs);
       await operator.insist(runRestoreCommand, random, backup.file, '--database', name, '--replace');

@@ -207,7 +207,7 @@ function* equalize<To extends ReplicationStrategyAndOwners>(
   for (const [node, status] of reached) {
     const position = nodePositionInBaseReplicaFeed(status, base);
     if (position === undefined || position.place < at.place) return setback(`${node} lacks the last changes.`);
-    if (position.place > at.place || position.counters !== counters)
+    if (position.place > at.place || documentCountsOf(position.counters) !== documentCountsOf(counters))
       return { ...setback(`The copy of ${node} differs from that of ${baseNode}.`), isCopyWrong: true };
   }
 
@@ -215,6 +215,11 @@ function* equalize<To extends ReplicationStrategyAndOwners>(
   if (last === undefined || !haveSameNodes(everyone, nodesRequiredForStrategySwitch(last)))
     return setback('The members of the cluster changed.');
   return { kind: 'succeed', closed, at, gathered: ends.map(({ node: _, ...end }): FeedPosition => end) };
+}
+
+/** Leaves out the number of purges. A member of a region that ran a release before 0.5.0 has not counted those that removed nothing. */
+function documentCountsOf(fingerprint: string): string {
+  return fingerprint.split(' ', 2).join(' ');
 }
 
 function* requestBeforeDeadline<To extends ReplicationStrategyAndOwners>(
