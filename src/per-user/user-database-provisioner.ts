@@ -124,8 +124,8 @@ export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabas
         'bad_request',
         `A user's name has at most ${bytesMax} bytes, because it names the user's database.`,
       );
-    // A deletion is handled once, because an admin may have restored the database since.
-    if (this.#hasChanged(user) || users.readLocal(grantId(user)) !== undefined) await this.provision(user);
+    // A deletion is handled once, because an admin may have restored the database since. A restore also brings the grant back.
+    await (this.#hasChanged(user) ? this.provision(user) : removeGrant(users, user));
   }
 
   /** Records the grant of a user of an earlier release, because the change takes the user out of that release's checkpoint. */
@@ -165,8 +165,7 @@ export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabas
       return log.warn({ user }, 'a user gets no database, because the name is too long');
     }
     if (state === 'deleted') await this.#revoke({ user, name });
-    const id = grantId(user);
-    if (users.readLocal(id) !== undefined) await users.replaceLocal({ id, named: undefined, body: undefined });
+    await removeGrant(users, user);
   }
 
   async #grant(users: Database, { name, user }: { readonly user: string; readonly name: string }): Promise<void> {
@@ -264,6 +263,11 @@ export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabas
 
 function grantId(user: string): string {
   return `${checkpointId}:${user}`;
+}
+
+async function removeGrant(users: Database, user: string): Promise<void> {
+  const id = grantId(user);
+  if (users.readLocal(id) !== undefined) await users.replaceLocal({ id, named: undefined, body: undefined });
 }
 
 function earlierCheckpoint(users: Database): NonNullable<Checkpoint['earlier']> {

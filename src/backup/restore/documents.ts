@@ -101,7 +101,7 @@ export async function predictRestoreOutcomes(
   const difference = await requestJsonWithRetry<Difference>(node, 'POST', `${path}/_revs_diff`, revisions);
   // An id such as `constructor` would find a property of every object.
   const missingById = new Map(Object.entries(difference));
-  const winners = await winnersOf(node, path, [...revisionsById.keys()]);
+  const winners = await fetchWinnersOfDocuments(node, path, [...revisionsById.keys()]);
   return documents.map((document) => {
     const winner = winners.get(document.id);
     const isMissing = missingById.get(document.id)?.missing.includes(document.revision) === true;
@@ -122,7 +122,8 @@ function outcomeOf(
   return winner.deleted && !deleted ? 'deleted' : 'newer';
 }
 
-async function winnersOf(
+/** The revisions that a database shows or has as tombstones, by id. */
+export async function fetchWinnersOfDocuments(
   node: RunningNodeClient,
   path: string,
   keys: readonly string[],

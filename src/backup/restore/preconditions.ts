@@ -11,6 +11,7 @@ import { perUserDatabaseTemplateName } from '../../sharing/shared-database-names
 import { readBackupFileLines } from '../format/backup-file.ts';
 import type { BackupMissingDataTracker } from '../format/gap-tracker.ts';
 import { type BackupDatabaseHeader, type BackupLine, parseBackupLine } from '../format/lines.ts';
+import { ErasedUserDatabaseFinder } from './erased-users.ts';
 import type { RestoreOptions } from './options.ts';
 import { requireNonMergingRestoreTarget, requirePerUserTemplateForRestore } from './templates.ts';
 
@@ -20,11 +21,12 @@ const listedNamesMax = 20;
 export async function checkRestorePreconditions(
   path: string,
   node: RunningNodeClient,
-  { as, database, ids, progress, replaces, rightsReport, withReplications }: RestoreOptions,
+  { as, database, ids, progress, replaces, revives, rightsReport, withReplications }: RestoreOptions,
   gaps: BackupMissingDataTracker,
 ): Promise<string[]> {
   const names: string[] = [];
   const unseen = new Set(ids);
+  const erased = new ErasedUserDatabaseFinder();
   let documents = 0;
   let chosen: BackupDatabaseHeader | undefined;
   let hasUserFunction = false;
@@ -37,9 +39,11 @@ export async function checkRestorePreconditions(
       const { database: name, security } = settings;
       if (name === database) chosen = settings;
       names.push(name);
+      erased.addDatabase(settings);
       if (security !== undefined) rightsReport.recordBackupSecurity(name, security);
     }
     if (line.kind !== 'doc') continue;
+    if (names.at(-1) === '_users') erased.addAccount(leafIn(line));
     if (names.at(-1) === templatesDatabaseName) {
       const doc = leafIn(line);
       hasUserFunction ||= doc._id === `_design/${perUserDatabaseTemplateName}` && doc.validate_doc_update !== undefined;
@@ -56,7 +60,12 @@ export async function checkRestorePreconditions(
     documents += 1;
     if (documents % 10_000 === 0) progress.show(`Checking the backup: ${formatCount(documents)} documents`);
   }
-  if (database === undefined) return names.filter((name) => name !== '_replicator' || withReplications);
+  if (database === undefined) {
+    const leftOut = revives ? new Map<string, string>() : await erased.find(node);
+    for (const [name, user] of leftOut)
+      progress.print(`${name}: left out, because the account ${user} was deleted since (--revive brings both back)`);
+    return names.filter((name) => !leftOut.has(name) && (name !== '_replicator' || withReplications));
+  }
   const [missing] = gaps.lacks(database);
   if (missing !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
     throw new OptionsError(`The backup lacks ${missing}`);

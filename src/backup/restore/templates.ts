@@ -13,16 +13,20 @@ import { isDatabaseNamedAfterUser, ownerOfPerUserDatabase, perUserDatabaseNameOf
 import { perUserDatabaseTemplateName, splitSharedDatabaseName } from '../../sharing/shared-database-names.ts';
 import type { BackupDatabaseHeader, BackupReplicationSettings } from '../format/lines.ts';
 
-/** The template that holds under this name, in the cluster of the original. */
-export function sharingTemplateNameInBackup(
-  { database, security }: BackupDatabaseHeader,
-  name = database,
-): string | undefined {
-  // A backup does not say which prefix the databases of users had, but the name of such a database ends in that of a member.
+/** A backup does not say which prefix the databases of users had, but the name of such a database ends in that of a member. */
+export function perUserPrefixInBackup({ database, security }: BackupDatabaseHeader): string {
   const user = security?.members.names.find((member) => isDatabaseNamedAfterUser(database, member));
-  const prefix = user
+  return user
     ? database.slice(0, -perUserDatabaseNameOf('', user).length)
     : perUserSettingDefinitions.database_prefix.defaultValue;
+}
+
+/** The template that holds under this name, in the cluster of the original. */
+export function sharingTemplateNameInBackup(
+  original: BackupDatabaseHeader,
+  name = original.database,
+): string | undefined {
+  const prefix = perUserPrefixInBackup(original);
   return (
     splitSharedDatabaseName(name)?.template ??
     (ownerOfPerUserDatabase(prefix, name) === undefined ? undefined : perUserDatabaseTemplateName)
