@@ -12,6 +12,7 @@ import { ClassicLevel } from 'classic-level';
 import { errnoFromMessage } from '../errors/error-messages.ts';
 import { failure, type TercetError } from '../errors/errors.ts';
 import { parseLevelDbLog } from './leveldb-log.ts';
+import { rewriteLevelDbTables } from './leveldb-rewrite.ts';
 
 export type IndexLevelDb = ClassicLevel<Buffer, Buffer>;
 export type IndexLevelDbSnapshot = ReturnType<IndexLevelDb['snapshot']>;
@@ -32,6 +33,21 @@ export async function openIndexLevelDb(directory: string | undefined): Promise<I
 
 export function deleteIndexLevelDb(directory: string): Promise<void> {
   return rm(directory, { recursive: true, force: true });
+}
+
+/** See leveldb-rewrite.ts. Only for indexes on a disk. */
+export function rewriteIndexLevelDb(
+  level: IndexLevelDb,
+  ranges: readonly { readonly gte: Buffer; readonly lt: Buffer }[],
+): AsyncGenerator<undefined, void> {
+  return rewriteLevelDbTables(
+    {
+      directory: level.location,
+      compactRange: (from, to) => level.compactRange(Buffer.from(from), Buffer.from(to)),
+      deleteKeys: (keys) => level.batch(keys.map((key) => ({ type: 'del', key: Buffer.from(key) }))),
+    },
+    ranges.map(({ gte, lt }) => ({ from: gte, to: lt })),
+  );
 }
 
 const failureCodes: ReadonlySet<unknown> = new Set(['LEVEL_CORRUPTION', 'LEVEL_IO_ERROR', 'LEVEL_LOCKED']);

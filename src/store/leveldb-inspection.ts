@@ -174,7 +174,7 @@ class Inspector implements LevelDbInspection {
 
   async checkTables(manifest: LevelDbManifest): Promise<void> {
     const known = new Set(this.#names);
-    for (const [number, expected] of manifest.tables) {
+    for (const [number, { bytes: expected }] of manifest.tables) {
       const padded = String(number).padStart(6, '0');
       const name = [`${padded}.ldb`, `${padded}.sst`].find((one) => known.has(one));
       if (name === undefined) throw this.#damagedError(`the file ${padded}.ldb is missing`);

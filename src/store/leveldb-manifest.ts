@@ -1,5 +1,6 @@
 /**
- * Parses LevelDB's MANIFEST, so that the check at a node's start knows which tables and logs must exist.
+ * Parses LevelDB's MANIFEST, so that the check at a node's start knows which tables and logs must exist, and an
+ * erasure which tables have the keys of a range.
  *
  * A MANIFEST is a log of edits, each a row of tagged fields; the state is the result of all edits.
  * Reference: leveldb/db/version_edit.cc.
@@ -11,15 +12,24 @@ import { readVarint } from './varint.ts';
 export interface LevelDbManifest {
   /** Logs below this number are in tables already. */
   readonly firstLogNumber: number;
-  /** The size of each table in bytes, by its number. */
-  readonly tables: ReadonlyMap<number, number>;
+  /** By their numbers. */
+  readonly tables: ReadonlyMap<number, LevelDbTable>;
 }
+
+interface LevelDbTable {
+  readonly bytes: number;
+  readonly smallest: Uint8Array;
+  readonly largest: Uint8Array;
+}
+
+/** LevelDB ends each key with its sequence number and type. */
+const keySuffixBytes = 8;
 
 /** Undefined when the bytes are no manifest. */
 export function parseLevelDbManifest(bytes: Uint8Array): LevelDbManifest | undefined {
   const records = parseLevelDbLog(bytes);
   if (records.length === 0 || records.some(({ brokenBefore }) => brokenBefore !== undefined)) return undefined;
-  const tables = new Map<number, number>();
+  const tables = new Map<number, LevelDbTable>();
   let firstLogNumber = 0;
   for (const { data } of records) {
     const fields = new FieldReader(data);
@@ -48,9 +58,7 @@ export function parseLevelDbManifest(bytes: Uint8Array): LevelDbManifest | undef
         case 7: {
           fields.varint();
           const number = fields.varint();
-          tables.set(number, fields.varint());
-          fields.skipBytes();
-          fields.skipBytes();
+          tables.set(number, { bytes: fields.varint(), smallest: fields.key(), largest: fields.key() });
           break;
         }
         default:
@@ -84,6 +92,12 @@ class FieldReader {
     const { end, value } = readVarint(this.#bytes, this.#at) ?? { end: this.#bytes.length + 1, value: 0 };
     this.#at = end;
     return value;
+  }
+
+  key(): Uint8Array {
+    const length = this.varint();
+    this.#at += length;
+    return this.#bytes.subarray(this.#at - length, this.#at - keySuffixBytes);
   }
 
   skipBytes(): void {

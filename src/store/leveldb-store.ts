@@ -81,6 +81,7 @@ import {
   openLevelDb,
   readRawLevelDbValue,
 } from './leveldb-open.ts';
+import { flushLevelDbMemtable, rewriteLevelDbTables } from './leveldb-rewrite.ts';
 import { type LevelDbScanEntry, LevelDbScanScheduler } from './leveldb-scans.ts';
 import type {
   KeyValueStore,
@@ -120,6 +121,11 @@ export interface LevelDbStore extends KeyValueStore {
   readonly identity: string;
   /** The number of commit groups since the opening; each took one fsync. */
   syncCount(): number;
+  /**
+   * Resolves when no file has a value that was deleted or replaced in these ranges before the call; see leveldb-rewrite.ts.
+   * @throws TercetError when a long reader or the disk prevents that now
+   */
+  rewrite(ranges: readonly StoreKeyRange[]): Promise<void>;
 }
 
 const groupBytesMax = 4_194_304;
@@ -129,6 +135,7 @@ const operationsPerTick = 8_192;
 const retryMsFirst = 250;
 const retryMsMaxDefault = 10_000;
 const scanEndMsMax = 5_000;
+const rewriteWaitMsMax = 60_000;
 /** A memory card takes most of this time for a batch of 64 MB. */
 const silenceMsMaxDefault = 10_000;
 const outOfFilesAdvice = 'this process may open no more files: raise its limit (ulimit -n)';
@@ -244,6 +251,8 @@ class LevelDbBackedStore implements LevelDbStore {
   readonly #scans = new LevelDbScanScheduler();
   readonly #keyFilter = new KeyExistenceFilter({ scan: (range) => this.scan(range) });
   #scansRunning = 0;
+  /** Those of readers that have not ended. LevelDB keeps all values that they show. */
+  readonly #openViews = new Set<LevelDbReadView>();
   #syncs = 0;
   /** The keys of lost values, by their names. */
   readonly #damaged = new Map<string, Uint8Array>();
@@ -296,7 +305,9 @@ class LevelDbBackedStore implements LevelDbStore {
       },
       close: async () => {
         isClosed = true;
-        if (!isShared) await view.snapshot.close();
+        if (isShared) return;
+        await view.snapshot.close();
+        this.#openViews.delete(view);
       },
     };
   }
@@ -306,6 +317,7 @@ class LevelDbBackedStore implements LevelDbStore {
     const isShared = this.#view !== undefined;
     const take = (): LevelDbReadView => this.#view ?? { snapshot: level.snapshot() };
     const { result: view, boundary } = this.#read(level, take, ({ snapshot }) => void snapshot.close());
+    if (!isShared) this.#openViews.add(view);
     return { level, view, boundary, isShared };
   }
 
@@ -322,7 +334,11 @@ class LevelDbBackedStore implements LevelDbStore {
     const entriesOf = (pairs: readonly LevelDbScanEntry[]) =>
       keysOnly ? pairs.map(([key]) => ({ key, value: noBytes })) : this.#entries(pairs, boundary, options.onLost);
     const scanOptions = { range, limit, keysOnly, chunkBytes, reverse: options.reverse ?? false };
-    return this.#chunks(this.#scans.read(level, { ...view, isShared }, scanOptions), entriesOf);
+    return this.#chunks(
+      this.#scans.read(level, { ...view, isShared }, scanOptions),
+      entriesOf,
+      isShared ? undefined : view,
+    );
   }
 
   commit(operations: readonly StoreOperation[], options?: StoreCommitOptions): Promise<void> {
@@ -359,6 +375,32 @@ class LevelDbBackedStore implements LevelDbStore {
     if (this.#health.kind === 'read_only') throw writeRefusedError(this.#health);
     this.#keyFilter.forget(range);
     await level.compactRange(range.from, range.to);
+  }
+
+  async rewrite(ranges: readonly StoreKeyRange[]): Promise<void> {
+    const level = {
+      directory: this.#settings.storePath,
+      compactRange: async (from: Uint8Array, to: Uint8Array) => {
+        if (this.#health.kind === 'read_only') throw writeRefusedError(this.#health);
+        await this.#openLevel().compactRange(from, to);
+      },
+      deleteKeys: (keys: readonly Uint8Array[]) => this.commit(keys.map((key) => ({ kind: 'delete', key }))),
+    };
+    await this.#presentReadersEnded();
+    for await (const _ of rewriteLevelDbTables(level, ranges)) this.#stop.signal.throwIfAborted();
+    // Readers that began meanwhile keep the former files.
+    await this.#presentReadersEnded();
+    await flushLevelDbMemtable(level);
+  }
+
+  async #presentReadersEnded(): Promise<void> {
+    const present = [...this.#openViews];
+    const deadline = performance.now() + rewriteWaitMsMax;
+    while (present.some((view) => this.#openViews.has(view))) {
+      if (performance.now() > deadline)
+        throw failure('service_unavailable', 'A long reader, such as a backup, still sees erased data.');
+      await sleep(10, undefined, { signal: this.#stop.signal });
+    }
   }
 
   close(): Promise<void> {
@@ -514,6 +556,7 @@ class LevelDbBackedStore implements LevelDbStore {
     await this.#level?.close();
     this.#level = undefined;
     this.#view = undefined;
+    this.#openViews.clear();
     // While closing, LevelDB may write bytes of the failed write that it still held in memory.
     await truncateLevelDbLogAfterCommit(storePath, this.#lastCommit.number);
     const level = await openLevelDb(storePath, { writeBufferBytes });
@@ -554,6 +597,7 @@ class LevelDbBackedStore implements LevelDbStore {
   async *#chunks(
     chunks: AsyncIterable<readonly LevelDbScanEntry[]>,
     entriesOf: (pairs: readonly LevelDbScanEntry[]) => readonly StoreEntry[],
+    ownView: LevelDbReadView | undefined,
   ): AsyncGenerator<readonly StoreEntry[]> {
     try {
       for await (const pairs of chunks) yield entriesOf(pairs);
@@ -561,6 +605,7 @@ class LevelDbBackedStore implements LevelDbStore {
       throw this.#readFailure(error);
     } finally {
       this.#scansRunning -= 1;
+      if (ownView !== undefined) this.#openViews.delete(ownView);
     }
   }
 

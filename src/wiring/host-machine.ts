@@ -16,7 +16,7 @@ import { type DiskDamageEvent, type LevelDbStore, openLevelDbStore } from '../st
 import { createMemoryStore } from '../store/memory-store.ts';
 import type { KeyValueStore } from '../store/store.ts';
 
-export type NodeKeyValueStore = KeyValueStore & Pick<LevelDbStore, 'identity'>;
+export type NodeKeyValueStore = KeyValueStore & Pick<LevelDbStore, 'identity'> & Partial<Pick<LevelDbStore, 'rewrite'>>;
 
 export interface NodePlatform {
   readonly clock: Clock;
