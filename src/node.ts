@@ -26,6 +26,7 @@ import { StrategySwitchManager } from './cluster/switching/switch-manager.ts';
 import { LiveDocumentRegistry } from './collaborate/live-document-registry.ts';
 import { type NodeSettings, type OpenOptions, resolveNodeOptions } from './config/config.ts';
 import { DocumentRepairTask } from './database/repair/document-repair.ts';
+import { ErasureTask } from './erasure/erasure-task.ts';
 import { DesignFunctionDispatcher } from './functions/design-function-dispatcher.ts';
 import { isWildcardHost, listenOnHttpPort } from './http/listening.ts';
 import { type InProcessFetch, InProcessHttpClient } from './http/server/in-process.ts';
@@ -297,6 +298,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
       usedIn: listIndexDefinitionsInUse,
     }),
   );
+  parts.add(new ErasureTask({ ...base, indexes, refreshReplica: leaderless.refreshFallback }));
   databases.limitSizes({
     bytesMax: (database) => sharing.bytesMax(database) ?? userDatabases.bytesMax(database),
     indexBytes: (database, options) => indexes.bytesOf(database, options),

@@ -9,6 +9,7 @@ import { withMergeJobsInline } from '../database/conflicts/merge-queue.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { identityForInstanceStartTime } from '../database/instance-start-time.ts';
+import { erasureCountOf } from '../database/storage/erasure-count.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
 import { peerMessageRegistry } from '../peers/messages.ts';
@@ -73,6 +74,8 @@ interface OpenDatabase {
   database: Database;
   /** Tells a replica that follows this one from another database of the same name. */
   origin: string;
+  /** As of the last look for erased documents. */
+  erasures: number;
   stopWatching: () => void;
 }
 
@@ -108,6 +111,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
     });
     this.#heartbeats.start();
     context.databases.follow((name) => this.#follow(name));
+    context.databases.onCommit((name) => this.#dropErased(this.#open.get(name)));
   }
 
   async join(database: Database, id: string, arriving: IncomingLiveEditorConnection): Promise<void> {
@@ -252,6 +256,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
       liveDocuments,
       database,
       origin: this.#originOf(name),
+      erasures: erasureCountOf(database),
       stopWatching: this.#watch(database, liveDocuments),
     };
     this.#open.set(name, open);
@@ -298,6 +303,16 @@ export class LiveDocumentRegistry implements LiveEditingService {
       for (const editor of liveDocument.editors) editor.close(editorWebSocketCloseCodes.stopping, replacedReason);
       this.#onStoredChange(liveDocument);
     }
+    this.#dropErased(open);
+  }
+
+  /** A page that stays open would keep an erased text on this node, and its next edit would store all of it again. */
+  #dropErased(open: OpenDatabase | undefined): void {
+    if (open === undefined || open.database.needsBootstrap || open.erasures === erasureCountOf(open.database)) return;
+    open.erasures = erasureCountOf(open.database);
+    for (const liveDocument of open.liveDocuments.values())
+      if (liveDocument.isRemovedFromStorage)
+        this.#drop(liveDocument, editorWebSocketCloseCodes.gone, 'The document is erased.');
   }
 
   /** The identity with which the database was created. It stays through switches and forced memberships. */

@@ -34,6 +34,7 @@ import { sleepOnClock } from '../runtime/sleep.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 import { awaitWithTimeout } from '../runtime/timeouts.ts';
 import type { Principal } from '../services/node-services.ts';
+import { readUnlessDamaged } from '../store/damaged-values.ts';
 import { AutosaveScheduler } from './autosave-scheduler.ts';
 import { EditorBroadcaster } from './editor-broadcaster.ts';
 import { EditorConnection } from './editor-connection.ts';
@@ -188,6 +189,12 @@ export class LiveDocument {
 
   get hasUnstored(): boolean {
     return !this.#saveScheduler.isDone;
+  }
+
+  /** Whether the text was stored with all its edits, and its document is deleted or purged since. */
+  get isRemovedFromStorage(): boolean {
+    if (!this.#isLoaded || this.doc.store.clients.size === 0) return false;
+    return readUnlessDamaged(() => !this.#needsSaving && this.#stored.isDeleted) === true;
   }
 
   get isFailing(): boolean {

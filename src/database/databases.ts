@@ -18,6 +18,7 @@ import {
   databaseNameOfCatalogKey,
   droppedDatabaseKey,
   droppedDatabaseKeyRange,
+  erasureRecordKey,
   nextDatabaseNumberKey,
   parseDroppedDatabaseKey,
 } from '../store/keys.ts';
@@ -114,6 +115,7 @@ export class Databases {
   #sortedNames: readonly string[] | undefined;
   /** Creations and deletions run one after the other. */
   #changes: Promise<unknown> = Promise.resolve();
+  readonly #unswept: number[] = [];
   #sweeping: Promise<void> = Promise.resolve();
   #counting: Promise<void> = Promise.resolve();
   #routeWrites: WritePathFactory | undefined;
@@ -504,8 +506,16 @@ export class Databases {
       if (this.#closed) return;
       this.#sweeping = this.#sweeping
         .then(() => this.#sweep(number))
-        .catch((cause) => this.#context.onBackgroundFailure('removing a deleted database', cause));
+        .catch((cause) => {
+          this.#unswept.push(number);
+          this.#context.onBackgroundFailure('removing a deleted database', cause);
+        });
     });
+  }
+
+  /** Begins the sweeps again that have failed, as on a full disk. */
+  retrySweeps(): void {
+    for (const number of this.#unswept.splice(0)) this.sweepLater(number);
   }
 
   async #sweep(number: number): Promise<void> {
@@ -521,6 +531,8 @@ export class Databases {
       doomed = [];
       if (this.#closed) return; // The marker is still there, so the next start continues.
     }
+    // The files still have the records, and so have the indexes: see erasure/erasure-task.ts.
+    doomed.push(putJsonRecordOperation(erasureRecordKey(number), {}));
     await store.commit([...doomed, { kind: 'delete', key: droppedDatabaseKey(number) }]);
     await store.reclaim(databaseKeyRange(number));
   }

@@ -6,6 +6,7 @@ import { setImmediate } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { documentEdit, openTestDatabases } from '../../test/support/memory-database.ts';
+import { TestClock } from '../../test/support/test-clock.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { defaultSandboxLimits } from '../functions/sandbox.ts';
@@ -195,7 +196,7 @@ describe('An index that no design document names', () => {
     closers.push(() => rmSync(directory, { recursive: true }));
     const work = await IndexThreadDispatcher.begin({ directory, limits });
     closers.push(() => work.close());
-    const ask = (request: IndexThreadRequest) => work.handle(request, () => undefined);
+    const ask = (request: Parameters<typeof work.handle>[0]) => work.handle(request, () => undefined);
     const [gone, kept] = [
       { number: 7, incarnation: 'a' },
       { number: 8, incarnation: 'b' },
@@ -395,5 +396,36 @@ describe('Databases share the thread of indexes', () => {
     const groups: unknown[] = [];
     for await (const page of index.groups(all, { source: '_sum', library: {} }, undefined)) groups.push(...page);
     expect(groups).toEqual([{ key: 1, valueJson: JSON.stringify(value.map(() => 3)) }]);
+  });
+});
+
+describe('An erasure', () => {
+  it('removes the indexes that no design document names, and those that cannot go on', async () => {
+    const [unused, full] = [1, 2].map((value) => ({ ...byYear, source: `function () { emit(${value}); }` }));
+    const { database, indexes } = await begin({ usedIn: async () => [byYear, full!] });
+    const three = [byYear, unused!, full!];
+    await write(database, 'a', { year: 1999 });
+    for (const definition of three) await indexes.open(database, definition, 'true');
+    await write(database, 'b', { year: 2001 });
+    vi.spyOn(database.admission, 'indexBytesMax').mockResolvedValueOnce(undefined).mockResolvedValueOnce(0);
+    await indexes.eraseRows(database);
+    expect((await indexes.describe(database, three)).map((stats) => stats?.place)).toEqual([2, undefined, undefined]);
+  });
+
+  it('waits with the files for a query that is being read', async () => {
+    const clock = new TestClock();
+    const many: IndexDefinition = { ...byYear, source: 'function () { for (var n = 0; n < 2500; n++) emit(n); }' };
+    const { database, indexes } = await begin({ clock, usedIn: async () => [many] });
+    await write(database, 'a', {});
+    const pauses = vi.spyOn(clock, 'after');
+    let [rows, erasing]: [number, Promise<void> | undefined] = [0, undefined];
+    for await (const page of (await indexes.open(database, many, 'true')).rows(all)) {
+      rows += page.length;
+      erasing ??= indexes.eraseRows(database).then(() => indexes.eraseFiles());
+      await vi.waitUntil(() => pauses.mock.calls.length > 0, { timeout: 10_000 });
+    }
+    clock.jump(1_000);
+    await erasing;
+    expect([rows, (await rowsOf(await indexes.open(database, many, 'false'))).length]).toEqual([2_500, 2_500]);
   });
 });

@@ -9,9 +9,10 @@
  * 4. Databases share the thread fairly. A long batch is indexed in several time slices.
  */
 
+import { existsSync } from 'node:fs';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { failure } from '../errors/errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import { defaultSandboxLimits, type SandboxLimits } from '../functions/sandbox.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -38,6 +39,8 @@ const skipCountedMin = 1_000;
 const cleanupIntervalMs = 3_600_000;
 /** If a design document is changed by mistake, and changed back within this time, its index is still there. */
 const unusedMsMax = 24 * 3_600_000;
+/** An erasure waits so long for a moment in which no query is being read. Then it interrupts the queries. */
+const reopenWaitSecondsMax = 600;
 
 export interface IndexManagerOptions {
   readonly directory: string | undefined;
@@ -95,14 +98,58 @@ export class IndexManager implements IndexService {
         const kept = { database: indexedReplicaIdentityOf(database), definitions: await usedIn(database) };
         await this.#request(database, { kind: 'keep', ...kept, nowMs, unusedMsMax });
       }
-      for (const name of this.#copies.keys())
-        if (databases.replication(name).switching === undefined) this.#copies.delete(name);
-      const numbers = [...databases.names().map((name) => databases.numberOf(name)), ...this.#copies.values()];
-      await this.#thread.request(undefined, { kind: 'keepDatabases', numbers });
+      await this.#removeOfDeletedDatabases();
     } catch (error) {
       for (const name of due) this.#cleanups.add(name);
       throw error;
     }
+  }
+
+  async #removeOfDeletedDatabases(): Promise<void> {
+    const { databases } = this.#options;
+    for (const name of this.#copies.keys())
+      if (databases.replication(name).switching === undefined) this.#copies.delete(name);
+    const numbers = [...databases.names().map((name) => databases.numberOf(name)), ...this.#copies.values()];
+    await this.#request(undefined, { kind: 'keepDatabases', numbers });
+  }
+
+  /** Leaves only rows of the present documents: it updates the indexes of a database, and removes those that it cannot update. */
+  async eraseRows(database: Database): Promise<void> {
+    if (!this.#mayHaveIndexes) return;
+    const used = (await this.#options.usedIn?.(database)) ?? [];
+    const built = await this.describe(database, used);
+    const kept = new Set(used);
+    for (const definition of used.filter((_, at) => built[at] !== undefined))
+      await this.#openOne(database, definition, 'true').catch((error: unknown) => {
+        if (!(error instanceof TercetError) || database.isRetired) throw error;
+        kept.delete(definition);
+      });
+    await this.cleanUp(database, [...kept]);
+    await this.#request(database, { kind: 'erase', database: indexedReplicaIdentityOf(database).number });
+  }
+
+  /** Removes the indexes of deleted databases. Then it rewrites the files of removed indexes, and of those of {@link eraseRows}. */
+  async eraseFiles(): Promise<void> {
+    if (!this.#mayHaveIndexes) return;
+    await this.#removeOfDeletedDatabases();
+    if (this.#options.directory === undefined || !(await this.#request(undefined, { kind: 'isRewriteDue' }))) return;
+    // The snapshot of a query would keep its rows.
+    await this.#reopen();
+    while (!(await this.#request<boolean>(undefined, { kind: 'rewrite' })));
+    // The MANIFEST names keys of the former files, and these keys have what the documents emitted.
+    await this.#reopen();
+  }
+
+  async #reopen(): Promise<void> {
+    for (let seconds = 0; ; seconds += 1) {
+      if (await this.#request(undefined, { kind: 'reopen', interrupts: seconds >= reopenWaitSecondsMax })) return;
+      await this.#task.pause(1_000);
+    }
+  }
+
+  get #mayHaveIndexes(): boolean {
+    const { directory } = this.#options;
+    return this.#thread.isRunning || (directory !== undefined && existsSync(directory));
   }
 
   async close(): Promise<void> {
@@ -220,7 +267,7 @@ export class IndexManager implements IndexService {
   }
 
   /** For a request that names no open index, so that a new thread can answer it too. */
-  #request<Result>(database: Database, request: IndexThreadRequest): Promise<Result> {
+  #request<Result>(database: Database | undefined, request: IndexThreadRequest): Promise<Result> {
     return this.#thread.withRetries(() => this.#thread.request<Result>(database, request));
   }
 }

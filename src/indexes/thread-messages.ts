@@ -95,6 +95,14 @@ export type IndexThreadRequest =
     }
   /** Removes the indexes of all databases except these, which are named by their numbers. */
   | { readonly kind: 'keepDatabases'; readonly numbers: readonly number[] }
+  /** Frees the indexes of a database of all traces of removed rows, and notes that their files have to be rewritten. */
+  | { readonly kind: 'erase'; readonly database: number }
+  /** Answers whether files have to be rewritten: after `erase`, or after an index was removed. */
+  | { readonly kind: 'isRewriteDue' }
+  /** Rewrites some of these files. Answers whether all are done. */
+  | { readonly kind: 'rewrite' }
+  /** Closes and opens LevelDB. Answers false, and does nothing, while a query is being read, unless it `interrupts` that. */
+  | { readonly kind: 'reopen'; readonly interrupts: boolean }
   /** Answers IndexStats for each definition; undefined where there is no such index. */
   | {
       readonly kind: 'describe';

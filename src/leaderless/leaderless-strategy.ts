@@ -20,6 +20,7 @@ import type {
 import type { ActiveTask, ReplicaOwnerReplacement } from '../services/node-services.ts';
 import type { ReplicationStrategy } from '../services/strategy.ts';
 import type { AntiEntropyScheduler } from './anti-entropy/anti-entropy-scheduler.ts';
+import { refreshFallbackReplica } from './anti-entropy/fallback-refresh.ts';
 import { fetchRepairCopiesFromOwners } from './anti-entropy/owner-copies.ts';
 import type { ReplicaBootstrapper } from './anti-entropy/replica-bootstrapper.ts';
 import { findOwnerReplacementBlocker } from './core/owner-replacement.ts';
@@ -94,6 +95,12 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
       changeSettings: this.#options.changeSettings,
       purge: (set, request) => purgeOnAllReplicas(set, request, this.#requireOpen(this.#parts)),
     });
+  };
+
+  /** Does nothing for an owner, and for a database of another strategy. */
+  readonly refreshFallback = async ({ name }: { readonly name: string }): Promise<void> => {
+    const set = this.sets.of(name);
+    if (set?.isOwner === false) await refreshFallbackReplica(this.#requireOpen(this.#parts), set);
   };
 
   placementOf(database: string): LeaderlessPlacement | undefined {

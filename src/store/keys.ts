@@ -15,6 +15,8 @@
  *   U identity                 a database has writes that a drop must keep: see replication/unconfirmed-writes.ts
  *   W                          dynamic settings, while `_users` is deleted: see database/settings-document.ts
  *   Y prepared                 a copy that a switch of strategy may use: see log/catalog/caught-up-copies.ts (JSON)
+ *   Z number                   how far the erasures of a database are finished: see erasure/erasure-task.ts (JSON)
+ *   Z                          the last entries of the logs at the latest erasure: see there, too (JSON)
  *   H owner* number            hints for a replica that did not answer: see leaderless/hints/hint-store.ts
  *   Q number name              a content that may have no name: see database/storage/unnamed-contents.ts (JSON)
  *   Q                          the databases of earlier releases are queued for a survey
@@ -79,6 +81,7 @@ const SWITCH_COPY = 0x59;
 const UNNAMED_CONTENT = 0x51;
 const CONTENT_REFERENCE = 0x42;
 const RECLAIM_REQUEST = 0x56;
+const ERASURE = 0x5a;
 
 /** Bytes before the part that depends on the kind: 'D', u32 database number, kind. */
 export const databaseKeyPrefixLength = 6;
@@ -185,6 +188,23 @@ export const droppedDatabaseKeyRange = keysBeginningWith(DROPPED);
 export function parseDroppedDatabaseKey(key: Uint8Array): number {
   return new DataView(key.buffer, key.byteOffset).getUint32(1);
 }
+
+export const logErasureRecordKey: Uint8Array = Uint8Array.of(ERASURE);
+
+export function erasureRecordKey(number: number): Uint8Array {
+  return prefixed(ERASURE, u32(number));
+}
+
+export const erasureRecordKeyRange: StoreKeyRange = { ...keysBeginningWith(ERASURE), from: erasureRecordKey(0) };
+
+export function parseErasureRecordKey(key: Uint8Array): number {
+  return new DataView(key.buffer, key.byteOffset).getUint32(1);
+}
+
+export const keyRangesOutsideOfDatabases: readonly StoreKeyRange[] = [
+  { from: Uint8Array.of(1), to: Uint8Array.of(DATABASE) },
+  { from: Uint8Array.of(DATABASE + 1), to: Uint8Array.of(0xff) },
+];
 
 export function handoffHintKey(owner: string, number: number): Uint8Array {
   const owned = prefixed(HINT, escapeId(encoder.encode(owner)));

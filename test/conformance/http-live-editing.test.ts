@@ -52,6 +52,19 @@ describe('a live document', () => {
     await expect.poll(() => editor.read()).toBe('');
   });
 
+  it('ends when its document is purged, so that no editor gets the text or stores it again', async () => {
+    const { app, edit, stored } = await open();
+    for (const id of ['home', 'other']) await app.request('PUT', `/pages/${id}`, { text: 'secret' });
+    const [editor, other] = [edit('home'), edit('other')];
+    await expect.poll(() => editor.read() + other.read()).toBe('secretsecret');
+    const closed = new Promise((resolve) => editor.provider.once('connection-close', (event) => resolve(event?.code)));
+    await app.request('POST', '/pages/_purge', { home: [(await stored('home'))._rev] });
+    expect(await closed).toBe(4404);
+    const later = edit('home');
+    await expect.poll(() => later.provider.synced).toBe(true);
+    expect([later.read(), other.provider.wsconnected]).toEqual(['', true]);
+  });
+
   it('is loaded once for all who come meanwhile, and none of them sees an empty page', async () => {
     // Another node takes its time to say whether it has the page open.
     const request = () => new Promise<Uint8Array>(() => {});

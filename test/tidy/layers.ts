@@ -100,7 +100,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   query: ['document'],
   functions: ['document', 'runtime', 'database', 'services', 'query'],
-  collaborate: ['document', 'runtime', 'database', 'services', 'access', 'peers'],
+  collaborate: ['document', 'runtime', 'store', 'database', 'services', 'access', 'peers'],
   'http/input': ['runtime', 'document', 'replication', 'leaderless/core', 'database', 'services', 'query'],
   'http/memory': ['runtime'],
   'http/exchange': [
@@ -296,6 +296,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'leaderless',
     'multi-leader/stream',
   ],
+  erasure: ['runtime', 'store', 'database', 'log/group'],
   sessions: ['replication', 'runtime', 'database', 'services', 'peers'],
   reporting: [],
   admin: ['overview/core', 'runtime', 'database', 'client', 'reporting', 'files', 'peers'],

@@ -17,7 +17,8 @@ export interface Remain {
   readonly place: string;
 }
 
-const hourMs = 3_600_000;
+const jumpHours = 3;
+const runMs = 2_500;
 let sortKeys: SortKeyEncoder | undefined;
 
 /** The key of an index has a text in the form in which it sorts. */
@@ -40,11 +41,12 @@ export async function findRemains(world: World, markers: readonly string[]): Pro
   return remains;
 }
 
-/** Lets the 24 hours pass that the manual states, without a request. The nodes run for a moment in each hour. */
-export async function passErasureTime({ time }: World): Promise<void> {
-  for (let hour = 0; hour < 24; hour += 1) {
-    time.jump(hourMs - 1_000);
-    await time.wait(1_000);
+/** Lets the 24 hours pass that the manual states, without a request. Between the jumps the nodes have the time for an election. */
+export async function passErasureTime({ time }: World, beforeJump?: (hour: number) => Promise<void>): Promise<void> {
+  for (let hour = 0; hour < 24; hour += jumpHours) {
+    await beforeJump?.(hour);
+    time.jump(jumpHours * 3_600_000 - runMs);
+    await time.wait(runMs);
   }
 }
 

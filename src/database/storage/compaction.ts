@@ -78,6 +78,11 @@ export class DatabaseCompactor {
     return this.running;
   }
 
+  /** Like {@link request}, for a caller that has to know whether it was done. */
+  compactFully(): Promise<boolean> {
+    return this.#attempt(compactOnRequest);
+  }
+
   compactBodies(): Promise<boolean> {
     return this.#attempt(compactAutomatically);
   }

@@ -2,7 +2,8 @@
  * The stored list of a node's view and Mango indexes, in the index worker thread. It gives index-request-handler.ts the
  * number under which an index is stored, and removes the indexes that nobody uses.
  *
- *     store: 0 0 0 0 │ database, incarnation, digest of the definition   → number of the index
+ *     store: 0 0 0 0 │ 1 database, incarnation, digest of the definition   → number of the index
+ *            0 0 0 0 │ 2 number of an index                                → why its files have to be rewritten
  *            number  │ its rows: row-keys.ts
  */
 
@@ -14,6 +15,7 @@ import type { IndexedReplicaIdentity, IndexThreadRequestOf } from '../thread-mes
 import { encodeUint32, keyRangeOfWholeIndex } from './row-keys.ts';
 
 const lastNumberKey = Buffer.of(0, 0, 0, 0);
+const rewriteKeys = { gte: Buffer.of(0, 0, 0, 0, 2), lt: Buffer.of(0, 0, 0, 0, 3) };
 
 export class StoredIndexList {
   readonly #level: IndexLevelDb;
@@ -57,11 +59,26 @@ export class StoredIndexList {
   }
 
   async keepDatabases(numbers: ReadonlySet<number>): Promise<void> {
-    const range = { gte: databasePrefix(0), lt: Buffer.of(0, 0, 0, 0, 2) };
+    const range = { gte: databasePrefix(0), lt: rewriteKeys.gte };
     for (const [key, value] of await this.#level.iterator(range).all()) {
       const database = key.readUInt32BE(databasePrefix(0).length - 4);
       if (!numbers.has(database)) await this.#remove(key, decodeEntry(value).number);
     }
+  }
+
+  noteRewrite(index: number, reason: 'erased' | 'removed'): Promise<void> {
+    return this.#level.put(Buffer.concat([rewriteKeys.gte, encodeUint32(index)]), Buffer.from(reason));
+  }
+
+  /** The indexes whose files have to be rewritten. `finish` forgets those that were not removed meanwhile. */
+  async dueRewrites(): Promise<{ readonly indexes: readonly number[]; finish(): Promise<void> }> {
+    const notes = await this.#level.iterator(rewriteKeys).all();
+    const finish = async () => {
+      const reasons = await this.#level.getMany(notes.map(([key]) => key));
+      const done = notes.filter(([, reason], at) => reasons[at]?.equals(reason));
+      await this.#level.batch(done.map(([key]) => ({ type: 'del', key })));
+    };
+    return { indexes: notes.map(([key]) => key.readUInt32BE(rewriteKeys.gte.length)), finish };
   }
 
   #entriesOf(database: number): Promise<[Buffer, Buffer][]> {
@@ -71,6 +88,7 @@ export class StoredIndexList {
   async #remove(key: Buffer, number: number): Promise<void> {
     this.#close(number);
     await this.#level.clear(keyRangeOfWholeIndex(number));
+    await this.noteRewrite(number, 'removed');
     await this.#level.del(key);
   }
 }

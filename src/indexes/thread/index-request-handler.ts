@@ -10,7 +10,7 @@ import { findBuiltInReducer, type ViewReducer } from '../../query/built-in-reduc
 import { SortKeyEncoder } from '../../query/sort-key.ts';
 import { TextCollationEncoder } from '../../query/text-collation.ts';
 import type { IndexDefinition, IndexStats, ReduceFunctionSource } from '../../services/indexes.ts';
-import { type IndexLevelDb, openIndexLevelDb } from '../../store/index-leveldb.ts';
+import { type IndexLevelDb, openIndexLevelDb, rewriteIndexLevelDb } from '../../store/index-leveldb.ts';
 import {
   type IndexBuildState,
   type IndexedReplicaIdentity,
@@ -60,6 +60,7 @@ export class IndexThreadDispatcher {
   readonly #opened = new Map<number, OpenedIndex>();
   readonly #pages = new IndexQueryPager();
   readonly #cache = new IndexRowCache();
+  #rewriting: AsyncGenerator<undefined, void> | undefined;
 
   private constructor(level: IndexLevelDb, engine: QuickJsEngine, limits: SandboxLimits) {
     this.#level = level;
@@ -78,8 +79,22 @@ export class IndexThreadDispatcher {
     return this.#level.close();
   }
 
+  get isQueryBeingRead(): boolean {
+    return !this.#pages.isIdle;
+  }
+
+  /** Returns the dispatcher that takes the place of this one. */
+  async reopen({ directory }: IndexThreadOptions): Promise<IndexThreadDispatcher> {
+    for (const number of this.#opened.keys()) this.#close(number);
+    await this.close();
+    return new IndexThreadDispatcher(await openIndexLevelDb(directory), this.#engine, this.#limits);
+  }
+
   /** @param reportProgress called with the document that a function is about to process, when documents are processed one by one */
-  async handle(request: IndexThreadRequest, reportProgress: IndexProgressCallback): Promise<unknown> {
+  async handle(
+    request: Exclude<IndexThreadRequest, { kind: 'reopen' }>,
+    reportProgress: IndexProgressCallback,
+  ): Promise<unknown> {
     switch (request.kind) {
       case 'begin':
         return undefined;
@@ -122,6 +137,16 @@ export class IndexThreadDispatcher {
         return this.#catalog.keep(request);
       case 'keepDatabases':
         return this.#catalog.keepDatabases(new Set(request.numbers));
+      case 'erase':
+        return this.#erase(request.database);
+      case 'isRewriteDue':
+        return (await this.#catalog.dueRewrites()).indexes.length > 0;
+      case 'rewrite': {
+        const steps = this.#rewriting ?? this.#rewrite();
+        this.#rewriting = undefined;
+        if ((await steps.next()).done !== true) this.#rewriting = steps;
+        return this.#rewriting === undefined;
+      }
       case 'describe':
         return Promise.all(request.definitions.map((one) => this.#describe(request.database, one)));
     }
@@ -182,12 +207,30 @@ export class IndexThreadDispatcher {
   async #describe(database: IndexedReplicaIdentity, definition: IndexDefinition): Promise<IndexStats | undefined> {
     const number = await this.#catalog.find(database, definition);
     if (number === undefined) return undefined;
-    const rows =
-      this.#opened.get(number)?.rows ??
-      (await IndexRowStore.open<StoredIndexHeader>(this.#level, number, this.#sortKeys));
-    const { failures = 0, lastFailure, place = 0 } = rows.header ?? {};
+    const { failures = 0, lastFailure, place = 0 } = (await this.#rowsOf(number)).header ?? {};
     const { gte, lt } = keyRangeOfWholeIndex(number);
     return { place, failures, lastFailure, fileBytes: await this.#level.approximateSize(gte, lt) };
+  }
+
+  /** The rows of an index that need not be open, for the present request. */
+  async #rowsOf(number: number): Promise<IndexRowStore<StoredIndexHeader>> {
+    return this.#opened.get(number)?.rows ?? IndexRowStore.open(this.#level, number, this.#sortKeys);
+  }
+
+  async #erase(database: number): Promise<void> {
+    for (const number of await this.#catalog.indexesOf(database)) {
+      const rows = await this.#rowsOf(number);
+      await rows.mergeSpansOfRemovedRows();
+      // The error of a function may quote a document.
+      if (rows.header?.lastFailure !== undefined) await rows.apply([], { ...rows.header, lastFailure: undefined });
+      await this.#catalog.noteRewrite(number, 'erased');
+    }
+  }
+
+  async *#rewrite(): AsyncGenerator<undefined, void> {
+    const { finish, indexes } = await this.#catalog.dueRewrites();
+    yield* rewriteIndexLevelDb(this.#level, indexes.map(keyRangeOfWholeIndex));
+    await finish();
   }
 
   /** Undefined: the batch needs another time slice. */

@@ -19,14 +19,19 @@ let handler: Promise<IndexThreadDispatcher> | undefined;
 serveThreadRequests<IndexThreadRequest>(async (request, reportProgress) => {
   handler ??= IndexThreadDispatcher.begin(options);
   try {
-    return await (await handler).handle(request, reportProgress);
+    const present = await handler;
+    if (request.kind !== 'reopen') return await present.handle(request, reportProgress);
+    if (present.isQueryBeingRead && !request.interrupts) return false;
+    handler = undefined;
+    handler = Promise.resolve(await present.reopen(options));
+    return true;
   } catch (error) {
     const failed = classifyLevelDbError(error);
     if (failed === undefined) throw error;
     // LevelDB accepts no more writes after a failed one, so it is reopened. Damaged indexes are built again.
     const opened = handler;
     handler = undefined;
-    await opened.then((one) => one.close()).catch(() => undefined);
+    await opened?.then((one) => one.close()).catch(() => undefined);
     if (failed.kind !== 'damaged') throw failed.error;
     if (options.directory !== undefined) await deleteIndexLevelDb(options.directory);
     throw new IndexNotOpenError();

@@ -27,6 +27,10 @@ export class IndexQueryPager {
   /** A query may still have a cursor of an earlier thread, which must not name another query's rows. */
   #lastCursor = randomInt(2 ** 47);
 
+  get isIdle(): boolean {
+    return this.#cursors.size === 0;
+  }
+
   isReading(index: number): boolean {
     return [...this.#cursors.values()].some((cursor) => cursor.index === index);
   }

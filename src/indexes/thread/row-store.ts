@@ -286,6 +286,27 @@ export class IndexRowStore<Header> {
     return refreshed.every(isFresh);
   }
 
+  /** A span is stored under the key of a row, also after that row has gone. Such a span joins the one before it. */
+  async mergeSpansOfRemovedRows(): Promise<void> {
+    const [first, ...others] = this.#spans.all;
+    const exists = await this.#level.hasMany(others.map(({ from }) => from));
+    const batch = this.#level.batch();
+    const spans = [first!];
+    for (const [at, span] of others.entries()) {
+      if (exists[at]) {
+        spans.push(span);
+        continue;
+      }
+      const before = spans.pop()!;
+      for (const each of [before, span]) this.#cache.forget(each);
+      batch.del(replaceIndexKeyKind(span.from, 'span'));
+      batch.put(replaceIndexKeyKind(before.from, 'span'), Buffer.alloc(0));
+      spans.push({ from: before.from, summary: undefined });
+    }
+    await batch.write({ sync: false });
+    this.#spans = new IndexRowSpanList(spans, this.keys.rows);
+  }
+
   async clear(): Promise<void> {
     await this.#level.clear(keyRangeOfWholeIndex(this.#number));
     this.#header = undefined;

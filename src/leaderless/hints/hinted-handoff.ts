@@ -39,6 +39,8 @@ export interface HintedHandoffOptions {
 }
 
 const expiryIntervalMs = 60_000;
+/** The hints of a deleted database may be of any age, so all hints are read this often. */
+const fullExpiryIntervalMs = 3_600_000;
 
 export class HintedHandoff {
   readonly #options: HintedHandoffOptions;
@@ -47,12 +49,13 @@ export class HintedHandoff {
   readonly #expiry: BackgroundTask;
   #waiting: HandoffHint[] = [];
   #work: Promise<void> = Promise.resolve();
+  #fullExpiryAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: HintedHandoffOptions) {
     this.#options = options;
     this.#expiry = new BackgroundTask({
       clock: options.clock,
-      run: () => options.store.expire(this.#windows()),
+      run: () => this.#expire(),
       onFailure: (error) => this.#report(error),
       pace: { afterMs: expiryIntervalMs },
     });
@@ -96,6 +99,14 @@ export class HintedHandoff {
     const hints = this.#waiting;
     this.#waiting = [];
     if (hints.length > 0) await this.storeHints(hints);
+  }
+
+  async #expire(): Promise<void> {
+    const { clock, store } = this.#options;
+    const nowMs = clock.monotonic();
+    if (nowMs < this.#fullExpiryAtMs) return store.expire(this.#windows());
+    await store.expire({ ...this.#windows(), windowMsMin: Number.NEGATIVE_INFINITY });
+    this.#fullExpiryAtMs = nowMs + fullExpiryIntervalMs;
   }
 
   #windows(): HintRetentionWindows {

@@ -2,6 +2,7 @@
 
 import { takeRevisionsUntilWriteBatchFull } from '../../database/conflicts/in-batch-resolution.ts';
 import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
+import type { ReplicatedRevision } from '../../database/model.ts';
 import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import { applyReplicatedRevisions } from '../../database/writing/apply-writes.ts';
 import { processInWriteBatches } from '../../database/writing/write-batch-cost.ts';
@@ -46,7 +47,7 @@ export class RemoteRevisionApplier {
   /** `rejected`: this replica will never take some of the revisions. `not_now`: a later try may succeed. */
   async applyLocally(
     { database }: ReplicaTarget,
-    revisions: readonly RevisionWithHistory[],
+    revisions: readonly ReplicatedRevision[],
   ): Promise<RevisionApplyOutcome> {
     try {
       const settings = database.applySettings();

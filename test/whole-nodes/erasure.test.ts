@@ -1,0 +1,105 @@
+/** The law of "Erase a person": a day later, no key and no value of any node has the data. The files are in conformance/erased-files. */
+
+import { expect, it } from 'vitest';
+import { SeededRandom } from '../../simulation/random.ts';
+import { expectToHold } from './expect-to-hold.ts';
+import { changeMembers, startNewNode } from './members.ts';
+import type { Replication } from './model/documents.ts';
+import { Operator } from './operator.ts';
+import { PersonalData } from './personal-data.ts';
+import { findRemains, passErasureTime, requireErased } from './remains.ts';
+import type { World } from './world.ts';
+
+const seeds = { threeNodes: 27, fourNodesInRegions: 11 };
+const yearMs = 365 * 86_400_000;
+
+const singleLeader: Replication = { strategy: 'single-leader', resolver: 'keep' };
+const multiLeader: Replication = { strategy: 'multi-leader', resolver: 'merge' };
+const leaderless: Replication = { strategy: 'leaderless', resolver: 'siblings' };
+
+function withPerson(seed: number, work: (world: World, person: PersonalData) => Promise<void>): Promise<void> {
+  const prelude = (world: World) =>
+    work(world, new PersonalData(world, new SeededRandom(seed), [singleLeader, multiLeader, leaderless]));
+  return expectToHold({ seed, steps: [] }, { prelude });
+}
+
+/** Proves that the search sees each text while it is there. @returns the places */
+async function expectAllFound(world: World, { markers }: PersonalData): Promise<readonly string[]> {
+  const found = await findRemains(world, markers);
+  expect(new Set(found.map(({ marker }) => marker))).toEqual(new Set(markers));
+  return found.map(({ place }) => place);
+}
+
+async function ownersOf(world: World, database: string) {
+  const { json } = await world.insist('admin', `GET /${database}/_replication`);
+  const owners = json.replicas.flatMap(({ kind, node }: Record<string, string>) => (kind === 'owner' ? [node] : []));
+  return world.cluster.members.filter(({ name }) => owners.includes(name));
+}
+
+it('leaves nothing in regions, on a fallback node, in hints, or on a node that was away', () =>
+  withPerson(seeds.fourNodesInRegions, async (world, person) => {
+    const { cluster, time } = world;
+    await person.createDatabases({ ...leaderless, hint_window_ms: yearMs } as Replication);
+    await Operator.of(world).untilCalm();
+    const owners = await ownersOf(world, person.databases[3]!);
+    const fallback = cluster.members.find((host) => !owners.includes(host))!;
+    await owners[0]!.stop();
+    await time.wait(3_000);
+    await person.write();
+    await cluster.start(owners[0]!);
+    await Operator.of(world).untilCalm();
+    await person.buildIndexes();
+    await fallback.stop();
+    await person.writePrivate('late');
+    await time.wait(3_000);
+    expect(await expectAllFound(world, person)).toEqual(expect.arrayContaining(['R', 'H', 'Dh', 'DA', 'Dl', 'index']));
+
+    await person.erase();
+    await passErasureTime(world);
+    const remains = await findRemains(world, person.markers);
+    expect(
+      remains
+        .filter(({ host }) => host !== fallback.name)
+        .map((remain) => Object.values(remain))
+        .join(),
+    ).toBe('');
+    expect(remains).toContainEqual({
+      marker: expect.stringContaining('shared2-replaced'),
+      host: fallback.name,
+      place: 'Dh',
+    });
+
+    await cluster.start(fallback);
+    await time.wait(5_000);
+    await passErasureTime(world);
+    await requireErased(world, person.markers);
+  }));
+
+it('leaves nothing with a witness and a learner, although the nodes restart meanwhile', () =>
+  withPerson(seeds.threeNodes, async (world, person) => {
+    const { cluster, time } = world;
+    const random = new SeededRandom(1);
+    for (const kind of ['witness', 'learner']) {
+      const host = await startNewNode(world, random);
+      const words = ['add', `${host.name}=${host.url}`, `--${kind}`];
+      await changeMembers(world, random, words, (kinds) => kinds.get(host.name) === kind);
+      cluster.members.push(host);
+    }
+    await person.createDatabases(singleLeader);
+    await person.write();
+    await Operator.of(world).untilCalm();
+    await person.buildIndexes();
+    await expectAllFound(world, person);
+    await person.erase();
+    await time.wait(3_000);
+    await passErasureTime(world, async (hour) => {
+      // The first node never runs for the six hours between two rounds.
+      const host = cluster.members[0]!;
+      await (hour === 6 ? host.kill() : host.stop());
+      await cluster.start(host);
+    });
+    await requireErased(world, person.markers);
+
+    const { rows } = (await world.insist('admin', `GET /${person.databases[1]}/_design/views/_view/secrets`)).json;
+    expect(rows).toEqual([{ key: null, value: 1 }]);
+  }));

@@ -1,0 +1,36 @@
+/** A person comes, stores data, and is erased as the manual says. A day after the end of the run, no store has that data. */
+
+import { drawReplication } from '../layout.ts';
+import { Operator } from '../operator.ts';
+import { PersonalData } from '../personal-data.ts';
+import { passErasureTime, requireErased } from '../remains.ts';
+import type { Step } from '../steps.ts';
+
+export const step: Step = {
+  weight: 1,
+  async run(world, random) {
+    const operator = Operator.of(world);
+    const person = new PersonalData(world, random, [drawReplication(random)]);
+    await person.createDatabases(drawReplication(random));
+    await person.write();
+    await operator.untilCalm();
+    await person.buildIndexes();
+    // A lost disk may take a request with it that no other node had yet.
+    for (let losses = -1; losses !== operator.losses; await operator.untilCalm()) {
+      ({ losses } = operator);
+      await person.erase();
+    }
+    world.say(`${person.name} is erased`);
+    world.endings.send.push(() => person.deleteNodeLocalCopies());
+    const markers = world.keep('erased texts', () => {
+      const all: string[] = [];
+      world.endings.check.push(async () => {
+        await passErasureTime(world);
+        await requireErased(world, all);
+        await operator.untilWell();
+      });
+      return all;
+    });
+    markers.push(...person.markers);
+  },
+};
