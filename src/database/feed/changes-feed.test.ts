@@ -124,6 +124,15 @@ describe('The changes feed', () => {
     });
   });
 
+  it('keeps no count of the places that documents have left', async () => {
+    const database = await openTestDatabase();
+    await database.edit([documentEdit('first', {}), documentEdit('second', {})]);
+    for (let [left, last] = [800, undefined as string | undefined]; left > 0; left -= 1)
+      last = await writeDocument(database, 'busy', {}, last);
+    expect(database.feed.buckets.size).toBe(2);
+    expect(await read(database, { limit: 1 })).toMatchObject({ pending: 2 });
+  });
+
   it('goes on after any token it gave, and counts what is pending', async () => {
     const database = await filled(700);
     let since = '0';

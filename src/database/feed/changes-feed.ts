@@ -379,7 +379,10 @@ export async function countChangesAfter(
   const bucket = Math.floor(place / sequencesPerChangeCountBucket);
   let pending = 0;
   const bucketEnd = Math.floor(context.position().place / sequencesPerChangeCountBucket);
-  for (let later = bucket + 1; later <= bucketEnd; later++) pending += context.buckets.get(later) ?? 0;
+  // Documents that are written again and again leave most buckets of an old feed empty.
+  if (bucketEnd - bucket > context.buckets.size)
+    for (const [other, count] of context.buckets) pending += other > bucket && other <= bucketEnd ? count : 0;
+  else for (let later = bucket + 1; later <= bucketEnd; later++) pending += context.buckets.get(later) ?? 0;
   const range = keys.range(
     databaseKeyKinds.sequence,
     keys.ofNumber(databaseKeyKinds.sequence, place + 1),

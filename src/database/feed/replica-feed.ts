@@ -90,7 +90,10 @@ export class ReplicaChangesFeed {
     }
     chapter?.begin();
     if (batch.counters.logChapter !== logChapter) this.#cachedLogChapters = undefined;
-    for (const [bucket, count] of batch.buckets) this.buckets.set(bucket, count);
+    for (const [bucket, count] of batch.buckets) {
+      if (count === 0) this.buckets.delete(bucket);
+      else this.buckets.set(bucket, count);
+    }
     adopt(operations);
     if (hasChanges) this.#commits.committed();
     // A replica passes a purge on even if it had nothing to remove.
