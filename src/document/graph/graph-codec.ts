@@ -194,7 +194,9 @@ function checkRevisions(revisions: readonly RevisionId[], unlinkedNodes: readonl
     if (unlinkedNodes[i]!.flags & flag.text && parseRevision(revision) === undefined) {
       throw new DamagedRevisionGraphError('a revision that is none');
     }
-    if (i > 0 && compareRevisions(revisions[i - 1]!, revision) <= 0) {
+    // The generation cannot rise from one node to the next, so only nodes of one generation can be out of order.
+    const isSibling = i > 0 && unlinkedNodes[i - 1]!.generation === unlinkedNodes[i]!.generation;
+    if (isSibling && compareRevisions(revisions[i - 1]!, revision) <= 0) {
       throw new DamagedRevisionGraphError('nodes out of order');
     }
   }
