@@ -49,6 +49,7 @@ it.each([[[undefined, undefined, undefined]], [['east', 'east', 'east', 'west']]
       expect(await hostsWith(world, 'old photo')).toHaveLength(regions.length);
       await world.insist('admin', 'PUT /leaderless/_replication', { strategy: 'single-leader' });
       await Operator.of(world).untilCalm();
+      expect((await world.insist('admin', 'GET /leaderless/_replication')).json.strategy).toBe('single-leader');
       for (let halfHours = 0; halfHours < 4; halfHours += 1) {
         await pass(world, hourMs / 2 - 15_000);
         await cluster.members[0]!.kill();
