@@ -1,0 +1,31 @@
+import { afterEach, expect, test } from 'vitest';
+import {
+  closePeerNodes,
+  linkPeerNodes,
+  retryUntilPassing,
+  startPeerNode,
+  untilLinkUp,
+} from '../../test/support/peer-nodes.ts';
+import { PeerInbox } from '../peers/inbox.ts';
+import { createContentLoggingCheck } from './content-logging-check.ts';
+
+afterEach(closePeerNodes);
+
+test('a peer of an older release forbids sweeps, also while it is down, until it is upgraded', async () => {
+  const own = await startPeerNode('n1');
+  const { transport } = own;
+  const check = createContentLoggingCheck({ inbox: new PeerInbox('n1'), transport, peers: () => ['n2'] });
+  const older = await startPeerNode('n2', { onRequest: new PeerInbox('n2').onRequest });
+  linkPeerNodes(own, older);
+  await untilLinkUp(own, older);
+  expect(await check()).toBe(false);
+  await older.close();
+  expect(await check()).toBe(false);
+  const inbox = new PeerInbox('n2');
+  const upgraded = await startPeerNode('n2', { onRequest: inbox.onRequest, port: older.port });
+  createContentLoggingCheck({ inbox, transport: upgraded.transport, peers: () => ['n1'] });
+  upgraded.transport.addPeer({ name: 'n1', url: own.url });
+  upgraded.transport.start();
+  await untilLinkUp(own, upgraded);
+  await retryUntilPassing(async () => expect(await check()).toBe(true));
+});
