@@ -4,7 +4,6 @@ import type { Database } from '../../database/database.ts';
 import type { DocumentEdit, ReplicatedRevision } from '../../database/model.ts';
 import { createAncestorAttachmentFinder } from '../../database/writing/apply-writes.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { readUnlessDamaged } from '../../store/damaged-values.ts';
 
 export async function findBlobsSweptElsewhere(
   database: Database,
@@ -14,8 +13,8 @@ export async function findBlobsSweptElsewhere(
   const found = new Set<string>();
   for (const write of writes) {
     const uploaded = write.attachments.flatMap((each) => (each.kind === 'stored' ? each.blob.blob : []));
-    // The stubs of an edit are those of a leaf, which every replica keeps. The write itself reports a damaged document.
-    const kept = 'path' in write ? (readUnlessDamaged(() => blobsOfAncestors(database, write)) ?? []) : [];
+    // The stubs of an edit are those of a leaf, which every replica keeps.
+    const kept = 'path' in write ? blobsOfAncestors(database, write) : [];
     for (const blob of [...uploaded, ...kept])
       if (blobs.mayBeSweptElsewhere(blob) && blobs.isWhole(blob)) found.add(blob);
     const pause = yieldIfTimeSliceOver(`database:${database.name}`);
