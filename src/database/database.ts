@@ -12,7 +12,7 @@ import { formatFeedPosition } from '../replication/feed-position.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 import { readUnlessDamaged } from '../store/damaged-values.ts';
 import { databaseKeyKinds } from '../store/keys.ts';
-import type { StoreCommitOptions, StoreOperation } from '../store/store.ts';
+import type { StoreCommitOptions, StoreOperation, StoreReader } from '../store/store.ts';
 import { screenOutdatedCopies } from './admission/outdated-copies.ts';
 import { WriteAdmissionControl } from './admission/write-admission.ts';
 import { BackgroundConflictResolver } from './conflicts/background-resolver.ts';
@@ -73,7 +73,7 @@ import {
   readDocument,
 } from './reading/reads.ts';
 import { type DocumentRevisionHistory, readRevisionHistory } from './reading/revision-history.ts';
-import { type DatabaseSnapshot, takeDatabaseSnapshot } from './reading/snapshot.ts';
+import { type DatabaseSnapshot, readDatabaseSnapshot } from './reading/snapshot.ts';
 import { readDocumentForDeviceSync } from './reading/synced-reads.ts';
 import { DiskDamageRepairer } from './repair/replica-repairer.ts';
 import {
@@ -335,13 +335,9 @@ export class Database {
     return this.#counters.lastEntry;
   }
 
-  /**
-   * A snapshot for reading the whole database. First call and await {@link holdCompaction}; compaction then waits until
-   * the snapshot is closed.
-   * @param release the function that `holdCompaction` returned
-   */
-  snapshot(release: () => void, onLost?: (error: TercetError) => void): DatabaseSnapshot {
-    return takeDatabaseSnapshot(this.#records, release, onLost);
+  /** Reads the whole database from a snapshot of the store, which was taken in this tick of the event loop. */
+  snapshot(store: StoreReader, onLost?: (error: TercetError) => void): DatabaseSnapshot {
+    return readDatabaseSnapshot({ ...this.#records, store }, onLost);
   }
 
   // --- local documents

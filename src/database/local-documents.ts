@@ -5,7 +5,8 @@
 
 import { failure } from '../errors/errors.ts';
 import { readUnlessDamaged } from '../store/damaged-values.ts';
-import { databaseKeyKinds, documentIdOfKey } from '../store/keys.ts';
+import { type DatabaseKeyBuilder, databaseKeyKinds, documentIdOfKey } from '../store/keys.ts';
+import type { StoreReader } from '../store/store.ts';
 import type { DatabaseStoreAndKeyBuilder } from './context.ts';
 import type { AllDocumentsQuery } from './model.ts';
 import { documentIdKeyRange } from './reading/all-documents.ts';
@@ -119,7 +120,7 @@ function countOf(revision: string): number {
 }
 
 export async function* scanLocalDocuments(
-  { store, keys }: DatabaseStoreAndKeyBuilder,
+  { store, keys }: { readonly store: StoreReader; readonly keys: DatabaseKeyBuilder },
   query: LocalDocumentsQuery,
 ): AsyncIterable<readonly LocalDocument[]> {
   let skip = query.skip ?? 0;

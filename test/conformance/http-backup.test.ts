@@ -49,11 +49,10 @@ test('a local document is left out only when it is a checkpoint of a replicator'
 
 test('a database that is deleted while a backup begins is not in it, and holds nothing up', async () => {
   await app.request('PUT', '/passing');
-  const notes = app.databases.get('notes');
-  const hold = notes.holdCompaction.bind(notes);
-  const held = vi.spyOn(notes, 'holdCompaction').mockImplementation(async () => {
+  // The backup looks for unfinished restores after it has chosen its databases.
+  const held = vi.spyOn(app.databases.get('_users'), 'localDocuments').mockImplementation(async function* () {
     await app.request('DELETE', '/passing');
-    return hold();
+    yield [];
   });
   const { status, text } = await app.request('GET', '/_backup');
   held.mockRestore();

@@ -31,6 +31,7 @@ import { renderDocument } from '../../document/document.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
 import type { ReplicationStrategy } from '../../services/strategy.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
+import type { StoreReader } from '../../store/store.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
@@ -51,23 +52,19 @@ export async function handleGetBackup(exchange: HttpExchange): Promise<void> {
   if (stream === undefined) return;
   const lines = new BackupLineWriter(stream);
   const readable = names.flatMap((name) => readableHere(exchange, name) ?? []);
-  const held = await Promise.all(
-    readable.map(async (database) => ({ database, release: await database.holdCompaction() })),
-  );
-  const snapshots: BackupSnapshot[] = [];
+  const behind = isCurrent ? [] : ['the last changes of databases and rights: no leader confirms them'];
+  behind.push(...(await catchUpDatabases(exchange, readable)));
+  const unfinishedRestores = await listUnfinishedRestores(services.databases).catch((error: unknown) => {
+    if (!(error instanceof TercetError)) throw error;
+    behind.push(`the rest of a restore, whose note cannot be read: ${error.reason}`);
+    return new Set<string>();
+  });
+  const store = services.databases.store.snapshot();
   try {
-    const behind = isCurrent ? [] : ['the last changes of databases and rights: no leader confirms them'];
-    behind.push(...(await catchUpDatabases(exchange, readable)));
-    const unfinishedRestores = await listUnfinishedRestores(services.databases).catch((error: unknown) => {
-      if (!(error instanceof TercetError)) throw error;
-      behind.push(`the rest of a restore, whose note cannot be read: ${error.reason}`);
-      return new Set<string>();
-    });
-    // All snapshots are taken in one tick of the event loop, so they show the same moment.
-    for (const { database, release } of held) {
-      if (readableHere(exchange, database.name) !== database) release();
-      else snapshots.push(takeSnapshot(exchange, database, release, unfinishedRestores));
-    }
+    // The settings come from memory, so they are taken in the same tick of the event loop.
+    const snapshots = readable
+      .filter((database) => readableHere(exchange, database.name) === database)
+      .map((database) => takeSnapshot(exchange, database, store, unfinishedRestores));
     const madeAt = new Date(services.clock.now());
     const here = new Set(snapshots.map(({ database }) => database.name));
     const away = names.filter((name) => !here.has(name) && services.databases.has(name));
@@ -97,8 +94,7 @@ export async function handleGetBackup(exchange: HttpExchange): Promise<void> {
       exchange.response.once('finish', () => recordBackupTime(exchange, madeAt.getTime()));
     stream.end();
   } finally {
-    for (const { release } of held) release();
-    await Promise.all(snapshots.map(({ snapshot }) => snapshot.close()));
+    await store.close();
   }
 }
 
@@ -172,13 +168,13 @@ interface BackupSnapshot {
 function takeSnapshot(
   exchange: HttpExchange,
   database: Database,
-  release: () => void,
+  store: StoreReader,
   unfinishedRestores: ReadonlySet<string>,
 ): BackupSnapshot {
   const isUnfinished = unfinishedRestores.has(database.name) || isDbLockedByRestore(database.security());
   const lacks = isUnfinished ? [`the rest of ${database.name}, whose restore has not ended`] : [];
   if (database.hasLostData) lacks.push(`the earlier documents of ${database.name}: all its copies were lost`);
-  const snapshot = database.snapshot(release, recordLoss(lacks, `data of ${database.name}`));
+  const snapshot = database.snapshot(store, recordLoss(lacks, `data of ${database.name}`));
   return { database, settings: settingsOf(exchange, database), snapshot, lacks };
 }
 
@@ -209,13 +205,13 @@ async function writeDatabase(
   const { name } = database;
   lines.json(settings);
   try {
-    for await (const document of snapshot.documents) {
-      await writeLeaf(lines, database, document).catch((error: unknown) =>
+    for await (const document of snapshot.documents()) {
+      await writeLeaf(lines, snapshot, document).catch((error: unknown) =>
         recordLoss(lacks, `the document ${JSON.stringify(document.id)} of ${name}`)(error),
       );
       await lines.flushIfFull();
     }
-    for await (const documents of snapshot.localDocuments) {
+    for await (const documents of snapshot.localDocuments()) {
       for (const { body, id } of documents) {
         const isRestoreMarker = name === '_users' && id.startsWith(unfinishedRestoreIdPrefix);
         if (!isRestoreMarker && !isCheckpoint(body)) lines.wrapped('local', Buffer.from(localText(id, body)));
@@ -229,7 +225,11 @@ async function writeDatabase(
   await lines.flushIfFull();
 }
 
-async function writeLeaf(lines: BackupLineWriter, database: Database, document: DocumentRevision): Promise<void> {
+async function writeLeaf(
+  lines: BackupLineWriter,
+  snapshot: DatabaseSnapshot,
+  document: DocumentRevision,
+): Promise<void> {
   const attachments = document.attachments.map(({ contentType, digest, length, name, revpos }) => ({
     name,
     content_type: contentType,
@@ -237,14 +237,14 @@ async function writeLeaf(lines: BackupLineWriter, database: Database, document: 
     digest,
     length,
   }));
-  const origin = { stamp: document.stamp, parents: document.parents, marks: database.fieldVersionsOf(document) };
+  const origin = { stamp: document.stamp, parents: document.parents, marks: snapshot.fieldVersionsOf(document) };
   // Earlier releases refuse a line of a new kind, but skip a new field. So they can restore this backup too.
   if (Object.values(origin).some((value) => value !== undefined)) lines.json({ attachments, origin });
   else if (attachments.length > 0) lines.json({ attachments });
   lines.wrapped('doc', renderDocument({ ...document, attachments: [] }));
   for (const { blob } of document.attachments) {
     let rest = Buffer.alloc(0);
-    for await (const bytes of database.blobs.read(blob)) {
+    for (const bytes of snapshot.readBlob(blob)) {
       rest = Buffer.concat([rest, bytes]);
       while (rest.length >= dataBytes) {
         lines.json({ data: rest.toString('base64', 0, dataBytes) });
