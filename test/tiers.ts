@@ -41,6 +41,7 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
   'test/conformance/partial-nodes.': 'rest',
   'test/conformance/per-user.': 'rest',
   'test/conformance/restore.': 'rest',
+  'test/conformance/returning-follower.': 'rest',
   'test/conformance/sharing': 'rest',
   'test/conformance/provider-people.': 'rest',
   'test/conformance/switching': 'rest',
@@ -98,6 +99,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
   TERCET_LARGE: [
     'yes',
     'test/conformance/many-databases.',
+    'test/conformance/returning-follower.',
     'test/end-to-end/limits.',
     'test/console/laboratory.',
     'test/device/browser.',

@@ -524,8 +524,10 @@ export class Databases {
     if (store.get(droppedDatabaseKey(number)) === undefined) return;
     await this.compactions.forget(number);
     let doomed: StoreOperation[] = [];
+    let count = 0;
     for await (const entries of store.scan(databaseKeyRange(number), { keysOnly: true })) {
       for (const { key } of entries) doomed.push({ kind: 'delete', key });
+      count += entries.length;
       if (doomed.length < SWEEP_KEYS_PER_BATCH) continue;
       await store.commit(doomed);
       doomed = [];
@@ -534,7 +536,8 @@ export class Databases {
     // The files still have the records, and so have the indexes: see erasure/erasure-task.ts.
     doomed.push(putJsonRecordOperation(erasureRecordKey(number), {}));
     await store.commit([...doomed, { kind: 'delete', key: droppedDatabaseKey(number) }]);
-    await store.reclaim(databaseKeyRange(number));
+    // A node that enters a region drops an empty replica of each database, which has at most counters and settings.
+    if (count > 2) await store.reclaim(databaseKeyRange(number));
   }
 
   /** Opens, replaces or forgets a database so that it matches the store. */
