@@ -73,7 +73,7 @@ import {
   readDocument,
 } from './reading/reads.ts';
 import { type DocumentRevisionHistory, readRevisionHistory } from './reading/revision-history.ts';
-import { type DatabaseSnapshot, readDatabaseSnapshot } from './reading/snapshot.ts';
+import { type DatabaseSnapshot, type DatabaseSnapshotReader, readDatabaseSnapshot } from './reading/snapshot.ts';
 import { readDocumentForDeviceSync } from './reading/synced-reads.ts';
 import { DiskDamageRepairer } from './repair/replica-repairer.ts';
 import {
@@ -336,8 +336,15 @@ export class Database {
   }
 
   /** Reads the whole database from a snapshot of the store, which was taken in this tick of the event loop. */
-  snapshot(store: StoreReader, onLost?: (error: TercetError) => void): DatabaseSnapshot {
+  readSnapshot(store: StoreReader, onLost?: (error: TercetError) => void): DatabaseSnapshotReader {
     return readDatabaseSnapshot({ ...this.#records, store }, onLost);
+  }
+
+  /** Like {@link readSnapshot} with a snapshot of its own, for programs that embed a node. Closing it calls `release`. */
+  snapshot(release: () => void, onLost?: (error: TercetError) => void): DatabaseSnapshot {
+    const store = this.#records.store.snapshot();
+    const { documents, localDocuments } = this.readSnapshot(store, onLost);
+    return { documents, localDocuments, close: () => store.close().finally(release) };
   }
 
   // --- local documents

@@ -11,7 +11,7 @@ test('a reader that is still at work when its node has stopped gets an operating
   const node = await openNode({ dataDirectory, listen: '0' });
   const database = await node.databases.create('notes');
   await database.edit([documentEdit('a', {}), documentEdit('b', {})]);
-  const reader = database.snapshot(database.batchContext.store.snapshot()).documents()[Symbol.asyncIterator]();
+  const reader = database.snapshot(await database.holdCompaction()).documents[Symbol.asyncIterator]();
   await reader.next();
   await node.close();
   // The second document came from the disk together with the first.

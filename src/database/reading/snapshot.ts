@@ -17,8 +17,13 @@ import { type DocumentReadContext, fieldVersionsOfRevision, readOpenRevsEntryFro
 
 export interface DatabaseSnapshot {
   /** The leaves of each document come one after the other. Design documents come first, so a restore has their rules early. */
-  documents(): AsyncIterable<DocumentRevision>;
-  localDocuments(): AsyncIterable<readonly LocalDocument[]>;
+  readonly documents: AsyncIterable<DocumentRevision>;
+  readonly localDocuments: AsyncIterable<readonly LocalDocument[]>;
+  /** Must be called at the end, even when nothing was read. */
+  close(): Promise<void>;
+}
+
+export interface DatabaseSnapshotReader extends Omit<DatabaseSnapshot, 'close'> {
   fieldVersionsOf(document: DocumentRevision): string | undefined;
   /** The content of an attachment, in chunks. */
   readBlob(blob: string): Iterable<Uint8Array>;
@@ -30,10 +35,10 @@ type SnapshotReadContext = DocumentReadContext & { readonly store: StoreReader }
 export function readDatabaseSnapshot(
   context: SnapshotReadContext,
   onLost?: (error: TercetError) => void,
-): DatabaseSnapshot {
+): DatabaseSnapshotReader {
   return {
-    documents: () => documentsOf(context, onLost),
-    localDocuments: () => scanLocalDocuments(context, {}),
+    documents: documentsOf(context, onLost),
+    localDocuments: scanLocalDocuments(context, {}),
     fieldVersionsOf: ({ id, revision }) => fieldVersionsOfRevision(context, id, revision),
     readBlob: (blob) => chunksOf(context, blob),
   };

@@ -21,7 +21,7 @@
 import { createHash } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
-import type { DatabaseSnapshot } from '../../database/reading/snapshot.ts';
+import type { DatabaseSnapshotReader } from '../../database/reading/snapshot.ts';
 import {
   isDbLockedByRestore,
   listUnfinishedRestores,
@@ -160,7 +160,7 @@ async function catchUpDatabases({ services }: HttpExchange, selected: readonly D
 interface BackupSnapshot {
   readonly database: Database;
   readonly settings: object;
-  readonly snapshot: DatabaseSnapshot;
+  readonly snapshot: DatabaseSnapshotReader;
   /** Describes the missing data. It has each value that the disk has damaged, as far as the snapshot has been read. */
   readonly lacks: string[];
 }
@@ -174,7 +174,7 @@ function takeSnapshot(
   const isUnfinished = unfinishedRestores.has(database.name) || isDbLockedByRestore(database.security());
   const lacks = isUnfinished ? [`the rest of ${database.name}, whose restore has not ended`] : [];
   if (database.hasLostData) lacks.push(`the earlier documents of ${database.name}: all its copies were lost`);
-  const snapshot = database.snapshot(store, recordLoss(lacks, `data of ${database.name}`));
+  const snapshot = database.readSnapshot(store, recordLoss(lacks, `data of ${database.name}`));
   return { database, settings: settingsOf(exchange, database), snapshot, lacks };
 }
 
@@ -205,13 +205,13 @@ async function writeDatabase(
   const { name } = database;
   lines.json(settings);
   try {
-    for await (const document of snapshot.documents()) {
+    for await (const document of snapshot.documents) {
       await writeLeaf(lines, snapshot, document).catch((error: unknown) =>
         recordLoss(lacks, `the document ${JSON.stringify(document.id)} of ${name}`)(error),
       );
       await lines.flushIfFull();
     }
-    for await (const documents of snapshot.localDocuments()) {
+    for await (const documents of snapshot.localDocuments) {
       for (const { body, id } of documents) {
         const isRestoreMarker = name === '_users' && id.startsWith(unfinishedRestoreIdPrefix);
         if (!isRestoreMarker && !isCheckpoint(body)) lines.wrapped('local', Buffer.from(localText(id, body)));
@@ -227,7 +227,7 @@ async function writeDatabase(
 
 async function writeLeaf(
   lines: BackupLineWriter,
-  snapshot: DatabaseSnapshot,
+  snapshot: DatabaseSnapshotReader,
   document: DocumentRevision,
 ): Promise<void> {
   const attachments = document.attachments.map(({ contentType, digest, length, name, revpos }) => ({

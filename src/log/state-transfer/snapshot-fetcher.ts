@@ -169,7 +169,7 @@ export class SnapshotFetcher extends BackgroundTask {
   async #positions(damaged: readonly number[]): Promise<DeltaSnapshotStartPosition[]> {
     const { catalog, databases, store } = this.#context;
     const lost = new Set(damaged);
-    const positions = await mapInTimeSlices(allDatabasesTenant, [...catalog.names()], ([reference, name]) => {
+    const positions = await mapInTimeSlices(allDatabasesTenant, catalog.names(), ([reference, name]) => {
       // The cluster's log may drop a database of a region between two slices.
       if (lost.has(reference) || catalog.nameOf(reference) !== name) return undefined;
       const source = describeSnapshotSourceDatabase(this.#context, reference, name);

@@ -25,11 +25,7 @@ import { regionRaftGroupNumber } from '../../log/group/group-numbers.ts';
 import { decodeStoredLogEntry, raftLogKeyRange } from '../../log/group/log-storage.ts';
 import { asRaftTerm, type RaftLogEntry } from '../../log/group/raft/log-entry.ts';
 import { toStateMachineEntries } from '../../log/group/replica.ts';
-import type {
-  ReceivedSnapshot,
-  ReceivedSnapshotDatabase,
-  SnapshotInstallPlan,
-} from '../../log/state-transfer/snapshot-install-plan.ts';
+import type { ReceivedSnapshot, SnapshotInstallPlan } from '../../log/state-transfer/snapshot-install-plan.ts';
 import type { RandomSource } from '../../runtime/ports.ts';
 import { allDatabasesTenant, mapInTimeSlices } from '../../runtime/time-slices.ts';
 import {
@@ -56,12 +52,13 @@ type PulledReplication = Extract<
 >;
 
 /** The cluster's multi-leader databases on this node. */
-function replicasHere({ catalog, databases }: Pick<RegionReplicasContext, 'catalog' | 'databases'>) {
-  return [...catalog.names()].flatMap(([reference, name]) => {
+async function replicasHere({ catalog, databases }: Pick<RegionReplicasContext, 'catalog' | 'databases'>) {
+  const replicas = await mapInTimeSlices(allDatabasesTenant, catalog.names(), ([reference, name]) => {
     const replication = databases.replication(name);
     const isShared = usesPullReplication(replication) && 'identity' in replication;
-    return isShared ? [{ reference, name, replication: replication as PulledReplication }] : [];
+    return isShared ? { reference, name, replication: replication as PulledReplication } : undefined;
   });
+  return replicas.filter((replica) => replica !== undefined);
 }
 
 /** Makes the replicas of this node those of a region that it founds. */
@@ -72,7 +69,7 @@ export function createRegionFromOwnReplicas(
   const { catalog, databases, store } = context;
   const { group: region } = record;
   return catalog.log.runExclusive(async () => {
-    const placed = replicasHere(context).map(({ name, replication }) => ({
+    const placed = await mapInTimeSlices(allDatabasesTenant, await replicasHere(context), ({ name, replication }) => ({
       name,
       number: databases.numberOf(name),
       incarnation: deriveReplicaIncarnation(replication, { identity: replication.identity, diskOrRegion: region }),
@@ -98,7 +95,7 @@ export async function detachReplicasFromRegion(context: RegionReplicasContext, r
   const group = regionRaftGroupNumber;
   await applyRegionLogTail(context);
   return catalog.log.runExclusive(async () => {
-    const placed = replicasHere(context)
+    const placed = (await replicasHere(context))
       .filter(({ replication }) => replication.region !== undefined)
       .map(({ name, replication: { region: _, ...replication } }) => ({
         name,
@@ -201,16 +198,19 @@ export async function planRegionSnapshotInstall(
   { clusterApplied, region }: { readonly clusterApplied: number; readonly region: string },
   { databases: arrived }: ReceivedSnapshot,
 ): Promise<SnapshotInstallPlan> {
-  const { databases, store } = context;
-  const here = new Map(replicasHere(context).map((replica) => [replica.reference, replica]));
+  const { catalog, databases, store } = context;
   const late = arrived.find(({ offered }) => offered.reference > clusterApplied);
   if (late !== undefined) throw new Error(`the cluster's log has not brought ${late.offered.name} here yet`);
-  const isHere = ({ offered }: ReceivedSnapshotDatabase) =>
-    here.get(offered.reference)?.replication.identity === offered.identity;
-  const known = arrived.filter(isHere);
-  const dropped = arrived.filter((database) => !isHere(database));
-  const numbers = new Map<DatabaseRaftRef, number>(known.map(({ number, offered }) => [offered.reference, number]));
-  const replaced = [...here.values()].filter(
+  const numbers = new Map<DatabaseRaftRef, number>();
+  const dropped: number[] = [];
+  await mapInTimeSlices(allDatabasesTenant, arrived, ({ number, offered: { identity, reference } }) => {
+    const name = catalog.nameOf(reference);
+    const replication = name === undefined ? undefined : databases.replication(name);
+    const isHere = replication !== undefined && 'identity' in replication && replication.identity === identity;
+    if (isHere) numbers.set(reference, number);
+    else dropped.push(number);
+  });
+  const replaced = (await replicasHere(context)).filter(
     ({ reference, replication }) => numbers.has(reference) || replication.region !== region,
   );
   const startsEmpty = ({ reference, replication }: (typeof replaced)[number]) =>
@@ -232,7 +232,7 @@ export async function planRegionSnapshotInstall(
     dropped: [],
     operations: () => settings,
     installed: () => {
-      for (const { number } of dropped) databases.sweepLater(number);
+      for (const number of dropped) databases.sweepLater(number);
     },
   };
 }
