@@ -33,7 +33,14 @@ async function openLeader(name: string, now: () => number) {
   const replication = { strategy: 'multi-leader', reference: 1, identity: 'notes' } as const;
   const replica = await databases.create('notes', { incarnation: systemRandom.hex(8), replication });
   const [inbox, copied] = [new PeerInbox(name), new MultiLeaderReplicaRegistry(databases)];
-  new MultiLeaderStreamServer({ copied, inbox, clock, random: systemRandom, isCurrent: () => true });
+  new MultiLeaderStreamServer({
+    copied,
+    inbox,
+    clock,
+    random: systemRandom,
+    isCurrent: () => true,
+    hasRegion: () => false,
+  });
   const transport: PeerRequester = {
     request: async (_peer, kind, bytes) => inbox.onRequest('reader', kind, concatMessageBuffers(bytes)),
     reportMalformed: (error) => expect.unreachable(error.message),
