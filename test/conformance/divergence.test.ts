@@ -204,7 +204,9 @@ const data: Checks = {
   },
   'outdated-copies': async () => {
     const path = await newDatabase();
-    await request('PUT', `${path}/d?new_edits=false`, { _deleted: true, _revisions: { start: 300, ids: ['c', 'b'] } });
+    const tombstone = { _rev: '300-c', _deleted: true, _revisions: { start: 300, ids: ['c', 'b'] } };
+    expect((await request('PUT', `${path}/d?new_edits=false`, tombstone)).status).toBe(200);
+    expect((await request('GET', `${path}/d`)).json.reason).toBe('deleted');
     expect((await request('PUT', `${path}/d?new_edits=false`, { _rev: '44-a' })).status).toBe(403);
     expect((await request('PUT', `${path}/d?new_edits=false`, { _rev: '45-a' })).status).toBe(201);
   },
