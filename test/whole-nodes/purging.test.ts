@@ -15,12 +15,11 @@ const events = {
     heal();
     await world.insist('admin', 'PUT /notes/_replication', { strategy: 'leaderless' });
   },
-  async 'the nodes enter a region'({ cluster, time }: World) {
-    for (const host of cluster.members.toReversed()) {
-      await host.stop();
-      await cluster.start(Object.assign(host, { region: 'east' }));
-      await time.wait(5_000);
-    }
+  /** All at once, so that no stream copies the purges before the replicas move in. */
+  async 'the nodes enter a region'({ cluster }: World, heal: () => void) {
+    for (const host of cluster.members) await host.kill();
+    heal();
+    await Promise.all(cluster.members.map((host) => cluster.start(Object.assign(host, { region: 'east' }))));
   },
 };
 
