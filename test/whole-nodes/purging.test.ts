@@ -15,7 +15,7 @@ const events = {
     heal();
     await world.insist('admin', 'PUT /notes/_replication', { strategy: 'leaderless' });
   },
-  /** All at once, so that no stream copies the purges before the replicas move in. */
+  /** Two replicas are replaced, and move in with their purges and with the revisions that were written again. */
   async 'the nodes enter a region'({ cluster }: World, heal: () => void) {
     for (const host of cluster.members) await host.kill();
     heal();
