@@ -15,7 +15,8 @@ const yearMs = 365 * 86_400_000;
 
 const singleLeader: Replication = { strategy: 'single-leader', resolver: 'keep' };
 const multiLeader: Replication = { strategy: 'multi-leader', resolver: 'merge' };
-const leaderless: Replication = { strategy: 'leaderless', resolver: 'siblings' };
+/** A shorter window in any database would make the node look at all hints of that age. */
+const leaderless = { strategy: 'leaderless', resolver: 'siblings', hint_window_ms: yearMs } as const;
 
 function withPerson(seed: number, work: (world: World, person: PersonalData) => Promise<void>): Promise<void> {
   const prelude = (world: World) =>
@@ -39,7 +40,7 @@ async function ownersOf(world: World, database: string) {
 it('leaves nothing in regions, on a fallback node, in hints, or on a node that was away', () =>
   withPerson(seeds.fourNodesInRegions, async (world, person) => {
     const { cluster, time } = world;
-    await person.createDatabases({ ...leaderless, hint_window_ms: yearMs } as Replication);
+    await person.createDatabases(leaderless);
     await Operator.of(world).untilCalm();
     const owners = await ownersOf(world, person.databases[3]!);
     const fallback = cluster.members.find((host) => !owners.includes(host))!;
