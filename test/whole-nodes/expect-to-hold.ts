@@ -1,4 +1,5 @@
 import { expect } from 'vitest';
+import { type Layout, layoutOf } from './layout.ts';
 import type { Plan } from './plan.ts';
 import { type RunOptions, runPlan } from './run.ts';
 import { failureText } from './search/report.ts';
@@ -9,4 +10,11 @@ export async function expectToHold(plan: Plan, options?: RunOptions): Promise<vo
   const told =
     broken && (options?.prelude ? [...story.slice(-15), broken.message].join('\n') : failureText(plan, broken));
   expect(told).toBeUndefined();
+}
+
+/** Runs only a prelude, with the first seed whose cluster has these regions. */
+export function expectToHoldOn(regions: Layout['regions'], prelude: NonNullable<RunOptions['prelude']>): Promise<void> {
+  let seed = 0;
+  while (String(layoutOf(seed).regions) !== String(regions)) seed += 1;
+  return expectToHold({ seed, steps: [] }, { prelude });
 }

@@ -37,7 +37,7 @@ async function createPlain(world: World, name: string, layout: DatabaseLayout): 
   return name;
 }
 
-async function createShared(world: World, template: string, layout: DatabaseLayout): Promise<string> {
+export async function createShared(world: World, template: string, layout: DatabaseLayout): Promise<string> {
   const { hasValidation, quotaBytes, replication } = layout;
   const name = `${template}-${sha256HexOfText('anna').slice(0, 32)}-main`;
   const design = {

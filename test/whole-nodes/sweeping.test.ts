@@ -3,8 +3,7 @@
 import { expect, it } from 'vitest';
 import { runPromoteLeaderCommand } from '../../src/cli/promote.ts';
 import { documentEdit } from '../support/memory-database.ts';
-import { expectToHold } from './expect-to-hold.ts';
-import { layoutOf } from './layout.ts';
+import { expectToHoldOn } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';
 import { findRemains } from './remains.ts';
@@ -12,12 +11,6 @@ import type { World } from './world.ts';
 
 const hourMs = 3_600_000;
 const strategies = ['single-leader', 'multi-leader', 'leaderless'] as const;
-
-function onNodes(regions: readonly (string | undefined)[], prelude: (world: World) => Promise<void>): Promise<void> {
-  let seed = 0;
-  while (String(layoutOf(seed).regions) !== String(regions)) seed += 1;
-  return expectToHold({ seed, steps: [] }, { prelude });
-}
 
 async function putPhoto(world: World, database: string, content: string, _rev?: string): Promise<string> {
   const _attachments = { photo: { content_type: 'image/png', data: btoa(content) } };
@@ -37,7 +30,7 @@ async function pass({ time }: World, ms: number): Promise<void> {
 it.each([[[undefined, undefined, undefined]], [['east', 'east', 'east', 'west']]])(
   'a replaced attachment leaves all nodes within two hours, in each strategy, across restarts and switches: %j',
   (regions) =>
-    onNodes(regions, async (world) => {
+    expectToHoldOn(regions, async (world) => {
       const { cluster, time } = world;
       for (const strategy of strategies) {
         await world.insist('admin', `PUT /${strategy}?strategy=${strategy}`);
@@ -64,7 +57,7 @@ it.each([[[undefined, undefined, undefined]], [['east', 'east', 'east', 'west']]
 );
 
 it('a leader that returned late logs a content again that the others have swept', () =>
-  onNodes([undefined, undefined, undefined], async (world) => {
+  expectToHoldOn([undefined, undefined, undefined], async (world) => {
     const { cluster, time } = world;
     const { leader } = (await world.insist('admin', 'GET /_cluster/nodes')).json;
     const late = cluster.members.find(({ name }) => name !== leader) as Host;
@@ -87,7 +80,7 @@ it('a leader that returned late logs a content again that the others have swept'
   }));
 
 it('a follower that is cut off keeps a content whose document it has not got yet', () =>
-  onNodes([undefined, undefined, undefined], async (world) => {
+  expectToHoldOn([undefined, undefined, undefined], async (world) => {
     const { cluster, network, time } = world;
     const { json } = await world.insist('admin', 'GET /_cluster/nodes');
     const leader = cluster.members.find(({ name }) => name === json.leader)!;
@@ -107,7 +100,7 @@ it('a follower that is cut off keeps a content whose document it has not got yet
   }));
 
 it('a single node forgets the old tombstones of a leaderless database', () =>
-  onNodes([undefined], async (world) => {
+  expectToHoldOn([undefined], async (world) => {
     await world.insist('admin', 'PUT /carts?strategy=leaderless');
     const { rev } = (await world.insist('admin', 'PUT /carts/a', {})).json;
     await world.insist('admin', `DELETE /carts/a?rev=${rev}`);

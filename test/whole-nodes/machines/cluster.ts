@@ -16,6 +16,7 @@ export class Cluster {
   secrets: { readonly secret: string } & Pick<NodeOptions, 'endLogins' | 'oldSecret'> = {
     secret: 'the secret of all nodes',
   };
+  options: Pick<NodeOptions, 'oldRevisionsBytesMax'> = {};
 
   constructor(regions: readonly (string | undefined)[], surroundings: Surroundings) {
     this.#surroundings = surroundings;
@@ -43,7 +44,7 @@ export class Cluster {
     if (this.isClosed) throw new Error('The run is over.');
     const peers = Object.fromEntries([host, ...this.members].map(({ name, url }) => [name, url]));
     const admins = { [admin.name]: admin.password };
-    const common = { admins, cluster: 'whole', ...this.secrets, passwordIterations: 1_000 };
+    const common = { admins, cluster: 'whole', ...this.secrets, ...this.options, passwordIterations: 1_000 };
     await host.start({ ...common, ...(way ?? (this.members.length > 1 && { peers })) });
   }
 

@@ -2,6 +2,7 @@
 
 import { join } from 'node:path';
 import type { SeededRandom } from '../../../simulation/random.ts';
+import { bytesWrittenByOperations } from '../../../src/database/storage/storage-usage.ts';
 import { type NodeOptions, openNode, type TercetNode } from '../../../src/node.ts';
 import type { Logger } from '../../../src/runtime/logger.ts';
 import { createMemoryStore, type MemoryStore } from '../../../src/store/memory-store.ts';
@@ -35,6 +36,8 @@ export class Host {
   /** How often a node was started here. */
   starts = 0;
   kills = 0;
+  /** The bytes that nodes have read by key or committed here. Unlike processor time, they are the same in every run. */
+  storeTrafficBytes = 0;
   /** A write to the disk takes up to so much longer. */
   extraSyncMs = 0;
   readonly #surroundings: Surroundings;
@@ -86,7 +89,7 @@ export class Host {
       network: network.attach(new URL(url).hostname, ended),
       openLog: () => ({ info: logAt('info'), warn: logAt('warn'), error: logAt('error') }),
       indexDirectory: this.indexDirectory,
-      openStore: async () => Object.assign(store, { identity }),
+      openStore: async () => Object.assign(store, { identity }, this.#counting(store)),
     };
     const node = openNode(
       withNodePlatform(machine, {
@@ -152,6 +155,21 @@ export class Host {
         () => undefined,
       ),
     );
+  }
+
+  #counting(store: MemoryStore): Pick<MemoryStore, 'commit' | 'get'> {
+    const [commit, get] = [store.commit.bind(store), store.get.bind(store)];
+    return {
+      commit: (operations, options) => {
+        this.storeTrafficBytes += bytesWrittenByOperations(operations);
+        return commit(operations, options);
+      },
+      get: (key) => {
+        const value = get(key);
+        this.storeTrafficBytes += value?.length ?? 0;
+        return value;
+      },
+    };
   }
 
   #emptyDisk() {
