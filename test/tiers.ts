@@ -91,6 +91,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'test/end-to-end/tls.',
     'test/end-to-end/topologies.',
     'test/end-to-end/views.',
+    'test/whole-nodes/year.',
   ],
   TERCET_CUT_MS: ['30000', 'test/end-to-end/regions.'],
   TERCET_IMAGE: ['yes', 'test/docker.'],
