@@ -23,6 +23,8 @@ export const purgeRetentionMs = 90 * 86_400_000;
 const trimmedPerPurgeMax = 8;
 /** A page ends after so many records and revisions together. */
 const pageItemsMax = 2_000;
+/** For each purge of a page, both ends read all fences of its document. So many of them count as one item. */
+const fencesPerItem = 16;
 
 export interface PurgeRecord {
   readonly id: string;
@@ -144,11 +146,12 @@ export function readReplicatedPurges(
   for (let items = 0; through < source.purgeSequence && items < pageItemsMax; items += 1) {
     through += 1;
     const id = recordAt(source, through)?.id;
-    const fence = id === undefined ? id : readPurgeFences(source, id).find(({ sequence }) => sequence === through);
+    const fences = id === undefined ? [] : readPurgeFences(source, id);
+    const fence = fences.find(({ sequence }) => sequence === through);
     if (id === undefined || fence === undefined) continue;
     const { ancestors, revisions, timeMs } = fence;
     purges.push({ id, revisions, ancestors, timeMs });
-    items += revisions.length + ancestors.length;
+    items += revisions.length + ancestors.length + Math.floor(fences.length / fencesPerItem);
   }
   return { purges, through: purgeCursorOf(source, through), hasMore: through < source.purgeSequence };
 }

@@ -190,3 +190,17 @@ test('a leader gets more purges than `_purged_infos_limit`, unless they are also
   expect(longAway!.replica.documentCount()).toBe(1_099);
   expect(replica.preview((batch) => batch.purgeFencesOf('1'))).toEqual([]);
 });
+
+test('a page of purges is short when one document has had very many', async () => {
+  let ms = 1_000;
+  const [source, away] = await Promise.all(['n1', 'n2'].map((name) => openLeader(name, () => ms++)));
+  const { replica } = source!;
+  for (let at = 0; at < 300; at++) {
+    const revision = await writeDocument(replica, 'a', { at });
+    if (at === 250) await pull(away!, source!);
+    await replica.purge(new Map([['a', [revision]]]));
+  }
+  expect(replica.replicatedPurges(undefined).purges.length).toBeLessThan(150);
+  await pull(away!, source!);
+  expect([leavesOf(away!.replica), away!.replica.counters.purgeSequence]).toEqual([[], 300]);
+});
