@@ -8,6 +8,7 @@ import { importPouchDbRevisions } from './database/foreign-revisions.ts';
 import type { LazyLoadedDeviceFunctions } from './database/open-device-database.ts';
 import { DeviceSharingManager } from './database/sharing.ts';
 import { recoverFromLostAttachments } from './sync/lost-attachments.ts';
+import { createMissingDatabase } from './sync/missing-database.ts';
 
 // Without this line esbuild cuts the first download into the files that this one uses and the rest. The halves compress 1.5 KB worse.
 // biome-ignore lint/performance/noBarrelFile: see above.
@@ -21,5 +22,6 @@ export const lazyDeviceFunctions: LazyLoadedDeviceFunctions = {
   retry: retryRefusedEdit,
   settle: resolvingWriteOf,
   Sharing: DeviceSharingManager,
+  not_found: createMissingDatabase,
   missing_stub: recoverFromLostAttachments,
 };

@@ -1,7 +1,6 @@
 /** The pull of a browser replica's sync loop: requests `_sync` from a node, and stores the streamed documents. */
 
 import { hasHttpStatus } from '../../client/client-errors.ts';
-import { databaseCreationBody } from '../../client/database-creation-body.ts';
 import { readResponseLines } from '../../client/failover.ts';
 import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '../../document/synced-document.ts';
 import { awaitsAnswerById } from '../core/document-entry.ts';
@@ -48,10 +47,7 @@ export async function pullDocumentsIntoDevice(
     // A creation that broke off has left a closed database.
     if (hasHttpStatus(error, 403, 404) && (await link.createIfNew?.())) return true;
     if (!create || !hasHttpStatus(error, 404)) throw error;
-    await nodes.json(path, { method: 'PUT', body: databaseCreationBody(create) ?? {}, signal }).catch((cause) => {
-      // A person who is signed in and may not create databases learns that this one is missing.
-      if (!hasHttpStatus(cause, 412)) throw body.user !== undefined && hasHttpStatus(cause, 401) ? error : cause;
-    });
+    await (await link.onDemand()).not_found(link, error);
     return pullDocumentsIntoDevice({ ...link, create: undefined }, progress, onAnswer);
   }
 }

@@ -4,6 +4,7 @@ import type { DatabaseOptions } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import type { DeviceHttpClient } from './device-http-client.ts';
 import type { recoverFromLostAttachments } from './lost-attachments.ts';
+import type { createMissingDatabase } from './missing-database.ts';
 
 export interface DeviceSyncContext extends Pick<DatabaseOptions<unknown>, 'attachments' | 'create' | 'selector'> {
   readonly replica: DeviceReplica;
@@ -18,5 +19,6 @@ export interface DeviceSyncContext extends Pick<DatabaseOptions<unknown>, 'attac
 
 /** The key is the error of a node that calls for the code. */
 export interface LazyLoadedSyncFunctions {
+  readonly not_found: typeof createMissingDatabase;
   readonly missing_stub: typeof recoverFromLostAttachments;
 }
