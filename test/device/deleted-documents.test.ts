@@ -5,7 +5,13 @@ import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Database } from '../../src/database/database.ts';
+import { unknownPastCut } from '../../src/device/core/document-entry.ts';
+import { applyDeviceEdit } from '../../src/device/core/edits.ts';
+import { completePartialEntry } from '../../src/device/core/partial-entries.ts';
+import { applyPushAcknowledgement, buildDocumentPushOffer } from '../../src/device/core/push-offers.ts';
+import { removedSyncedDocument } from '../../src/document/synced-document.ts';
 import { openNode } from '../../src/node.ts';
+import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { createLogger } from '../../src/runtime/pino-logger.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
@@ -100,6 +106,14 @@ async function pass400Days(name: string): Promise<void> {
   await until(async () => (await call(`GET /${name}`)).json.compact_running === false);
 }
 
+const writeContext = {
+  digest: sha256Digest128,
+  rule: undefined,
+  user: undefined,
+  ms: 0,
+  writer: '',
+  merger: undefined,
+};
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 const rules = ['merge', 'text', 'last-write-wins'].map((rule) => `multi-leader&resolver=${rule}`);
 
@@ -211,6 +225,53 @@ describe('a first sync without old deletions', () => {
     expect(answers.join()).not.toContain('"known"');
   });
 
+  it.for(['first', 'new'])('makes one revision of a document that two devices create again as %s', async (title) => {
+    const name = await aged('multi-leader');
+    const [early, late] = [lone.phone(name), lone.phone(name)];
+    await Promise.all([early.notes.synced(), late.notes.synced()]);
+    await late.offline(async () => {
+      await late.notes.put({ _id: 'same', title });
+      await late.notes.put({ _id: 'other', title });
+      await early.notes.put({ _id: 'same', title });
+      await early.notes.put({ _id: 'other', title: 'different' });
+      await early.notes.synced();
+    });
+    await late.notes.synced();
+    const [same, other] = [await read(`${name}/same`), await read(`${name}/other`)];
+    expect([same._conflicts, other._conflicts]).toEqual([undefined, [expect.stringMatching(/^3-/)]]);
+  });
+
+  it('keeps each side, attachment and text of a document that it creates again', async () => {
+    const name = await aged('multi-leader&resolver=text');
+    const { notes, offline } = lone.phone(name);
+    await notes.synced();
+    await offline(async () => {
+      await notes.attach(await notes.put({ _id: 'same', title: 'one', text: 'words' }), 'file', new Blob(['content']));
+      const seen = (await notes.get('same'))!;
+      await notes.save(seen, { title: 'two' });
+      await notes.save(seen, { title: 'three' });
+    });
+    await notes.synced();
+    const { _conflicts, _rev } = await read(`${name}/same`);
+    const sides = [];
+    for (const rev of [_rev].concat(_conflicts ?? [])) {
+      const { _attachments, text, title } = (await call(`GET /${name}/same?rev=${rev}`)).json;
+      sides.push(`${title} ${text} ${_attachments.file.length}`);
+    }
+    expect(sides.sort()).toEqual(['three words 7', 'two words 7']);
+  });
+
+  it('does not bring a document back that a tab of an earlier release has sent', async () => {
+    const { rev, entry } = applyDeviceEdit(
+      { ...removedSyncedDocument('a'), cut: unknownPastCut },
+      { parents: [], body: '{}' },
+      writeContext,
+    );
+    const sent = applyPushAcknowledgement(entry, buildDocumentPushOffer(entry));
+    const deleted = { ...removedSyncedDocument('a'), history: `!2-b ${rev}` };
+    expect(completePartialEntry(sent, deleted, writeContext).unsent).toBeUndefined();
+  });
+
   it.for(strategies)('has short histories, which cause no conflict: %s', async (strategy) => {
     const name = await create(strategy);
     for (const id of ['mine', 'theirs']) {
@@ -237,6 +298,33 @@ describe('a first sync without old deletions', () => {
       expect(stored._conflicts).toBeUndefined();
     }
     expect(notes.sync.refused).toEqual([]);
+  });
+});
+
+describe('a new document with the id of a deleted one that outgrew `_revs_limit`', () => {
+  async function withLongDeletion(): Promise<string> {
+    const name = await create('single-leader');
+    await put(`${name}/cart`, { title: 'old' });
+    await grow(name, 'cart', 1_100);
+    await remove(`${name}/cart`);
+    return name;
+  }
+
+  it('is refused when a replicator or an import brings it from another database', async () => {
+    const [name, other] = [await withLongDeletion(), await create('single-leader')];
+    await put(`${other}/cart`, { title: 'new' });
+    expect(await replicate(name, [await read(`${other}/cart`)])).toMatchObject([{ id: 'cart', error: 'forbidden' }]);
+  });
+
+  it('is refused when a device made it before its first sync, and passes on a retry', async () => {
+    const name = await withLongDeletion();
+    const { notes, offline } = lone.phone(name);
+    await offline(() => notes.put({ _id: 'cart', title: 'new' }));
+    await notes.synced();
+    expect(notes.sync.refused).toMatchObject([{ id: 'cart' }]);
+    await notes.retry(notes.sync.refused[0]!);
+    await notes.synced();
+    expect([(await read(`${name}/cart`)).title, notes.sync.refused]).toEqual(['new', []]);
   });
 });
 
@@ -300,8 +388,10 @@ describe.each(strategies)('after 400 days away from a %s database', (strategy) =
     for (let round = 0; round < 3; round++) await sync();
     const kept = (await local.allDocs({})).rows.map(({ id }) => id);
     // A leaderless feed has no row for a forgotten deletion.
-    expect([await liveIds(name), kept, [...denied]]).toEqual(
-      strategy === 'leaderless' ? [[], ids, ['edited']] : [['edited'], ['edited', 'long-own'], ['long-own']],
+    expect([await liveIds(name), kept, [...denied].sort()]).toEqual(
+      strategy === 'leaderless'
+        ? [[], ids, ['edited']]
+        : [['edited'], ['edited', 'long', 'long-own'], ['long', 'long-own']],
     );
   });
 });

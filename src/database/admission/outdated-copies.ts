@@ -3,15 +3,13 @@
  * revisions of clients through here before it joins them.
  *
  * A deletion ends the revisions that it was made from. But a graph keeps only `_revs_limit` of them, so an older one that a
- * client still holds looks like a live branch. It may also be one: an edit of such an old copy.
+ * client still holds looks like a live branch. It may also be one: an edit of such an old copy, or a new document with the same id.
+ * Nothing tells them apart, so the revision is refused, and stays with its sender.
  *
- *     here: 1,502 deleted … 503      arrives 2-b, which its sender cannot have made   →  a tombstone ends it, and reaches the sender
- *                                    arrives 3-x, which may be the sender's own edit  →  it is refused, and stays with the sender
- *
- * The tombstone keeps the content, so nothing is lost even if the revision was an edit in another cluster.
+ *     here: 1,502 deleted … 503      arrives 2-b  →  403
  */
 
-import { deriveRevisionId, formatRevisionId, generationOf, revisionDigestOf } from '../../document/graph/revision.ts';
+import { formatRevisionId, generationOf } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { failure } from '../../errors/errors.ts';
@@ -33,8 +31,7 @@ export function screenOutdatedCopies(
 ): { readonly admitted: readonly ReplicatedRevision[]; readonly refused: readonly EditOutcome[] } {
   const [admitted, refused]: [ReplicatedRevision[], EditOutcome[]] = [[], []];
   for (const arrival of arrivals) {
-    const taken = isBehindDeletion(context, arrival) ? tombstoneOfCopy(context, arrival) : arrival;
-    if (taken !== undefined) admitted.push(taken);
+    if (!isBehindDeletion(context, arrival)) admitted.push(arrival);
     else refused.push({ kind: 'failed', id: arrival.id, error: failure('forbidden', reason) });
   }
   return { admitted, refused };
@@ -54,19 +51,4 @@ function isBehindDeletion(context: DocumentReadContext, { deleted, from, id, pat
     findRevisionGraphNode(graph, formatRevisionId(path.start - back, digest)),
   );
   return known[0] === undefined && !known.some((node) => node?.deleted === true);
-}
-
-/** Undefined unless the sender is a replicator, which brings no stamp, and the id proves that a node or a device made it. */
-function tombstoneOfCopy({ digest }: DocumentReadContext, copy: ReplicatedRevision): ReplicatedRevision | undefined {
-  const { attachments, body, path, stamp } = copy;
-  if (stamp !== undefined) return undefined;
-  const parents = path.ids.slice(1, 2).map((parent) => formatRevisionId(path.start - 1, parent));
-  const attachmentDigests = attachments.flatMap((each) =>
-    each.kind === 'stored' ? [[each.name, each.blob.blob] as const] : [],
-  );
-  if (deriveRevisionId({ parents, deleted: false, body, attachmentDigests }, digest) !== copy.revision)
-    return undefined;
-  const revision = deriveRevisionId({ parents: [copy.revision], deleted: true, body, attachmentDigests }, digest);
-  const ids = [revisionDigestOf(revision), ...path.ids];
-  return { ...copy, revision, deleted: true, parents: undefined, path: { start: path.start + 1, ids } };
 }

@@ -14,6 +14,8 @@
  * 3. So the device asks for the whole history by id, when it has an edit of the document or hears of a change.
  */
 
+import { revisionWithAncestors } from '../../document/graph/ancestors.ts';
+import { generationOf } from '../../document/graph/revision.ts';
 import {
   parseRevisionHistory,
   type SyncedDocument,
@@ -23,21 +25,30 @@ import {
   clearDeviceEntryRevisions,
   type DeviceDocumentEntry,
   type DeviceWriteContext,
+  deviceEntryLiveLeaves,
+  encodeLeafHistory,
   unknownPastCut,
 } from './document-entry.ts';
 import { applyDeviceEdit } from './edits.ts';
 
-/** The entry into which the answer is joined. A document that was created here over a deletion is made again on top of it. */
+/**
+ * The entry into which the answer is joined. Each side of a document that was created here over a deletion is made again on top of
+ * it, also when somebody else has created the document since.
+ */
 export function completePartialEntry(
   entry: DeviceDocumentEntry,
   answer: SyncedDocument & SyncedDocumentRemovalInfo,
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
-  const history = answer.history || answer.known || '';
-  const [winner] = parseRevisionHistory(history).leaves;
-  if (entry.cut !== unknownPastCut || !winner?.deleted) return { ...entry, cut: undefined };
-  const deleted = { ...clearDeviceEntryRevisions(entry), history };
-  return entry.sides
-    ? applyDeviceEdit(deleted, { ...entry.versions[0]!, parents: [winner.revision] }, context).entry
-    : deleted;
+  const graph = parseRevisionHistory(answer.history || answer.known || '');
+  const [winner] = graph.leaves;
+  // A tab of an earlier release sends a partial entry, and leaves its `cut`.
+  const isCreation = entry.cut === unknownPastCut && entry.unsent?.some((revision) => generationOf(revision) === 1);
+  const past = isCreation && winner && revisionWithAncestors(graph, winner.revision);
+  const deletion = past && graph.nodes.find(({ deleted, revision }) => deleted && past.has(revision));
+  if (!deletion) return { ...entry, cut: undefined };
+  return deviceEntryLiveLeaves(entry).reduce(
+    (made, side) => applyDeviceEdit(made, { ...side, parents: [deletion.revision] }, context).entry,
+    { ...clearDeviceEntryRevisions(entry), history: encodeLeafHistory(graph, deletion) },
+  );
 }

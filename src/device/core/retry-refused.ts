@@ -1,9 +1,11 @@
 /** Makes an edit that a node has refused or lost unsent again in the browser replica, for the device's `retry`. */
 
 import type { RevisionId } from '../../document/graph/revision.ts';
+import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
+import { parseRevisionHistory } from '../../document/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
-import { applyDeviceEdit } from './edits.ts';
+import { applyDeviceEdit, parentRevisionsForEdit } from './edits.ts';
 import { mergeDeviceDocumentEntries } from './pulled-documents.ts';
 import { dismissRefusedEdit } from './push-offers.ts';
 
@@ -25,6 +27,13 @@ export function retryRefusedEdit(
         versions: [{ ...version, isOwn: true, isLost: true }],
         unsent: [rev],
       })
-    : applyDeviceEdit(rest, { ...refused, parents: base ? [base] : [] }, context).entry;
+    : applyDeviceEdit(rest, { ...refused, parents: parentsOfRetry(rest, base) }, context).entry;
   return resolveDeviceConflict(again, context);
+}
+
+/** A node refuses an edit from before the history that it keeps of a deleted document, so such an edit follows the deletion. */
+function parentsOfRetry(entry: DeviceDocumentEntry, base: RevisionId | undefined): readonly RevisionId[] {
+  const own = base ? [base] : [];
+  if (!entry.history || (base && findRevisionGraphNode(parseRevisionHistory(entry.history), base))) return own;
+  return parentRevisionsForEdit(entry, undefined) ?? own;
 }
