@@ -1,6 +1,6 @@
 /** One bad thing delays no other edit, and has a name. An app can leave a database. */
 
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type DeviceStorage, memoryStorage, openDevice, StorageFullError } from '../../src/device/device.ts';
 import { openNode } from '../../src/node.ts';
 import { collect, upTo } from '../client/scene.ts';
@@ -154,9 +154,38 @@ describe('an edit whose attachment was replaced and compacted', () => {
     const conflicts = await collect(remote.conflicts());
     const sides = conflicts[0]?.sides.map(({ document }) => document) ?? [(await remote.get('a'))!];
     expect(sides.map(({ _attachments = {}, text }) => `${text} ${Object.keys(_attachments)}`).sort()).toEqual(
-      resolver === 'keep' ? ['milk ', 'tea photo'] : ['milk photo'],
+      resolver === 'keep' ? ['milk photo', 'tea photo'] : ['milk photo'],
     );
+    expect(await (await remote.attachment('a', 'photo'))?.text()).toBe('new');
     expect(notes.sync.refused).toEqual([]);
+  });
+
+  it.each([
+    ['later', 'milk'],
+    ['earlier', 'tea'],
+  ])('keeps its time under last-write-wins, and leaves the new attachment: the %s edit', async (when, text) => {
+    const { name, notes, offline, remote } = await scene({ strategy: 'multi-leader', resolver: 'last-write-wins' });
+    const old = await remote.attach(await remote.put({ _id: 'a', text: 'tea' }), 'photo', new Blob(['old']));
+    await expect.poll(async () => (await notes.get('a'))?._rev).toBe(old.rev);
+    const edits = [
+      () => notes.update('a', patch({ text: 'milk' })),
+      () => remote.attach(old, 'photo', new Blob(['new'])),
+    ];
+    vi.useFakeTimers({ toFake: ['Date'], shouldAdvanceTime: true });
+    onTestFinished(() => void vi.useRealTimers());
+    await offline(async () => {
+      for (const edit of when === 'later' ? edits.toReversed() : edits) {
+        vi.setSystemTime(Date.now() + 60_000);
+        await edit();
+      }
+      await world.node.databases.get(name).compact();
+    });
+    await notes.synced();
+    expect([(await remote.get('a'))?.text, await (await remote.attachment('a', 'photo'))?.text()]).toEqual([
+      text,
+      'new',
+    ]);
+    expect([await collect(remote.conflicts()), notes.sync.refused]).toEqual([[], []]);
   });
 
   it.each(['at once', 'when the base is listed as lost'])(
