@@ -1,7 +1,7 @@
 /**
  * Tells the queue of compactions whether logged databases may be swept. A leader of 0.3.0 or 0.4.0 lets a write name the
- * content of any replaced revision that it has, and a follower without that content could not apply the entry. Those
- * releases refuse this request. A node that does not answer counts as what it was last.
+ * content of any replaced revision that it has, and a follower without that content has to fetch the whole database.
+ * Those releases refuse this request. A node that does not answer counts as what it was last, and at first as upgraded.
  */
 
 import type { PeerInbox } from '../peers/inbox.ts';

@@ -4,7 +4,8 @@
  *
  *     a value changed ─► this node leads? then another takes over ─► the database comes anew ─► the old records are swept
  *
- * A replica that needs a bootstrap after a switch of strategy (catalog/switch-cutover.ts) comes in the same way.
+ * A replica that needs a bootstrap after a switch of strategy (catalog/switch-cutover.ts) comes in the same way. So does one that has
+ * swept a content which an entry names.
  *
  * Left out: multi-leader and leaderless databases, because each of their replicas may have revisions that no other has.
  */
@@ -22,7 +23,7 @@ import type { RaftGroup, SnapshotFetchRequest } from './group/raft-group.ts';
 export interface DamagedReplicaRefetcherContext {
   readonly store: Pick<KeyValueStore, 'damage'>;
   readonly databases: Databases;
-  readonly catalog: Pick<CatalogStateMachine, 'loggedNames'>;
+  readonly catalog: Pick<CatalogStateMachine, 'log' | 'loggedNames'>;
   readonly group: () => Pick<RaftGroup, 'status' | 'transferLeadership'>;
   readonly fetcher: { readonly need: (need: SnapshotFetchRequest) => void; readonly idle: () => Promise<void> };
   /** Lets the leader begin replicas that no member has. Resolves with whether there were any. */
@@ -79,10 +80,14 @@ export class DamagedReplicaRefetcher extends BackgroundTask {
   #findDamaged(): readonly (readonly [reference: number, name: string])[] {
     const { catalog, databases, store } = this.#context;
     const { keys } = store.damage();
-    if (keys.length === 0 && databases.namesNeedingBootstrap.size === 0) return [];
+    const { lackingContents } = catalog.log;
+    if (keys.length + databases.namesNeedingBootstrap.size + lackingContents.size === 0) return [];
     const numbers = new Set(keys.map(databaseNumberOfKey));
     return [...catalog.loggedNames()].filter(
-      ([, name]) => numbers.has(databases.numberOf(name)) || databases.namesNeedingBootstrap.has(name),
+      ([reference, name]) =>
+        numbers.has(databases.numberOf(name)) ||
+        databases.namesNeedingBootstrap.has(name) ||
+        lackingContents.has(reference),
     );
   }
 }

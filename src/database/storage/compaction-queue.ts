@@ -12,6 +12,8 @@
  *
  * 1. A replica sweeps only after it has applied all entries that were acknowledged by the end of the hour.
  * 2. A leader logs a content again if no leaf names it and it is no fresh upload (log/writes/raft-log-write-path.ts).
+ *
+ * Leaders of older releases break rule 2. A replica that lacks a content then fetches the database (log/damaged-replica-refetcher.ts).
  */
 
 import { TercetError } from '../../errors/errors.ts';

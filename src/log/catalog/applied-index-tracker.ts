@@ -8,6 +8,7 @@ import { appliedLogPositionKey } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { LogPosition } from '../group/raft/log-entry.ts';
 import type { CommittedLogEntry } from '../group/raft-group.ts';
+import type { DatabaseRaftRef } from './raft-commands.ts';
 
 export interface AppliedLogIndexTrackerContext {
   readonly store: KeyValueStore;
@@ -17,6 +18,8 @@ export interface AppliedLogIndexTrackerContext {
 }
 
 export class AppliedLogIndexTracker {
+  /** Databases that lack a content which the next entries name. A repair fetches them, like damaged ones. */
+  readonly lackingContents = new Set<DatabaseRaftRef>();
   readonly #context: AppliedLogIndexTrackerContext;
   #index: number;
   /** The last entry that a snapshot contains. Entries up to this index must not be applied again. */
@@ -46,6 +49,7 @@ export class AppliedLogIndexTracker {
   snapshotInstalled(index: number): void {
     this.#index = index;
     this.#snapshotIndex = index;
+    this.lackingContents.clear();
   }
 
   /** Runs work while no entries are applied. */

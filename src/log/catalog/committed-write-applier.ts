@@ -12,6 +12,7 @@ import { applyDatabaseSettingsChange } from '../../database/writing/local-store-
 import { applyPurgePlan, planPurge } from '../../database/writing/purge.ts';
 import type { WriteBatch } from '../../database/writing/write-batch.ts';
 import { processInWriteBatches, takeUntilBatchFull } from '../../database/writing/write-batch-cost.ts';
+import { failure } from '../../errors/errors.ts';
 import type { KeyValueStore, StoreCommitOptions } from '../../store/store.ts';
 import type { LogPosition } from '../group/raft/log-entry.ts';
 import { UnappliableLogEntryError } from '../group/state-machine.ts';
@@ -150,7 +151,8 @@ export class CommittedWriteApplier {
       const { command, index } = one;
       const tracksAppliedIndex = this.#context.tracksAppliedIndex(command.database);
       if (isBlobCommand(command)) batch.recordBlobEntry(index);
-      else if (!tracksAppliedIndex || batch.beginEntry(index)) applyCommand(batch, command, database);
+      else if (!tracksAppliedIndex || batch.beginEntry(index))
+        applyCommand(batch, command, database, this.#context.log);
       return one;
     });
   }
@@ -203,7 +205,12 @@ function toReplicatedRevision(logged: RaftLoggedRevision): ReplicatedRevision {
   return { id, revision, path, deleted, body, attachments, parents, stamp, marks: fieldVersions };
 }
 
-function applyCommand(batch: WriteBatch, command: BatchCommand, { batchContext }: Database): void {
+function applyCommand(
+  batch: WriteBatch,
+  command: BatchCommand,
+  { batchContext }: Database,
+  log: AppliedLogIndexTracker,
+): void {
   if ('chapter' in command) batch.enterChapter(command.chapter);
   switch (command.kind) {
     case 'write': {
@@ -213,7 +220,11 @@ function applyCommand(batch: WriteBatch, command: BatchCommand, { batchContext }
       const settings = { digest, mergesText, resolver, revisionsLimit, forgetsBranches, isEntry: true };
       for (const revision of command.revisions) {
         const outcome = applyReplicatedRevision(batch, toReplicatedRevision(revision), settings satisfies EverySetting);
-        if (outcome.kind === 'failed') throw unappliableError(command, outcome);
+        if (outcome.kind !== 'failed') continue;
+        if (outcome.error.code !== 'missing_stub') throw unappliableError(command, outcome);
+        // This replica has swept the content. The leader had it, and did not know that; see compaction-queue.ts.
+        log.lackingContents.add(command.database);
+        throw failure('damaged_data', `The content of an attachment of ${JSON.stringify(revision.id)} is not here.`);
       }
       return;
     }

@@ -8,7 +8,6 @@ import { encodeRaftCommand, type RaftCommand } from './raft-commands.ts';
 
 const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'fail', timeoutMs: 1_000 } as const;
 const revision = `1-${'a'.repeat(32)}` as never;
-const attachment = { name: 'f', contentType: 'text/plain', revpos: 1, length: 1, digest: 'md5-', blob: 'ab' };
 const commands: readonly RaftCommand[] = [
   { kind: 'create', name: 'ledger', incarnation: 'aa', replication: { strategy: 'single-leader', ack } },
   {
@@ -16,11 +15,11 @@ const commands: readonly RaftCommand[] = [
     database: 1,
     revisions: [
       {
-        id: 'x',
+        id: '_local/x',
         revision,
         path: { start: 1, ids: ['a'.repeat(32)] },
         deleted: false,
-        attachments: [attachment],
+        attachments: [],
         body: Buffer.from('{}'),
       },
     ],
@@ -37,7 +36,7 @@ describe('An entry that a replica cannot apply', () => {
     await catalog.apply([create!], create!, () => true);
     const applied = catalog.apply([write!], write!, () => true);
     await expect(applied).rejects.toThrow(UnappliableLogEntryError);
-    await expect(applied).rejects.toThrow(/write of document "x" of database 1 .* attachment "f"/);
+    await expect(applied).rejects.toThrow(/write of document "_local\/x" of database 1 .* local document/);
     expect(catalog.appliedIndex()).toBe(1);
   });
 
