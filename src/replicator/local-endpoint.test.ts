@@ -173,3 +173,18 @@ test('a merged branch whose ancestors no replica has named yet ends once one doe
     expect(await endpoint.missingRevisions(wanted)).toEqual(new Map());
   }
 });
+
+test('contents outlast a batch that takes hours to arrive, and no longer', async () => {
+  const hoursPass = async () => {
+    elapsedMs += 7_200_000;
+    await target.compactor.request();
+  };
+  // A content of this size begins when the other one has arrived.
+  const slow = { ...(await attachment('slow', 'film', hoursPass)), gzip: { length: 1e9 } as never };
+  const attachments = [await attachment('quick', 'photo'), slow];
+  expect(await endpoint.writeDocuments([document([a], attachments)], signal)).toMatchObject({ written: 1 });
+  expect(await contentOf(`1-${a}`, 'quick')).toBe('photo');
+  await endpoint.writeDocuments([document([b, a], [])], signal);
+  await hoursPass();
+  expect(await target.blobs.totalBytes()).toBe(0);
+});

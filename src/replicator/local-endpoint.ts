@@ -288,6 +288,8 @@ interface InsertOptions {
   readonly signal: AbortSignal;
   /** Whether to reuse contents that leaves of the document already have here, instead of reading them again. */
   readonly reuse: boolean;
+  /** The blobs that have been stored for the documents. */
+  readonly stored: Set<string>;
 }
 
 /** Joins revisions into a replica, with their attachments. The multi-leader stream writes through this too. */
@@ -297,9 +299,15 @@ export async function writeRevisionsToReplica(
   options: Pick<InsertOptions, 'author' | 'isGathered' | 'isMoved' | 'signal'>,
 ): Promise<ReplicationTargetWriteReport> {
   const results = new ReplicationWriteFailureCollector();
-  const missing = await insertAll(target, documents, { ...options, results, reuse: true });
-  // Attachments that should have been reused were replaced and compacted in the meantime.
-  if (missing.length > 0) await insertAll(target, missing, { ...options, results, reuse: false });
+  const stored = new Set<string>();
+  const unpin = documents.some(({ attachments }) => attachments.length > 0) ? target.blobs.pin(stored) : undefined;
+  try {
+    const missing = await insertAll(target, documents, { ...options, results, stored, reuse: true });
+    // Attachments that should have been reused were replaced and compacted in the meantime.
+    if (missing.length > 0) await insertAll(target, missing, { ...options, results, stored, reuse: false });
+  } finally {
+    unpin?.();
+  }
   return results.report(documents.length);
 }
 
@@ -378,7 +386,7 @@ function revisionOf(
 async function storeAttachments(
   target: Database,
   document: RevisionInTransit,
-  { signal, reuse }: InsertOptions,
+  { signal, reuse, stored }: InsertOptions,
 ): Promise<readonly AttachmentEdit[]> {
   const leaves = (reuse && readUnlessDamaged(() => target.readOpenRevisions(document.id, 'all'))) || [];
   const known = leaves.flatMap((leaf) => {
@@ -392,6 +400,7 @@ async function storeAttachments(
   const store = async (one: AttachmentInTransit, index: number): Promise<void> => {
     const { name, contentType, revpos } = one;
     const blob = await target.storeBlob(readAttachmentCheckingLength(one, signal), limits.attachmentBytesMax);
+    stored.add(blob.blob);
     edits[index] = { kind: 'stored', name, contentType, revpos, blob };
   };
   for (const [index, one] of document.attachments.entries()) {

@@ -7,7 +7,7 @@ import { expectToHoldOn } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';
 import { findRemains } from './remains.ts';
-import type { World } from './world.ts';
+import { credentialsOf, type World } from './world.ts';
 
 const hourMs = 3_600_000;
 const strategies = ['single-leader', 'multi-leader', 'leaderless'] as const;
@@ -56,7 +56,10 @@ it.each([[[undefined, undefined, undefined]], [['east', 'east', 'east', 'west']]
     }),
 );
 
-it('a leader that returned late logs a content again that the others have swept', () =>
+it.each([
+  ['the leader logs it again', false],
+  ['they fetch it if the leader does not, as those of earlier releases', true],
+])('a write may name a content that all replicas but a late leader have swept: %s', (_, isLeaderOld) =>
   expectToHoldOn([undefined, undefined, undefined], async (world) => {
     const { cluster, time } = world;
     const { leader } = (await world.insist('admin', 'GET /_cluster/nodes')).json;
@@ -74,10 +77,16 @@ it('a leader that returned late logs a content again that the others have swept'
     for (const line of [`GET /photos/cat/photo?rev=${first}`, `GET /photos/cat?rev=${first}&attachments=true`])
       expect((await world.ask('admin', cluster.members.find(({ name }) => name === leader)!, line)).status).toBe(404);
     expect((await Operator.of(world).run(runPromoteLeaderCommand, late, late.name)).code).toBe(0);
+    const { databases } = cluster.members.find(({ name }) => name === leader)!.serving!.node;
+    const replica = databases.get('photos');
+    if (isLeaderOld) late.serving!.node.databases.get('photos').blobs.mayBeSweptElsewhere = () => false;
     await world.insist('admin', 'POST /photos/_conflicts/cat', { keep: first, sides: [second] });
+    await time.wait(5_000);
     await pass(world, 2 * hourMs);
     expect(await hostsWith(world, 'old photo')).toHaveLength(3);
-  }));
+    expect(replica.isRetired, 'the replica was fetched anew').toBe(isLeaderOld);
+  }),
+);
 
 it('a follower that is cut off keeps a content whose document it has not got yet', () =>
   expectToHoldOn([undefined, undefined, undefined], async (world) => {
@@ -97,6 +106,36 @@ it('a follower that is cut off keeps a content whose document it has not got yet
     heal();
     await Operator.of(world).untilWell();
     expect(await hostsWith(world, 'slow photo')).toHaveLength(3);
+  }));
+
+it('the first content of a request waits for a last one that takes hours', () =>
+  expectToHoldOn([undefined], async (world) => {
+    await world.insist('admin', 'PUT /photos?strategy=single-leader');
+    const follows = (text: string) => ({ follows: true, content_type: 'a/b', length: text.length });
+    const document = JSON.stringify({ _attachments: { photo: follows('quick photo'), film: follows('slow film') } });
+    const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+    const { name, password } = credentialsOf('admin');
+    const writer = writable.getWriter();
+    const { node } = world.cluster.members[0]!.serving!;
+    const answer = node.fetch('/photos/cat', {
+      method: 'PUT',
+      headers: {
+        authorization: `Basic ${btoa(`${name}:${password}`)}`,
+        'content-type': 'multipart/related; boundary=b',
+      },
+      body: readable,
+      duplex: 'half',
+    } as RequestInit);
+    const parts = `--b\r\ncontent-type: application/json\r\n\r\n${document}\r\n--b\r\n\r\nquick photo\r\n--b\r\n\r\nslow `;
+    void writer.write(Buffer.from(parts));
+    await world.time.wait(1_000);
+    expect(await hostsWith(world, 'quick photo')).toHaveLength(1);
+    // A jump of the clock would end the request as a silent one.
+    void node.databases.get('photos').compactor.sweep(Number.POSITIVE_INFINITY);
+    await world.time.wait(1_000);
+    void writer.write(Buffer.from('film\r\n--b--')).then(() => writer.close());
+    await world.time.wait(1_000);
+    expect(await (await answer).json()).toMatchObject({ ok: true });
   }));
 
 it('a single node forgets the old tombstones of a leaderless database', () =>

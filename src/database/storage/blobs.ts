@@ -61,6 +61,8 @@ export class AttachmentBlobStore {
   readonly #context: BlobStoreContext;
   readonly #openedAtMs: number;
   readonly #uploads = new Set<string>();
+  /** The blobs of each write whose other contents are still arriving. */
+  readonly #pinned = new Set<ReadonlySet<string>>();
   /** Blobs and chunk sets whose deletion is on its way to the disk. */
   readonly #doomed = new Set<string>();
   /** Contents that the disk lost, completely or in part. */
@@ -120,6 +122,15 @@ export class AttachmentBlobStore {
     if (this.#doomed.has(blob) || this.#record(blob) === undefined) return false;
     this.#context.unnamed.want(this.#context.keys.number, `blob:${blob}`);
     return true;
+  }
+
+  /**
+   * No sweep deletes the blobs that the caller adds to this set, until the returned function is called. A write needs that
+   * for its first contents, because its last ones may take more than an hour to arrive.
+   */
+  pin(blobs: ReadonlySet<string>): () => void {
+    this.#pinned.add(blobs);
+    return () => this.#pinned.delete(blobs);
   }
 
   /** Whether other replicas of a log may have swept the blob: no leaf may name it, and it was not uploaded here just now. */
@@ -288,6 +299,7 @@ export class AttachmentBlobStore {
     const { keys, unnamed } = this.#context;
     const deletion: Deletion = { names: [], doomed: [], keys: [], ranges: [] };
     for (const blob of blobs) {
+      if ([...this.#pinned].some((pinned) => pinned.has(blob))) continue;
       const record = named.has(blob) ? undefined : readUnlessDamaged(() => this.#record(blob));
       // Another replica is sending the content again, and the chunks that were here have not been written anew.
       if (record !== undefined && unnamed.of(keys.number).has(`chunks:${record.chunkSet}`)) continue;

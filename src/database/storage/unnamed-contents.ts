@@ -15,7 +15,7 @@ import { parseUnnamedContentKey, unnamedContentKey, unnamedContentKeyRange } fro
 import type { KeyValueStore, StoreEntry, StoreOperation } from '../../store/store.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from './records.ts';
 
-/** The time that a content waits for a write that names it. It is longer than any request may take. */
+/** The time that a content waits for a write that names it. A slower write pins its contents (blobs.ts). */
 export const contentPinMs = 3_600_000;
 /** A node that has just got its databases has better things to do. */
 const surveyDelayMs = 60_000;

@@ -247,15 +247,24 @@ async function storeAttachment(
   return { kind: 'stored', name, contentType, blob, ...revpos };
 }
 
-/** @throws TercetError `too_large`, `quota_exceeded` */
-export function storeAttachmentBlob(
+const storedBlobsByExchange = new WeakMap<HttpExchange, Set<string>>();
+
+/** The content stays until the request is over. @throws TercetError `too_large`, `quota_exceeded` */
+export async function storeAttachmentBlob(
   exchange: HttpExchange,
   database: Database,
   content: BlobContent,
 ): Promise<BlobReference> {
   const quota = reserveStorageQuota(exchange, database);
   const { contentLimits, writeOptions } = exchange;
-  return database.storeBlob(content, contentLimits.attachmentBytesMax, { ...writeOptions, quota });
+  const stored = storedBlobsByExchange.get(exchange) ?? new Set();
+  if (!storedBlobsByExchange.has(exchange)) {
+    storedBlobsByExchange.set(exchange, stored);
+    exchange.whenOver(database.blobs.pin(stored));
+  }
+  const reference = await database.storeBlob(content, contentLimits.attachmentBytesMax, { ...writeOptions, quota });
+  stored.add(reference.blob);
+  return reference;
 }
 
 /**
