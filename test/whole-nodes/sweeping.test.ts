@@ -2,6 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { runPromoteLeaderCommand } from '../../src/cli/promote.ts';
+import type { Database } from '../../src/database/database.ts';
 import { documentEdit } from '../support/memory-database.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
@@ -78,7 +79,7 @@ it.each([
       expect((await world.ask('admin', cluster.members.find(({ name }) => name === leader)!, line)).status).toBe(404);
     expect((await Operator.of(world).run(runPromoteLeaderCommand, late, late.name)).code).toBe(0);
     const { databases } = cluster.members.find(({ name }) => name === leader)!.serving!.node;
-    const replica = databases.get('photos');
+    const replica = databases.get('photos') as unknown as Database;
     if (isLeaderOld) late.serving!.node.databases.get('photos').blobs.mayBeSweptElsewhere = () => false;
     await world.insist('admin', 'POST /photos/_conflicts/cat', { keep: first, sides: [second] });
     await time.wait(5_000);
@@ -131,7 +132,7 @@ it('the first content of a request waits for a last one that takes hours', () =>
     await world.time.wait(1_000);
     expect(await hostsWith(world, 'quick photo')).toHaveLength(1);
     // A jump of the clock would end the request as a silent one.
-    void node.databases.get('photos').compactor.sweep(Number.POSITIVE_INFINITY);
+    void (node.databases.get('photos') as unknown as Database).compactor.sweep(Number.POSITIVE_INFINITY);
     await world.time.wait(1_000);
     void writer.write(Buffer.from('film\r\n--b--')).then(() => writer.close());
     await world.time.wait(1_000);
