@@ -56,6 +56,8 @@ export interface LevelDbInspection {
   readonly needsRepair: boolean;
   /** The keys of damaged values in tables. Such a value is lost, unless a later write has replaced it. */
   readonly damagedKeys: readonly Uint8Array[];
+  /** The keys that LevelDB has split since its last opening; see leveldb-split-keys.ts. */
+  readonly splitKeys: readonly Uint8Array[];
 }
 
 /**
@@ -71,6 +73,7 @@ export async function inspectLevelDbFiles(
   try {
     const manifest = await inspector.currentManifest(state);
     if (manifest !== undefined) {
+      inspector.splitKeys = manifest.splitKeys;
       await inspector.checkTables(manifest);
       await inspector.checkLogs(manifest);
     }
@@ -138,6 +141,7 @@ export async function truncateLevelDbLogAfterCommit(storePath: string, lastCommi
 class Inspector implements LevelDbInspection {
   readonly repairs: LevelDbFileRepair[] = [];
   readonly damagedKeys: Uint8Array[] = [];
+  splitKeys: readonly Uint8Array[] = [];
   isCreationUnfinished = false;
   readonly #storePath: string;
   readonly #names: readonly string[];

@@ -17,7 +17,7 @@
 
 import { type ByteCorrection, findCrcByteCorrection, hasValidCrc32c } from './crc32c.ts';
 
-const blockBytes = 32_768;
+export const levelDbLogBlockBytes = 32_768;
 const headerBytes = 7;
 
 const fragmentType = { full: 1, first: 2, middle: 3, last: 4 } as const;
@@ -70,8 +70,8 @@ export function parseLevelDbLog(bytes: Uint8Array): readonly LevelDbLogRecord[] 
  */
 export function repairLevelDbLog(bytes: Uint8Array): readonly ByteCorrection[] {
   const changed: ByteCorrection[] = [];
-  for (let block = 0; block < bytes.length; block += blockBytes) {
-    const blockEnd = Math.min(block + blockBytes, bytes.length);
+  for (let block = 0; block < bytes.length; block += levelDbLogBlockBytes) {
+    const blockEnd = Math.min(block + levelDbLogBlockBytes, bytes.length);
     for (let start = block; blockEnd - start >= headerBytes; ) {
       let fragment = fragmentAt(bytes, start, blockEnd);
       const found = fragment === undefined ? correctionAt(bytes, start, blockEnd) : undefined;
@@ -104,8 +104,8 @@ function correctionAt(bytes: Uint8Array, start: number, blockEnd: number): ByteC
 }
 
 function* fragments(bytes: Uint8Array): Generator<Fragment | { readonly brokenAt: number }> {
-  for (let block = 0; block < bytes.length; block += blockBytes) {
-    const blockEnd = Math.min(block + blockBytes, bytes.length);
+  for (let block = 0; block < bytes.length; block += levelDbLogBlockBytes) {
+    const blockEnd = Math.min(block + levelDbLogBlockBytes, bytes.length);
     let start = block;
     while (blockEnd - start >= headerBytes) {
       const fragment = fragmentAt(bytes, start, blockEnd);
@@ -113,7 +113,7 @@ function* fragments(bytes: Uint8Array): Generator<Fragment | { readonly brokenAt
       yield fragment;
       start = fragment.end;
     }
-    const isFiller = block + blockBytes - start < headerBytes;
+    const isFiller = block + levelDbLogBlockBytes - start < headerBytes;
     if (!isFiller && start < blockEnd) yield { brokenAt: start };
   }
 }

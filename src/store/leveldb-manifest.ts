@@ -1,12 +1,14 @@
 /**
- * Parses LevelDB's MANIFEST, so that the check at a node's start knows which tables and logs must exist, and an
- * erasure which tables have the keys of a range.
+ * Parses LevelDB's MANIFEST, so that the check at a node's start knows which tables and logs must exist, an
+ * erasure which tables have the keys of a range, and leveldb-split-keys.ts which keys lie in two tables.
  *
  * A MANIFEST is a log of edits, each a row of tagged fields; the state is the result of all edits.
  * Reference: leveldb/db/version_edit.cc.
  */
 
-import { parseLevelDbLog } from './leveldb-log.ts';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type LevelDbLogRecord, parseLevelDbLog } from './leveldb-log.ts';
 import { readVarint } from './varint.ts';
 
 export interface LevelDbManifest {
@@ -14,6 +16,8 @@ export interface LevelDbManifest {
   readonly firstLogNumber: number;
   /** By their numbers. */
   readonly tables: ReadonlyMap<number, LevelDbTable>;
+  /** Each key with which one table ended and the next one began, also when these tables are gone. */
+  readonly splitKeys: readonly Uint8Array[];
 }
 
 interface LevelDbTable {
@@ -25,14 +29,25 @@ interface LevelDbTable {
 /** LevelDB ends each key with its sequence number and type. */
 const keySuffixBytes = 8;
 
+export async function currentLevelDbManifestPath(directory: string): Promise<string> {
+  return join(directory, (await readFile(join(directory, 'CURRENT'), 'latin1')).trimEnd());
+}
+
 /** Undefined when the bytes are no manifest. */
 export function parseLevelDbManifest(bytes: Uint8Array): LevelDbManifest | undefined {
   const records = parseLevelDbLog(bytes);
   if (records.length === 0 || records.some(({ brokenBefore }) => brokenBefore !== undefined)) return undefined;
+  return parseLevelDbEdits(records);
+}
+
+/** The result of these edits alone. Undefined when a record is no edit. */
+export function parseLevelDbEdits(records: readonly LevelDbLogRecord[]): LevelDbManifest | undefined {
+  const splitKeys: Uint8Array[] = [];
   const tables = new Map<number, LevelDbTable>();
   let firstLogNumber = 0;
   for (const { data } of records) {
     const fields = new FieldReader(data);
+    let previous: { readonly level: number; readonly largest: Uint8Array } | undefined;
     while (fields.remaining()) {
       switch (fields.varint()) {
         case 1: // comparator
@@ -56,9 +71,13 @@ export function parseLevelDbManifest(bytes: Uint8Array): LevelDbManifest | undef
           break;
         }
         case 7: {
-          fields.varint();
-          const number = fields.varint();
-          tables.set(number, { bytes: fields.varint(), smallest: fields.key(), largest: fields.key() });
+          const [level, number] = [fields.varint(), fields.varint()];
+          const table = { bytes: fields.varint(), smallest: fields.key(), largest: fields.key() };
+          tables.set(number, table);
+          // An edit lists the tables of a level in the order of their keys. Tables of level 0 may overlap.
+          if (level > 0 && previous?.level === level && Buffer.compare(previous.largest, table.smallest) === 0)
+            splitKeys.push(Uint8Array.from(table.smallest));
+          previous = { level, largest: table.largest };
           break;
         }
         default:
@@ -67,7 +86,7 @@ export function parseLevelDbManifest(bytes: Uint8Array): LevelDbManifest | undef
     }
     if (fields.overrun()) return undefined;
   }
-  return { firstLogNumber, tables };
+  return { firstLogNumber, tables, splitKeys };
 }
 
 class FieldReader {

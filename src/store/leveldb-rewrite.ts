@@ -17,7 +17,7 @@ import { readFile, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { failure } from '../errors/errors.ts';
 import { undefinedIfFileMissing } from './data-directory.ts';
-import { type LevelDbManifest, parseLevelDbManifest } from './leveldb-manifest.ts';
+import { currentLevelDbManifestPath, type LevelDbManifest, parseLevelDbManifest } from './leveldb-manifest.ts';
 import { compareStoreKeys } from './sorted-key-value-map.ts';
 import type { StoreKeyRange } from './store.ts';
 
@@ -102,8 +102,7 @@ async function forgetKeysOfCompactions(level: RewritableLevelDb, harmless: Uint8
 }
 
 async function readTables({ directory }: RewritableLevelDb): Promise<LevelDbManifest['tables']> {
-  const name = (await readFile(join(directory, 'CURRENT'), 'latin1')).trimEnd();
-  const manifest = parseLevelDbManifest(await readFile(join(directory, name)));
+  const manifest = parseLevelDbManifest(await readFile(await currentLevelDbManifestPath(directory)));
   if (manifest === undefined) throw notRewrittenError();
   return manifest.tables;
 }

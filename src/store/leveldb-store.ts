@@ -83,6 +83,7 @@ import {
 } from './leveldb-open.ts';
 import { flushLevelDbMemtable, rewriteLevelDbTables } from './leveldb-rewrite.ts';
 import { type LevelDbScanEntry, LevelDbScanScheduler } from './leveldb-scans.ts';
+import { SplitKeyRenewer } from './leveldb-split-keys.ts';
 import type {
   KeyValueStore,
   StoreCommitOptions,
@@ -172,7 +173,9 @@ export async function openLevelDbStore(directory: string, options: LevelDbStoreO
     }
     if (opened.state === 'new') await opened.setState('ready');
     if (opened.state === 'format_1') await opened.setState('upgrading');
-    return new LevelDbBackedStore(level, { inspection, lastCommit, settings });
+    const store = new LevelDbBackedStore(level, { inspection, lastCommit, settings });
+    await store.renewer.start(inspection.splitKeys);
+    return store;
   } catch (error) {
     release();
     throw error;
@@ -226,6 +229,7 @@ interface TakenView {
 
 class LevelDbBackedStore implements LevelDbStore {
   readonly identity: string;
+  renewer: SplitKeyRenewer;
   readonly #settings: Settings;
   readonly #group: GroupCommit;
   readonly #stallMonitor: DiskStallMonitor;
@@ -267,6 +271,7 @@ class LevelDbBackedStore implements LevelDbStore {
     this.#level = level;
     this.#lastCommit = lastCommit;
     this.#group = new GroupCommit({ groupBytesMax, write: (operations) => this.#write(operations) });
+    this.renewer = this.#newRenewer(level);
     this.#reportInspection(inspection);
     if (mayLackValueChecksums(settings.directory.state)) this.#upgrading = this.#upgrade();
   }
@@ -306,10 +311,23 @@ class LevelDbBackedStore implements LevelDbStore {
       close: async () => {
         isClosed = true;
         if (isShared) return;
+        // LevelDB drops no deletion that is newer than an open snapshot.
+        await this.renewer.renew();
         await view.snapshot.close();
         this.#openViews.delete(view);
+        // Large values have waited for this moment.
+        await this.renewer.renew();
       },
     };
+  }
+
+  #newRenewer(level: LevelDb): SplitKeyRenewer {
+    return new SplitKeyRenewer({
+      level,
+      openViews: this.#openViews,
+      commit: () => this.#group.commit([]),
+      onFailure: (error) => this.#settings.report(`LevelDB's tables could not be checked (${messageOf(error)})`),
+    });
   }
 
   #takeView(): TakenView {
@@ -418,6 +436,7 @@ class LevelDbBackedStore implements LevelDbStore {
     await this.#upgrading;
     await this.#group.idle();
     await this.#recovery;
+    await this.renewer.close();
     await this.#level?.close();
     this.#settings.release();
   }
@@ -434,6 +453,7 @@ class LevelDbBackedStore implements LevelDbStore {
     const commit = { number: number + 1n, noChecksumFrom: boundary };
     // A chained batch, because the array form clones every operation and takes ten times as long on the main thread.
     const batch = this.#level.batch();
+    this.renewer.addRenewalTo(batch);
     batch.put(storeCommitRecordKey, encodeStoreCommitRecord(commit));
     if (backfill !== undefined) await putAll(batch, backfill.operations, boundary);
     const putting = putAll(batch, operations, boundary);
@@ -449,6 +469,8 @@ class LevelDbBackedStore implements LevelDbStore {
     this.#lastCommit = commit;
     this.#isBackfilling = false;
     this.#syncs += 1;
+    this.renewer.afterWrite(operations);
+    if (backfill !== undefined) this.renewer.afterWrite(backfill.operations);
     if (this.#damaged.size > 0) for (const { key } of operations) this.#damaged.delete(storeKeyToString(key));
   }
 
@@ -553,6 +575,7 @@ class LevelDbBackedStore implements LevelDbStore {
     // is space for that, because reads would fail without it.
     await probeDiskWithTestWrite(storePath, 2 * writeBufferBytes + 2_097_152);
     await this.#scansEnded();
+    const splitKeys = await this.renewer.close();
     await this.#level?.close();
     this.#level = undefined;
     this.#view = undefined;
@@ -568,6 +591,9 @@ class LevelDbBackedStore implements LevelDbStore {
     }
     this.#replaced = undefined;
     this.#level = level;
+    this.renewer = this.#newRenewer(level);
+    // Not awaited: a renewal can be written only after this method has returned.
+    void this.renewer.start(splitKeys);
   }
 
   /** Undoes a write that was not cut off, by restoring the values that it replaced. */
