@@ -4,7 +4,7 @@ import { findings } from './findings.ts';
 import { drawPlan, parsePlan } from './plan.ts';
 
 /** Together they have every kind of step and every strategy. A new kind of step changes the plans, so choose them anew then. */
-const seeds = [3, 10, 29, 56, 74, 389];
+const seeds = [3, 10, 29, 56, 74, 389, 536];
 
 it.each(seeds)('keeps the promises of the manual with the seed %i', (seed) => expectToHold(drawPlan(seed)));
 
