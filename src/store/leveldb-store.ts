@@ -290,6 +290,7 @@ class LevelDbBackedStore implements LevelDbStore {
   snapshot(): StoreSnapshot {
     const taken = this.#takeView();
     const { boundary, isShared, level, view } = taken;
+    const syncs = this.#syncs;
     let isClosed = false;
     const requireOpen = () => {
       if (this.#openLevel() !== level) throw reopeningError();
@@ -311,12 +312,14 @@ class LevelDbBackedStore implements LevelDbStore {
       close: async () => {
         isClosed = true;
         if (isShared) return;
+        // Only later commits give a key the versions that LevelDB may split.
+        const maySplit = this.#syncs > syncs;
         // LevelDB drops no deletion that is newer than an open snapshot.
-        await this.renewer.renew();
+        if (maySplit) await this.renewer.renew();
         await view.snapshot.close();
         this.#openViews.delete(view);
         // Large values have waited for this moment.
-        await this.renewer.renew();
+        if (maySplit) await this.renewer.renew();
       },
     };
   }

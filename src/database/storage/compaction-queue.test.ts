@@ -226,7 +226,8 @@ describe('the content of an attachment', () => {
     await node.databases.delete('photos');
     await node.pass(0);
     const left = (await collectBatches(node.store.scan(allKeys))).map(({ key }) => Buffer.from(key).toString());
-    expect([left, node.databases.compactions.reclaimableBytes]).toEqual([['N', 'Q'], 0]);
+    // The erasure task takes the last note, when it has rewritten the files.
+    expect([left.map((key) => key[0]), node.databases.compactions.reclaimableBytes]).toEqual([['N', 'Q', 'Z'], 0]);
   });
 });
 
