@@ -94,6 +94,7 @@ import {
   readPurgeRecords,
   readReplicatedPurges,
 } from './storage/purge-records.ts';
+import { estimateSizes } from './storage/size-estimate.ts';
 import { bytesWrittenByOperations } from './storage/storage-usage.ts';
 import { isStrategySwitchedError, StrategySwitchWriteGate } from './write-gate.ts';
 import type { RevisionWriteSettings } from './writing/apply-writes.ts';
@@ -410,15 +411,14 @@ export class Database {
   // --- settings and maintenance
 
   async info(): Promise<DatabaseInfo> {
-    const fileBytes = await this.#records.store.approximateBytes(this.#context.range);
+    const storedBytes = await this.#records.store.approximateBytes(this.#context.range);
     const { bodyBytes, documents, supersededBytes, tombstones } = this.#counters;
     const contentBytes = await this.blobs.totalBytes();
     const unnamedBytes = this.#context.unnamed.bytesOf(this.#context.keys.number);
     const externalBytes = bodyBytes + contentBytes;
-    // Each document has a head and a row in the feed. Assumes that all bytes compress equally well.
+    // Each document has a head and a row in the feed.
     const liveBytes =
       bodyBytes + (documents + tombstones) * 2 * revisionRecordBytes + Math.max(contentBytes - unnamedBytes, 0);
-    const reclaimableShare = (supersededBytes + unnamedBytes) / Math.max(1, liveBytes + supersededBytes + unnamedBytes);
     return {
       name: this.name,
       documentCount: this.#counters.documents,
@@ -428,8 +428,7 @@ export class Database {
       purgeSequence: this.#purgeToken(),
       incarnation: this.incarnation,
       compactRunning: this.#compactor?.running !== undefined,
-      fileBytes,
-      activeBytes: Math.round(fileBytes * (1 - reclaimableShare)),
+      ...estimateSizes(storedBytes, liveBytes, supersededBytes + unnamedBytes),
       externalBytes,
     };
   }

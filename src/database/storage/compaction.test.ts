@@ -111,6 +111,16 @@ describe('a compaction', () => {
 });
 
 describe('the sizes of a database', () => {
+  it.each([0, 300])('count writes that are in the memtable, while the files have %i bytes', async (storedBytes) => {
+    const store = Object.assign(createMemoryStore(), { approximateBytes: async () => storedBytes });
+    const database = await openTestDatabase(store);
+    const text = 'x'.repeat(10_000);
+    await writeDocument(database, 'a', { text: `${text}!` }, await writeDocument(database, 'a', { text }));
+    const { activeBytes, fileBytes } = await database.info();
+    expect(activeBytes).toBeGreaterThan(0);
+    expect(fileBytes - activeBytes).toBe(database.counters.supersededBytes);
+  });
+
   it('tell what a compaction gives back, and count attachments', async () => {
     const clock = new TestClock();
     const database = await openTestDatabase(undefined, clock);
