@@ -24,6 +24,7 @@ type DocumentComparer = (
   id: string,
   before: JsonObject | undefined,
   after: JsonObject | undefined,
+  wasDeleted: boolean,
 ) => AuditedChange | undefined;
 
 /** An admin can write anything into the settings, and a function may hold a key. So lines show only values of these kinds. */
@@ -38,9 +39,10 @@ export function withAuditedWrites(
 ): DatabaseWritePath {
   if (database.name !== '_users' && database.name !== templatesDatabaseName) return path;
   const compare: DocumentComparer = database.name === '_users' ? compareUsers : compareTemplates;
-  const winnerOf = (id: string) => {
+  const changeOf = ({ body, deleted, id }: Write) => {
     const [row] = database.allDocumentsByIds([id], { includeDocuments: true, showsLost: true });
-    return row?.document === undefined || row.deleted ? undefined : parse(row.document.body);
+    const before = row?.document === undefined || row.deleted ? undefined : parse(row.document.body);
+    return compare(id, before, deleted ? undefined : parse(body), row?.deleted === true);
   };
 
   /** @param isWritten whether the result says that the write at this index was made */
@@ -55,9 +57,7 @@ export function withAuditedWrites(
     const changes: (AuditedChange | undefined)[] = [];
     for (const each of writes) {
       const isKnown = 'path' in each && database.revisionsDifference(new Map([[each.id, [each.revision]]])).size === 0;
-      changes.push(
-        isKnown ? undefined : compare(each.id, winnerOf(each.id), each.deleted ? undefined : parse(each.body)),
-      );
+      changes.push(isKnown ? undefined : changeOf(each));
       await yieldIfTimeSliceOver(`database:${database.name}`);
     }
     return audit.run(write, (result) =>
@@ -100,19 +100,19 @@ export function withAuditedWrites(
   });
 }
 
-/** A sign-up gives no right, so a new user has a line only with roles. */
-const compareUsers: DocumentComparer = (id, before, after) => {
+/** A sign-up gives no right, so a new user has a line only with roles. An account over a tombstone inherits the rights of its name. */
+const compareUsers: DocumentComparer = (id, before, after, wasDeleted) => {
   const target = userNameOf(id);
   if (after === undefined) return before && { action: 'user.delete', target };
   if (id.startsWith('_design/')) return { action: 'user.design', target };
   const [from, to] = [rolesOf(before), rolesOf(after)];
   const roles = isDeepStrictEqual(from, to) ? undefined : { from, to };
   const hasNewPassword = before !== undefined && passwordHashFields.some((field) => before[field] !== after[field]);
-  if (roles === undefined && !hasNewPassword) return undefined;
+  if (roles === undefined && !hasNewPassword && !wasDeleted) return undefined;
   return {
     action: before ? 'user.change' : 'user.create',
     target,
-    change: { roles, new_password: hasNewPassword || undefined },
+    change: { roles, new_password: hasNewPassword || undefined, was_deleted: wasDeleted || undefined },
   };
 };
 

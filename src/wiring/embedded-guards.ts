@@ -5,6 +5,7 @@ import { jsonDepthHardMax } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
+import { countPurgedDocuments } from '../database/writing/purge.ts';
 import { CharsetDecodingError } from '../document/charsets.ts';
 import { bodyFieldNamesOf } from '../document/document.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
@@ -79,7 +80,12 @@ function guard(database: Database, audit: AuditTrail) {
     replaceLocal: (local, options?) => database.replaceLocal(local, { ...options, audit }),
     deleteLocal: (id, base, options?) => database.deleteLocal(id, base, { ...options, audit }),
     purge: (request, options?) =>
-      audited('database.purge', { documents: request.size }, () => database.purge(request, { ...options, audit })),
+      audit.run(
+        () => database.purge(request, { ...options, audit }),
+        (result) => [
+          { action: 'database.purge', target, change: { documents: countPurgedDocuments(result?.purged ?? request) } },
+        ],
+      ),
     setSecurity: async (security) => setSecurityAudited(database, security, 'security.set', audit),
     setResolver: (resolver) => audited('database.replication', { resolver }, () => database.setResolver(resolver)),
     setRevisionsLimit: (limit) =>

@@ -89,7 +89,7 @@ it(
       );
       await admin(['PUT /orders/_revs_limit', 50], ['database.settings', 'orders', { revs_limit: 50 }]);
       const { rev } = await admin(['PUT /orders/one', {}]);
-      await admin(['POST /orders/_purge', { one: [rev] }], ['database.purge', 'orders', { documents: 1 }]);
+      await admin(['POST /orders/_purge', { one: [rev], none: [rev] }], ['database.purge', 'orders', { documents: 1 }]);
       for (const who of ['eve', undefined] as const)
         for (const line of [
           'DELETE /orders',
@@ -148,6 +148,10 @@ it(
       [`DELETE ${dora}?rev=${rev}`],
       ['user.delete', 'dora'],
       ['database.delete', 'userdb-646f7261', {}, byNode],
+    );
+    await admin(
+      [`PUT ${dora}`, account('dora', { password: 'hunter2' })],
+      ['user.create', 'dora', { was_deleted: true }],
     );
 
     await world.insist('admin', 'PUT /_templates', undefined, 412);

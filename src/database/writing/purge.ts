@@ -110,6 +110,11 @@ export function applyPurgePlan(
   return purged;
 }
 
+/** An outcome also names the documents that have lost no revision. */
+export function countPurgedDocuments(purged: PurgeRequest): number {
+  return [...purged.values()].filter((revisions) => revisions.length > 0).length;
+}
+
 function parseRevisions(texts: readonly string[]): readonly RevisionId[] {
   return texts.map((text) => parseRevision(text)).filter((revision) => revision !== undefined);
 }

@@ -10,6 +10,7 @@ import { limits } from '../../config/config.ts';
 import { usesLogReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { ReplicatedPurge, SecurityObject } from '../../database/model.ts';
+import { countPurgedDocuments } from '../../database/writing/purge.ts';
 import { type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
 import { stringifyLosslessJson } from '../../document/json/lossless-json.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
@@ -216,6 +217,7 @@ export async function handlePurge(exchange: HttpExchange, database: Database): P
   // The client may have read the revisions at another node.
   await fetchMissingRevisions(exchange, database, request);
   const { purged, purgeSequence } = await database.purge(request, exchange.writeOptions);
+  exchange.requested = { documents: countPurgedDocuments(purged) };
   // Object.fromEntries defines own properties, so an id `__proto__` is handled like any other.
   sendJsonResponse(exchange, 201, { purge_seq: purgeSequence, purged: Object.fromEntries(purged) });
 }
