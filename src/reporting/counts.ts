@@ -7,3 +7,8 @@ export function formatCount(count: number): string {
 export function formatCountWithNoun(count: number, noun: string): string {
   return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
 }
+
+/** The progress of a backup or restore. Its revisions include tombstones and conflicts, which the number of documents leaves out. */
+export function formatProgress(revisions: number, documents: number): string {
+  return `${formatCount(revisions)} ${revisions > documents ? 'revisions' : `of ${formatCount(documents)}`}`;
+}

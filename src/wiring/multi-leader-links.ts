@@ -8,12 +8,14 @@ import { MultiLeaderReplicaRegistry } from '../multi-leader/stream/replica-regis
 import { MultiLeaderStreamServer, type MultiLeaderStreamServerContext } from '../multi-leader/stream/stream-server.ts';
 import type { DatabaseSelection } from '../replication/feed-progress.ts';
 import type { NodeReplicator } from '../replicator/node-replicator.ts';
+import type { Logger } from '../runtime/logger.ts';
 
 interface LinksContext
   extends Omit<PeerPullLinksContext, 'copied' | 'others' | 'scheduler'>,
     Pick<MultiLeaderStreamServerContext, 'inbox' | 'random'> {
   readonly addresses: NodeAddressBook;
   readonly databases: Databases;
+  readonly log: Logger;
   readonly region: RegionManager;
   readonly replications: NodeReplicator;
 }
@@ -29,7 +31,12 @@ export function createMultiLeaderLinks(context: LinksContext) {
     isCurrent: () => region.isCurrent,
     hasRegion: () => region.id() !== undefined,
   });
-  const links = new PeerPullLinks({ ...context, copied, scheduler, others: () => region.others() });
+  const onPurgesMissed = (missed: object) =>
+    context.log.warn(
+      missed,
+      'this node may have missed purges that its peer has forgotten: purge those documents again at this node, or start it with an empty directory',
+    );
+  const links = new PeerPullLinks({ ...context, copied, scheduler, onPurgesMissed, others: () => region.others() });
   replications.showStreams(
     () => links.streamedDatabases(),
     () => links.metrics(),

@@ -1,6 +1,8 @@
 /** Purges that cross a partition, on the ways that random steps rarely take. */
 
 import { expect, it } from 'vitest';
+import { runBackupCommand } from '../../src/cli/backup.ts';
+import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { expectToHold } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';
@@ -66,4 +68,59 @@ it.each([
     });
   };
   await expectToHold({ seed: seeds[layout], steps: [] }, { prelude });
+});
+
+it('a node warns when it has missed purges that the others have forgotten', () => {
+  const prelude = async (world: World) => {
+    const { cluster, story, time } = world;
+    const away = cluster.members.at(-1)!;
+    const purge = async (id: string) => {
+      const { _rev } = (await world.insist('admin', `GET /far/${id}`)).json;
+      await world.insist('admin', 'POST /far/_purge', { [id]: [_rev] });
+      await time.wait(3_000);
+    };
+    await world.insist('admin', 'PUT /far?strategy=multi-leader');
+    await world.insist('admin', 'PUT /far/_purged_infos_limit', 1);
+    for (const id of ['a', 'b']) await world.insist('admin', `PUT /far/${id}`, {});
+    await Operator.of(world).untilCalm();
+    await time.wait(10_000);
+    await away.stop();
+    await purge('a');
+    time.jump(100 * 86_400_000);
+    await time.wait(5_000);
+    await purge('b');
+    await cluster.start(away);
+    await time.wait(5_000);
+    const warnings = story.filter((line) => line.includes('may have missed purges'));
+    expect(warnings).not.toEqual([]);
+    for (const line of warnings) expect(line).toMatch(new RegExp(`${away.name} logs: .*"database":"far"`));
+    const { _rev } = (await world.ask('admin', away, 'GET /far/a')).json;
+    await world.ask('admin', away, 'POST /far/_purge', { a: [_rev] });
+  };
+  return expectToHold({ seed: seeds['three nodes'], steps: [] }, { prelude });
+});
+
+it('a restore knows a deletion that the database has forgotten before a switch', () => {
+  const prelude = async (world: World) => {
+    const { cluster, directory, time } = world;
+    const [operator, host, file] = [Operator.of(world), cluster.members[0]!, `${directory}/forgotten.backup`];
+    await world.insist('admin', 'PUT /old?strategy=leaderless&tombstone_horizon_ms=1000');
+    const { rev } = (await world.insist('admin', 'PUT /old/a', {})).json;
+    await operator.untilCalm();
+    await operator.run(runBackupCommand, host, file, '--database', 'old');
+    await world.insist('admin', `DELETE /old/a?rev=${rev}`);
+    for (let round = 0; round < 3; round++) {
+      time.jump(7_200_000);
+      await time.wait(2_500);
+      for (const each of cluster.members) await world.ask('admin', each, 'POST /old/_anti_entropy', {});
+    }
+    await world.insist('admin', 'PUT /old/_replication', { strategy: 'single-leader' });
+    await operator.untilCalm();
+    expect((await world.insist('admin', 'GET /old')).json.doc_del_count).toBe(0);
+    await operator.run(runRestoreCommand, host, file);
+    expect(world.story.join()).toContain('old: 1 deleted since');
+    await operator.run(runRestoreCommand, host, file, '--revive');
+    await world.insist('admin', 'GET /old/a');
+  };
+  return expectToHold({ seed: seeds['three nodes'], steps: [] }, { prelude });
 });

@@ -10,7 +10,7 @@ import type { Writable } from 'node:stream';
 import { fetchClusterMembers } from '../../admin/cluster-members.ts';
 import { NodeAdminRequestError, type RunningNodeClient } from '../../admin/running-node-client.ts';
 import { OptionsError } from '../../config/config.ts';
-import { formatCount } from '../../reporting/counts.ts';
+import { formatCount, formatProgress } from '../../reporting/counts.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
 import { BackupMissingDataTracker } from '../format/gap-tracker.ts';
 import {
@@ -148,7 +148,7 @@ export class ClusterBackupDownloader {
     current.written += 1;
     if (current.written % 1_000 !== 0) return;
     const { database, documents, written } = current;
-    this.#progress.show(`${database}: ${formatCount(written)} of ${formatCount(documents)}`);
+    this.#progress.show(`${database}: ${formatProgress(written, documents)}`);
   }
 }
 

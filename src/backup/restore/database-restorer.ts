@@ -5,7 +5,7 @@ import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { defaultDatabaseSettings } from '../../database/settings.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
-import { formatCount } from '../../reporting/counts.ts';
+import { formatProgress } from '../../reporting/counts.ts';
 import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
 import { RestoreAttachmentSpool } from './attachment-spool.ts';
 import {
@@ -140,14 +140,18 @@ export class DatabaseRestorer {
     const refusals = await this.#requests.write(batch, 'revisions');
     // A rule for conflicts may have resolved a conflict as soon as the revision was joined.
     const isContested = this.#options.revives && before?.some(({ outcome }) => outcome === 'conflict') === true;
-    const after = isContested ? await this.#predictOutcomes(batch) : before;
+    // After a switch of strategy, a forgotten deletion shows only when an old revision arrives.
+    const mayBeForgotten = before?.some(({ outcome, present }) => outcome === 'restored' && present === undefined);
+    const after = isContested || mayBeForgotten === true ? await this.#predictOutcomes(batch) : before;
     const edits: (PendingDocument & PredictedRestoreOutcome)[] = [];
     for (const [at, document] of batch.entries()) {
       const first = before?.[at];
       const wanted = first && refusals[at] === undefined ? this.#wantedEdit(document, first, after![at]!) : undefined;
       // The tombstone of a merged branch is no leaf that the operator knows of.
       if (refusals[at] === undefined && looksLikeDerivedTombstone(document.revision as RevisionId)) continue;
-      if (wanted === undefined) this.#countOutcome(document.id, first?.outcome ?? 'restored', refusals[at]);
+      const staysDeleted = first?.outcome === 'restored' && after![at]!.outcome === 'deleted';
+      const outcome = staysDeleted ? 'deleted' : (first?.outcome ?? 'restored');
+      if (wanted === undefined) this.#countOutcome(document.id, outcome, refusals[at]);
       else
         edits.push({
           ...document,
@@ -189,7 +193,7 @@ export class DatabaseRestorer {
     const { name, progress, rightsReport, settings } = this.#options;
     if (name === '_users') rightsReport.recordAccount(id, outcome);
     if (this.#documents % batchDocumentsMax === 0)
-      progress.show(`${name}: ${formatCount(this.#documents)} of ${formatCount(settings.documents ?? 0)}`);
+      progress.show(`${name}: ${formatProgress(this.#documents, settings.documents ?? 0)}`);
   }
 
   /** Writes a local document unless the database has one with this id. */

@@ -48,6 +48,8 @@ export interface ReplicatedPurgePage {
   /** The cursor after which the next page begins. */
   readonly through: string;
   readonly hasMore: boolean;
+  /** Records after the reader's cursor have expired. */
+  readonly hasGap?: boolean | undefined;
 }
 
 /** The records of a replica, as committed or as a batch has changed them. */
@@ -141,7 +143,9 @@ export function readReplicatedPurges(
 ): ReplicatedPurgePage {
   const known = Number.parseInt(after ?? '', 10);
   const isOurs = known >= 0 && known <= source.purgeSequence && purgeCursorOf(source, known) === after;
-  let through = Math.max(isOurs ? known : 0, oldestSequenceOf(source, limit) - 1);
+  const lastExpired = oldestSequenceOf(source, limit) - 1;
+  const gap = lastExpired > (known || 0) && { hasGap: true };
+  let through = Math.max(isOurs ? known : 0, lastExpired);
   const purges: ReplicatedPurge[] = [];
   for (let items = 0; through < source.purgeSequence && items < pageItemsMax; items += 1) {
     through += 1;
@@ -153,7 +157,7 @@ export function readReplicatedPurges(
     purges.push({ id, revisions, ancestors, timeMs });
     items += revisions.length + ancestors.length + Math.floor(fences.length / fencesPerItem);
   }
-  return { purges, through: purgeCursorOf(source, through), hasMore: through < source.purgeSequence };
+  return { purges, through: purgeCursorOf(source, through), hasMore: through < source.purgeSequence, ...gap };
 }
 
 /** The records from a sequence on, oldest first. */

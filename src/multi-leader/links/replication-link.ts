@@ -25,7 +25,10 @@ import { SkippedDocumentRecheck } from './skipped-document-recheck.ts';
 const listedCompleteMax = 100;
 
 export interface ReplicationLinkContext
-  extends Pick<MultiLeaderStreamContext, 'clock' | 'copied' | 'heardElsewhere' | 'onDefect' | 'transport'>,
+  extends Pick<
+      MultiLeaderStreamContext,
+      'clock' | 'copied' | 'heardElsewhere' | 'onDefect' | 'onPurgesMissed' | 'transport'
+    >,
     Pick<NodeReplicatorOptions, 'onRefused'> {
   readonly peer: ReplicationPeer;
   /** The region whose leader this node is; undefined: this node copies for itself. */

@@ -84,7 +84,11 @@ export const multiLeaderStreamPeerRequests = {
   streamPurges: declarePeerRequest('streamPurges', {
     request: json.object({ database, after: purges }),
     /** `leaves`: those that the purged documents still have. */
-    response: json.object({ ...purgePageFieldShapes, leaves: json.array(json.tuple(json.string, json.strings)) }),
+    response: json.object({
+      ...purgePageFieldShapes,
+      hasGap: json.boolean.optional(),
+      leaves: json.array(json.tuple(json.string, json.strings)),
+    }),
     timeoutMs,
   }),
   streamContent: declarePeerRequest('streamContent', {

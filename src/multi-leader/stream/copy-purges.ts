@@ -31,6 +31,8 @@ export async function* copyPurges(options: ChangeBatchApplyOptions): AsyncIterab
   let hasMore = batch.reach.purges !== undefined && batch.reach.purges !== purgesAfter;
   for (let after = purgesAfter; hasMore; ) {
     const page = await source.purges({ database, after });
+    // A reader that begins with the feed has got none of the purged documents from this source.
+    if (page.hasGap === true && batch.after > 0) options.onPurgesMissed?.();
     await replica.insertPurges(page.purges, { isGathered });
     const differences = replica.revisionsDifference(new Map(page.leaves));
     if (differences.size > 0) yield new Map([...differences].map(([id, { missing }]) => [id, missing]));

@@ -34,6 +34,8 @@ export interface MultiLeaderStreamContext {
   readonly heardElsewhere: () => readonly string[];
   /** Called for every revision that is passed over. */
   readonly onRefused: (replica: Database, refusal: RevisionSkippedByReplication) => void;
+  /** The peer has forgotten purges that this node has not copied from it. */
+  readonly onPurgesMissed?: (missed: { readonly database: string; readonly peer: string }) => void;
   readonly onDefect: (error: unknown) => void;
 }
 
@@ -155,7 +157,7 @@ export class MultiLeaderReplicationStream {
   }
 
   async #execute(effect: Task): Promise<Event> {
-    const { checkpointIdOf, onRefused } = this.#context;
+    const { checkpointIdOf, onPurgesMissed, onRefused, peer } = this.#context;
     const { task } = effect;
     if (effect.kind === 'read') return { kind: 'read', task, batch: await this.#source.batch(effect.request) };
     const replica = this.#replica(effect.database);
@@ -170,6 +172,7 @@ export class MultiLeaderReplicationStream {
       purgesAfter,
       replica,
       onRefused: (refusal) => onRefused(replica, refusal),
+      onPurgesMissed: () => onPurgesMissed?.({ database: replica.name, peer }),
     });
     return { kind: 'written', task, counts };
   }

@@ -45,6 +45,8 @@ export interface ChangeBatchApplyOptions
   readonly batch: ChangeFeedBatch<EncodedChangeRows>;
   /** The replica has the purges of the source through this cursor. */
   readonly purgesAfter: string | undefined;
+  /** The source has forgotten purges after that cursor. */
+  readonly onPurgesMissed?: () => void;
   /** See DatabaseWriteOptions. */
   readonly isGathered?: true;
 }
