@@ -158,10 +158,15 @@ export class ErasureTask extends BackgroundTask {
   async #eraseRecords(database: Database, number: number): Promise<void> {
     const { clock, databases, indexes, refreshReplica } = this.#context;
     const waitError = (why: string) => failure('service_unavailable', `In ${database.name}, ${why}.`);
-    // A sweep needs the leader of its log.
-    const unswept = [...databases.compactions.unnamed.of(number).values()];
-    if (unswept.some(({ dueAtMs }) => dueAtMs < clock.monotonic() - hourMs))
-      throw waitError('attachments are not swept');
+    const unswept = () => databases.compactions.unnamed.of(number);
+    if ([...unswept().values()].some(({ dueAtMs }) => dueAtMs < clock.monotonic() - hourMs)) {
+      // A late survey holds nothing up if it finds nothing.
+      if (unswept().has('survey')) await database.compactor.survey();
+      if (unswept().size > 0)
+        throw waitError(
+          'unused attachments may be left. Deleting them needs a leader, all nodes upgraded, and no running backup: see tercet status',
+        );
+    }
     await refreshReplica(database);
     if (!(await database.compactor.compactFully()))
       throw waitError('the compaction has failed, or a backup holds it up');

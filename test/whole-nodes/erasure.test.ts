@@ -8,6 +8,7 @@ import type { Replication } from './model/documents.ts';
 import { Operator } from './operator.ts';
 import { PersonalData } from './personal-data.ts';
 import { findRemains, passErasureTime, requireErased } from './remains.ts';
+import { openEditor } from './steps/edit-live.ts';
 import type { World } from './world.ts';
 
 const seeds = { threeNodes: 27, fourNodesInRegions: 11 };
@@ -104,3 +105,39 @@ it('leaves nothing with a witness and a learner, although the nodes restart mean
     const { rows } = (await world.insist('admin', `GET /${person.databases[1]}/_design/views/_view/secrets`)).json;
     expect(rows).toEqual([{ key: null, value: 1 }]);
   }));
+
+it('leaves nothing of the sides of a conflict, or of the versions of a live text', () => {
+  const prelude = async (world: World) => {
+    const ask = async (line: string, body?: object) => (await world.insist('admin', line, body)).json;
+    await ask('PUT /pages?strategy=multi-leader');
+    await ask('PUT /pages/_security', { members: { names: ['anna'] } });
+    const sides = ['gone', 'kept'].flatMap((_id) =>
+      ['a', 'b'].map((side) => ({ _id, _rev: `1-${side.repeat(32)}`, secret: `secret-${_id}-${side}` })),
+    );
+    await ask('POST /pages/_bulk_docs', { docs: sides, new_edits: false });
+    const place = { world, database: { name: 'pages' }, host: world.cluster.members[0]! };
+    const editor = openEditor(place, 'anna', new SeededRandom(1));
+    await world.time.wait(1_000);
+    // `yjs` is base64, which has one of the three copies in each alignment.
+    const words = '12 Secret Street';
+    editor.text.insert(0, words.repeat(3));
+    await world.time.wait(3_000);
+    editor.leave();
+    await world.time.wait(3_000);
+    const markers = [...sides.map(({ secret }) => secret), words, btoa(words.slice(0, 15))];
+    expect(new Set((await findRemains(world, markers)).map(({ marker }) => marker))).toEqual(new Set(markers));
+
+    for (const { id } of (await ask('GET /pages/_changes')).results) {
+      const winner = id === 'gone' ? undefined : (await ask(`GET /pages/${id}`))._rev;
+      const leaves: { ok: { _rev: string } }[] = await ask(`GET /pages/${id}?open_revs=all`);
+      await ask('POST /pages/_purge', { [id]: leaves.map(({ ok }) => ok._rev).filter((leaf) => leaf !== winner) });
+      if (winner !== undefined)
+        await ask(`PUT /pages/${id}`, { _rev: winner, ...(id === 'page' && { text: 'removed', yjs: null }) });
+    }
+    await ask('POST /pages/_compact', {});
+    await world.time.wait(3_000);
+    await passErasureTime(world);
+    await requireErased(world, markers);
+  };
+  return expectToHold({ seed: seeds.threeNodes, steps: [] }, { prelude });
+});

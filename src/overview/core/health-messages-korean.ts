@@ -166,7 +166,7 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
     ],
     oldSecretAccepted: ({ nodes }) => [
       `모든 노드에 새 비밀 키가 있고, ${nodes} 노드는 이전 비밀 키도 받습니다.`,
-      '로그인이 갱신될 시간이 지나면 `--old-secret-file` 없이 한 노드씩 다시 시작하세요.',
+      '`--old-secret-file` 없이 한 노드씩 다시 시작하세요. `--end-logins on`을 썼다면 바로, 아니면 로그인이 갱신된 뒤에 하세요.',
     ],
   },
   unreached: {

@@ -170,7 +170,7 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
     ],
     oldSecretAccepted: ({ nodes }) => [
       `All nodes have the new secret, and the old one still counts on ${nodes}.`,
-      `When logins have had their time to be renewed, restart ${nodes} without \`--old-secret-file\`, one node after the other.`,
+      `Restart ${nodes} without \`--old-secret-file\`, one node after the other: at once with \`--end-logins on\`, otherwise when logins have been renewed.`,
     ],
   };
 

@@ -53,7 +53,11 @@ export const step: Step = {
   },
 };
 
-function openEditor({ database, host, world }: Place, person: Person, random: SeededRandom) {
+export function openEditor(
+  { database, host, world }: Omit<Place, 'database'> & { readonly database: Pick<Database, 'name'> },
+  person: Person,
+  random: SeededRandom,
+) {
   const { name, password } = credentialsOf(person);
   const left = new AbortController();
   const options = { agent: world.network.attach(person, left.signal).agent, auth: `${name}:${password}` };
