@@ -502,10 +502,9 @@ export class Databases {
   /** Deletes the keys of a number, a batch at a time. The number must be durably dropped, or only reserved. */
   sweepLater(number: number): void {
     this.#holds.whenFree(number, () => {
-      // The marker is still there, so the next start continues.
-      if (this.#closed) return;
       this.#sweeping = this.#sweeping
-        .then(() => this.#sweep(number))
+        // The marker is still there, so the next start continues. Thousands may be waiting, and must not delay a stop.
+        .then(() => (this.#closed ? undefined : this.#sweep(number)))
         .catch((cause) => {
           this.#unswept.push(number);
           this.#context.onBackgroundFailure('removing a deleted database', cause);

@@ -43,6 +43,7 @@ describe('A snapshot of a group that went on by itself', () => {
     const kept = await openScriptedFollower();
     await applyEntriesInBatches(kept, log.entries, [3]);
     await kept.databases.drop('dropped', []);
+    await kept.databases.close();
     const from = await openScriptedFollower(kept.store.crash());
     await from.catalog.enterLineage({ index: asLogIndex(4), term: asRaftTerm(9) });
     await create(lost, 'own');
