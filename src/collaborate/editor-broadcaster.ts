@@ -72,16 +72,22 @@ export class EditorBroadcaster {
     else broadcast();
   }
 
+  /** Presence is read before the edits are taken, and sent after them, so that no cursor arrives ahead of its text. */
   *#broadcast(): Generator<void> {
-    const [groups, changedClients] = [this.#groups.splice(0), [...this.#changedClients]];
+    const changedClients = [...this.#changedClients];
     this.#changedClients.clear();
     try {
-      for (const { edits } of groups) {
+      const presenceMessages: Uint8Array[] = [];
+      for (const message of encodePresenceMessages(this.#context.awareness, changedClients)) {
+        presenceMessages.push(message);
+        yield;
+      }
+      for (const { edits } of this.#groups.splice(0)) {
         const { origin } = edits[0]!;
         const message = encodeYjsUpdateMessage(mergeUpdates(edits.map(({ update }) => update)));
         yield* this.#send(message, edits.every((edit) => edit.origin === origin) && origin);
       }
-      for (const message of encodePresenceMessages(this.#context.awareness, changedClients)) yield* this.#send(message);
+      for (const message of presenceMessages) yield* this.#send(message);
     } finally {
       this.#isBroadcasting = false;
       if (this.#groups.length > 0 || this.#changedClients.size > 0) this.#scheduleBroadcast();
