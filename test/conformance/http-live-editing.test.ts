@@ -12,6 +12,22 @@ import { closeAll, open, openLiveDocuments, openTwo, type World, warnings } from
 
 afterEach(closeAll);
 
+/** The system's clock, except that timers of `delayMs` or more fire when the test says so. */
+function holdTimers() {
+  const delayMs = 77_777;
+  const held: (() => void)[] = [];
+  const after: typeof systemClock.after = (ms, work) => {
+    if (ms < delayMs) return systemClock.after(ms, work);
+    held.push(work);
+    return () => {};
+  };
+  return {
+    clock: { ...systemClock, after },
+    delayMs,
+    fireNext: async () => (await vi.waitUntil(() => held.shift()))(),
+  };
+}
+
 describe('a live document', () => {
   it('is not there twice after a restart of the node', async () => {
     const { app, edit, liveDocuments, stored } = await open();
@@ -463,32 +479,29 @@ describe('limits', () => {
   });
 
   it('send a crowd the changes of a moment together', async () => {
-    const { edit } = await open({ limits: { unbatchedEditorsMax: 1, batchDelayPerEditorMs: 20 } });
+    const batches = holdTimers();
+    const limits = { unbatchedEditorsMax: 0, batchDelayPerEditorMs: batches.delayMs };
+    const { edit, stored } = await open({ clock: batches.clock, limits });
     const [ann, ben] = [edit('home'), edit('home')];
     await expect.poll(() => ann.provider.synced && ben.provider.synced).toBe(true);
     const heard = vi.fn();
     ben.provider.ws?.addEventListener('message', heard);
     for (let at = 0; at < 100; at++) {
-      ann.text.insert(at, 'a');
       ann.provider.awareness.setLocalState({ at });
+      ann.text.insert(at, 'a');
     }
+    await expect.poll(async () => (await stored('home')).text).toBe(ann.read());
+    await batches.fireNext();
     await expect.poll(() => ben.provider.awareness.getStates().get(ann.doc.clientID)).toEqual({ at: 99 });
     expect(ben.read()).toBe(ann.read());
-    expect(heard.mock.calls.length).toBeLessThan(20);
+    // One message has the text, and one the cursors.
+    expect(heard).toHaveBeenCalledTimes(2);
   });
 
   it('end a silent connection, but not while the node is too busy to read its answers', async () => {
-    const beatMs = 77_777;
-    const beats: (() => void)[] = [];
-    const after: typeof systemClock.after = (ms, work) => {
-      if (ms !== beatMs) return systemClock.after(ms, work);
-      beats.push(work);
-      return () => {};
-    };
-    const beatTwice = async () => {
-      for (const _ of [1, 2]) (await vi.waitUntil(() => beats.shift()))();
-    };
-    const { app, edit, liveDocuments, stored } = await open({ clock: { ...systemClock, after }, limits: { beatMs } });
+    const { clock, delayMs: beatMs, fireNext } = holdTimers();
+    const beatTwice = () => fireNext().then(fireNext);
+    const { app, edit, liveDocuments, stored } = await open({ clock, limits: { beatMs } });
     const database = app.databases.get('pages');
     let allow = () => {};
     const validation = new Promise<undefined>((resolve) => {
