@@ -8,16 +8,13 @@ import { buildLeaderlessSettings } from '../../simulation/leaderless/settings.ts
 import type { SeededRandom } from '../../simulation/random.ts';
 import type { ClusterNode } from '../../src/cluster/cluster.ts';
 import type { Database } from '../../src/database/database.ts';
-import { Databases } from '../../src/database/databases.ts';
+import type { Databases } from '../../src/database/databases.ts';
 import type { AckSettings, DatabaseReplicationConfig } from '../../src/database/model.ts';
 import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
-import { sha256Digest128 } from '../../src/runtime/digest.ts';
-import { systemClock } from '../../src/runtime/system-clock.ts';
-import { systemRandom } from '../../src/runtime/system-random.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
 import type { StoreOperation } from '../../src/store/store.ts';
-import { collectBatches, documentEdit, replicatedRevision } from '../support/memory-database.ts';
+import { collectBatches, documentEdit, openTestDatabases, replicatedRevision } from '../support/memory-database.ts';
 import {
   applyEntriesInBatches,
   openScriptedFollower,
@@ -121,25 +118,13 @@ export async function openWritingWorld(
     replication: strategy === 'leaderless' ? leaderless(random) : ({ strategy } as const),
   };
   let store = createMemoryStore({ sync: () => nextTick() });
-  const openOn = (opened: MemoryStore) =>
-    new Databases({
-      store: opened,
-      digest: sha256Digest128,
-      clock: systemClock,
-      random: systemRandom,
-      node: 'n1',
-      // Work that was under way in a process that has ended cannot go on.
-      onBackgroundFailure: (work, cause) => {
-        if (opened === store) throw new Error(`${work} failed`, { cause });
-      },
-    }).open();
-  let databases = await openOn(store);
+  let databases = await openTestDatabases(store);
   await databases.create(databaseName, options);
   let older = await copyOf(store);
   const database = () => databases.get(databaseName);
   const reopen = async (next: MemoryStore) => {
     store = next;
-    databases = await openOn(store);
+    databases = await openTestDatabases(store);
   };
   const writes = writesTo(random, database);
   const forget = async () => {

@@ -62,6 +62,8 @@ export function createTestDatabases(
     random: systemRandom,
     node,
     onBackgroundFailure: (work, cause) => {
+      // A real crash ends the process. Here the work goes on, until it next uses its store.
+      if (cause instanceof Error && cause.message.endsWith('the store is crashed')) return;
       throw new Error(`${work} failed`, { cause });
     },
   });

@@ -88,16 +88,7 @@ describe('a compaction', () => {
 
   it('that was asked for is done by a replica that was killed on it, and once', async () => {
     const store = createMemoryStore();
-    // In this test, the first life does not end with its store, as it would with its process.
-    const databases = await new Databases({
-      store,
-      digest: sha256Digest128,
-      clock: systemClock,
-      random: systemRandom,
-      node: 'n1',
-      onBackgroundFailure: () => {},
-    }).open();
-    const database = await databases.create('test');
+    const database = await openTestDatabase(store);
     const [first] = await writeAgainAndAgain(database, 'a', 2);
     await database.compactAll();
     const killed = store.crash();
