@@ -700,7 +700,8 @@ export class Database {
   async #commit(batch: CommitReadyWriteBatch, options: StoreCommitOptions): Promise<void> {
     if (batch.operations.length === 0) return;
     const listed = batch.garbage?.listContents(this.#context.unnamed, this.#context.keys.number);
-    const whole = listed === undefined ? batch : { ...batch, operations: [...batch.operations, ...listed] };
+    const day = batch.counters.lastSequence === this.place ? undefined : this.admission.beginQuotaDay();
+    const whole = listed || day ? { ...batch, operations: batch.operations.concat(listed ?? [], day ?? []) } : batch;
     await this.feed.commit(whole, options, (stored) => this.#adopt(batch, stored));
     this.#backgroundResolver()?.update(batch);
     this.liveList.update();

@@ -32,6 +32,7 @@
  *     q sequence                 by-sequence index: one entry per document, at its latest change
  *     k bucket                   how many entries the index has in a range of sequences (for `pending`)
  *     L                          the live documents, where many are deleted: see database/reading/live-list.ts (JSON)
+ *     T                          where the feed stood on each of the last days: see database/admission/recent-deletions.ts (JSON)
  *     l id                       local document
  *     a sha256                   blob record: digest, length, where its chunks are
  *     A chunk-set number         blob chunks
@@ -96,6 +97,7 @@ export const databaseKeyKinds = {
   sequence: 0x71,
   bucket: 0x6b,
   liveList: 0x4c,
+  feedDays: 0x54,
   local: 0x6c,
   blob: 0x61,
   chunk: 0x41,

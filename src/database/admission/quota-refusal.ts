@@ -11,7 +11,7 @@ export function quotaExceededError(bytesMax: number, usage: DatabaseStorageUsage
     {
       name: 'deleted documents',
       bytes: usage.deleted,
-      advice: `The room of a deleted document comes back after ${deletionCountsDays} days.`,
+      advice: `The room of a deleted document comes back after ${deletionCountsDays} days. Until then, a larger quota helps.`,
     },
     {
       name: 'removed attachments',

@@ -140,7 +140,7 @@ test('equal contents that arrive together are stored once', async () => {
   expect(await storedBytes()).toBeLessThan(41_000);
 });
 
-test('a deletion passes in a database far above its size, unless it brings a history or a second side', async () => {
+test('a deletion passes in a database far above its size, unless it brings a history, a second side or inflated field versions', async () => {
   const { database } = await openSized();
   await database.insert([replicatedRevision('a', 1, ['a'], { text: 'x'.repeat(2 * size) })]);
   const deleting = async (...digests: string[]) => {
@@ -148,6 +148,12 @@ test('a deletion passes in a database far above its size, unless it brings a his
     return errorOf((await database.insert([{ ...deletion, author }]))[0]);
   };
   expect(await deleting('d', 'c', 'b')).toBe('quota_exceeded');
+  await database.insert([replicatedRevision('tiny', 1, ['a'])]);
+  const withVersions = async (length: number) => {
+    const deletion = { ...replicatedRevision('tiny', 2, ['b', 'a'], {}, true), marks: 'x'.repeat(length), author };
+    return errorOf((await database.insert([deletion]))[0]);
+  };
+  expect([await withVersions(60_000), await withVersions(500)]).toEqual(['quota_exceeded', undefined]);
   expect(await Promise.all([deleting('b'), deleting('c')])).toEqual([undefined, 'quota_exceeded']);
 });
 
@@ -178,13 +184,13 @@ test('deleted documents fill a database for 30 days at most, and the refusal nam
   const fill = async () => {
     const before = count;
     for (;;) {
-      const reason = await addAndDelete(`${count++}`.padEnd(1_000, '-'));
+      const reason = await addAndDelete(`${count++}`.padEnd(4_000, '-'));
       if (reason !== undefined) return { reason, items: count - before };
     }
   };
   const first = await fill();
   expect(first.reason).toMatch(
-    /It has \d{6} bytes of deleted documents, \d{3} bytes of documents\. .* back after 30 days\.$/,
+    /It has \d{6} bytes of deleted documents\. The room .* back after 30 days\. Until then, a larger quota helps\.$/,
   );
   time.ms += 29 * dayMs;
   expect((await fill()).items).toBeLessThan(3);
@@ -206,17 +212,17 @@ test('an old tombstone does not count with its attachments, unless a live docume
     const [outcome] = await database.edit([{ ...documentEdit(id, { text }), author }]);
     return outcome?.kind === 'failed' ? outcome.error.message : undefined;
   };
-  const half = 'x'.repeat(size / 2);
+  const most = 'x'.repeat(size * 0.9);
   expect(await refusal('first', '')).toBeUndefined();
   await write('gone', 'a', true);
-  expect(await refusal('text', half)).toContain('comes back after 30 days');
+  expect(await refusal('text', most)).toMatch(/It has 30\d{3} bytes of deleted documents/);
   time.ms += 30 * dayMs;
   await write('live', 'a', false);
-  expect(await refusal('text', half)).toContain('Delete attachments');
+  expect(await refusal('text', most)).toContain('Delete attachments');
   const live = database.allDocumentsByIds(['live'])[0]!.revision;
   await database.edit([documentEdit('live', {}, live, true)]);
   time.ms += 30 * dayMs;
-  expect(await refusal('text', half)).toBeUndefined();
-  expect(await refusal('huge', half + half + half)).toContain('Delete documents');
+  expect(await refusal('text', most)).toBeUndefined();
+  expect(await refusal('huge', most)).toContain('Delete documents');
   await database.retire();
 });

@@ -12,7 +12,8 @@
  * 3. A write that makes a document smaller passes, so that a user can free space. So does a revision that is here already.
  * 4. Contents that no revision names stay for an hour or two (blobs.ts). They count only as far as they exceed the size. So a
  *    deletion gives its space back at once, and the database with these contents stays within twice the size.
- * 5. Deleted documents count for 30 days at most (recent-deletions.ts). So a database that stays small never fills.
+ * 5. A deleted document counts less than it did before (storage-usage.ts), and for 30 days at most (recent-deletions.ts). So a
+ *    deletion makes room, a database that stays small never fills, and a loop that creates and deletes comes to an end.
  */
 
 import { contentTypeLengthMax } from '../../document/attachment-input.ts';
@@ -23,8 +24,9 @@ import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { DocumentEdit, DocumentRevision, EditOutcome, ReplicatedRevision } from '../model.ts';
+import { revisionRecordBytes } from '../storage/batch-garbage.ts';
 import { type BlobQuotaReservation, blobMetadataBytesMax } from '../storage/blobs.ts';
-import { emptyStorageUsage, measureStorageUsage } from '../storage/storage-usage.ts';
+import { deletedFieldVersionsWeight, emptyStorageUsage, measureStorageUsage } from '../storage/storage-usage.ts';
 import { quotaExceededError } from './quota-refusal.ts';
 import { RecentDeletions } from './recent-deletions.ts';
 
@@ -93,9 +95,9 @@ const restMsMax = 300_000;
 const never = Number.NEGATIVE_INFINITY;
 
 export class StorageQuota {
+  readonly deletions: RecentDeletions;
   readonly #context: ServerDatabaseContext;
   readonly #host: StorageQuotaHost;
-  readonly #deletions = new RecentDeletions();
   #usage = emptyStorageUsage;
   #grown = 0;
   #localGrown = 0;
@@ -121,6 +123,7 @@ export class StorageQuota {
   constructor(context: ServerDatabaseContext, host: StorageQuotaHost) {
     this.#context = context;
     this.#host = host;
+    this.deletions = new RecentDeletions(context, host.database);
   }
 
   /** Makes the writes that fit. The outcomes are in the order of all writes. */
@@ -227,7 +230,6 @@ export class StorageQuota {
   }
 
   #admit(writes: readonly Write[]): Promise<Admission> {
-    this.#deletions.noteWrite(this.#context.clock.now(), this.#host.database.place);
     const bytes = writes.reduce((sum, write) => sum + bytesOf(write), 0);
     return this.#withSpaceFor(bytes, () => this.#admitEach(writes));
   }
@@ -277,10 +279,12 @@ export class StorageQuota {
   #shrinks(write: Write, leaves: string[]): boolean {
     const { attachments, body, deleted, id } = write;
     if (attachments.some(({ kind }) => kind !== 'keep')) return false;
-    if (!this.#fits(bytesOf(write) - this.#bytesMax() * gracePart) && this.#bringsHistory(write)) return false;
+    const isWithinGrace = this.#fits(bytesOf(write) - this.#bytesMax() * gracePart);
+    if (!isWithinGrace && this.#bringsHistory(write)) return false;
     for (const leaf of this.#host.database.openRevisions(id, 'all')) {
       if (leaf.kind !== 'found' || leaf.document.deleted || !replaces(write, leaf.document)) continue;
       const { document } = leaf;
+      if (!isWithinGrace && this.#inflatesFieldVersions(write, document)) return false;
       const key = `${document.revision} ${id}`;
       const losesMore = deleted || attachments.length < document.attachments.length;
       if (this.#shrinking.has(key) || body.length * (losesMore ? 1 : 2) > document.body.length) return false;
@@ -297,6 +301,13 @@ export class StorageQuota {
     const { id, parents = [], path } = write;
     const ancestors = path.ids.slice(1).map((digest, back) => `${path.start - 1 - back}-${digest}`);
     return this.#host.database.revisionsDifference(new Map([[id, [...ancestors, ...parents]]])).size > 0;
+  }
+
+  /** A device chooses the field versions that it sends. Those of a deletion must count less than the leaf that it ends. */
+  #inflatesFieldVersions({ marks: fieldVersions = '' }: Measurable, leaf: DocumentRevision): boolean {
+    const before = this.#host.database.fieldVersionsOf(leaf)?.length ?? 0;
+    const leafBytes = (1 + leaf.attachments.length) * revisionRecordBytes + leaf.body.length + before;
+    return Buffer.byteLength(fieldVersions) * deletedFieldVersionsWeight > leafBytes;
   }
 
   /** @throws TercetError `quota_exceeded` */
@@ -366,7 +377,7 @@ export class StorageQuota {
 
   async #measure(): Promise<void> {
     const [grown, localGrown] = [this.#grown, this.#inFlightBytes === 0 ? this.#localGrown : 0];
-    const exemptThrough = this.#deletions.countedAfter(this.#context.clock.now());
+    const exemptThrough = this.deletions.countedAfter();
     this.#usage = await measureStorageUsage(this.#context, new Set([...this.#held].flat()), exemptThrough);
     this.#grown -= grown;
     this.#localGrown -= localGrown;

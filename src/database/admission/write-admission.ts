@@ -6,6 +6,7 @@
 
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
+import type { StoreOperation } from '../../store/store.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { DesignDocumentText, DocumentEdit, EditOutcome, ReplicatedRevision, WriteUserContext } from '../model.ts';
@@ -133,6 +134,11 @@ export class WriteAdmissionControl {
 
   #quotaFor(author: WriteUserContext | undefined): StorageQuota | undefined {
     return author === undefined || author.isAdmin ? undefined : this.#quotaIfLimited();
+  }
+
+  /** See RecentDeletions.beginDay. */
+  beginQuotaDay(): StoreOperation | undefined {
+    return this.#quotaIfLimited()?.deletions.beginDay();
   }
 
   /** A quota that was removed may come back, so its count goes on. */

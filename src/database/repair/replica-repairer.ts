@@ -100,6 +100,7 @@ const dispensable: ReadonlySet<number | undefined> = new Set([
   databaseKeyKinds.counters,
   databaseKeyKinds.bucket,
   databaseKeyKinds.liveList,
+  databaseKeyKinds.feedDays,
   databaseKeyKinds.merklePart,
   databaseKeyKinds.merkleDelta,
   databaseKeyKinds.legacyMerkleDelta,

@@ -1,4 +1,10 @@
-/** Measures the bytes that a database has in the store before compression, with attachments, for its storage quota. */
+/**
+ * Measures the bytes that a database has in the store before compression, with attachments, for its storage quota.
+ *
+ * A deletion often stores more than it frees. The tombstone has one more revision, and may keep the body. Under a rule that merges,
+ * it also has a version vector for each field that it removed, and the outline of its parent: 85 bytes for the 6 of `"a":1,`. So
+ * only a part of a deleted document counts, which is chosen to be well below the bytes of any document before its deletion.
+ */
 
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import {
@@ -17,13 +23,13 @@ import { type DocumentHeadSummary, decodeChangesFeedRecord, decodeDocumentHeadSu
 
 /** Each byte is in one part. A content that several documents name is in the first of their parts. */
 const noUsage = {
-  /** Live documents with their old revisions, and the database's own records. */
+  /** Live documents with their old revisions, revisions in quarantine, and the settings. */
   documents: 0,
   attachments: 0,
   local: 0,
-  /** Documents that were deleted lately, with the attachments that they still name. */
+  /** The part that counts of documents that were deleted lately, with the attachments that they still name. */
   deleted: 0,
-  /** Earlier deletions, and the records that grow with their number. */
+  /** Earlier deletions, and a replica's own records, which no user can free. */
   exempt: 0,
   /** Contents that no revision names. */
   unnamed: 0,
@@ -33,6 +39,9 @@ export const emptyStorageUsage: DatabaseStorageUsage = noUsage;
 
 type Part = keyof DatabaseStorageUsage;
 const parts = Object.keys(noUsage) as Part[];
+
+const deletedWeight = 1 / 4;
+export const deletedFieldVersionsWeight = 1 / 32;
 
 type UsageContext = Pick<ServerDatabaseContext, 'keys' | 'range' | 'store'>;
 
@@ -56,7 +65,7 @@ export async function measureStorageUsage(
 ): Promise<DatabaseStorageUsage> {
   const usage = { ...noUsage };
   const contents = new Map<string, { readonly bytes: number; part: Part }>();
-  // Only chunks and the fences of purges lie before the records of contents. A value that the disk lost must not stop all writes.
+  // Only chunks and exempt records lie before the records of contents. A value that the disk lost must not stop all writes.
   const records = { from: context.keys.range(databaseKeyKinds.blob).from, to: context.range.to };
   for await (const entries of context.store.scan(records, { onLost: () => {} })) {
     for (const entry of entries) {
@@ -67,7 +76,7 @@ export async function measureStorageUsage(
         continue;
       }
       const part = partOf(context, entry, exemptThrough);
-      usage[part] += key.length + value.length;
+      usage[part] += (key.length + value.length) * weightOf(part, databaseKeyKindOf(key));
       if (contents.size === 0) continue;
       const namedAs = part === 'documents' ? 'attachments' : part;
       for (const { blob } of attachmentStubsOfKeyValuePair(entry)) {
@@ -76,8 +85,13 @@ export async function measureStorageUsage(
       }
     }
   }
-  for (const { bytes, part } of contents.values()) usage[part] += bytes;
-  return usage;
+  for (const { bytes, part } of contents.values()) usage[part] += bytes * weightOf(part, databaseKeyKinds.blob);
+  return { ...usage, deleted: Math.ceil(usage.deleted) };
+}
+
+function weightOf(part: Part, kind: number | undefined): number {
+  if (part !== 'deleted') return 1;
+  return kind === databaseKeyKinds.fieldVersions ? deletedFieldVersionsWeight : deletedWeight;
 }
 
 function partOf(context: UsageContext, { key, value }: StoreEntry, exemptThrough: number): Part {
@@ -97,14 +111,10 @@ function partOf(context: UsageContext, { key, value }: StoreEntry, exemptThrough
     }
     case databaseKeyKinds.local:
       return 'local';
-    case databaseKeyKinds.bucket:
-    case databaseKeyKinds.bucketIds:
-    case databaseKeyKinds.grave:
-    case databaseKeyKinds.merkleDelta:
-    case databaseKeyKinds.merklePart:
-    case databaseKeyKinds.purge:
-      return 'exempt';
-    default:
+    case databaseKeyKinds.quarantine:
+    case databaseKeyKinds.settings:
       return 'documents';
+    default:
+      return 'exempt';
   }
 }

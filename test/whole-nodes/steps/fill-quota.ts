@@ -1,4 +1,4 @@
-/** Ben writes large documents and deletes them again. However often he does, the quota has room at the end. */
+/** Ben writes large or wide documents and deletes them again. However often he does, the quota has room at the end. */
 
 import { BrokenPromise } from '../model/broken-promise.ts';
 import type { Step } from '../steps.ts';
@@ -26,6 +26,11 @@ export const step: Step = {
       };
       world.endings.send.unshift(clear);
       world.endings.check.push(async () => {
+        // Under a rule that merges, the tombstones of these documents take more bytes than the quota.
+        const fields = Object.fromEntries(Array.from({ length: 200 }, (_, at) => [`f${at}`, 0]));
+        const docs = Array.from({ length: 15 }, (_, at) => ({ _id: `ballast-wide-${at}`, ...fields }));
+        await clear();
+        await world.insist('ben', `POST /${name}/_bulk_docs`, { docs });
         await clear();
         const path = `/${name}/ballast-last`;
         const written = await world.insist('ben', `PUT ${path}`, body, 507);
