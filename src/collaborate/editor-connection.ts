@@ -47,6 +47,7 @@ export const editorWebSocketCloseCodes = {
 } as const;
 
 export const nodeLeavingWebSocketCloseReason = 'The node leaves the cluster: connect to another one.';
+export const erasedWebSocketCloseReason = 'The text or its history is erased: open the document anew.';
 
 /** An editor shows itself under one number, and gets a new one when its tab is loaded again. */
 const clientsMax = 16;
@@ -70,6 +71,8 @@ interface EditedDocument {
   readonly doc: Doc;
   readonly awareness: Awareness;
   hasInferredEditSince(known: Uint8Array): boolean;
+  isAcrossErasure(known: Uint8Array): boolean;
+  bringsErasedEdits(edits: YjsUpdateFragments, known: Uint8Array): boolean;
   /** Whether the document has all of these edits. */
   has(edits: YjsUpdateFragments, editor: EditorConnection): Promise<boolean>;
   /** @param known the state vector of an editor that has made these edits while it was not connected */
@@ -102,7 +105,7 @@ export class EditorConnection implements AccessChangeListener {
   readonly clients = new Set<number>();
   /** The edits that the editor had when it connected, as a state vector of Yjs. */
   #stateVector: Uint8Array | undefined;
-  /** The editor gets no edits of the document, because its own ones may have the same words. */
+  /** The editor gets no edits of the document, because its own ones may have the same words, or be erased. */
   #isSyncWithheld = false;
   #hasSentSyncResponse = false;
   /** Ends when all messages that have arrived are read. */
@@ -265,7 +268,9 @@ export class EditorConnection implements AccessChangeListener {
         this.#stateVector = bytes;
         // One byte is the state vector of an empty text.
         this.#isSyncWithheld =
-          !this.#hasSentSyncResponse && bytes.length > 1 && liveDocument.hasInferredEditSince(bytes);
+          !this.#hasSentSyncResponse &&
+          bytes.length > 1 &&
+          (liveDocument.hasInferredEditSince(bytes) || liveDocument.isAcrossErasure(bytes));
         return this.#isSyncWithheld ? undefined : this.#sendSyncResponse(bytes);
       }
       case yjsAwarenessMessageType:
@@ -329,8 +334,11 @@ export class EditorConnection implements AccessChangeListener {
     this.#checkSummaryLength(edits.snapshot);
     // Each editor answers when it connects, also one who may only read.
     if ((isSyncResponse || this.#mayWrite === 'unknown') && (await liveDocument.has(edits, this))) return;
+    const known = isSyncResponse ? this.#stateVector : undefined;
+    if (known !== undefined && liveDocument.bringsErasedEdits(edits, known))
+      return this.close(editorWebSocketCloseCodes.gone, erasedWebSocketCloseReason);
     while (this.#mayWrite === 'unknown' && this.#isAcceptingMessages) await this.#checkWritePermission();
-    if (this.#mayWrite === 'yes') return liveDocument.edit(edits, this, isSyncResponse ? this.#stateVector : undefined);
+    if (this.#mayWrite === 'yes') return liveDocument.edit(edits, this, known);
     if (this.#unsentRefusal === undefined || isFormattingCleanupOnly(liveDocument.doc, edits)) return;
     this.send(encodeEditRefusalMessage(this.#unsentRefusal));
     this.#unsentRefusal = undefined;

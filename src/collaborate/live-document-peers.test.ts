@@ -25,6 +25,7 @@ it('counts a node as open whose join overtakes its answer that the live document
     editors: () => [],
     loadedRevisions: () => ({ revisions: '' }),
     edit: async () => {},
+    takeWholeState: async () => {},
     mergeOnJoin: async () => true,
     runExclusive: async (work) => work(),
     onLoadedRevisions: () => {},

@@ -67,6 +67,8 @@ export interface LiveDocumentPeersContext {
   readonly loadedRevisions: () => LiveDocumentBaseRevisions;
   /** Takes the edits of another node. */
   readonly edit: (updates: readonly Uint8Array[], node: LiveDocumentPeerNode) => Promise<void>;
+  /** Takes all edits of a node that asks this one to store them. */
+  readonly takeWholeState: LiveDocumentPeersContext['edit'];
   /** Takes the edits that a node with this state vector has made apart. Returns false if they do not fit the document. */
   readonly mergeOnJoin: (update: Uint8Array, node: LiveDocumentPeerNode, known: Uint8Array) => Promise<boolean>;
   /** Runs work in a time slice, while no edits are half applied. */
@@ -161,7 +163,7 @@ export class LiveDocumentPeers {
   }
 
   async serve(from: string, { bytes, onBehalfOf, kind }: LiveEditingPeerFrame): Promise<Uint8Array> {
-    const { awareness, edit, runExclusive } = this.#context;
+    const { awareness, edit, runExclusive, takeWholeState } = this.#context;
     const node = this.#node(from);
     switch (kind) {
       case joinKind:
@@ -169,7 +171,7 @@ export class LiveDocumentPeers {
       case editKind:
       case persistLiveEditsFrameKind:
         node.author = onBehalfOf;
-        await edit(updatesIn(bytes), node);
+        await (kind === editKind ? edit : takeWholeState)(updatesIn(bytes), node);
         return acceptedResponse;
       case presenceKind:
         node.presenceUser = onBehalfOf;

@@ -9,7 +9,6 @@ import { withMergeJobsInline } from '../database/conflicts/merge-queue.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { identityForInstanceStartTime } from '../database/instance-start-time.ts';
-import { erasureCountOf } from '../database/storage/erasure-count.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
 import { peerMessageRegistry } from '../peers/messages.ts';
@@ -27,6 +26,7 @@ import {
   EditorConnection,
   EditorWebSocket,
   editorWebSocketCloseCodes,
+  erasedWebSocketCloseReason,
   nodeLeavingWebSocketCloseReason,
 } from './editor-connection.ts';
 import { type LiveEditingLimits, liveEditingLimits } from './limits.ts';
@@ -44,6 +44,7 @@ const shareOfUser = 0.9;
 /** A node that stops or leaves waits so long between its attempts to store a document. */
 const lastAttemptsMs = 250;
 const stoppingReason = 'The node stops: connect again.';
+const closedReason = 'The document is closed: connect again.';
 const replacedReason = 'The database has been switched or replaced: connect again.';
 
 export interface LiveDocumentRegistryContext {
@@ -69,13 +70,19 @@ export interface LiveDocumentRegistryContext {
   readonly limits?: Partial<LiveEditingLimits>;
 }
 
+interface Erasures {
+  readonly purges: number;
+  /** Only those that somebody has asked for. */
+  readonly compactions: number | undefined;
+}
+
 interface OpenDatabase {
   readonly liveDocuments: Map<string, LiveDocument>;
   database: Database;
   /** Tells a replica that follows this one from another database of the same name. */
   origin: string;
   /** As of the last look for erased documents. */
-  erasures: number;
+  erasures: Erasures;
   stopWatching: () => void;
 }
 
@@ -118,7 +125,9 @@ export class LiveDocumentRegistry implements LiveEditingService {
     const { countRefusal, holdRights, principal, request, takeOver, tenant } = arriving;
     const liveDocument = this.#getOrOpen(database.name, id, tenant);
     await liveDocument.loaded;
-    if (liveDocument.doc.isDestroyed) throw stoppingError();
+    await liveDocument.afterLoading();
+    if (liveDocument.doc.isDestroyed)
+      throw this.#isClosing ? stoppingError() : failure('service_unavailable', closedReason);
     if (liveDocument.database !== database) throw failure('service_unavailable', replacedReason);
     if (liveDocument.editors.size >= this.#limits.editorsPerDocumentMax && !freesSeat(liveDocument, tenant))
       throw failure('service_unavailable', `${liveDocument.editors.size} people edit this document already.`, {
@@ -224,7 +233,8 @@ export class LiveDocumentRegistry implements LiveEditingService {
       memoryQuotaError: (user) => this.#memoryQuotaError(user),
       request: (peer, bytes, timeoutMs) => request(peer, peerMessageRegistry.liveEditing.kind, bytes, { timeoutMs }),
       onFailure: (error, failed) => this.#reportFailure(error, failed),
-      onIdle: (idle) => this.#drop(idle, editorWebSocketCloseCodes.stopping, 'The document is closed: connect again.'),
+      onIdle: (idle) => this.#drop(idle, editorWebSocketCloseCodes.stopping, closedReason),
+      onErased: (erased) => this.#drop(erased, editorWebSocketCloseCodes.gone, erasedWebSocketCloseReason),
     });
     open.liveDocuments.set(id, liveDocument);
     // Everybody who waits for the document gets the error. The next one begins anew.
@@ -256,7 +266,7 @@ export class LiveDocumentRegistry implements LiveEditingService {
       liveDocuments,
       database,
       origin: this.#originOf(name),
-      erasures: erasureCountOf(database),
+      erasures: erasuresOf(database),
       stopWatching: this.#watch(database, liveDocuments),
     };
     this.#open.set(name, open);
@@ -308,11 +318,16 @@ export class LiveDocumentRegistry implements LiveEditingService {
 
   /** A page that stays open would keep an erased text on this node, and its next edit would store all of it again. */
   #dropErased(open: OpenDatabase | undefined): void {
-    if (open === undefined || open.database.needsBootstrap || open.erasures === erasureCountOf(open.database)) return;
-    open.erasures = erasureCountOf(open.database);
-    for (const liveDocument of open.liveDocuments.values())
-      if (liveDocument.isRemovedFromStorage)
-        this.#drop(liveDocument, editorWebSocketCloseCodes.gone, 'The document is erased.');
+    if (open === undefined || open.database.needsBootstrap) return;
+    const [before, now] = [open.erasures, erasuresOf(open.database)];
+    open.erasures = now;
+    // The changes feed has no row for a document that is purged whole.
+    if (now.purges !== before.purges)
+      for (const liveDocument of open.liveDocuments.values()) this.#onStoredChange(liveDocument);
+    if (now.compactions !== before.compactions)
+      for (const liveDocument of open.liveDocuments.values())
+        if (liveDocument.isRemovedFromStorage)
+          this.#drop(liveDocument, editorWebSocketCloseCodes.gone, erasedWebSocketCloseReason);
   }
 
   /** The identity with which the database was created. It stays through switches and forced memberships. */
@@ -348,6 +363,10 @@ export class LiveDocumentRegistry implements LiveEditingService {
     const fields = { database: database.name, id, err: error };
     this.#context.log.warn(fields, 'a document of live editing could not be stored; the node tries again');
   }
+}
+
+function erasuresOf(database: Database): Erasures {
+  return { purges: database.counters.purgeSequence, compactions: database.applySettings().compactions };
 }
 
 /** Returns whether the changes from before the call are stored. */

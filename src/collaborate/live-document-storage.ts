@@ -51,6 +51,8 @@ interface LoadHooks {
   readonly checkCapacity: () => void;
   /** Called before anybody can edit again. @param isSame false if the text has more than the stored document */
   readonly onLoaded: (isSame: boolean) => void;
+  /** Called in place of `onLoaded` when the text is from before an erasure. */
+  readonly onErased: () => void;
 }
 
 export class LiveDocumentStorage {
@@ -62,6 +64,8 @@ export class LiveDocumentStorage {
   #visibleLeaves: readonly RevisionId[] | undefined;
   /** The last revision that the live document has shown alone. Its editors are on that side of a conflict. */
   #own: RevisionId | undefined;
+  /** The value of `#purge` at the last load. */
+  #loadedPurge: string | undefined;
 
   constructor(context: LiveDocumentStorageContext, text: TimeSlicedYjsDoc) {
     this.#context = context;
@@ -96,10 +100,21 @@ export class LiveDocumentStorage {
   /** Whether the live document has everything that is stored now. */
   get isUpToDate(): boolean {
     const { database, id } = this.#context;
+    if (this.#purge !== this.#loadedPurge) return false;
     const found = database().read(id, { conflicts: true });
     if (found.kind !== 'found') return this.#loaded?.revisions === '';
     const { conflicts = [], revision } = found.document;
     return this.#visibleLeaves !== undefined && this.#loaded?.revisions === [revision, ...conflicts].join();
+  }
+
+  /** Names the latest purge of the document, in the same way on every replica. */
+  get #purge(): string | undefined {
+    const { database, id } = this.#context;
+    const fences = database().preview((batch) => batch.purgeFencesOf(id));
+    return fences
+      .map(({ revisions, timeMs }) => `${timeMs} ${revisions[0]}`)
+      .sort()
+      .at(-1);
   }
 
   get isDeleted(): boolean {
@@ -121,22 +136,24 @@ export class LiveDocumentStorage {
   async load(hooks: LoadHooks): Promise<void> {
     const needed: RevisionId[] = [];
     let loaded = this.#loaded;
+    let purge: string | undefined;
     const read = () => {
-      loaded = this.#loaded;
-      return this.#read(needed);
+      [loaded, purge] = [this.#loaded, this.#purge];
+      return this.#read(needed, purge);
     };
     for (;;) {
       const result = await scheduleMergeJob({ tenant: this.#tenant, name: 'computeEditsFromStorage', read });
       const isWanted = () => loaded === this.#loaded && !this.#text.doc.isDestroyed;
       if (result.kind === 'edits')
-        return this.#text.runExclusive(this.#tenant, () => this.#add(result, hooks, isWanted));
+        return this.#text.runExclusive(this.#tenant, () => this.#add({ ...result, purge }, hooks, isWanted));
       if (!isWanted()) return;
+      if (result.kind === 'erased') return hooks.onErased();
       needed.push(...this.#withOlder(result.revisions, needed.length));
     }
   }
 
   async #add(
-    stored: LiveDocumentCatchUpResult,
+    stored: LiveDocumentCatchUpResult & Pick<LiveDocumentCatchUpInput, 'purge'>,
     { checkCapacity, onLoaded }: LoadHooks,
     isWanted: () => boolean,
   ): Promise<void> {
@@ -159,6 +176,7 @@ export class LiveDocumentStorage {
     const state = decodeSnapshot(stored.state);
     this.#setVisibleLeaves(visibleLeaves);
     this.#loaded = { revisions: sides.join(), state };
+    this.#loadedPurge = stored.purge;
     onLoaded(sides.length < 2 && yjsSnapshotHasAllEditsOf(state, snapshot(text.doc)));
   }
 
@@ -203,7 +221,10 @@ export class LiveDocumentStorage {
     if (leaves.length === 1) [this.#own] = leaves;
   }
 
-  #read(needed: readonly RevisionId[]): { readonly input: LiveDocumentCatchUpInput; readonly weight: number } {
+  #read(
+    needed: readonly RevisionId[],
+    purge: string | undefined,
+  ): { readonly input: LiveDocumentCatchUpInput; readonly weight: number } {
     const { database } = this.#context;
     const { bytes, graph, records } = this.#contents(needed);
     const { revisions, state } = this.loadedRevisions;
@@ -216,6 +237,7 @@ export class LiveDocumentStorage {
       graph: graph === emptyRevisionGraph ? undefined : encodeRevisionGraph(graph),
       records,
       isLastWriteWins: resolver === 'last-write-wins',
+      purge,
     };
     return {
       input,

@@ -7,6 +7,7 @@
  * 1. Nothing is stored before the stored state was read. So a live document that could not be loaded never replaces the stored document.
  * 2. A live document stays in memory until everything is stored and its last editor has been away for some time.
  * 3. A live document outlasts the replica of its database, and stores its text in the replica that follows.
+ * 4. A live document ends when its text is erased, and takes no state from the other side of an erasure (document/text/text-erasures.ts).
  */
 
 import { uint32 } from 'lib0/random';
@@ -15,6 +16,7 @@ import {
   createDeleteSet,
   createSnapshot,
   type Doc,
+  decodeSnapshot,
   decodeStateVector,
   encodeSnapshot,
   encodeStateAsUpdate,
@@ -27,6 +29,7 @@ import { scheduleMergeJob, textMergeWeightPerByte } from '../database/conflicts/
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit, EditOutcome } from '../database/model.ts';
 import type { YjsUpdateFragments } from '../document/text/split-updates.ts';
+import { hasEditsBesideErasures, predatesTextErasure, type YjsAuthors } from '../document/text/text-erasures.ts';
 import { hasInferredTextEditSince } from '../document/text/text-provenance.ts';
 import { yjsClientIdRangeSize } from '../document/text/yjs-snapshots.ts';
 import { failure, TercetError } from '../errors/errors.ts';
@@ -76,6 +79,8 @@ export interface LiveDocumentContext
   readonly onFailure: (error: unknown, liveDocument: LiveDocument) => void;
   /** Called when the live document can be dropped. */
   readonly onIdle: (liveDocument: LiveDocument) => void;
+  /** Called when the live document has to be dropped, with all that it has not stored. */
+  readonly onErased: (liveDocument: LiveDocument) => void;
 }
 
 export class LiveDocument {
@@ -140,6 +145,8 @@ export class LiveDocument {
       author: () => this.#author,
       editors: () => this.#editors,
       edit: async (updates, node) => this.edit(await scheduleYjsUpdateSplitJob(updates, tenant), node),
+      takeWholeState: async (updates, node) =>
+        this.#takeWholeState(await scheduleYjsUpdateSplitJob(updates, tenant), node),
       mergeOnJoin: async (update, node, known) =>
         this.#mergeOnJoin(await scheduleYjsUpdateSplitJob([update], tenant), node, known),
       runExclusive: (work) => this.#text.runExclusive(tenant, work),
@@ -191,9 +198,9 @@ export class LiveDocument {
     return !this.#saveScheduler.isDone;
   }
 
-  /** Whether the text was stored with all its edits, and its document is deleted or purged since. */
+  /** Whether the text was stored with all its edits, and its document is deleted since. */
   get isRemovedFromStorage(): boolean {
-    if (!this.#isLoaded || this.doc.store.clients.size === 0) return false;
+    if (!this.#isLoaded || !hasEditsBesideErasures(this.doc)) return false;
     return readUnlessDamaged(() => !this.#needsSaving && this.#stored.isDeleted) === true;
   }
 
@@ -287,13 +294,33 @@ export class LiveDocument {
     return hasInferredTextEditSince(this.doc, createSnapshot(createDeleteSet(), decodeStateVector(known)));
   }
 
+  /** Whether an erasure lies between the text and a state with this state vector. */
+  isAcrossErasure(known: Uint8Array): boolean {
+    return this.#isAcrossErasure(decodeStateVector(known));
+  }
+
+  /** What a person has typed without a connection is no part of an erased text, unless it comes with such a part. */
+  bringsErasedEdits({ provenance }: YjsUpdateFragments, known: Uint8Array): boolean {
+    // Texts that began over HTTP share a record, so the editor does not send that one.
+    const hasOtherBeginning = provenance.beginsText && this.#sharesAuthorWith(known);
+    return (!provenance.isOnlyTyped || hasOtherBeginning) && this.isAcrossErasure(known);
+  }
+
+  #sharesAuthorWith(known: Uint8Array): boolean {
+    return [...decodeStateVector(known).keys()].some((author) => this.doc.store.clients.has(author));
+  }
+
+  #isAcrossErasure(other: YjsAuthors): boolean {
+    const own = this.doc.store.clients;
+    return predatesTextErasure(other, own) || predatesTextErasure(own, other);
+  }
+
   /** Rival inferred edits are never merged here: only the stored revisions can tell how to merge them. */
   #classifyReconnect({ provenance }: YjsUpdateFragments, known: Uint8Array): 'new' | 'outdated' | 'awaited' | 'apart' {
     const { inferredFor, hasInferredEdit, isComplete, wasStored } = provenance;
     const hasRival = this.hasInferredEditSince(known);
-    const isRelated = [...decodeStateVector(known).keys()].some((author) => this.doc.store.clients.has(author));
     // The live document has begun anew, as when a client has dropped the state that the editor has.
-    if (hasRival && wasStored && !isRelated) return hasInferredEdit ? 'awaited' : 'apart';
+    if (hasRival && wasStored && !this.#sharesAuthorWith(known)) return hasInferredEdit ? 'awaited' : 'apart';
     if (!hasInferredEdit) return 'new';
     const loadStatus = inferredFor === undefined ? 'awaited' : this.#stored.loadStatusOf(inferredFor);
     if (loadStatus !== 'shown') return hasRival ? loadStatus : 'new';
@@ -302,9 +329,16 @@ export class LiveDocument {
 
   /** Two nodes with rival inferred edits might double words. They get each other's edits from the stored merge. */
   async #mergeOnJoin(edits: YjsUpdateFragments, node: LiveDocumentPeerNode, known: Uint8Array): Promise<boolean> {
+    if (this.isAcrossErasure(known)) return false;
     if (edits.provenance.hasInferredEdit && this.hasInferredEditSince(known)) return false;
     await this.edit(edits, node, known);
     return true;
+  }
+
+  async #takeWholeState(edits: YjsUpdateFragments, node: LiveDocumentPeerNode): Promise<void> {
+    if (this.#isAcrossErasure(decodeSnapshot(edits.snapshot).sv))
+      throw failure('service_unavailable', 'The text is erased on one of the two nodes.');
+    await this.edit(edits, node);
   }
 
   async #applyEditorUpdate(editor: EditorConnection, edits: YjsUpdateFragments): Promise<void> {
@@ -386,6 +420,11 @@ export class LiveDocument {
     }
   }
 
+  /** Resolves when a load that is running has ended, since it may find the text erased. Its caller gets its failure. */
+  async afterLoading(): Promise<void> {
+    await Promise.allSettled([this.#loadingStored]);
+  }
+
   serve(from: string, frame: LiveEditingPeerFrame): Promise<Uint8Array> {
     return this.#peers.serve(from, frame);
   }
@@ -440,7 +479,11 @@ export class LiveDocument {
   /** The live document may still lack something afterwards, because the stored document can change meanwhile. */
   #loadStored(): Promise<void> {
     this.#loadingStored ??= this.#stored
-      .load({ checkCapacity: () => this.#checkCapacity(), onLoaded: (isSame) => this.#onStoredLoaded(isSame) })
+      .load({
+        checkCapacity: () => this.#checkCapacity(),
+        onLoaded: (isSame) => this.#onStoredLoaded(isSame),
+        onErased: () => this.#context.onErased(this),
+      })
       .finally(() => {
         this.#loadingStored = undefined;
       });

@@ -1,4 +1,4 @@
-/** Tells the node's erasure task and live editing that somebody has asked to erase data of a database. */
+/** Tells the node's erasure task that somebody has asked to erase data of a database. */
 
 import type { Database } from '../database.ts';
 

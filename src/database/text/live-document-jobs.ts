@@ -47,7 +47,9 @@ import {
 import { fragmentYjsUpdates, type YjsUpdateFragments } from '../../document/text/split-updates.ts';
 import { revertStaleInferredTextEdits } from '../../document/text/stale-inferred-edits.ts';
 import { findTextMergeAncestry } from '../../document/text/text-ancestry.ts';
+import { predatesTextErasure, recordTextErasure } from '../../document/text/text-erasures.ts';
 import { omitTextFields, tryMergeSharedTexts } from '../../document/text/text-merge.ts';
+import { listYjsTextPieces } from '../../document/text/text-pieces.ts';
 import {
   broadcastInferredTextEditsSince,
   dropRevisionsMergedIntoText,
@@ -57,7 +59,7 @@ import {
   recordInferredTextEdit,
   recordRevisionsMergedIntoText,
 } from '../../document/text/text-provenance.ts';
-import { addTextHistoryVersion } from '../../document/text/text-versions.ts';
+import { addTextHistoryVersion, wasTextEditedLive } from '../../document/text/text-versions.ts';
 import { intersectYjsSnapshots, subtractYjsSnapshot, unionYjsSnapshots } from '../../document/text/yjs-snapshots.ts';
 import { assert } from '../../errors/errors.ts';
 import { sha256Digest128 as digest } from '../../runtime/digest.ts';
@@ -76,6 +78,13 @@ export interface LiveDocumentCatchUpInput {
   /** The leaves, and the ancestors that were asked for; undefined for one that is not stored. */
   readonly records: ReadonlyMap<RevisionId, RevisionBodyRecord | undefined>;
   readonly isLastWriteWins: boolean;
+  /** Names the latest purge of the document. */
+  readonly purge: string | undefined;
+}
+
+/** The live document has edits from before an erasure, and so cannot go on. */
+interface LiveDocumentErasedResult {
+  readonly kind: 'erased';
 }
 
 export interface LiveDocumentCatchUpResult {
@@ -92,7 +101,7 @@ export interface LiveDocumentCatchUpResult {
 
 export function computeYjsEditsFromStoredLeaves(
   input: LiveDocumentCatchUpInput,
-): LiveDocumentCatchUpResult | MergeNeedsAncestorsResult {
+): LiveDocumentCatchUpResult | LiveDocumentErasedResult | MergeNeedsAncestorsResult {
   try {
     return new StoredEditsReader(input).edits();
   } catch (error) {
@@ -123,14 +132,24 @@ class StoredEditsReader {
     this.#state = input.loadedSnapshot && decodeSnapshot(input.loadedSnapshot);
   }
 
-  edits(): LiveDocumentCatchUpResult {
+  edits(): LiveDocumentCatchUpResult | LiveDocumentErasedResult {
     const sides = this.#stored(this.#graph.leaves.filter(({ deleted }) => !deleted));
     const merged = sides.length > 1 ? this.#merged(sides) : undefined;
     const isApart = sides.length > 1 && merged === undefined;
     const live = isApart ? [this.#ownSide(sides)] : sides;
     // A deletion takes away the text that there was. What others type at the same time stays.
     const leaves = live.length > 0 ? live : this.#stored(revisionTreeLeavesOf(this.#graph, digest));
-    const stored = this.#relayedText(leaves) ?? this.#textOf(leaves, merged, isApart);
+    const relayed = this.#relayedText(leaves);
+    const text = relayed ?? merged ?? this.#united(leaves);
+    const erasures = createEmptyYjsDoc();
+    for (const name of [this.#input.purge, this.#deletionBefore(leaves[0]?.revision)])
+      if (name !== undefined) recordTextErasure(erasures, name, digest);
+    const isErased = [text, erasures].some(({ store }) =>
+      predatesTextErasure(this.#liveDoc.store.clients, store.clients),
+    );
+    if (isErased || this.#isHistoryDropped(leaves)) return { kind: 'erased' };
+    const stored = relayed ?? this.#textOf(leaves, text, { isApart, isMerged: merged !== undefined });
+    mergeYjsDocInto(stored, erasures);
     // A text that comes from the editors of this live document has the line ends that they want.
     if (!yjsDocHasAllEditsOf(this.#liveDoc, stored)) normalizeLineEndings(stored);
     return {
@@ -142,6 +161,26 @@ class StoredEditsReader {
     };
   }
 
+  /**
+   * The latest deletion on the way to a leaf. For a live document that opens afterwards it counts as an erasure: after a compaction
+   * or a new beginning, no stored edit deletes the words that an editor brings back.
+   */
+  #deletionBefore(leaf: RevisionId | undefined): RevisionId | undefined {
+    if (this.#liveDoc.store.clients.size > 0) return undefined;
+    let node = leaf && findRevisionGraphNode(this.#graph, leaf);
+    while (node?.deleted === false) node = node.parents[0] && findRevisionGraphNode(this.#graph, node.parents[0]);
+    return node?.revision;
+  }
+
+  /** Whether `"yjs": null` has replaced a state of the live document. Its record is not new if an earlier one left the same text. */
+  #isHistoryDropped(leaves: readonly RevisionWithJsonBody[]): boolean {
+    if (this.#state === undefined || leaves.length !== 1 || leaves[0]!.body.yjs !== null) return false;
+    const former = cloneYjsDoc(this.#liveDoc, this.#state);
+    // A text that has only been read since an erasure has one author.
+    const authors = new Set(listYjsTextPieces(former).map(({ id }) => id.client));
+    return (wasTextEditedLive(former) || authors.size > 1) && this.#isContinuedBy(leaves);
+  }
+
   /** A reading that ends early does not need the live document. */
   get #liveDoc(): Doc {
     this.#openedLiveDoc ??= openYjsDoc(this.#input.liveState);
@@ -149,10 +188,13 @@ class StoredEditsReader {
   }
 
   /** The text of these leaves as further edits of the live document, with records of the edits that had to be inferred. */
-  #textOf(leaves: readonly RevisionWithJsonBody[], merged: Doc | undefined, isApart: boolean): Doc {
+  #textOf(
+    leaves: readonly RevisionWithJsonBody[],
+    text: Doc,
+    { isApart, isMerged }: Readonly<Record<'isApart' | 'isMerged', boolean>>,
+  ): Doc {
     const state = this.#state;
     const revisions = leaves.map(({ revision }) => revision);
-    const text = merged ?? this.#united(leaves);
     const states = leaves.flatMap(({ body }) => decodeStoredYjsState(body) ?? []);
     const former = state !== undefined && this.#isContinuedBy(leaves) ? cloneYjsDoc(this.#liveDoc, state) : undefined;
     const origins = former === undefined ? states : [former, ...states];
@@ -161,7 +203,7 @@ class StoredEditsReader {
     const stored = former === undefined ? text : reconcileEditorText(former, { text, states }, digest);
     const edits = subtractYjsSnapshot(snapshot(stored), known);
     // A merge has recorded its own inferred edit.
-    recordInferredTextEdit(stored, merged === undefined ? known : unionYjsSnapshots([known, snapshot(merged)]), digest);
+    recordInferredTextEdit(stored, isMerged ? unionYjsSnapshots([known, snapshot(text)]) : known, digest);
     const newKeys = [...inferredTextEditKeysOf(stored)].filter((key) => !inferredEdits.has(key)).sort();
     if (edits !== undefined && newKeys.length > 0)
       recordBroadcastInferredTextEdit(stored, { edits, revisions }, newKeys, digest);

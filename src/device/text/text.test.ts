@@ -1,7 +1,14 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { UndoManager } from 'yjs';
 import type { Conflict } from '../../client/client-types.ts';
-import { cloneYjsDoc, createEmptyYjsDoc, yjsDocToBodyFields } from '../../document/text/shared-text.ts';
+import { portableDigest128 as digest } from '../../client/sha256.ts';
+import {
+  cloneYjsDoc,
+  createEmptyYjsDoc,
+  yjsDocOfDocumentBody,
+  yjsDocToBodyFields,
+} from '../../document/text/shared-text.ts';
 import { addTextHistoryVersion } from '../../document/text/text-versions.ts';
 import { mergeTexts, SharedText, type TextMembers } from './text.ts';
 
@@ -201,4 +208,22 @@ it('has the words of people who begin at one place with the same key, whenever t
     expect(text!.split('\n').sort()).toEqual(['buy', ...words].sort());
   });
   fc.assert(property, { numRuns: 25 });
+});
+
+it.each([
+  ['null', { text: 'keep', yjs: null as never }],
+  ['a state that was begun after it', yjsDocToBodyFields(yjsDocOfDocumentBody({ text: 'keep', yjs: null }, digest))],
+])('stores no erased word again when `yjs` becomes %s', (_, erased) => {
+  const ann = open('Ann', { text: 'keep' });
+  const undo = new UndoManager(ann.shared);
+  ann.replace('keep SECRET, and SECRET words that are deleted at once');
+  ann.doc.getMap('notes').set('about', 'SECRET');
+  ann.replace('keep SECRET');
+  ann.draft.change(erased);
+  expect([ann.shared.toString(), ann.draft.value]).toEqual(['keep', erased]);
+  undo.undo();
+  ann.shared.insert(4, ' more');
+  expect(ann.draft.value?.text).toBe('keep more');
+  expect(atob(ann.draft.value!.yjs!)).not.toContain('SECRET');
+  expect(open('Ben', ann.draft.value).versions()).toHaveLength(1);
 });

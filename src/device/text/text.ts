@@ -8,6 +8,7 @@
  *
  * 1. An edit of this person is in the draft when its transaction ends.
  * 2. Reading a text writes nothing. Nor do edits that a provider brings: their author stores them.
+ * 3. When the document's history is erased, the open text loses it too, so that the next edit does not store it again.
  */
 
 import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, snapshot } from 'yjs';
@@ -23,12 +24,18 @@ import {
   decodeStoredYjsState,
   diffYjsText,
   hasSameTextFields,
+  mergeYjsDocInto,
   plainTextOfYjsDoc,
   textFieldOfDocumentBody,
   yjsDocHasAllEditsOf,
   yjsDocOfDocumentBody,
   yjsDocToBodyFields,
 } from '../../document/text/shared-text.ts';
+import {
+  deleteYjsEditsBeyond,
+  dropContentsOfYjsEdits,
+  predatesTextErasure,
+} from '../../document/text/text-erasures.ts';
 import { isTextFieldMergeable, mergeTextFields } from '../../document/text/text-merge.ts';
 import { yjsTextKey } from '../../document/text/text-pieces.ts';
 import { listRevisionsMergedIntoText, recordInferredTextEdit } from '../../document/text/text-provenance.ts';
@@ -163,13 +170,21 @@ export class SharedText {
     const body = this.#draft.value as JsonObject | undefined;
     // The text of a deleted document stays on the screen, and the next edit brings the document back.
     if (body === undefined || hasSameTextFields(body, this.#stored.body)) return;
-    const former = cloneYjsDoc(this.doc, this.#stored.state);
     const text = yjsDocOfDocumentBody(body, portableDigest128);
+    const isErased = body.yjs === null || predatesTextErasure(this.doc.store.clients, text.store.clients);
+    const former = cloneYjsDoc(this.doc, isErased ? undefined : this.#stored.state);
+    const known = snapshot(former);
+    if (isErased) {
+      const erased = deleteYjsEditsBeyond(former, text);
+      mergeYjsDocInto(former, text);
+      // The editor needs the contents to show their deletion, and may answer it with an edit that stores the state.
+      this.doc.once('afterTransaction', () => dropContentsOfYjsEdits(this.doc, erased));
+    }
     const own = decodeStoredYjsState(body) ?? createEmptyYjsDoc();
     const next = yjsDocHasAllEditsOf(text, former)
       ? text
       : reconcileEditorText(former, { text, states: [own] }, portableDigest128);
-    recordInferredTextEdit(next, unionYjsSnapshots([this.#stored.state, snapshot(own)]), portableDigest128);
+    recordInferredTextEdit(next, unionYjsSnapshots([known, snapshot(own)]), portableDigest128);
     normalizeLineEndings(next);
     this.#stored = { body, state: snapshot(next) };
     applyUpdate(this.doc, encodeStateAsUpdate(next, encodeStateVector(this.doc)), this);

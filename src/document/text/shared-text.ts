@@ -34,6 +34,7 @@ import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { parseLosslessJson } from '../json/lossless-json.ts';
 import { diffTextByWords, type TextDiffHunk, wordCharacterPattern } from './text-diff.ts';
+import { recordTextErasure } from './text-erasures.ts';
 import {
   deleteYjsTextRanges,
   insertIntoYjsText,
@@ -121,9 +122,9 @@ export function attachCrdtState(
   const own = decodeStoredYjsState(body);
   if (own !== undefined && isWrittenByNode(body, own, former && { body: parent, doc: former })) return edited;
   const doc = former ?? createEmptyYjsDoc();
-  if (plainTextOfYjsDoc(doc) !== textFieldOfDocumentBody(parent)) {
+  if (parent.yjs === null || plainTextOfYjsDoc(doc) !== textFieldOfDocumentBody(parent)) {
     const known = snapshot(doc);
-    recordInferredTextEdit(editYjsTextToMatch(doc, textFieldOfDocumentBody(parent), digest), known, digest);
+    recordInferredTextEdit(editYjsDocToMatchBody(doc, parent, digest), known, digest);
   }
   if (own !== undefined) mergeYjsDocInto(doc, own);
   // Documents that begin with the same text have the same state, so that later edits of both fit together.
@@ -152,21 +153,28 @@ function mentions(body: Uint8Array, name: Uint8Array): boolean {
 
 /** The shared text of a body, without reading earlier revisions. */
 export function yjsDocOfDocumentBody(body: JsonObject, digest: DigestFunction): Doc {
-  return editYjsTextToMatch(decodeStoredYjsState(body) ?? createEmptyYjsDoc(), textFieldOfDocumentBody(body), digest);
+  return editYjsDocToMatchBody(decodeStoredYjsState(body) ?? createEmptyYjsDoc(), body, digest);
+}
+
+/** The erasure of a history is named after the text that stays, so that a write of other fields is no new one. */
+function editYjsDocToMatchBody(doc: Doc, body: JsonObject, digest: DigestFunction): Doc {
+  const text = textFieldOfDocumentBody(body);
+  if (body.yjs === null) recordTextErasure(doc, digest(encoder.encode(text)), digest);
+  return editYjsTextToMatch(doc, text, digest);
 }
 
 /** The shared text that a revision stands for. */
 export function yjsDocOfRevision(newest: RevisionWithJsonBody, sources: TextParentBodyLookup, depth = 0): Doc {
   const { body, revision } = sinceUnchanged(newest, sources);
   const own = decodeStoredYjsState(body);
-  const parent = sources.parentOf(revision);
+  const parent = body.yjs === null ? undefined : sources.parentOf(revision);
   const former = parent && decodeStoredYjsState(parent.body);
   const before = parent && former && { body: parent.body, doc: former };
   if (own !== undefined && isWrittenByNode(body, own, before)) return own;
   const doc =
     parent !== undefined && depth < revisionsMax ? yjsDocOfRevision(parent, sources, depth + 1) : createEmptyYjsDoc();
   if (own !== undefined) mergeYjsDocInto(doc, own);
-  return editYjsTextToMatch(doc, textFieldOfDocumentBody(body), sources.digest);
+  return editYjsDocToMatchBody(doc, body, sources.digest);
 }
 
 /** The revision in which the text or its state changed last. */

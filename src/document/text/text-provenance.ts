@@ -27,7 +27,14 @@ import {
 } from 'yjs';
 import { compareRevisions, type DigestFunction, parseRevision, type RevisionId } from '../graph/revision.ts';
 import { yjsTextHistoryKey } from './text-authorship.ts';
-import { subtractYjsSnapshot, unionYjsSnapshots, writeAsDeterministicYjsClient } from './yjs-snapshots.ts';
+import { yjsTextKey } from './text-pieces.ts';
+import {
+  subtractYjsSnapshot,
+  unionYjsSnapshots,
+  writeAsDeterministicYjsClient,
+  type YjsAuthorCategory,
+  yjsAuthorCategoryOf,
+} from './yjs-snapshots.ts';
 
 const beginningName = 'tercet:begun';
 const inferredEditsName = 'tercet:guesses';
@@ -103,6 +110,10 @@ export interface TextEditProvenance {
   readonly isComplete: boolean;
   /** Whether the edits come from a stored state. */
   readonly wasStored: boolean;
+  /** Whether the edits have no record and no author but editors, like those of a person who types without a connection. */
+  readonly isOnlyTyped: boolean;
+  /** Whether some of the edits were written into an empty text. */
+  readonly beginsText: boolean;
 }
 
 /** @throws Error of any kind when an editor has written other bytes into a record */
@@ -117,11 +128,15 @@ export function readTextEditProvenance(pieces: readonly Item[]): TextEditProvena
     content instanceof ContentDeleted &&
     sv.has(id.client) &&
     ![id, createID(id.client, id.clock + length - 1)].every((end) => isDeleted(ds, end));
+  const wasStored = [beginningName, yjsTextHistoryKey].some((name) => recordsIn(name).length > 0);
+  const isByEditor = ({ id }: Item) => yjsAuthorCategoryOf(id.client) === 'editor';
   return {
     hasInferredEdit: inferredEdits.length > 0,
     inferredFor: inferredEdits.every(({ parentSub }) => named.has(parentSub ?? '')) ? latest : undefined,
     isComplete: !pieces.some(isForgotten),
-    wasStored: [beginningName, yjsTextHistoryKey].some((name) => recordsIn(name).length > 0),
+    wasStored,
+    isOnlyTyped: !wasStored && inferredEdits.length + broadcast.length === 0 && pieces.every(isByEditor),
+    beginsText: recordsIn(yjsTextKey).length > 0,
   };
 }
 
@@ -171,11 +186,13 @@ export function writeYjsTextMetadata(
   keys: readonly string[],
   value: unknown,
   digest: DigestFunction,
+  kind?: YjsAuthorCategory,
 ): void {
   const records = doc.getMap(name);
   const newKeys = [...new Set(keys)].filter((key) => !records.has(key)).sort();
   if (newKeys.length === 0) return;
-  writeAsDeterministicYjsClient(doc, digest(encoder.encode(newKeys.join())), () => {
+  const write = () => {
     for (const key of newKeys) records.set(key, value);
-  });
+  };
+  writeAsDeterministicYjsClient(doc, digest(encoder.encode(newKeys.join())), write, kind);
 }
