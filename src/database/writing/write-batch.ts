@@ -269,9 +269,8 @@ export class WriteBatch {
   /** A stamp for a new revision, above all stamps that were made or seen here. Undefined when the database has no stamps. */
   newStamp({ deletes, isArrivalTime = false, user }: Partial<Omit<HlcStampAuthor, 'node'>> = {}): HlcStamp | undefined {
     if (this.leaderless !== undefined) {
-      const stamp = this.leaderless.newStamp();
-      if (deletes === undefined) return stamp;
-      return { ...stamp, node: encodeHlcStampAuthor({ node: stamp.node, user: undefined, isArrivalTime, deletes }) };
+      const { counter, ms, node } = this.leaderless.newStamp();
+      return { ms, counter, node: encodeHlcStampAuthor({ node, user, isArrivalTime, deletes }) };
     }
     const { stamping } = this.#context;
     if (stamping === undefined) return undefined;
