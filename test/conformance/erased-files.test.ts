@@ -94,9 +94,12 @@ test('no file has an erased person a day later', async () => {
     secret: marker(place),
     _attachments: { photo: { content_type: 'image/png', data: btoa(marker(`${place} photo`)) } },
   });
+  // Snappy may take the ends of a text for a repetition, together with the JSON around them.
   const search = () =>
     [...markers].flatMap(([place, text]) =>
-      [text, sortKeyOf(text)].flatMap((wanted) => filesHaving(dataDirectory, wanted)).map((file) => ({ place, file })),
+      [text.slice(3, -3), sortKeyOf(text)]
+        .flatMap((wanted) => filesHaving(dataDirectory, wanted))
+        .map((file) => ({ place, file })),
     );
   const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 
@@ -105,6 +108,7 @@ test('no file has an erased person a day later', async () => {
   await must(`PUT ${own}/_local/draft`, { secret: marker('local') });
   for (const name of strategies) {
     await must(`PUT /${name}?strategy=${name}`);
+    await must(`PUT /${name}/_local/draft`, { secret: marker(`${name} local`) });
     for (const id of ['purged', 'replaced']) await must(`PUT /${name}/${id}`, content(`${name} ${id}`));
   }
   for (const path of [...strategies.map((name) => `/${name}`), own]) {
@@ -123,6 +127,7 @@ test('no file has an erased person a day later', async () => {
   for (const name of strategies) {
     await must(`POST /${name}/_purge`, { purged: [(await must(`GET /${name}/purged`))._rev] });
     await must(`PUT /${name}/replaced`, { _rev: (await must(`GET /${name}/replaced`))._rev });
+    await must(`DELETE /${name}/_local/draft`);
     await must(`POST /${name}/_compact`, {});
   }
   await restart();
@@ -148,15 +153,64 @@ test('a restore leaves out the private database of an account that was deleted s
   const file = `${await world.directory()}/backup`;
   await must(`PUT ${account}`, { name: 'anna', type: 'user', roles: [], password: 'word' });
   await must(`PUT ${own}/diary`, {});
+  await must('PUT /list');
+  await must('PUT /list/_security', { members: { names: ['anna'] }, tercet_managers: { names: ['anna'] } });
   expect((await runOn(file, runBackupCommand, { url: url() })).code).toBe(0);
   await deleteAccount();
+  await must('DELETE /list');
 
   expect(await runOn(file, runRestoreCommand, { url: url() })).toEqual({
     code: 0,
     text: expect.stringContaining(`${own.slice(1)}: left out, because the account anna was deleted since`),
   });
-  expect((await request(`GET ${own}`)).status).toBe(404);
+  for (const path of [own, '/list']) expect((await request(`GET ${path}`)).status).toBe(404);
 
   expect((await runOn(file, runRestoreCommand, { url: url() }, '--revive')).text).not.toContain('left out');
+  await must(`GET ${own}/diary`);
+}, 60_000);
+
+test('a restore gives no database to a new account with the name of a deleted one', async () => {
+  const { deleteAccount, must, request, url, world } = await openLoneNode();
+  const file = `${await world.directory()}/backup`;
+  const restore = (...flags: string[]) => runOn(file, runRestoreCommand, { url: url() }, ...flags);
+  const signUp = async () => {
+    await must(`PUT ${account}`, { name: 'anna', type: 'user', roles: [], password: 'word' });
+    await vi.waitUntil(async () => (await request(`GET ${own}`)).status === 200, { timeout: 10_000 });
+  };
+  const onlyOwn = ['--database', own.slice(1)];
+  await signUp();
+  await must(`PUT ${own}/diary`, {});
+  for (const name of ['gone', 'kept']) {
+    await must(`PUT /${name}`);
+    await must(`PUT /${name}/_security`, { members: { names: ['anna', 'ben'] } });
+  }
+  expect((await runOn(file, runBackupCommand, { url: url() })).code).toBe(0);
+
+  // Neither a new password nor a revival makes another person of her.
+  await deleteAccount();
+  await restore('--database', '_users', '--revive');
+  expect((await restore(...onlyOwn)).code).toBe(0);
+  await must(`GET ${own}/diary`);
+  await must(`PUT ${account}`, { ...(await must(`GET ${account}`)), password: 'other' });
+  expect((await runOn(`${file}-2`, runBackupCommand, { url: url() })).code).toBe(0);
+  await must(`PUT ${account}`, { ...(await must(`GET ${account}`)), password: 'third' });
+  expect((await runOn(`${file}-2`, runRestoreCommand, { url: url() })).text).not.toContain('left out');
+
+  await deleteAccount();
+  await must('DELETE /gone');
+  await signUp();
+  for (const flags of [[], ['--revive']]) {
+    const { code, text } = await restore(...flags);
+    expect([code, text.match(/\S+(?=: left out, because the account anna was deleted and created again)/g)]).toEqual([
+      0,
+      ['gone', own.slice(1)],
+    ]);
+  }
+  for (const flags of [[], ['--replace']])
+    await expect(restore(...onlyOwn, ...flags)).rejects.toThrow('may be another person');
+  expect((await restore(...onlyOwn, '--as', 'copy')).code).toBe(0);
+  for (const path of [`${own}/diary`, '/gone']) expect((await request(`GET ${path}`)).status).toBe(404);
+
+  await restore(...onlyOwn, '--revive');
   await must(`GET ${own}/diary`);
 }, 60_000);

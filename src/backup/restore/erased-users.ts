@@ -1,45 +1,111 @@
 /**
- * Finds the private databases in a backup that were deleted with their accounts after the backup was made. preconditions.ts leaves
- * them out of a restore: the account stays deleted, so its data must not come back either.
+ * Finds the databases of a backup that must not come back, because an account was deleted after the backup was made.
+ * preconditions.ts leaves them out of a restore, or refuses it.
+ *
+ *     the account              the databases
+ *     is still deleted         those that were deleted with it: its private one, and shared ones that had no other people
+ *     was created again        those that a new person would get: the private one, and missing ones whose rights have the name
  */
 
+import { listGrantedRights } from '../../access/database-security.ts';
 import { userDocumentIdPrefix } from '../../access/user-documents.ts';
-import { fetchDatabaseSecurity, ignoreNotFound } from '../../admin/database-requests.ts';
+import { fetchDatabaseSecurity, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
+import { adminsOnlySecurity } from '../../database/settings.ts';
+import { generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import { ownerOfPerUserDatabase } from '../../per-user/ownership.ts';
+import { isSharedDatabaseSecurity, removeDeletedUserFromSharing } from '../../sharing/rights.ts';
 import type { BackupDatabaseHeader } from '../format/lines.ts';
 import { fetchWinnersOfDocuments } from './documents.ts';
 import { perUserPrefixInBackup } from './templates.ts';
 
 const accountsPerRequest = 1_000;
+const revisionsMax = 10_000;
+
+export interface BackupAccountLeaf {
+  readonly _id: string;
+  readonly _rev: RevisionId;
+  readonly _deleted?: true | undefined;
+  /** It is drawn anew for each password. */
+  readonly salt?: unknown;
+}
+
+interface DeletedAccount {
+  readonly user: string;
+  readonly isCreatedAgain: boolean;
+}
+
+interface DatabaseOfUser {
+  readonly database: string;
+  readonly isPrivate: boolean;
+  readonly endsWithAccount: boolean;
+}
 
 export class ErasedUserDatabaseFinder {
-  readonly #ownersByDatabase = new Map<string, string>();
-  /** The ids of the accounts that existed at the time of the backup. */
-  readonly #accounts = new Set<string>();
+  readonly #databasesByUser = new Map<string, DatabaseOfUser[]>();
+  /** The winners at the time of the backup, by id. */
+  readonly #accounts = new Map<string, BackupAccountLeaf>();
 
   addDatabase(header: BackupDatabaseHeader): void {
-    const owner = ownerOfPerUserDatabase(perUserPrefixInBackup(header), header.database);
-    if (owner !== undefined) this.#ownersByDatabase.set(header.database, owner);
+    const { database, security = adminsOnlySecurity } = header;
+    const owner = ownerOfPerUserDatabase(perUserPrefixInBackup(header), database);
+    const people = new Set(listGrantedRights(security, 'names').keys());
+    const isSharedByOne = people.size === 1 && isSharedDatabaseSecurity(security);
+    for (const user of owner === undefined ? people : people.add(owner)) {
+      const isPrivate = user === owner;
+      const endsWithAccount = isPrivate || (isSharedByOne && !removeDeletedUserFromSharing(security, user));
+      if (!this.#databasesByUser.has(user)) this.#databasesByUser.set(user, []);
+      this.#databasesByUser.get(user)!.push({ database, isPrivate, endsWithAccount });
+    }
   }
 
-  addAccount({ _deleted, _id }: { readonly _id: string; readonly _deleted?: true }): void {
-    if (_deleted !== true) this.#accounts.add(_id);
+  /** A backup has the winner before the other leaves. */
+  addAccount({ _deleted, _id, _rev, salt }: BackupAccountLeaf): void {
+    if (!this.#accounts.has(_id)) this.#accounts.set(_id, { _deleted, _id, _rev, salt });
   }
 
-  /** The databases with their users. A database that has outlived its account is none of them. */
-  async find(node: RunningNodeClient): Promise<ReadonlyMap<string, string>> {
-    const owned = [...this.#ownersByDatabase].filter(([, user]) => this.#accounts.has(userDocumentIdPrefix + user));
-    const erased = new Map<string, string>();
-    for (let at = 0; at < owned.length; at += accountsPerRequest) {
-      const some = owned.slice(at, at + accountsPerRequest);
-      const ids = some.map(([, user]) => userDocumentIdPrefix + user);
-      const accounts = await ignoreNotFound(fetchWinnersOfDocuments(node, '/_users', ids));
-      for (const [database, user] of some) {
-        const isDeleted = accounts?.get(userDocumentIdPrefix + user)?.deleted === true;
-        if (isDeleted && (await fetchDatabaseSecurity(node, database)) === undefined) erased.set(database, user);
+  /**
+   * @param options.revives whether the restore brings deleted accounts back
+   * @param options.database looks only at the people of this database
+   */
+  async find(
+    node: RunningNodeClient,
+    options: { readonly revives?: boolean; readonly database?: string },
+  ): Promise<ReadonlyMap<string, DeletedAccount>> {
+    const users = [...this.#databasesByUser].flatMap(([user, databases]) => {
+      const account = this.#accounts.get(userDocumentIdPrefix + user);
+      const wanted = databases.filter(({ database }) => (options.database ?? database) === database);
+      return account === undefined || wanted.length === 0 ? [] : [{ user, account, databases: wanted }];
+    });
+    const found = new Map<string, DeletedAccount>();
+    const isMissing = async (database: string) => (await fetchDatabaseSecurity(node, database)) === undefined;
+    for (let at = 0; at < users.length; at += accountsPerRequest) {
+      const some = users.slice(at, at + accountsPerRequest);
+      const ids = some.map(({ account }) => account._id);
+      const winners = await ignoreNotFound(fetchWinnersOfDocuments(node, '/_users', ids));
+      for (const { account, databases, user } of some) {
+        const now = winners?.get(account._id);
+        if (now === undefined || now.revision === account._rev) continue;
+        if (!now.deleted && (await isCreatedAgain(node, account))) {
+          for (const { database, isPrivate } of databases)
+            if (isPrivate || (await isMissing(database))) found.set(database, { user, isCreatedAgain: true });
+        } else if (now.deleted && !options.revives && !account._deleted) {
+          // A database that has outlived its account is restored like any other.
+          for (const { database, endsWithAccount } of databases)
+            if (endsWithAccount && (await isMissing(database))) found.set(database, { user, isCreatedAgain: false });
+        }
       }
     }
-    return erased;
+    return found;
   }
+}
+
+/** Whether somebody has written the account after a deletion. One that a restore has revived has the password of the backup. */
+async function isCreatedAgain(node: RunningNodeClient, { _id, _rev, salt }: BackupAccountLeaf): Promise<boolean> {
+  type Graph = { readonly revisions: readonly { rev: RevisionId; deleted?: true; leaf?: true }[] };
+  const path = `/_users/${encodeURIComponent(_id)}`;
+  const { revisions } = await requestJsonWithRetry<Graph>(node, 'GET', `${path}?revisions=graph&limit=${revisionsMax}`);
+  if (!revisions.some(({ deleted, leaf, rev }) => deleted && !leaf && generationOf(rev) >= generationOf(_rev)))
+    return false;
+  return salt === undefined || (await requestJsonWithRetry<BackupAccountLeaf>(node, 'GET', path)).salt !== salt;
 }

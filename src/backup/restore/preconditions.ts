@@ -11,7 +11,7 @@ import { perUserDatabaseTemplateName } from '../../sharing/shared-database-names
 import { readBackupFileLines } from '../format/backup-file.ts';
 import type { BackupMissingDataTracker } from '../format/gap-tracker.ts';
 import { type BackupDatabaseHeader, type BackupLine, parseBackupLine } from '../format/lines.ts';
-import { ErasedUserDatabaseFinder } from './erased-users.ts';
+import { type BackupAccountLeaf, ErasedUserDatabaseFinder } from './erased-users.ts';
 import type { RestoreOptions } from './options.ts';
 import { requireNonMergingRestoreTarget, requirePerUserTemplateForRestore } from './templates.ts';
 
@@ -61,15 +61,24 @@ export async function checkRestorePreconditions(
     if (documents % 10_000 === 0) progress.show(`Checking the backup: ${formatCount(documents)} documents`);
   }
   if (database === undefined) {
-    const leftOut = revives ? new Map<string, string>() : await erased.find(node);
-    for (const [name, user] of leftOut)
-      progress.print(`${name}: left out, because the account ${user} was deleted since (--revive brings both back)`);
+    const leftOut = await erased.find(node, { revives });
+    for (const [name, { isCreatedAgain, user }] of leftOut) {
+      const reason = isCreatedAgain
+        ? createdAgainReason(name, user)
+        : `the account ${user} was deleted since (--revive brings both back)`;
+      progress.print(`${name}: left out, because ${reason}`);
+    }
     return names.filter((name) => !leftOut.has(name) && (name !== '_replicator' || withReplications));
   }
   const [missing] = gaps.lacks(database);
   if (missing !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
     throw new OptionsError(`The backup lacks ${missing}`);
   if (chosen === undefined) throw noSuchDatabase(database, names);
+  if (!revives && (as ?? database) === database) {
+    const account = (await erased.find(node, { database })).get(database);
+    if (account?.isCreatedAgain)
+      throw new OptionsError(`${database} is not restored, because ${createdAgainReason(database, account.user)}.`);
+  }
   if (replaces) await requireUpgraded(node);
   if (hasUserFunction) await requirePerUserTemplateForRestore(node, chosen, as ?? database);
   if (conflictId !== undefined && !replaces)
@@ -79,6 +88,10 @@ export async function checkRestorePreconditions(
   throw new OptionsError(
     `The backup has no document ${quoted} in ${database}: it was deleted by then, or did not exist.`,
   );
+}
+
+function createdAgainReason(database: string, user: string): string {
+  return `the account ${user} was deleted and created again, and may be another person's (--database ${database} --revive restores it for that account)`;
 }
 
 /** A node before 0.5.0 would let devices clear their copies, and would take no documents after the deletion. @throws OptionsError */
@@ -96,9 +109,7 @@ function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError 
   return new OptionsError(`${missing} among its ${formatCount(names.length)}${end}`);
 }
 
-interface Leaf {
-  readonly _id: string;
-  readonly _deleted?: true;
+interface Leaf extends BackupAccountLeaf {
   readonly validate_doc_update?: unknown;
 }
 
