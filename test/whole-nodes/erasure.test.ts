@@ -3,6 +3,7 @@
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import { expectToHold } from './expect-to-hold.ts';
+import { admin } from './machines/cluster.ts';
 import { changeMembers, startNewNode } from './members.ts';
 import type { Replication } from './model/documents.ts';
 import { Operator } from './operator.ts';
@@ -45,18 +46,30 @@ it('leaves nothing in regions, on a fallback node, in hints, or on a node that w
     await Operator.of(world).untilCalm();
     const owners = await ownersOf(world, person.databases[3]!);
     const fallback = cluster.members.find((host) => !owners.includes(host))!;
+    const anna = `/${person.databases[3]}/_local/anna`;
+    await world.insist('admin', `PUT ${anna}`, {});
     await owners[0]!.stop();
     await time.wait(3_000);
     await person.write();
+    await world.insist('admin', `PUT ${anna}`, {});
+    await person.writeDrafts();
     await cluster.start(owners[0]!);
     await Operator.of(world).untilCalm();
+    // This owner has missed the latest version, and its deletion has to end that one too.
+    expect((await world.ask('admin', owners[0]!, `DELETE ${anna}`)).status).toBe(200);
+    expect((await world.ask('admin', owners[0]!, `GET ${anna}`)).status).toBe(404);
     await person.buildIndexes();
+    for (const database of person.databases.slice(2)) {
+      const { revisions } = (await world.insist('admin', `GET /${database}/purged?revisions=graph`)).json;
+      expect(revisions).toMatchObject([{ user: admin.name }]);
+    }
     await fallback.stop();
     await person.writePrivate('late');
     await time.wait(3_000);
     expect(await expectAllFound(world, person)).toEqual(expect.arrayContaining(['R', 'H', 'Dh', 'DA', 'Dl', 'index']));
 
     await person.erase();
+    await person.eraseDraftsAt(cluster.members.filter((host) => host !== fallback));
     await passErasureTime(world);
     const remains = await findRemains(world, person.markers);
     expect(
@@ -73,6 +86,7 @@ it('leaves nothing in regions, on a fallback node, in hints, or on a node that w
 
     await cluster.start(fallback);
     await time.wait(5_000);
+    await person.eraseDraftsAt([fallback]);
     await passErasureTime(world);
     await requireErased(world, person.markers);
   }));
@@ -89,10 +103,13 @@ it('leaves nothing with a witness and a learner, although the nodes restart mean
     }
     await person.createDatabases(singleLeader);
     await person.write();
+    await person.writeDrafts();
+    await person.deleteAccountWithProfile();
     await Operator.of(world).untilCalm();
     await person.buildIndexes();
     await expectAllFound(world, person);
     await person.erase();
+    await person.eraseDraftsAt(cluster.members);
     await time.wait(3_000);
     await passErasureTime(world, async (hour) => {
       // The first node never runs for the six hours between two rounds.

@@ -2,6 +2,7 @@
 
 import type { SeededRandom } from '../../simulation/random.ts';
 import { indexSpanRowsMax } from '../../src/indexes/thread/row-spans.ts';
+import type { Host } from './machines/host.ts';
 import type { Replication } from './model/documents.ts';
 import type { World } from './world.ts';
 
@@ -14,6 +15,7 @@ const map = `function (doc) {
 export const secretsDesign = { views: { secrets: { map, reduce: '_sum' } } };
 /** Its rows fill a span of the index, so the next span is stored under the key of a secret. */
 export const otherDocument = { rows: indexSpanRowsMax };
+const ownLocals = 'include_docs=true&coordinator=client';
 const isDone = ({ status }: { readonly status: number }) => [200, 201, 202, 404, 409].includes(status);
 
 export class PersonalData {
@@ -57,7 +59,32 @@ export class PersonalData {
       for (const id of ['purged', 'replaced', 'deleted'])
         await this.#put(`/${database}/${id}`, this.#content(`${database.slice(name.length + 1)}-${id}`));
       await this.#put(`/${database}/purged-failing`, { fails: true, secret: this.#marker('failing') });
+      for (const id of ['purged-tombstone', 'tombstone'])
+        await this.#put(`/${database}/${id}`, { _deleted: true, secret: this.#marker(id) });
     }
+  }
+
+  /** Local documents in the shared databases. A node that is away misses them, and their deletion. */
+  async writeDrafts(): Promise<void> {
+    for (const database of this.#shared.keys())
+      await this.#put(`/${database}/_local/draft`, { secret: this.#marker(`${database}-draft`) });
+  }
+
+  /** Has to be repeated when one of the other nodes returns. */
+  async eraseDraftsAt(hosts: readonly Host[]): Promise<void> {
+    for (const database of this.#shared.keys()) {
+      for (const host of hosts) {
+        const { json } = await this.#world.ask('admin', host, `GET /${database}/_local_docs?${ownLocals}`);
+        for (const { doc, id } of json.rows)
+          if (this.markers.includes(doc.secret)) await this.#world.ask('admin', host, `DELETE /${database}/${id}`);
+      }
+      await this.#world.insist('admin', `POST /${database}/_compact`, {});
+    }
+  }
+
+  /** As apps do that delete a document by adding a field to it. */
+  deleteAccountWithProfile(): Promise<void> {
+    return this.#replace(this.#account, { _deleted: true, secret: this.#marker('last-profile') });
   }
 
   /** The id is a secret too. */
@@ -75,16 +102,16 @@ export class PersonalData {
   /** May be repeated. */
   async erase(): Promise<void> {
     const world = this.#world;
-    await this.#replace(this.#account, { _deleted: true });
+    await this.#emptyLeaves(this.#account);
     await world.insist('admin', `DELETE /${this.privateDatabase}`, undefined, 404);
     for (const database of this.#shared.keys()) {
-      for (const id of ['purged', 'purged-failing']) {
-        const { json, status } = await world.insist('admin', `GET /${database}/${id}?open_revs=all`, undefined, 404);
-        const leaves = status === 404 ? [] : json.map(({ ok }: { ok: { _rev: string } }) => ok._rev);
+      for (const id of ['purged', 'purged-failing', 'purged-tombstone']) {
+        const leaves = (await this.#leavesOf(`/${database}/${id}`)).map(({ _rev }) => _rev);
         if (leaves.length > 0) await world.insist('admin', `POST /${database}/_purge`, { [id]: leaves });
       }
       await this.#replace(`/${database}/replaced`, { secret: 'removed' });
       await this.#replace(`/${database}/deleted`, { _deleted: true });
+      await this.#emptyLeaves(`/${database}/tombstone`);
       await world.insist('admin', `POST /${database}/_compact`, {}, 404);
     }
   }
@@ -108,6 +135,19 @@ export class PersonalData {
   #content(place: string) {
     const photo = { content_type: 'image/png', data: btoa(this.#marker(`${place}-photo`)) };
     return { secret: this.#marker(place), _attachments: { photo } };
+  }
+
+  async #leavesOf(path: string): Promise<{ readonly _rev: string; readonly secret?: string }[]> {
+    const { json, status } = await this.#world.insist('admin', `GET ${path}?open_revs=all`, undefined, 404);
+    return status === 404 ? [] : json.map(({ ok }: { ok: object }) => ok);
+  }
+
+  async #emptyLeaves(path: string): Promise<void> {
+    await this.#world.eventually('erased data is gone', async () => {
+      const leaves = (await this.#leavesOf(path)).filter(({ secret }) => secret !== undefined);
+      for (const { _rev } of leaves) await this.#put(path, { _rev, _deleted: true });
+      return leaves.length === 0 ? undefined : `A leaf of ${path} keeps its content.`;
+    });
   }
 
   async #put(path: string, body: object): Promise<void> {

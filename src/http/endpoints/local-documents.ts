@@ -117,7 +117,8 @@ export async function authorizeAndWriteLocalDocument(
   if (write.body.length > limits[limit] && isOfReader)
     throw failure('too_large', `A reader's local document has at most ${limits[limit]} bytes (${limit}).`, { limit });
   const checkpoints = roamingClients(exchange);
-  if (deleted && database.readLocal(id) === undefined) await checkpoints?.catchUp(database, id);
+  // A later version on another node would outlive the deletion, and the next read would bring it back.
+  if (deleted) await checkpoints?.catchUp(database, id);
   const replaced = database.readLocal(id)?.revision;
   const body = deleted ? undefined : write.body;
   const options = { ...exchange.writeOptions, author: exchange.principal, isOfReader };

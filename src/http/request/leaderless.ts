@@ -122,7 +122,8 @@ function singleReplicaHandling(
   placement: LeaderlessPlacement,
   access: ReadWriteIntent,
 ): RequestConsistencyOptions {
-  if (!placement.isOwner) throw noReplicaError(placement);
+  // Nodes that are no owners get local documents too, and an operator who erases a person has to find them.
+  if (!placement.isOwner && exchange.segments[1] !== '_local_docs') throw noReplicaError(placement);
   const { n } = placement.settings;
   const { name } = exchange.services.node;
   const isRead = access === 'read';

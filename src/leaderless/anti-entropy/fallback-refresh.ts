@@ -4,6 +4,7 @@
  */
 
 import { failure } from '../../errors/errors.ts';
+import { databaseKeyKinds, documentIdOfKey } from '../../store/keys.ts';
 import type { RemoteRevisionApplier } from '../messages/remote-revision-applier.ts';
 import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
 import { fetchRepairCopiesFromOwners, type OwnerRepairFetchContext } from './owner-copies.ts';
@@ -14,8 +15,10 @@ export async function refreshFallbackReplica(
   set: LeaderlessReplicaSet,
 ): Promise<void> {
   const { applier, self } = context;
-  for await (const rows of set.database.allDocuments({})) {
-    for (const { id } of rows) {
+  const { keys, store } = set.database.batchContext;
+  // Deleted documents count too, because a tombstone may have a body.
+  for await (const heads of store.scan(keys.range(databaseKeyKinds.head), { keysOnly: true })) {
+    for (const id of heads.map(({ key }) => documentIdOfKey(key))) {
       const { forgotten, revisions, silent } = await fetchRepairCopiesFromOwners(context, set, [id]);
       const grave = forgotten?.get(id);
       const isStored =
