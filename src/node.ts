@@ -14,6 +14,7 @@
 
 import { join } from 'node:path';
 import { DynamicClusterConfig } from './access/dynamic-settings.ts';
+import { CatchUpWaiter } from './cluster/catch-up-waiter.ts';
 import { ClusterNode } from './cluster/cluster.ts';
 import { createContentLoggingCheck } from './cluster/content-logging-check.ts';
 import { PullFromPeersProgress } from './cluster/copy-progress-tracker.ts';
@@ -22,6 +23,7 @@ import { openClusterRaftLog } from './cluster/open-cluster-log.ts';
 import { addReadinessGuardsToWrites } from './cluster/readiness/guarded-writes.ts';
 import { EmptyNodeBootstrapper } from './cluster/readiness/node-bootstrapper.ts';
 import { openReadinessStageTracker } from './cluster/readiness/stage-tracker.ts';
+import { StartupCatchUp } from './cluster/readiness/startup-catch-up.ts';
 import { StrategySwitchManager } from './cluster/switching/switch-manager.ts';
 import { LiveDocumentRegistry } from './collaborate/live-document-registry.ts';
 import { type NodeSettings, type OpenOptions, resolveNodeOptions } from './config/config.ts';
@@ -219,7 +221,8 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   const onRefused = (skipped: object) => log.warn(skipped, 'a replication passes over a document');
   const replicatorContext = { ...base, cluster, isInTouch, edit: createReplicatorDocumentWriter(databases) };
   const replications = parts.add(createNodeReplicator({ ...replicatorContext, led, readiness, onRefused }));
-  const links = createMultiLeaderLinks({ ...base, region, replications, onRefused });
+  const waiter = new CatchUpWaiter(base);
+  const links = createMultiLeaderLinks({ ...base, region, replications, onRefused, members, waiter });
   const copyContext = { ...base, members, region: () => region.ofNode() };
   const copyProgress = new PullFromPeersProgress({
     ...copyContext,
@@ -243,7 +246,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   const multiLeader = new MultiLeaderStrategy({ ...base, copied: links.copied, peers: peerNames, copyAll });
   const strategies: ReplicationStrategies = { 'single-leader': singleLeader, 'multi-leader': multiLeader, leaderless };
   const roamingClients = new CrossNodeClientSync({ ...base, strategies, peers });
-  parts.add(
+  const replicas = parts.add(
     await openLeaderlessStrategy(leaderless, {
       ...base,
       cluster,
@@ -252,6 +255,8 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
       onCaughtUp: (...notice) => void roamingClients.notifyCaughtUp(...notice).catch(onDefect),
     }),
   );
+  const catchUps = { 'multi-leader': links.catchUp, leaderless: () => replicas.catchUp(waiter) };
+  const startupCatchUp = new StartupCatchUp({ ...base, cluster, region, peers: peerNames, waiter, catchUps });
   const owners = parts.add(
     new ReplicaPlacementReconciler({
       ...base,
@@ -328,7 +333,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
     {
       ...{ databases, access, functions, indexes, collaboration, replications, roamingClients, sessions },
       ...{ cluster, region, leaderless, strategies, owners, readiness, userDatabases, traces },
-      ...{ departures, copyProgress, sharing, switches },
+      ...{ departures, copyProgress, sharing, switches, startupCatchUp },
     },
   );
 
@@ -349,6 +354,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   parts.add(userDatabases.provisioner);
   parts.add(sharing.deletedAccountCleanup);
   parts.add(links);
+  parts.add(startupCatchUp);
   parts.add(new ReplacedReplicaMerger({ ...base, scheduler: replications.scheduler, moving }));
   parts.add(new ReplicatorDatabaseMigration({ ...replicatorContext, peers }));
   parts.add(drops);

@@ -138,8 +138,7 @@ class GrowingCluster {
       for (const number of missed) this.#documents[number]! += 1;
       if (this.#isInLog) await this.#overflowLog(writer);
       await timeStatus(writer, '-down', note);
-      // A replica outside a log may answer before it has the latest writes.
-      const reads = missed.map((number) => `/${nameOf(number)}/${this.#isInLog ? id : 'first'}`);
+      const reads = missed.map((number) => `/${nameOf(number)}/${id}`);
       failedReads += await this.#bringBack(follower, 'return', { awaited: missed, reads }, note);
       await this.#untilHas(follower, all);
 

@@ -4,6 +4,7 @@
  * here.
  */
 
+import type { CatchUpWaiter } from '../cluster/catch-up-waiter.ts';
 import type { Databases } from '../database/databases.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
 import { peerMessageRegistry } from '../peers/messages.ts';
@@ -14,6 +15,7 @@ import type { Clock, RandomSource } from '../runtime/ports.ts';
 import { createThrottledLogger } from '../runtime/throttled-logger.ts';
 import type { KeyValueStore } from '../store/store.ts';
 import { AntiEntropyScheduler, type AntiEntropySchedulerOptions } from './anti-entropy/anti-entropy-scheduler.ts';
+import { catchUpLeaderlessReplicas, hintBacklogPeerRequest } from './anti-entropy/leaderless-catch-up.ts';
 import { MerkleRootComparer } from './anti-entropy/merkle-roots.ts';
 import { ReplicaBootstrapper } from './anti-entropy/replica-bootstrapper.ts';
 import { TombstoneCollector } from './anti-entropy/tombstone-collector.ts';
@@ -78,10 +80,14 @@ export interface OpenLeaderlessOptions {
   readonly settings?: Partial<LeaderlessNodeSettings>;
 }
 
+interface OpenedLeaderlessStrategy extends Required<Omit<LifecycleComponent, 'handOver'>> {
+  readonly catchUp: (waiter: CatchUpWaiter) => Promise<void>;
+}
+
 export async function openLeaderlessStrategy(
   strategy: LeaderlessStrategy,
   options: OpenLeaderlessOptions,
-): Promise<Required<Omit<LifecycleComponent, 'handOver'>>> {
+): Promise<OpenedLeaderlessStrategy> {
   const timers = createCancellableClock(options.clock);
   const parts = await openComponents(strategy, {
     ...options,
@@ -108,7 +114,12 @@ export async function openLeaderlessStrategy(
   strategy.begin(parts);
   router.listen(options.inbox);
   options.inbox.handleNotice(peerMessageRegistry.replicaHeartbeat, (from) => liveness.recordHeartbeat(from));
+  options.inbox.handleRequest(hintBacklogPeerRequest, (from) => {
+    handoff.onOwnerReturned(from);
+    return { hints: parts.hints.backlogs().get(from)?.hints ?? 0 };
+  });
   return {
+    catchUp: (waiter) => catchUpLeaderlessReplicas({ ...parts, sets }, waiter),
     start() {
       for (const part of [liveness, handoff, antiEntropy, bootstrapper]) part.start();
     },

@@ -72,6 +72,8 @@ export const peerMessageRegistry = {
   replicaPart: { kind: 56, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
   /** Asks whether the Merkle trees of many databases have these roots. */
   replicaRoots: { kind: 57, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
+  /** A node that has started asks for the hints that wait for it, and how many are left. */
+  hintBacklog: { kind: 58, form: 'request', body: 'json', by: 'leaderless/open-leaderless.ts' },
 
   /** The checkpoint of a client whose requests reach different nodes. */
   checkpoint: { kind: 64, form: 'request', body: 'json', by: 'multi-leader/roaming-clients.ts' },
@@ -97,6 +99,8 @@ export const peerMessageRegistry = {
   streamContent: { kind: 83, form: 'request', body: 'mixed', by: 'multi-leader/stream/stream-server.ts' },
   /** Asks for the next purges of a database. */
   streamPurges: { kind: 88, form: 'request', body: 'json', by: 'multi-leader/stream/stream-server.ts' },
+  /** A node that has started asks a source, or the leader of its region, to catch up. The response waits for that. */
+  streamCatchUp: { kind: 89, form: 'request', body: 'json', by: 'multi-leader/regions/multi-leader-catch-up.ts' },
 
   /** Asks whether a replica has the data that the session of a client has seen. */
   sessionPositions: { kind: 90, form: 'request', body: 'json', by: 'sessions/session-peer-requests.ts' },

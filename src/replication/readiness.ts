@@ -14,7 +14,8 @@
  * 3. A node takes no write with its one disk while its region has a group that could take it.
  * 4. Only a ready node founds the group of a region, unless all nodes are empty. So a region's snapshot makes a node ready.
  *
- * Left out: the content of leaderless replicas, which leaderless/core/bootstrap.ts decides on.
+ * Left out: the content of leaderless replicas, which leaderless/core/bootstrap.ts decides on, and the writes that a restarted node has
+ * missed. Only `/readyz` waits for those (cluster/readiness/startup-catch-up.ts).
  */
 
 export type NodeReadinessStage = 'replaying' | 'copying' | 'returning' | 'whole';

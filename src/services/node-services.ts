@@ -21,7 +21,7 @@ import type { IndexService } from './indexes.ts';
 import type { LeaderlessServices } from './leaderless-services.ts';
 import type { LiveEditingService, LiveEditorTokenService } from './live-editing.ts';
 import type { ClusterMonitoringService, WriteTraceService } from './monitoring.ts';
-import type { ReadinessService } from './readiness.ts';
+import type { ReadinessService, StartupCatchUpService } from './readiness.ts';
 import type { SessionConsistencyService } from './sessions.ts';
 import type { DatabaseSharingServices } from './sharing.ts';
 import type { ReplicationStrategies } from './strategy.ts';
@@ -465,6 +465,7 @@ export interface NodeServices {
   readonly owners?: LeaderlessOwnersService;
   readonly region?: RegionServices;
   readonly readiness?: ReadinessService;
+  readonly startupCatchUp?: StartupCatchUpService;
   readonly traces?: WriteTraceService;
   readonly monitoring?: ClusterMonitoringService;
   readonly node: {

@@ -9,6 +9,11 @@ export interface NodeReadinessProblem {
   readonly isReady: boolean;
 }
 
+export interface StartupCatchUpService {
+  /** Continues "this node waits for". Undefined: it has caught up with its peers since its start. */
+  awaited(): string | undefined;
+}
+
 export interface ReadinessService {
   /** Why this node is bootstrapping; undefined: it has all its data. */
   problem(): NodeReadinessProblem | undefined;

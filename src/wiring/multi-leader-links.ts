@@ -3,6 +3,10 @@
 import type { NodeAddressBook } from '../cluster/address-book.ts';
 import type { Databases } from '../database/databases.ts';
 import { PeerPullLinks, type PeerPullLinksContext } from '../multi-leader/links/peer-pull-links.ts';
+import {
+  type MultiLeaderCatchUpContext,
+  serveMultiLeaderCatchUp,
+} from '../multi-leader/regions/multi-leader-catch-up.ts';
 import type { RegionManager } from '../multi-leader/regions/region-manager.ts';
 import { MultiLeaderReplicaRegistry } from '../multi-leader/stream/replica-registry.ts';
 import { MultiLeaderStreamServer, type MultiLeaderStreamServerContext } from '../multi-leader/stream/stream-server.ts';
@@ -12,7 +16,8 @@ import type { Logger } from '../runtime/logger.ts';
 
 interface LinksContext
   extends Omit<PeerPullLinksContext, 'copied' | 'others' | 'scheduler'>,
-    Pick<MultiLeaderStreamServerContext, 'inbox' | 'random'> {
+    Pick<MultiLeaderStreamServerContext, 'inbox' | 'random'>,
+    Pick<MultiLeaderCatchUpContext, 'members' | 'stage' | 'waiter'> {
   readonly addresses: NodeAddressBook;
   readonly databases: Databases;
   readonly log: Logger;
@@ -44,6 +49,7 @@ export function createMultiLeaderLinks(context: LinksContext) {
   const follow = () => links.follow(region.sources());
   return {
     copied,
+    catchUp: serveMultiLeaderCatchUp({ ...context, links, listEnd: () => source.listEnd }),
     copiedFrom: (peer: string, selection: DatabaseSelection) => links.pulledFrom(region.sourceOf(peer), selection),
     recheckSkipped: (peer: string, database: string) => links.recheckSkipped(region.sourceOf(peer), database),
     start: () => {

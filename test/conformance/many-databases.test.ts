@@ -187,7 +187,7 @@ test.each(layouts)(
       nodes[away] = await startAgain(away);
       const isReady = async () => (await ask('GET', 'readyz', undefined, away)).status === 200;
       await vi.waitUntil(() => write().then(isReady), { ...waitOptions, interval: 100, timeout: 200_000 });
-      if (isEmptied) expect(lacking(missed)).toEqual([]);
+      expect(lacking(missed)).toEqual([]);
       await vi.waitFor(() => expect(lacking(written)).toEqual([]), waitOptions);
       if (!isEmptied) {
         await vi.waitUntil(async () => (await countEqualRounds(away)) >= 2 * (compared.length - 1), waitOptions);

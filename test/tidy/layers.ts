@@ -206,7 +206,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'replicator/core',
     'replicator',
   ],
-  'multi-leader/links': ['replication', 'database', 'multi-leader/stream', 'replicator'],
+  'multi-leader/links': ['replication', 'database', 'multi-leader/core', 'multi-leader/stream', 'replicator'],
   'multi-leader': [
     'database',
     'services',

@@ -22,8 +22,12 @@ export function handleLivenessProbe(exchange: HttpExchange): void {
 /** Answers 503 while another node can serve requests better. `?verbose` lists the checks. */
 export function handleReadinessProbe(exchange: HttpExchange): void {
   const lack = exchange.services.readiness?.problem();
-  const checks = { ...readinessChecks(exchange), ...(lack?.isReady === false && { data: lack.reason }) };
-  const failed = Object.values(checks).some((outcome) => outcome !== 'ok');
+  const own = { ...readinessChecks(exchange), ...(lack?.isReady === false && { data: lack.reason }) };
+  // A node catches up only once its own checks pass, so it names those first.
+  const awaited = hasFailure(own) ? undefined : exchange.services.startupCatchUp?.awaited();
+  const checks =
+    awaited === undefined ? own : { ...own, peers: `this node has just started, and waits for ${awaited}` };
+  const failed = hasFailure(checks);
   const isVerbose = exchange.query.has('verbose') && exchange.query.get('verbose') !== 'false';
   const status = failed ? 'not_ready' : 'ok';
   // Damaged values do not make a node unready: all other values are fine. Only the log names them.
@@ -43,6 +47,10 @@ export function handleReadinessProbe(exchange: HttpExchange): void {
         }
       : { status };
   sendJsonResponse(exchange, failed ? 503 : 200, body);
+}
+
+function hasFailure(checks: object): boolean {
+  return Object.values(checks).some((outcome) => outcome !== 'ok');
 }
 
 /** A region goes on while it is cut off, so the silence of another one does not make a node unready. */
@@ -75,7 +83,7 @@ function certificateOf({ services: { clock, tls } }: HttpExchange): object {
   };
 }
 
-/** A caught-up node stays ready while it copies, or two nodes that copy from each other would both be unready. */
+/** A node that has caught up once stays ready while it copies, or two nodes that copy from each other would both be unready. */
 function bootstrapProgressOf({ services: { copyProgress } }: HttpExchange): object {
   const bootstrapping = copyProgress?.laggingDatabases() ?? [];
   if (bootstrapping.length === 0) return {};

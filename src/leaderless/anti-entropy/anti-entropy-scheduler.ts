@@ -76,7 +76,10 @@ export class AntiEntropyScheduler extends BackgroundTask {
   /** The end of the last round that copies, or waits to. Two at once would fetch the same documents. */
   readonly #copying = new Map<Database, Promise<unknown>>();
   readonly #copySemaphore = new Semaphore(copyingAtOnce);
+  readonly #peersSeen = new Set<string>();
+  #collected = Promise.resolve();
   #peerRotation = 0;
+  #firstRoundSteps = 0;
 
   constructor(options: AntiEntropySchedulerOptions) {
     const { clock, intervalMs, random } = options;
@@ -92,15 +95,34 @@ export class AntiEntropyScheduler extends BackgroundTask {
 
   /**
    * Schedules a comparison soon after a peer came back, to find writes that it missed and that no hint names. It covers all
-   * databases, because a peer that restarted has forgotten how far it is in the feeds of this node.
+   * databases, because a peer that restarted has forgotten how far it is in the feeds of this node. The first contact needs only
+   * those that are still due since the start.
    */
   onPeerReturned(peer: string): void {
     const { clock, random, peerReturnDelayMs, sets } = this.#options;
+    const isKnown = this.#peersSeen.has(peer);
+    this.#peersSeen.add(peer);
     clock.after(peerReturnDelayMs * (0.5 + random.next()), () => {
-      this.#collectDue()
-        .then(() => this.#compareDue(peer, sets.names()))
-        .catch((error: unknown) => this.#report(error));
+      void this.compareDueNow(peer, isKnown ? sets.names() : undefined);
     });
+  }
+
+  /** Never rejects. @param names see {@link #compareDue} */
+  compareDueNow(peer: string, names?: readonly string[]): Promise<void> {
+    return this.#collectDue()
+      .then(() => this.#compareDue(peer, names))
+      .catch((error: unknown) => this.#report(error));
+  }
+
+  /** Whether the replica still needs a round with the peer that succeeds. A bootstrapping one answers no reader, and needs none. */
+  lacksFirstRound(name: string, peer: string): boolean {
+    const set = this.#due.current(name, peer);
+    return set?.isCaughtUp === true && (this.#lastRound(set.database, peer)?.outcome ?? 'failed') === 'failed';
+  }
+
+  /** Rises while the first rounds since the start advance. Later ones do not count, because they may go on for ever. */
+  get firstRoundSteps(): number {
+    return this.#firstRoundSteps;
   }
 
   /** Compares with one other owner, now. @throws TercetError */
@@ -127,6 +149,7 @@ export class AntiEntropyScheduler extends BackgroundTask {
     const result = await this.#run(set, peer, roots);
     const round = { peer, startedAtMs, elapsedMs: clock.monotonic() - beganMs, ...result };
     this.#counts[result.outcome] += 1;
+    if (this.#lastRound(database, peer) === undefined) this.#firstRoundSteps += 1;
     const withOthers = this.lastRounds(database).filter((other) => other.peer !== peer);
     this.#lastRounds.set(database, [...withOthers, round]);
     if (result.outcome !== 'equal') log.info({ database: name, ...round }, 'compared with a replica');
@@ -168,6 +191,10 @@ export class AntiEntropyScheduler extends BackgroundTask {
     return this.#lastRounds.get(database) ?? [];
   }
 
+  #lastRound(database: Database, peer: string): FinishedAntiEntropyRound | undefined {
+    return this.lastRounds(database).find((round) => round.peer === peer);
+  }
+
   #reachablePeers(): readonly string[] {
     return this.#due.peers().filter((peer) => !this.#options.liveness.isSuspected(peer));
   }
@@ -179,7 +206,13 @@ export class AntiEntropyScheduler extends BackgroundTask {
     if (peers.length > 0) await this.#compareDue(peers[this.#peerRotation % peers.length]!);
   }
 
+  /** Also waits for earlier calls, which have taken the changed names and may not have added all yet. */
   #collectDue(): Promise<void> {
+    this.#collected = this.#collected.then(() => this.#addChanged()).catch((error: unknown) => this.#report(error));
+    return this.#collected;
+  }
+
+  #addChanged(): Promise<void> {
     const { tombstoneCollector, sets } = this.#options;
     return forEachConcurrently([...sets.takeChanged(), ...tombstoneCollector.takeDue()], 1, async (name) => {
       const set = sets.of(name);
@@ -237,8 +270,10 @@ export class AntiEntropyScheduler extends BackgroundTask {
       if (this.isClosed) return failedRound('the node is stopping');
       const sequence = database.currentSequence();
       const about = { database: database.name, peer, startedAtMs: clock.now() };
-      const publishProgress = (counts: AntiEntropyRoundCounts) =>
-        void this.#activeRounds.set(database, { ...about, ...counts });
+      const publishProgress = (counts: AntiEntropyRoundCounts) => {
+        this.#activeRounds.set(database, { ...about, ...counts });
+        if (this.#lastRound(database, peer) === undefined) this.#firstRoundSteps += 1;
+      };
       publishProgress(noCounts);
       const result = await new AntiEntropyRound(comparison, set, peer).run(publishProgress);
       if (isPeerCaughtUp(result)) onCaughtUp(database, peer, sequence);

@@ -114,12 +114,18 @@ it('finds after a restart what the node had not compared yet, and what only the 
 });
 
 it('neither scans nor writes an unchanged database when a peer returns, also one with tombstones', async () => {
-  const { asked, n1, peerReturns, runRound } = await started();
+  const { asked, n1, n2, onRequest, peerReturns, runRound } = await started();
   for (const name of people) {
     const [made] = await n1.databases.get(name).edit([documentEdit('note', {})]);
     await n1.databases.get(name).edit([documentEdit('note', {}, writtenRevisionOf(made), true)]);
   }
   await runRound();
+  // Metrics make the failure detector look at the links.
+  n1.replicas.metrics();
+  await n2.close();
+  await vi.waitUntil(() => n1.replicas.reachableOwners('carts').length === 0, waitOptions);
+  n1.replicas.metrics();
+  await startLeaderlessNode('n2', { names, settings, clock: steppedClock().clock, onRequest, store: n2.store });
   asked.length = 0;
   const uses = [vi.spyOn(n1.store, 'scan'), vi.spyOn(n1.store, 'commit')];
   const { equal } = n1.replicas.metrics().rounds;

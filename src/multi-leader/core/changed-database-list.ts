@@ -62,6 +62,11 @@ export class ChangedDatabaseList {
     this.#latest.delete(database);
   }
 
+  /** The position of a reader that has been told everything. */
+  get end(): ChangedDatabasesCursor {
+    return { run: this.#run, after: 0, through: this.#newest };
+  }
+
   hasChangesSince(position: ChangedDatabasesCursor | undefined): boolean {
     return position?.run !== this.#run || position.after > 0 || position.through < this.#newest;
   }

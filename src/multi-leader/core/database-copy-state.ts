@@ -65,6 +65,10 @@ export class DatabasePullState<Rows> {
     return this.batches.at(-1)?.batch.reach ?? this.committed;
   }
 
+  get endPlace(): number | undefined {
+    return this.#end?.place;
+  }
+
   get isBehind(): boolean {
     return this.mustRead || this.reading !== undefined || this.batches.length > 0;
   }

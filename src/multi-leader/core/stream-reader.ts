@@ -110,6 +110,14 @@ export class MultiLeaderStreamReader<Rows> {
     return this.#incomplete;
   }
 
+  get position(): ChangedDatabasesCursor | undefined {
+    return this.#position;
+  }
+
+  copyOf(database: string): DatabasePullState<Rows> | undefined {
+    return this.#copies.get(database);
+  }
+
   #record(event: MultiLeaderStreamEvent<Rows>): void {
     switch (event.kind) {
       case 'start':

@@ -53,6 +53,10 @@ export class PeerPullLinks {
     }
   }
 
+  all(): readonly ReplicationLink[] {
+    return [...this.#links.values()];
+  }
+
   /** @param name that of a region, or of a node without one */
   pulledFrom(name: string, selection: DatabaseSelection): readonly DatabasePullProgress[] {
     return this.#linksNamed(name).flatMap((link) => link.pullProgress(selection));
@@ -65,11 +69,11 @@ export class PeerPullLinks {
   }
 
   streamedDatabases(): readonly MultiLeaderStreamJobStatus[] {
-    return [...this.#links.values()].flatMap((link) => link.streamedDatabases());
+    return this.all().flatMap((link) => link.streamedDatabases());
   }
 
   metrics(): readonly ReplicationLinkMetrics[] {
-    return [...this.#links.values()].flatMap((link) => link.metrics());
+    return this.all().flatMap((link) => link.metrics());
   }
 
   close(): void {
@@ -79,7 +83,7 @@ export class PeerPullLinks {
 
   /** While a region forms, two groups may have its name. */
   #linksNamed(name: string): readonly ReplicationLink[] {
-    return [...this.#links.values()].filter((link) => link.name === name);
+    return this.all().filter((link) => link.name === name);
   }
 
   /** The nodes of this region, and those of the regions to which other links lead. */

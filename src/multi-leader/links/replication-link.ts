@@ -12,6 +12,7 @@ import {
   type ReplicationScheduler,
   recordSkippedRevision,
 } from '../../replicator/scheduler.ts';
+import type { ChangedDatabasesCursor } from '../core/stream-model.ts';
 import { MultiLeaderReplicationStream, type MultiLeaderStreamContext } from '../stream/leader-stream.ts';
 import {
   buildPullReplicationJobSpec,
@@ -38,6 +39,9 @@ export interface ReplicationLinkContext
 
 export class ReplicationLink {
   readonly name: string;
+  /** The node from which the link reads. */
+  readonly peer: string;
+  readonly heardElsewhere: ReplicationLinkContext['heardElsewhere'];
   readonly recheck: SkippedDocumentRecheck;
   readonly #context: ReplicationLinkContext;
   readonly #startedAt: number;
@@ -46,6 +50,8 @@ export class ReplicationLink {
 
   constructor(context: ReplicationLinkContext) {
     this.name = replicationLinkNameOf(context.peer);
+    this.peer = context.peer.name;
+    this.heardElsewhere = context.heardElsewhere;
     this.#context = context;
     this.#startedAt = context.clock.now();
     this.#stream = new MultiLeaderReplicationStream({
@@ -75,6 +81,19 @@ export class ReplicationLink {
     if (selection === 'all') return copied.replicas.keys();
     if (selection === 'incomplete') return this.#stream.incomplete;
     return selection.flatMap((name) => copied.identityOf(name) ?? []);
+  }
+
+  /** Returns a function that tells what is still missing of the changes that the peer had at this end of its list. */
+  backlog(listEnd: ChangedDatabasesCursor | undefined) {
+    const backlog = this.#stream.backlog(listEnd);
+    return () => {
+      const status = backlog.poll();
+      if (status === undefined) return undefined;
+      const { database, databases, progress } = status;
+      const name = database === undefined ? undefined : this.#context.copied.replicas.get(database)?.name;
+      const subject = name === undefined ? 'the list of changed databases' : `changes of ${name}`;
+      return { awaited: `${subject}${databases > 1 ? ` and ${databases - 1} more` : ''} from ${this.name}`, progress };
+    };
   }
 
   streamedDatabases(): readonly MultiLeaderStreamJobStatus[] {

@@ -234,10 +234,10 @@ export class RegionManager implements RegionServices {
 
   /** The nodes from which this one pulls multi-leader databases. There are none while another node leads this region. */
   sources(): { readonly peers: readonly ReplicationPeer[]; readonly into: string | undefined } {
-    return { peers: this.#isPulling ? this.#linkPlanner.sources(this.#own) : [], into: this.id() };
+    return { peers: this.isPulling ? this.#linkPlanner.sources(this.#own) : [], into: this.id() };
   }
 
-  get #isPulling(): boolean {
+  get isPulling(): boolean {
     if (!mayStartMultiLeaderPull(this.#context.stage.current, this.#place)) return false;
     return this.id() === undefined || this.#opened?.group.statusSummary().leaderReady === true;
   }
@@ -248,7 +248,7 @@ export class RegionManager implements RegionServices {
   }
 
   topology(): ReturnType<RegionServices['topology']> {
-    return { name: this.#context.topology ?? 'all', detour: this.#isPulling ? this.#linkPlanner.detour : undefined };
+    return { name: this.#context.topology ?? 'all', detour: this.isPulling ? this.#linkPlanner.detour : undefined };
   }
 
   get #own(): LocalRegionIdentity {

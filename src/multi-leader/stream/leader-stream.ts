@@ -8,7 +8,9 @@ import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { MultiLeaderCopyProgress, MultiLeaderRevisionCounts } from '../../replication/stream-progress.ts';
 import { classifyReplicationError, type RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { StreamBacklog } from '../core/stream-backlog.ts';
 import {
+  type ChangedDatabasesCursor,
   defaultMultiLeaderStreamPacing,
   type FeedUpdatesRequest,
   type MultiLeaderStreamEffect,
@@ -82,6 +84,10 @@ export class MultiLeaderReplicationStream {
   /** The identities of the databases that are known to lack something of the peer. */
   get incomplete(): ReadonlySet<string> {
     return this.#reader.incomplete;
+  }
+
+  backlog(listEnd: ChangedDatabasesCursor | undefined): StreamBacklog {
+    return new StreamBacklog(this.#reader, listEnd);
   }
 
   /**

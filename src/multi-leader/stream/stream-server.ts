@@ -9,7 +9,7 @@ import type { LifecycleComponent } from '../../runtime/lifecycle.ts';
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
 import { TimerGroup } from '../../runtime/timer-group.ts';
 import { ChangedDatabaseList } from '../core/changed-database-list.ts';
-import type { DatabaseFeedUpdate } from '../core/stream-model.ts';
+import type { ChangedDatabasesCursor, DatabaseFeedUpdate } from '../core/stream-model.ts';
 import {
   type MultiLeaderStreamRequests,
   type MultiLeaderStreamResponse,
@@ -70,6 +70,10 @@ export class MultiLeaderStreamServer implements LifecycleComponent {
     this.#handle(multiLeaderStreamPeerRequests.streamContent, ({ blob, database, start }) =>
       readAttachmentChunk(this.#replica(database), blob, start),
     );
+  }
+
+  get listEnd(): ChangedDatabasesCursor {
+    return this.#changed.end;
   }
 
   close(): void {

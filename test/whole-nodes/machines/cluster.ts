@@ -16,7 +16,7 @@ export class Cluster {
   secrets: { readonly secret: string } & Pick<NodeOptions, 'endLogins' | 'oldSecret'> = {
     secret: 'the secret of all nodes',
   };
-  options: Pick<NodeOptions, 'oldRevisionsBytesMax'> = {};
+  options: Pick<NodeOptions, 'oldRevisionsBytesMax' | 'topology'> = {};
 
   constructor(regions: readonly (string | undefined)[], surroundings: Surroundings) {
     this.#surroundings = surroundings;
