@@ -13,7 +13,6 @@ import type { Tenant } from '../runtime/time-slices.ts';
 import { readUnlessDamaged } from '../store/damaged-values.ts';
 import { databaseKeyKinds } from '../store/keys.ts';
 import type { StoreCommitOptions, StoreOperation, StoreReader } from '../store/store.ts';
-import { screenOutdatedCopies } from './admission/outdated-copies.ts';
 import { WriteAdmissionControl } from './admission/write-admission.ts';
 import { BackgroundConflictResolver } from './conflicts/background-resolver.ts';
 import {
@@ -87,10 +86,14 @@ import { revisionRecordBytes } from './storage/batch-garbage.ts';
 import { AttachmentBlobStore, type BlobContent } from './storage/blobs.ts';
 import { DatabaseCompactor } from './storage/compaction.ts';
 import {
+  hasForgottenPurges,
+  type PurgeFence,
   type PurgeRecord,
   type PurgeRecordSource,
   purgeCursorOf,
   type ReplicatedPurgePage,
+  readAllPurges,
+  readPurgeFences,
   readPurgeRecords,
   readReplicatedPurges,
 } from './storage/purge-records.ts';
@@ -255,10 +258,7 @@ export class Database {
 
   /** `new_edits: false`: joins revisions that were made elsewhere. Returns only the failures. */
   async insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions = {}): Promise<EditOutcome[]> {
-    const outcomes = await this.#throughGate(options, async () => {
-      const { admitted, refused } = screenOutdatedCopies(this.#context, revisions);
-      return refused.concat(await this.admission.insert(admitted, options));
-    });
+    const outcomes = await this.#throughGate(options, () => this.admission.insert(revisions, options));
     return outcomes.filter((outcome) => outcome.kind === 'failed');
   }
 
@@ -291,13 +291,27 @@ export class Database {
     return readReplicatedPurges(this.#purgeRecordSource(), after, this.purgedInfosLimit());
   }
 
+  /** The purges of a document that this replica remembers. */
+  purgeFencesOf(id: string): readonly PurgeFence[] {
+    return this.#counters.purgeSequence === 0 ? [] : readPurgeFences(this.#purgeRecordSource(), id);
+  }
+
+  hasForgottenPurges(): boolean {
+    return hasForgottenPurges(this.#purgeRecordSource());
+  }
+
+  /** All purges in pages, from a snapshot of the store that was taken in this tick of the event loop. */
+  allPurges(snapshot: StoreReader): Iterable<readonly ReplicatedPurge[]> {
+    return readAllPurges(this.#purgeRecordSource(snapshot), this.purgedInfosLimit());
+  }
+
   /** The cursor after the last purge. Undefined: there has been none. */
   purgeCursor(): string | undefined {
     return this.#counters.purgeSequence === 0 ? undefined : purgeCursorOf(this.#purgeRecordSource());
   }
 
-  #purgeRecordSource(): PurgeRecordSource {
-    const { keys, store } = this.#records;
+  #purgeRecordSource(store: StoreReader = this.#records.store): PurgeRecordSource {
+    const { keys } = this.#records;
     return { keys, get: (key) => store.get(key), purgeSequence: this.#counters.purgeSequence };
   }
 

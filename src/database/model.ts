@@ -167,9 +167,9 @@ export interface ReplicatedRevision extends ValidatableWrite {
   readonly marks?: string | undefined;
   /**
    * Present when a client brings the revision, because its clock may be wrong. Without a stamp, the revision then counts
-   * as made at its arrival.
+   * as made at its arrival. `madeMs` is the time at which it was made, by a node's clock, if the client can tell.
    */
-  readonly from?: { readonly user: string | undefined } | undefined;
+  readonly from?: { readonly user: string | undefined; readonly madeMs?: number | undefined } | undefined;
   /** How long before its arrival a device has made the revision. `stamp` then has the time of the arrival. */
   readonly ageMs?: number | undefined;
 }

@@ -55,7 +55,7 @@ const arrivalPrefix = '>';
 /** Neither the name of a node nor the encoded one of a user has this character. */
 const deletionSuffix = /#(document|side)(?:@(\d+))?$/;
 /** Nodes whose clocks differ by more than this refuse each other. */
-const skewMsMax = 60_000;
+export const clockSkewMsMax = 60_000;
 
 export const earliestHlcTime: HlcTime = { ms: 0, counter: 0 };
 
@@ -124,7 +124,7 @@ export function hlcStampOfDeviceEdit(
     .filter((stamp) => !parseHlcStampAuthor(stamp).isArrivalTime)
     .reduce(laterHlcTime, earliestHlcTime);
   const madeMs = arrival.ms - ageMs;
-  if (ageMs < 0 || madeMs < seen.ms - skewMsMax) return arrival;
+  if (ageMs < 0 || madeMs < seen.ms - clockSkewMsMax) return arrival;
   const deletion = deleted && ({ deletes: 'document', arrivedMs: arrival.ms } as const);
   const node = encodeHlcStampAuthor({ ...parseHlcStampAuthor(arrival), isArrivalTime: false, ...deletion });
   return { ...nextHlcTime(seen, madeMs), node };

@@ -209,6 +209,8 @@ const data: Checks = {
     expect((await request('GET', `${path}/d`)).json.reason).toBe('deleted');
     expect((await request('PUT', `${path}/d?new_edits=false`, { _rev: '44-a' })).status).toBe(403);
     expect((await request('PUT', `${path}/d?new_edits=false`, { _rev: '45-a' })).status).toBe(201);
+    await request('POST', `${path}/_purge`, { d: ['45-a'] });
+    expect((await request('PUT', `${path}/d?new_edits=false`, { _rev: '45-a' })).status).toBe(403);
   },
   'instance-start-time': async () => {
     const [one, other] = [await newDatabase(), await newDatabase()];

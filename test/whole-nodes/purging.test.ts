@@ -51,7 +51,7 @@ it.each([
       // The other side has only the ancestor.
       const { rev } = await ok(host, `PUT /notes/${purged}`, await ok(host, `GET /notes/${purged}`));
       await ok(host, 'POST /notes/_purge', { [purged]: [rev], [again]: [old._rev] });
-      await ok(host, 'POST /notes/_bulk_docs', { new_edits: false, docs: [old] });
+      await ok(host, `PUT /notes/${again}`, {});
     }
     await events[event](world, heal);
     heal();

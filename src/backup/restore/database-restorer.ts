@@ -57,6 +57,7 @@ export class DatabaseRestorer {
   readonly #outcomeCounts: RestoreOutcomeCounts = new Map();
   readonly #notes: string[];
   readonly #isNew: boolean;
+  readonly #isInUse: boolean;
   readonly #rights: DatabaseRightsRestorer;
   #previousId: string | undefined;
   #metadata = noMetadata;
@@ -73,6 +74,7 @@ export class DatabaseRestorer {
     this.#requests = new RestoreRequestSender(node, this.#path);
     this.#notes = prepared.notes;
     this.#isNew = prepared.isNew;
+    this.#isInUse = prepared.isInUse;
     this.#rights = prepared.rights;
   }
 
@@ -84,8 +86,11 @@ export class DatabaseRestorer {
     if (kind === 'data')
       return this.#last?.contents.add(Buffer.from((JSON.parse(text) as { readonly data: string }).data, 'base64'));
     await this.#finishLast();
-    if (kind === 'attachments') this.#metadata = JSON.parse(text) as BackupLeafMetadata;
-    else if (kind === 'doc') {
+    if (kind === 'attachments') {
+      const { purges, ...metadata } = JSON.parse(text) as BackupLeafMetadata & { readonly purges?: readonly object[] };
+      this.#metadata = metadata;
+      if (purges !== undefined) await this.#restorePurges(purges);
+    } else if (kind === 'doc') {
       const document = parseBackupLeafRevision(text.slice('{"doc":'.length, -1), this.#metadata, this.#previousId);
       this.#metadata = noMetadata;
       this.#previousId = document.id;
@@ -106,6 +111,12 @@ export class DatabaseRestorer {
     const { ids, name, journal } = this.#options;
     if (ids === undefined) await journal.end(name);
     return { name, outcomeCounts: this.#outcomeCounts, notes: this.#notes };
+  }
+
+  /** A database that is in use has its own purges, and a restore removes nothing from it. */
+  async #restorePurges(purges: readonly object[]): Promise<void> {
+    if (this.#isInUse) return;
+    for (const reason of await this.#requests.writePurges(purges)) this.#notes.push(`A purge is forgotten: ${reason}`);
   }
 
   async #finishLast(): Promise<void> {
@@ -209,6 +220,7 @@ export class DatabaseRestorer {
 
 interface PreparedDatabase {
   readonly isNew: boolean;
+  readonly isInUse: boolean;
   readonly notes: string[];
   readonly rights: DatabaseRightsRestorer;
 }
@@ -249,5 +261,5 @@ async function prepareDatabase(node: RunningNodeClient, options: DatabaseRestore
   // The rights come last, so the next restore finishes the work of one that ends in between.
   await rights.applyRights(inUse);
   if (ids === undefined || inUse === undefined) rightsReport.databases.push(rights.outcome);
-  return { isNew, notes, rights };
+  return { isNew, isInUse: inUse !== undefined, notes, rights };
 }

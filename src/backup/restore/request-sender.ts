@@ -62,6 +62,14 @@ export class RestoreRequestSender {
     });
   }
 
+  /** Gives the reasons for the purges that do not arrive. */
+  writePurges(purges: readonly object[]): Promise<readonly RestoreRefusalReason[]> {
+    return this.sendInHalves<object, RestoreRefusalReason>(purges, {
+      send: (some) => this.#post([], asJson(JSON.stringify({ purges: some }))),
+      onRowRefused: async (_, error) => [(error as Error).message],
+    });
+  }
+
   /** Sends a request that changes nothing. @throws NodeAdminRequestError when the node is gone, or of an older release */
   async probe(): Promise<void> {
     await this.#post([], inline([], 'revisions'));

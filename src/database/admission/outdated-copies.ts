@@ -1,10 +1,15 @@
 /**
- * Keeps a device or a replicator that was away for long from bringing a deleted document back. `Database` passes the
- * revisions of clients through here before it joins them.
+ * Keeps the old copy of a device or a replicator from bringing a purged or deleted document back. apply-writes.ts asks here for
+ * each unknown revision that a client brings. A refused revision stays with its sender, whose other documents pass.
  *
- * A deletion ends the revisions that it was made from. But a graph keeps only `_revs_limit` of them, so an older one that a
+ * A purge names its revisions. The same content makes the same revision, so only a time tells a copy from a new write, and
+ * replicators name no time.
+ *
+ *     purged at 200: 2-b 1-a         arrives 2-b  →  403         arrives 1-a, made at 300  →  stored
+ *
+ * A deletion or a purge ends the revisions before it. But a graph keeps only `_revs_limit` of them, so an older one that a
  * client still holds looks like a live branch. It may also be one: an edit of such an old copy, or a new document with the same id.
- * Nothing tells them apart, so the revision is refused, and stays with its sender.
+ * Nothing tells them apart.
  *
  *     here: 1,502 deleted … 503      arrives 2-b  →  403
  */
@@ -12,43 +17,59 @@
 import { formatRevisionId, generationOf } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
-import { failure } from '../../errors/errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import { graveRevisionsMax } from '../../leaderless/core/graves.ts';
-import { readUnlessDamaged } from '../../store/damaged-values.ts';
-import type { EditOutcome, ReplicatedRevision } from '../model.ts';
-import { type DocumentReadContext, readDocumentHeadRecord } from '../reading/reads.ts';
-import { decodeDocumentHead, decodeDocumentHeadSummary } from '../storage/records.ts';
+import type { ReplicatedRevision } from '../model.ts';
+import type { PurgeFence } from '../storage/purge-records.ts';
+import type { DocumentHead } from '../storage/records.ts';
+import { purgeNames } from '../writing/purge-fence.ts';
+import type { WriteBatch } from '../writing/write-batch.ts';
 
 /** A low `_revs_limit` must not turn ordinary concurrent edits away. */
 const generationsBehindMin = graveRevisionsMax;
 
-const reason =
+const purgedReason =
+  'This revision was purged, and a copy cannot bring it back. Write the document anew, or restore it from a backup.';
+const behindPurgeReason =
+  'The document was purged, and this revision is older than the history that it had. Write the document anew at a node.';
+const behindDeletionReason =
   'The document is deleted, and this revision is older than the history that is kept of it. Delete it, and write the document anew.';
 
-export function screenOutdatedCopies(
-  context: DocumentReadContext,
-  arrivals: readonly ReplicatedRevision[],
-): { readonly admitted: readonly ReplicatedRevision[]; readonly refused: readonly EditOutcome[] } {
-  const [admitted, refused]: [ReplicatedRevision[], EditOutcome[]] = [[], []];
-  for (const arrival of arrivals) {
-    if (!isBehindDeletion(context, arrival)) admitted.push(arrival);
-    else refused.push({ kind: 'failed', id: arrival.id, error: failure('forbidden', reason) });
-  }
-  return { admitted, refused };
+export function checkOutdatedCopy(
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
+  arrival: ReplicatedRevision,
+): TercetError | undefined {
+  const { author, from, id, revision } = arrival;
+  // A restore has no author.
+  if (author === undefined) return undefined;
+  const fences = batch.purgeFencesOf(id).filter(({ timeMs }) => (from?.madeMs ?? 0) <= timeMs);
+  if (fences.some((fence) => purgeNames(fence, revision))) return failure('forbidden', purgedReason);
+  if (arrival.deleted) return undefined;
+  if (fences.some((fence) => isBehindPurge(fence, head, arrival))) return failure('forbidden', behindPurgeReason);
+  return isBehindDeletion(head, arrival) ? failure('forbidden', behindDeletionReason) : undefined;
 }
 
-function isBehindDeletion(context: DocumentReadContext, { deleted, from, id, path }: ReplicatedRevision): boolean {
-  // Other replicas and restores send no `from`.
-  if (deleted || from === undefined) return false;
-  const record = readUnlessDamaged(() => readDocumentHeadRecord(context, id));
-  const summary = record && decodeDocumentHeadSummary(record);
-  if (summary?.deleted !== true || generationOf(summary.winner) - path.start < generationsBehindMin) return false;
-  const { graph, winner } = decodeDocumentHead(id, record!);
-  const kept = revisionPathOf(graph, winner);
-  // The oldest revision of the graph still names its parent.
-  if (path.start >= kept.start - kept.ids.length) return false;
-  const known = path.ids.map((digest, back) =>
-    findRevisionGraphNode(graph, formatRevisionId(path.start - back, digest)),
+function isBehindPurge(
+  { ancestors, revisions }: PurgeFence,
+  head: DocumentHead | undefined,
+  { path }: ReplicatedRevision,
+): boolean {
+  const distances = [...revisions, ...ancestors].map((revision) => generationOf(revision) - path.start);
+  return (
+    distances.every((distance) => distance > 0) &&
+    distances.some((distance) => distance >= generationsBehindMin) &&
+    (head === undefined || knownNodesOf(head, path).length === 0)
   );
-  return known[0] === undefined && !known.some((node) => node?.deleted === true);
+}
+
+function isBehindDeletion(head: DocumentHead | undefined, { path }: ReplicatedRevision): boolean {
+  if (head?.deleted !== true || generationOf(head.winner) - path.start < generationsBehindMin) return false;
+  const kept = revisionPathOf(head.graph, head.winner);
+  // The oldest revision of the graph still names its parent.
+  return path.start < kept.start - kept.ids.length && !knownNodesOf(head, path).some(({ deleted }) => deleted);
+}
+
+function knownNodesOf({ graph }: DocumentHead, { ids, start }: ReplicatedRevision['path']) {
+  return ids.flatMap((digest, back) => findRevisionGraphNode(graph, formatRevisionId(start - back, digest)) ?? []);
 }

@@ -72,6 +72,11 @@ export function readPurgeFences(source: PurgeRecordSource, id: string): readonly
   return read<PurgeFence[]>(source, source.keys.ofText(databaseKeyKinds.purgeFence, id)) ?? [];
 }
 
+/** Records expire in their order. */
+export function hasForgottenPurges(source: PurgeRecordSource): boolean {
+  return source.purgeSequence > 0 && recordAt(source, 1) === undefined;
+}
+
 function writeFences(batch: WriteBatch, id: string, fences: readonly PurgeFence[]): void {
   const key = batch.purgeRecords.keys.ofText(databaseKeyKinds.purgeFence, id);
   batch.add(fences.length === 0 ? { kind: 'delete', key } : putJsonRecordOperation(key, fences));
@@ -158,6 +163,15 @@ export function readReplicatedPurges(
     items += revisions.length + ancestors.length + Math.floor(fences.length / fencesPerItem);
   }
   return { purges, through: purgeCursorOf(source, through), hasMore: through < source.purgeSequence, ...gap };
+}
+
+/** All purges that the replica remembers, in pages. */
+export function* readAllPurges(source: PurgeRecordSource, limit: number): Generator<readonly ReplicatedPurge[]> {
+  for (let after: string | undefined, hasMore = source.purgeSequence > 0; hasMore; ) {
+    const page = readReplicatedPurges(source, after, limit);
+    if (page.purges.length > 0) yield page.purges;
+    [after, hasMore] = [page.through, page.hasMore];
+  }
 }
 
 /** The records from a sequence on, oldest first. */

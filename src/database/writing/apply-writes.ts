@@ -28,6 +28,7 @@ import { assert, failure, TercetError } from '../../errors/errors.ts';
 import { decideRevisionQuarantine } from '../../leaderless/core/graves.ts';
 import { isDamagedDataError, readUnlessDamaged } from '../../store/damaged-values.ts';
 import { checkAttachmentCountLimit, checkRevisionGraphLimits } from '../admission/document-limits.ts';
+import { checkOutdatedCopy } from '../admission/outdated-copies.ts';
 import {
   fieldVersionsForIncomingRevision,
   fieldVersionsForNewEdit,
@@ -61,7 +62,7 @@ export interface RevisionWriteSettings extends RevisionCreationSettings {
   readonly forgetsBranches?: boolean;
   /** Whether an entry of a log is applied. Its leader has given each revision a sequence, so every replica must. */
   readonly isEntry?: boolean;
-  /** Whether a client brings the replicated revisions, and so may write a purged one again; see purge-fence.ts. */
+  /** Whether a client brings the replicated revisions. Its old copies are refused, and its new writes pass a purge. */
   readonly isOfClient?: boolean;
 }
 
@@ -169,6 +170,8 @@ export function applyReplicatedRevision(
     const tooLong = completeKnown(batch, head, arrival, settings);
     return tooLong === undefined ? written : failed(id, tooLong);
   }
+  const outdated = settings.isOfClient ? checkOutdatedCopy(batch, present, arrival) : undefined;
+  if (outdated !== undefined) return failed(id, outdated);
   const tooMany = checkAttachmentCountLimit(arrival, head);
   if (tooMany !== undefined) return failed(id, tooMany);
   const find = createAncestorAttachmentFinder(batch, head, arrival);

@@ -11,6 +11,7 @@
 import { usesLogReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { EditOutcome, ReplicatedRevision } from '../../database/model.ts';
+import { purgeNames } from '../../database/writing/purge-fence.ts';
 import {
   deriveRevisionId,
   generationOf,
@@ -20,7 +21,7 @@ import {
   revisionDigestOf,
 } from '../../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
-import { encodeHlcStampAuthor } from '../../document/hlc-stamp.ts';
+import { clockSkewMsMax, encodeHlcStampAuthor } from '../../document/hlc-stamp.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { fieldVersionsLengthMax } from '../../document/merge/field-versions.ts';
 import { failure } from '../../errors/errors.ts';
@@ -87,24 +88,35 @@ export async function insertDeviceRevisions(
   const { clock } = services;
   const stamp = { ms: Math.floor(clock.now() - (clock.monotonic() - startedAtMs)), counter: 0, node };
   const rule = services.databases.replication(database.name).settings?.resolver ?? database.resolver();
-  const ageOf = ({ deleted, id, revision }: ReplicatedRevision) => {
-    const ageMs = ownJsonField(ages, `${revision} ${id}`);
-    // Like a node's deletion, that of a device may win only if it was made under the rule.
-    return typeof ageMs === 'number' && (!deleted || rule === 'last-write-wins') ? ageMs : undefined;
+  const withOrigin = (each: ReplicatedRevision): ReplicatedRevision => {
+    const age = ownJsonField(ages, `${each.revision} ${each.id}`);
+    const ageMs = typeof age === 'number' ? age : undefined;
+    return {
+      ...each,
+      stamp,
+      from: { user: each.from?.user, madeMs: ageMs === undefined ? undefined : stamp.ms - ageMs },
+      // Like a node's deletion, that of a device may win only if it was made under the rule.
+      ageMs: !each.deleted || rule === 'last-write-wins' ? ageMs : undefined,
+      parents: provenParents(each, merges.get(each.revision)),
+      marks: rule === 'last-write-wins' ? undefined : fieldVersionsFor(each, fieldVersions),
+    };
   };
-  const stamped = revisions.map((each) => ({
-    ...each,
-    stamp,
-    ageMs: ageOf(each),
-    parents: provenParents(each, merges.get(each.revision)),
-    marks: rule === 'last-write-wins' ? undefined : fieldVersionsFor(each, fieldVersions),
-  }));
+  const stamped = revisions.map(withOrigin).filter((each) => !wasPurgedSince(database, each));
   const failed = await database.insert(stamped, writeOptions);
   if (!usesLogReplication(services.databases.replication(database.name))) return failed;
   // The log names one parent of a revision. The other sides end only once their merge has been taken.
   const refused = new Set(failed.map(({ id }) => id));
   const tombstones = stamped.filter(({ id }) => !refused.has(id)).flatMap(tombstonesForMergedSides);
   return tombstones.length === 0 ? failed : [...failed, ...(await database.insert(tombstones, writeOptions))];
+}
+
+/**
+ * A device sends its last edits again after a broken connection. It forgets a purged one at its next pull, but would keep a refused
+ * one. So the revision counts as taken, unless the difference of the clocks may hide that it is a new write.
+ */
+function wasPurgedSince(database: Database, { from, id, revision }: ReplicatedRevision): boolean {
+  const latestMs = (from?.madeMs ?? Number.POSITIVE_INFINITY) + clockSkewMsMax;
+  return database.purgeFencesOf(id).some((fence) => latestMs < fence.timeMs && purgeNames(fence, revision));
 }
 
 /** A merge ignores field versions that it cannot read, so only their size counts here. */

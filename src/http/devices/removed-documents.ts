@@ -12,14 +12,18 @@ import {
 export async function createSyncRemovalInfoLookup(
   database: Database,
 ): Promise<(document: SyncedDocument, isSent: boolean) => SyncedDocumentRemovalInfo> {
-  const purged = new Set<string>();
-  let recorded = 0;
+  // The records of earlier releases have no fences.
+  const latest = new Set<string>();
   // Even a scan that finds nothing steps over the deleted keys behind its range, of which the feed has many.
-  for await (const records of database.counters.purgeSequence > 0 ? database.purgeRecords() : []) {
-    for (const { id } of records) purged.add(id);
-    recorded += records.length;
-  }
-  const others = database.counters.purgeSequence > recorded ? 'perhaps' : undefined;
+  for await (const records of database.counters.purgeSequence > 0 ? database.purgeRecords() : [])
+    for (const { id, revisions } of records) if (revisions.length > 0) latest.add(id);
+  const hasForgotten = database.hasForgottenPurges();
+  const purgedOf = (id: string) => {
+    const fences = database.purgeFencesOf(id);
+    if (latest.has(id) || fences.some(({ revisions }) => revisions.length > 0)) return 'yes';
+    // A purge from a backup names no leaves. The device may have the last copy of an edit that came after the backup.
+    return fences.length > 0 || hasForgotten ? 'perhaps' : undefined;
+  };
   // Graves outlive a switch to another strategy.
   const historyInGrave = (id: string) =>
     formatRevisionHistory(
@@ -27,6 +31,6 @@ export async function createSyncRemovalInfoLookup(
     );
   return ({ history, id }, isSent) => ({
     known: isSent && history ? undefined : history || historyInGrave(id),
-    purged: purged.has(id) ? 'yes' : others,
+    purged: purgedOf(id),
   });
 }

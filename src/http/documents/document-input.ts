@@ -315,7 +315,7 @@ export function buildReplicatedRevision(
   const { revision, deleted, body, stamp } = parsed;
   if (revision === undefined) throw missingRevError();
   const path = parsed.path ?? { start: generationOf(revision), ids: [revisionDigestOf(revision)] };
-  const from = principal.isPeer ? undefined : { user: principal.name };
+  const from = principal.isPeer ? undefined : { user: principal.name, madeMs: stamp?.ms };
   const contents = attachments.map((attachment) => clampRevpos(attachment, generationOf(revision)));
   return { id, revision, path, deleted, body, attachments: contents, stamp, from, author: principal };
 }

@@ -20,7 +20,7 @@
 
 import { createHash } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
-import type { DocumentRevision } from '../../database/model.ts';
+import type { DocumentRevision, ReplicatedPurge } from '../../database/model.ts';
 import type { DatabaseSnapshotReader } from '../../database/reading/snapshot.ts';
 import {
   isDbLockedByRestore,
@@ -161,6 +161,7 @@ interface BackupSnapshot {
   readonly database: Database;
   readonly settings: object;
   readonly snapshot: DatabaseSnapshotReader;
+  readonly purgePages: Iterable<readonly ReplicatedPurge[]>;
   /** Describes the missing data. It has each value that the disk has damaged, as far as the snapshot has been read. */
   readonly lacks: string[];
 }
@@ -175,7 +176,7 @@ function takeSnapshot(
   const lacks = isUnfinished ? [`the rest of ${database.name}, whose restore has not ended`] : [];
   if (database.hasLostData) lacks.push(`the earlier documents of ${database.name}: all its copies were lost`);
   const snapshot = database.readSnapshot(store, recordLoss(lacks, `data of ${database.name}`));
-  return { database, settings: settingsOf(exchange, database), snapshot, lacks };
+  return { database, settings: settingsOf(exchange, database), snapshot, purgePages: database.allPurges(store), lacks };
 }
 
 /** Returns a handler that records damage, and throws any other error again. */
@@ -200,11 +201,16 @@ function settingsOf(exchange: HttpExchange, database: Database): object {
 
 async function writeDatabase(
   lines: BackupLineWriter,
-  { database, lacks, settings, snapshot }: BackupSnapshot,
+  { database, lacks, purgePages, settings, snapshot }: BackupSnapshot,
 ): Promise<void> {
   const { name } = database;
   lines.json(settings);
   try {
+    for (const purges of purgePages) {
+      // Earlier releases refuse a line of a new kind, and take this one for a leaf without attachments.
+      lines.json({ attachments: [], purges });
+      await lines.flushIfFull();
+    }
     for await (const document of snapshot.documents) {
       await writeLeaf(lines, snapshot, document).catch((error: unknown) =>
         recordLoss(lacks, `the document ${JSON.stringify(document.id)} of ${name}`)(error),

@@ -41,6 +41,7 @@ import {
   storeIncomingAttachments,
 } from '../documents/document-input.ts';
 import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
+import { parseRestoredPurge } from '../documents/restored-purges.ts';
 import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import {
@@ -117,6 +118,7 @@ async function restoreAll(
 ): Promise<void> {
   const [documents, origins] = [listIn(body, 'docs'), listIn(body, 'origins')];
   if (documents.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
+  await database.insertPurges(listIn(body, 'purges').map(parseRestoredPurge), exchange.writeOptions);
   const isEdit = ownJsonField(body, 'new_edits') === true;
   const refused: object[] = [];
   const writes = new Array<Write | undefined>(documents.length);

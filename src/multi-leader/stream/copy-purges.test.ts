@@ -4,6 +4,7 @@
  *
  * 1. The replicas have the same leaves.
  * 2. A purged revision cannot be read, and none of its ancestors is a leaf, unless a client may have written it again.
+ *    An old copy that a replicator pushes to any node is no such write.
  * 3. A write stays, unless it or a revision made from it was purged by a purge of which its node had not heard.
  */
 
@@ -26,6 +27,7 @@ import { MultiLeaderStreamServer } from './stream-server.ts';
 import { applyChangeBatch } from './write-changes.ts';
 
 const { signal } = new AbortController();
+const replicator = { name: undefined, roles: ['_admin'], isAdmin: true };
 
 async function openLeader(name: string, now: () => number) {
   const clock = { ...systemClock, now };
@@ -70,7 +72,7 @@ const lacks = (replica: Database, revision: string) =>
 const lineOf = ({ path }: RevisionWithHistory) => path.ids.map((id, back) => `${path.start - back}-${id}`);
 
 const anyStep = fc.record({
-  kind: fc.constantFrom('edit', 'edit', 'restore', 'purge', 'pull', 'pull', 'pull', 'empty'),
+  kind: fc.constantFrom('edit', 'edit', 'restore', 'push', 'purge', 'pull', 'pull', 'pull', 'empty'),
   at: fc.nat(2),
   pick: fc.nat(11),
 });
@@ -101,6 +103,9 @@ async function expectLawToHold(skewMs: number, steps: readonly Step[]): Promise<
       const isNew = lacks(replica, old.revision);
       expect(await replica.insert([pick >= 6 ? old : { ...old, stamp: undefined }])).toEqual([]);
       if (isNew) wrote(old.revision);
+    } else if (kind === 'push' && writes.length > 0) {
+      const old = writes[pick % writes.length]!.leaf;
+      await replica.insert([{ ...old, stamp: undefined, author: replicator, from: { user: undefined } }]);
     } else if (kind === 'purge' && leaf !== undefined) {
       await replica.purge(new Map([['a', [leaf.revision]]]));
       purges.push({ line: lineOf(leaf), ms });
@@ -135,6 +140,11 @@ async function expectLawToHold(skewMs: number, steps: readonly Step[]): Promise<
 test('a purge reaches every leader, and takes no other write with it', async () => {
   const steps = fc.array(anyStep, { minLength: 10, maxLength: 40 });
   await fc.assert(fc.asyncProperty(fc.constantFrom(0, 0, 5_000, -5_000), steps, expectLawToHold), { numRuns: 100 });
+});
+
+test('a purge takes the old copy that a replicator has pushed to a leader that had not heard of it', async () => {
+  const steps = (['edit', 'purge', 'push'] as const).map((kind) => ({ kind, at: kind === 'push' ? 1 : 0, pick: 0 }));
+  await expectLawToHold(0, steps);
 });
 
 test('two leaders that each purge one side of a conflict also purge the ancestor that a third one still shows', async () => {

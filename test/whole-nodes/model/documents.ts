@@ -61,8 +61,8 @@ export function tokensOf({ _attachments = {}, text = '', ...fields }: Revision):
 export class Documents {
   /** All settings that the database has had, or may have got by a switch. */
   readonly replications: Replication[];
-  /** The clients that have had the chance to write a purged revision again. */
-  readonly oldRevisionsComeFrom = new Set<'PouchDB' | 'restore' | 'set-back'>();
+  /** The events that may have brought a purged revision back. */
+  readonly oldRevisionsComeFrom = new Set<'restore' | 'set-back'>();
   readonly #name: string;
   readonly #ledger: Ledger;
   readonly #writes = new Map<string, Write>();
@@ -129,11 +129,6 @@ export class Documents {
       this.#shown.add(token);
       this.#checkRefused(write);
     }
-  }
-
-  hasEditOfDevice({ _deleted, ...revision }: Revision): boolean {
-    const isIn = ({ id, token }: Write) => id === revision._id && (_deleted === true || token in revision);
-    return [...this.#writes.values()].some((write) => write.isOfDevice === true && isIn(write));
   }
 
   /** Whether only a node can have joined the edits of a revision that {@link see} has passed. Live editors join their texts. */

@@ -73,9 +73,7 @@ export const step: Step = {
     if (again !== undefined) world.say(`anna writes ${name}/${id} again at ${host.name}: ${textOf(again)}`);
     world.endings.check.push(async () => {
       if (operator.losses > losses || documents.oldRevisionsComeFrom.has('set-back')) return;
-      // A device sends its edit again when the answer was lost.
-      const checked = purged.filter((leaf) => !documents.hasEditOfDevice(leaf));
-      if (again === undefined && documents.oldRevisionsComeFrom.size === 0) await expectGone(world, database, checked);
+      if (again === undefined && documents.oldRevisionsComeFrom.size === 0) await expectGone(world, database, purged);
       if (again?.status === 201 && !(await agreedLeaves(world, database)).some(({ _id }) => _id === id))
         throw new BrokenPromise(
           'acknowledged writes stay',

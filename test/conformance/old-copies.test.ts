@@ -1,0 +1,241 @@
+/**
+ * The law of old copies. While a database remembers a purge, no unchanged copy brings a purged revision back, whichever client has it,
+ * and the client's sync goes on. A new write, an edit of the copy and a restore are stored.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import PouchDB from 'pouchdb';
+import memoryAdapter from 'pouchdb-adapter-memory';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { runBackupCommand } from '../../src/cli/backup.ts';
+import { runRestoreCommand } from '../../src/cli/restore.ts';
+import { connectReplicas } from '../../src/client/replicas.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { openTestCluster, type TestCluster } from '../../src/testing.ts';
+import { idsIn, LoneNode } from '../device/lone-node.ts';
+import { ask } from './node-requests.ts';
+
+PouchDB.plugin(memoryAdapter);
+
+const waitOptions = { timeout: 10_000, interval: 10 };
+const lone = new LoneNode();
+let cluster: TestCluster;
+let directory: string;
+
+beforeAll(async () => {
+  [cluster, directory] = await Promise.all([openTestCluster(), mkdtemp(join(tmpdir(), 'tercet-copies-'))]);
+  lone.node = cluster.nodes[0]!;
+});
+afterAll(() => Promise.all([cluster.close(), rm(directory, { recursive: true })]));
+
+async function ok(line: string, body?: unknown, at = 0) {
+  const { json, status } = await ask(cluster.nodes[at]!, line, body, { accept: 'application/json' });
+  expect(status, `${line} ${JSON.stringify(json)}`).toBeLessThan(300);
+  return json;
+}
+
+async function create(strategy: string): Promise<string> {
+  const name = `notes-${randomUUID()}`;
+  await ok(`PUT /${name}?strategy=${strategy}`);
+  return name;
+}
+
+/** Tombstones count too. */
+async function expectIds(name: string, ids: readonly string[]): Promise<void> {
+  for (const at of cluster.nodes.keys()) {
+    const listed = async () => (await ok(`GET /${name}/_changes`, undefined, at)).results as { id: string }[];
+    await vi.waitFor(async () => expect((await listed()).map(({ id }) => id).sort()).toEqual(ids), waitOptions);
+  }
+}
+
+async function purge(name: string, ...ids: readonly string[]): Promise<void> {
+  for (const id of ids) {
+    const leaves: { ok: { _rev: string } }[] = await ok(`GET /${name}/${id}?open_revs=all`);
+    await ok(`POST /${name}/_purge`, { [id]: leaves.map((leaf) => leaf.ok._rev) });
+  }
+}
+
+/** Makes the document outgrow `_revs_limit`, in steps that all replicas can follow. Returns its revision. */
+async function outgrow(name: string, id: string): Promise<string> {
+  let revision = '';
+  for (let step = 0; step < 2; step++) {
+    const { _revisions } = await ok(`GET /${name}/${id}?revs=true`);
+    const ids = [...Array.from({ length: 550 }, () => randomUUID().replaceAll('-', '')), ..._revisions.ids];
+    revision = (await ok(`PUT /${name}/${id}?new_edits=false`, { _revisions: { start: ids.length, ids } })).rev;
+    for (const at of cluster.nodes.keys())
+      await vi.waitFor(
+        async () => expect((await ok(`GET /${name}/${id}`, undefined, at))._rev).toBe(revision),
+        waitOptions,
+      );
+  }
+  return revision;
+}
+
+async function runCommand(command: typeof runBackupCommand, name: string): Promise<void> {
+  const printing = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => printing.mockRestore());
+  const code = await command([join(directory, name), '--url', cluster.urls[0]!, '--database', name]);
+  expect(code, printing.mock.calls.join()).toBe(0);
+}
+
+function openPouch(name: string) {
+  const local = new PouchDB(name, { adapter: 'memory' });
+  onTestFinished(async () => void (await local.destroy()));
+  const remoteAt = (at: number) => {
+    const fetch = async (url: string, { body, headers, method }: RequestInit) => {
+      const init = { body, headers: [...(headers as Headers)], method } as RequestInit;
+      const answer = await cluster.nodes[at]!.fetch(url, init);
+      return Object.assign(answer, { buffer: async () => Buffer.from(await answer.arrayBuffer()) });
+    };
+    return new PouchDB(`http://localhost/${name}`, { fetch, skip_setup: true });
+  };
+  /** Compares all documents, and gives the ids that the node refuses. */
+  const push = async (at: number) => {
+    const denied: string[] = [];
+    const pushing = local.replicate.to(remoteAt(at), { checkpoint: false });
+    await pushing.on('denied', (refusal) => denied.push((refusal as { id: string }).id));
+    return denied.sort();
+  };
+  return { local, push, pull: () => local.replicate.from(remoteAt(0)) };
+}
+
+describe.each(replicationStrategyNames)('in a %s database', (strategy) => {
+  it('PouchDB brings back only the purged document that it has edited, also after a restore', async () => {
+    const name = await create(strategy);
+    const { local, pull, push } = openPouch(name);
+    const ids = ['again', 'behind', 'deleted', 'edited', 'long', 'same'];
+    for (const id of ids) await ok(`PUT /${name}/${id}`, {});
+    await ok(`DELETE /${name}/deleted?rev=${(await ok(`GET /${name}/deleted`))._rev}`);
+    await expectIds(name, ids);
+    await pull();
+    await ok(`PUT /${name}/behind`, await ok(`GET /${name}/behind`));
+    await outgrow(name, 'long');
+    await purge(name, ...ids);
+    await expectIds(name, []);
+    await ok(`PUT /${name}/again`, {});
+    await expectIds(name, ['again']);
+    await local.bulkDocs([{ ...(await local.get('edited')), n: 1 }, { _id: 'new' }]);
+
+    const [copies, written] = [
+      ['behind', 'deleted', 'long', 'same'],
+      ['again', 'edited', 'new'],
+    ];
+    expect(await push(1)).toEqual(copies);
+    await expectIds(name, written);
+
+    await runCommand(runBackupCommand, name);
+    await ok(`DELETE /${name}`);
+    await runCommand(runRestoreCommand, name);
+    expect(await push(0)).toEqual(copies);
+    await expectIds(name, written);
+  });
+
+  it('a restore of an older backup brings a purged document back', async () => {
+    const name = await create(strategy);
+    const { local, push } = openPouch(name);
+    await local.put({ _id: 'a' });
+    await push(0);
+    await runCommand(runBackupCommand, name);
+    await purge(name, 'a');
+    await expectIds(name, []);
+    await runCommand(runRestoreCommand, name);
+    await expectIds(name, ['a']);
+  });
+
+  it.for(['local', 'remote'])('a replication from a %s source brings no old copy back', async (kind) => {
+    const [target, other] = [await create(strategy), await create('multi-leader')];
+    for (const id of ['deleted', 'purged']) await ok(`PUT /${target}/${id}`, {});
+    await expectIds(target, ['deleted', 'purged']);
+    await ok('POST /_replicate', { source: target, target: other });
+    await ok(`DELETE /${target}/deleted?rev=${await outgrow(target, 'deleted')}`);
+    await purge(target, 'purged');
+    await ok(`PUT /${other}/new`, {});
+    const source = kind === 'local' ? other : `${cluster.urls[0]}/${other}`;
+    const { history } = await ok('POST /_replicate', { source, target });
+    expect(history[0]).toMatchObject({ docs_written: 1, doc_write_failures: 2 });
+    await expectIds(target, ['deleted', 'new']);
+    expect((await ok(`GET /${target}`)).doc_count).toBe(1);
+  });
+
+  /** The device sends its edit again, because the answer was lost. It made the edit at least `ageMs` before the purge. */
+  async function purgeBehindDevice(ageMs: number) {
+    const name = await create(strategy);
+    const { line, notes } = lone.phone(name);
+    await notes.synced();
+    let pushes = 0;
+    line.fetch = async (url, init) => {
+      if (!url.endsWith('_bulk_docs') || ++pushes > 2) return lone.fetch(url, init);
+      const body = (await new Response(init.body).json()) as { device: { ages: Record<string, number> } };
+      const { ages } = body.device;
+      for (const key of Object.keys(ages)) ages[key]! += ageMs;
+      const answer = await lone.fetch(url, { ...init, body: JSON.stringify(body) });
+      if (pushes === 2) return answer;
+      await expectIds(name, ['a']);
+      await purge(name, 'a');
+      throw new TypeError('no network');
+    };
+    await notes.put({ _id: 'a' });
+    await vi.waitFor(async () => expect([pushes, await idsIn(notes)]).toEqual([2, []]), waitOptions);
+    await notes.synced();
+    await expectIds(name, []);
+    return { name, notes };
+  }
+
+  it('a device forgets its purged edit, and may write the same document again', async () => {
+    const { name, notes } = await purgeBehindDevice(3_600_000);
+    await notes.put({ _id: 'a' });
+    await notes.synced();
+    await expectIds(name, ['a']);
+    expect(notes.sync.refused).toEqual([]);
+  });
+
+  it('a device keeps a purged edit aside that is too recent to be told from a new one', async () => {
+    const { notes } = await purgeBehindDevice(1_000);
+    expect(notes.sync.refused).toMatchObject([{ id: 'a', error: 'forbidden' }]);
+  });
+});
+
+it('after a restore a device sends no purged edit again, and drops no edit that came after the backup', async () => {
+  const name = await create('single-leader');
+  const first = lone.phone(name);
+  await ok(`PUT /${name}/reused`, {});
+  await purge(name, 'reused');
+  await first.notes.put({ _id: 'purged' });
+  await first.notes.synced();
+  await first.device.close();
+  await purge(name, 'purged');
+  await runCommand(runBackupCommand, name);
+  const second = lone.phone(name);
+  for (const _id of ['later', 'reused']) await second.notes.put({ _id, title: 'after the backup' });
+  await second.notes.synced();
+  await second.device.close();
+  await ok(`DELETE /${name}`);
+  await runCommand(runRestoreCommand, name);
+
+  const phones = [first, second].map(({ storage }) => lone.phone(name, { storage }));
+  const asideIds = () => phones.map(({ notes }) => notes.sync.refused.map(({ id }) => id));
+  await vi.waitFor(() => expect(asideIds()).toEqual([['purged'], ['reused']]), waitOptions);
+  await expectIds(name, ['later']);
+});
+
+it('a client that coordinates writes a purged revision again on all owners', async () => {
+  const name = await create('leaderless');
+  const urls = Object.fromEntries(cluster.urls.map((url, at) => [`n${at + 1}`, url]));
+  const notes = connectReplicas(urls).database(name, { w: 3 });
+  await expectIds(name, []);
+  const { rev } = await notes.put({ _id: 'a' });
+  await purge(name, 'a');
+  expect(await notes.put({ _id: 'a' })).toMatchObject({ rev });
+  await expectIds(name, ['a']);
+});
+
+it.for([{ id: 'a' }, { id: 'a', revisions: ['x'], ancestors: [], timeMs: 1 }, 7])(
+  'a restore refuses the purge %j',
+  async (purge) => {
+    const name = await create('single-leader');
+    expect((await ask(lone.node, `POST /${name}/_restore`, { purges: [purge] })).status).toBe(400);
+  },
+);
