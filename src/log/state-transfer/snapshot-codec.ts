@@ -59,7 +59,7 @@ const offered = json.object({
   identity: json.string,
   choice: json.partOf<ReplicationStrategyChoice>({}),
   /**
-   * `changes`: all records of documents that changed; every local document, bucket and purge; the keys of attachment chunks
+   * `changes`: all records of documents that changed; every local document, bucket, purge and fence; the keys of attachment chunks
    * without their content. `whole`: every record. `settings`: nothing but these, because the content of a database that is not
    * single-leader travels another way.
    */

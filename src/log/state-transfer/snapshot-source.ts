@@ -52,6 +52,7 @@ const alwaysScanned = [
   databaseKeyKinds.bucket,
   databaseKeyKinds.local,
   databaseKeyKinds.purge,
+  databaseKeyKinds.purgeFence,
 ] as const;
 /** The kinds with one record, by scope. Reading one by its key costs a fraction of a scan. */
 const singleKinds = {

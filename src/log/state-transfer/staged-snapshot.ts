@@ -38,7 +38,12 @@ const chunksPerRequest = 3;
 const overlaidAtOnce = 16;
 
 /** Records of these kinds are always sent in full. So records that were not sent have to be deleted here. */
-const replacedKinds = [databaseKeyKinds.bucket, databaseKeyKinds.local, databaseKeyKinds.purge] as const;
+const replacedKinds = [
+  databaseKeyKinds.bucket,
+  databaseKeyKinds.local,
+  databaseKeyKinds.purge,
+  databaseKeyKinds.purgeFence,
+] as const;
 
 export interface StagedSnapshotContext {
   readonly store: KeyValueStore;

@@ -1,6 +1,6 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import fc from 'fast-check';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   collectChanges,
   documentEdit,
@@ -18,7 +18,9 @@ import {
 import { dumpDatabaseRecords, transferSnapshot } from '../../../test/support/state-transfer.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
+import { purgeRetentionMs } from '../../database/storage/purge-records.ts';
 import { failure } from '../../errors/errors.ts';
+import { systemClock } from '../../runtime/system-clock.ts';
 import { databaseKeyKindOf, databaseKeyKinds, databaseKeyRange } from '../../store/keys.ts';
 import type { MemoryStore } from '../../store/memory-store.ts';
 
@@ -34,10 +36,10 @@ async function opened(...names: readonly string[]) {
 type Leader = Awaited<ReturnType<typeof opened>>['leader'];
 
 /** A follower that has applied the present log. */
-async function followerOf(log: ScriptedRaftLog): Promise<ScriptedLogReplica> {
+async function followerOf(log: ScriptedRaftLog, batchEntries = 3): Promise<ScriptedLogReplica> {
   await log.whenApplied();
   const follower = await openScriptedFollower();
-  await applyEntriesInBatches(follower, log.entries, [3]);
+  await applyEntriesInBatches(follower, log.entries, [batchEntries]);
   return follower;
 }
 
@@ -240,6 +242,24 @@ describe('A replica that the log no longer reaches', () => {
     expect(states[0]?.databases.map(({ scope }) => scope)).toEqual(['whole', 'whole']);
     await expectEqual(follower, leader);
     expect(follower.databases.get('ledger').read('a-5')).toEqual({ kind: 'missing' });
+  });
+
+  it('forgets the purges that the leader has forgotten, although it gets only changes', async () => {
+    const { log, leader, ledger } = await opened('ledger');
+    for (const id of ['a', 'b']) {
+      await writeDocument(ledger, id, {});
+      await log.whenApplied();
+      await purge(ledger, id);
+    }
+    const follower = await followerOf(log, 1);
+    const later = vi.spyOn(systemClock, 'now').mockReturnValue(Date.now() + 2 * purgeRetentionMs);
+    onTestFinished(() => later.mockRestore());
+    await ledger.setPurgedInfosLimit(1);
+    await log.whenApplied();
+    const { opened: states } = await transferSnapshot({ from: leader, to: follower });
+    expect(states[0]?.databases.map(({ scope }) => scope)).toEqual(['changes']);
+    expect(['a', 'b'].map((id) => follower.databases.get('ledger').purgeFencesOf(id).length)).toEqual([0, 1]);
+    await expectEqual(follower, leader);
   });
 
   it('gets a full snapshot in place of a state that was never the group’s', async () => {
