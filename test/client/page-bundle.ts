@@ -8,7 +8,7 @@ export function pageBundle(contents: string, options: object): string {
   const directory = mkdtempSync(join(tmpdir(), 'tercet-page-'));
   const outfile = join(directory, 'page.js');
   try {
-    const forPages = { platform: 'browser', target: 'es2022', packages: 'bundle', keepNames: false };
+    const forPages = { platform: 'browser', target: 'es2022', packages: 'bundle' };
     bundle({ ...forPages, stdin: { contents, resolveDir: root, loader: 'tsx' }, outfile, ...options });
     return readFileSync(outfile, 'utf8');
   } finally {

@@ -12,7 +12,7 @@ import { bundle, root } from '../end-to-end/build.ts';
 /** Each builds the program as its manual advises for a site. */
 const bundlers: Readonly<Record<string, (program: string, outdir: string) => unknown>> = {
   esbuild(program, outdir) {
-    const forPages = { platform: 'browser', target: 'es2022', packages: 'bundle', keepNames: false };
+    const forPages = { platform: 'browser', target: 'es2022', packages: 'bundle' };
     bundle({ ...forPages, entryPoints: [program], outdir, format: 'esm', splitting: true, minify: true });
   },
   async Vite(input, outDir) {

@@ -106,10 +106,7 @@ function compile(tree: string, unfinished: string, programs: readonly string[]):
   });
   const unfinishedMain = join(unfinished, mainName);
   copyFileSync(join(root, 'test', 'end-to-end', mainName), unfinishedMain);
-  // The help of `serve` is printed by the modules of a whole node.
-  execFileSync(process.execPath, [unfinishedMain, 'serve', '--help'], {
-    env: { ...process.env, KEEP_COMPILED: 'yes' },
-  });
+  execFileSync(process.execPath, [unfinishedMain], { env: { ...process.env, KEEP_COMPILED: 'yes' } });
 }
 
 function finish(unfinished: string, directory: string): string {
@@ -127,7 +124,8 @@ function finish(unfinished: string, directory: string): string {
 export function bundle(options: Readonly<Record<string, unknown>>): void {
   const { errors } = bundler().buildSync({
     ...{ bundle: true, platform: 'node', target: 'node20', packages: 'external' },
-    ...{ keepNames: true, logLevel: 'error' },
+    // Not `keepNames`: it names each closure as it is made, which slows every node.
+    logLevel: 'error',
     ...options,
   });
   if (errors.length > 0) throw new Error(`the build failed: ${JSON.stringify(errors)}`);
