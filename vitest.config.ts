@@ -23,12 +23,15 @@ export default defineConfig(({ mode }) => {
       env: isLong ? Object.fromEntries(switches) : {},
       // A process of its own for each file would read the same modules two hundred times: a quarter of the CPU time of all tests.
       isolate: false,
+      // Tests change their paths so often that V8's optimizer takes a quarter of the processor time, much of it for inlining.
+      execArgv: isLong ? [] : ['--no-turbo-inlining'],
       setupFiles: [
         'test/watchdog.ts',
         'test/native-modules.ts',
         'test/compiled-threads.ts',
         'test/seeded-cases.ts',
         'test/processor-time.ts',
+        'test/async-contexts.ts',
         ...setupFiles,
       ],
       server: { deps: { external: [nativeModules] } },
