@@ -7,13 +7,17 @@ import { longVariants, sourceFiles, testFiles, tierByPlace, tierOf } from './tie
 
 const texts = new Map(sourceFiles().map((path) => [path, readFileSync(join(root, path), 'utf8')]));
 
+const importsByFile = new Map(
+  [...texts].map(([path, text]) => {
+    const imports = [...text.matchAll(/^import (?!type )[^;]*?'(\.[^']+)';/gm)];
+    return [path, imports.map(([, target]) => posix.join(posix.dirname(path), target!))];
+  }),
+);
+
 /** The files, and every file of the project that they load. */
 function loadedBy(paths: readonly string[]): readonly string[] {
   const loaded = new Set(paths);
-  for (const path of loaded) {
-    const imports = texts.get(path)?.matchAll(/^import (?!type )[^;]*?'(\.[^']+)';/gm) ?? [];
-    for (const [, target] of imports) loaded.add(posix.join(posix.dirname(path), target!));
-  }
+  for (const path of loaded) for (const target of importsByFile.get(path) ?? []) loaded.add(target);
   return [...loaded];
 }
 
