@@ -31,6 +31,8 @@ const releases = ['0.3.0', lastReleaseVersion()];
 const regionOf = { n1: 'seoul', n2: 'seoul', n3: 'paris' };
 /** Nine writers without a rest would take the processor time that a node needs to start. */
 const pauseMs = 50;
+/** A writer that has written enough for a check rests this many times as long. */
+const pausesWhileEased = 20;
 /** A node of 0.3.0 pays for each merge that a document has ever had, and would soon have no time for other writes. */
 const roundsPerMerge = 8;
 /** Enough for a writer to make each kind of write. */
@@ -92,23 +94,35 @@ async function write({ acknowledged, database, node }: Writer, number: number): 
 function startWriters(nodes: readonly TestNode[]) {
   const writers = nodes.flatMap((node) => strategies.map((database): Writer => ({ node, database, acknowledged: [] })));
   let isStopped = false;
+  /** The counts of acknowledged writes from which the writers rest. */
+  const goals = new Map<Writer, number>();
+  const isEased = (writer: Writer) => writer.acknowledged.length >= (goals.get(writer) ?? Number.POSITIVE_INFINITY);
   const running = writers.map(async (writer) => {
     for (let number = 0; !isStopped; number += 1) {
       const isMerging = number % roundsPerMerge === 0 && mergingStrategies.includes(writer.database);
       await Promise.all([write(writer, number), isMerging && writeOwnField(writer, number)]);
       await sleep(pauseMs);
+      for (let pauses = 1; isEased(writer) && pauses < pausesWhileEased; pauses += 1) await sleep(pauseMs);
     }
   });
   const stop = async () => {
     isStopped = true;
     await Promise.all(running);
   };
-  return { writers, stop };
+  /** Checks under a light load once each writer has made its writes. The full load is back before a node stops or is killed. */
+  const checkAfterWrites = async (step: string, check: () => Promise<void>) => {
+    for (const writer of writers) goals.set(writer, writer.acknowledged.length + writesInStep);
+    await untilEachWrites(writers, step);
+    await check();
+    goals.clear();
+    await untilEachWrites(writers, step, 1);
+  };
+  return { writers, checkAfterWrites, stop };
 }
 
-async function untilEachWrites(writers: readonly Writer[], step: string): Promise<void> {
+async function untilEachWrites(writers: readonly Writer[], step: string, count = writesInStep): Promise<void> {
   const progress = writers.map(({ acknowledged, database, node }) => {
-    const goal = acknowledged.length + writesInStep;
+    const goal = acknowledged.length + count;
     return waitUntil(`${node.name} takes writes to ${database} ${step}`, () => acknowledged.length >= goal);
   });
   await Promise.all(progress);
@@ -232,14 +246,14 @@ async function upgradeFrom(release: string, context: TestContext): Promise<void>
   }
   expect(await Promise.all(nodes.map(versionOf))).toEqual(nodes.map(() => release));
 
-  const { stop, writers } = startWriters(nodes);
+  const { checkAfterWrites, stop, writers } = startWriters(nodes);
   context.onTestFinished(stop);
-  const expectWorking = async (step: string) => {
-    await untilEachWrites(writers, step);
-    await expectNothingLost(nodes, writers, step);
-    await expectSequencesUsable(nodes, 'single-leader', step);
-    await expectSequencesUsable([n1, n2], 'multi-leader', step);
-  };
+  const expectWorking = (step: string) =>
+    checkAfterWrites(step, async () => {
+      await expectNothingLost(nodes, writers, step);
+      await expectSequencesUsable(nodes, 'single-leader', step);
+      await expectSequencesUsable([n1, n2], 'multi-leader', step);
+    });
   const upgrade = async (node: TestNode) => {
     expect(await node.stop()).toBe(0);
     upgraded.add(node.name);
