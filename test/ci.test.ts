@@ -9,7 +9,7 @@ import { root } from './end-to-end/build.ts';
 
 const script = join(root, '.ci', 'run');
 const real = ['bash', 'awk', 'dirname', 'mktemp', 'rm', 'tee'];
-const needed = [...readFileSync(script, 'utf8').matchAll(/\[(\w+)\]=/g)].map(([, name]) => name!);
+const needed = [...readFileSync(script, 'utf8').matchAll(/\[([\w-]+)\]=/g)].map(([, name]) => name!);
 
 /** @param daily what `npm test` does, as shell commands */
 function runWith({ daily = 'echo 5 passed, 0 failed', without = '' }) {

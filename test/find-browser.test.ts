@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { findBrowser, findFirefox } from './find-browser.ts';
+import { findBrowser, findFirefox, findHeadlessShell } from './find-browser.ts';
 
 test.each([
   ['linux', { PATH: '/bin:/home/ann/bin' }, '/home/ann/bin/google-chrome-stable'],
@@ -17,6 +17,13 @@ test('takes the browser of CHROME_BIN and no other, and says what to do when the
   expect(findBrowser(machine, () => true)).toBe('/mine');
   expect(() => findBrowser(machine, (path) => path !== '/mine')).toThrow('CHROME_BIN names /mine');
   expect(() => findBrowser({ platform: 'linux', env: {} }, () => false)).toThrow('set CHROME_BIN');
+});
+
+test('prefers the headless shell, unless it is missing or CHROME_BIN names a browser', () => {
+  const machine = { platform: 'linux', env: {} } as const;
+  expect(findHeadlessShell(machine, () => true)).toBe('/usr/bin/chromium-headless-shell');
+  expect(findHeadlessShell(machine, (path) => path === '/usr/bin/chromium')).toBe('/usr/bin/chromium');
+  expect(findHeadlessShell({ ...machine, env: { CHROME_BIN: '/mine' } }, () => true)).toBe('/mine');
 });
 
 test('finds Firefox, and says what to do when there is none', () => {

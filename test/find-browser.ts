@@ -19,6 +19,12 @@ export function findBrowser(machine: Machine = process, exists: (path: string) =
   );
 }
 
+/** Chromium without the user interface of a browser, where it is installed and `CHROME_BIN` names no other program. */
+export function findHeadlessShell(machine: Machine = process, exists: (path: string) => boolean = existsSync): string {
+  const shell = '/usr/bin/chromium-headless-shell';
+  return !machine.env.CHROME_BIN && exists(shell) ? shell : findBrowser(machine, exists);
+}
+
 export function findFirefox(
   { platform, env }: Machine = process,
   exists: (path: string) => boolean = existsSync,

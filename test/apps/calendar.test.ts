@@ -5,7 +5,7 @@ import { inspect } from './inspect.ts';
 import { koreanPhone, openStage, setOffline } from './stage.ts';
 import { press } from './typing.ts';
 
-const stage = openStage();
+const stage = openStage({ needsWholeBrowser: true });
 const calendar = () => stage.admin.database('calendar');
 
 beforeAll(() => stage.request('PUT', '/calendar?strategy=multi-leader&resolver=merge').then(() => undefined));

@@ -7,7 +7,7 @@ import { connect } from '../../src/client/client.ts';
 import { serveExampleApps } from '../../src/dev/example-apps.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 import { root } from '../end-to-end/build.ts';
-import { launchChromium } from '../end-to-end/chromium.ts';
+import { launchChromium, launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { makeExamples } from '../end-to-end/sample.ts';
 import { freePorts } from '../ports.ts';
 
@@ -26,6 +26,8 @@ interface StageOptions {
   readonly nodes?: number;
   /** These people have an account with a database of their own, and may use the apps. Without them everybody is an admin. */
   readonly users?: readonly string[];
+  /** The headless shell shows no notifications, and does not load a failed page again when the network returns. */
+  readonly needsWholeBrowser?: boolean;
 }
 
 interface Person extends BrowserContextOptions {
@@ -48,7 +50,7 @@ interface Visit extends Person {
 }
 
 /** Call it at the top of a file. An error that a page does not catch fails the test. */
-export function openStage({ nodes = 1, users }: StageOptions = {}) {
+export function openStage({ nodes = 1, users, needsWholeBrowser }: StageOptions = {}) {
   let cluster: TestCluster;
   let browser: Browser;
   let url: string;
@@ -115,7 +117,7 @@ export function openStage({ nodes = 1, users }: StageOptions = {}) {
   beforeAll(async () => {
     const options = { nodes, corsOrigins: ['loopback'], ...(users && { admins: { admin: password } }) };
     await makeExamples();
-    browser = await launchChromium();
+    browser = await (needsWholeBrowser ? launchChromium() : launchHeadlessShell());
     cluster = await openTestCluster(options);
     if (users !== undefined) await addUsers(users);
     const [port] = (await freePorts(1)) as [number];

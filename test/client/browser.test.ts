@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openNode } from '../../src/node.ts';
-import { launchChromium } from '../end-to-end/chromium.ts';
+import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { cases } from './cases.ts';
 import { FaultyLine, serve } from './faulty-line.ts';
 import { pageBundle } from './page-bundle.ts';
@@ -33,7 +33,7 @@ beforeAll(async () => {
   const site = closedAtEnd(
     await serve(async () => new Response('<main></main>', { headers: { 'content-type': 'text/html' } })),
   );
-  page = await closedAtEnd(await launchChromium()).newPage();
+  page = await closedAtEnd(await launchHeadlessShell()).newPage();
   await page.goto(site.url);
   const program = "export * from './test/client/cases.ts'; export * from './test/client/scene.ts';";
   await page.addScriptTag({ content: pageBundle(program, { globalName: 'suite' }) });

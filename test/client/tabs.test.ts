@@ -6,7 +6,7 @@ import { connect } from '../../src/client/client.ts';
 import { openNode } from '../../src/node.ts';
 import { testProvider } from '../../src/testing.ts';
 import { ask } from '../conformance/node-requests.ts';
-import { launchChromium } from '../end-to-end/chromium.ts';
+import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { serve } from './faulty-line.ts';
 import { pageBundle } from './page-bundle.ts';
 import { upTo } from './scene.ts';
@@ -38,7 +38,7 @@ it('lets twenty tabs wait on one connection, also when its holder closes or stan
     return node.fetch(url, init);
   });
   onTestFinished(() => site.close());
-  const browser = await launchChromium();
+  const browser = await launchHeadlessShell();
   onTestFinished(() => browser.close());
   const context = await browser.newContext();
   // A page without TLS has no locks.
@@ -105,7 +105,7 @@ it('gives each person with a token a connection of his own, from a page of anoth
     return node.fetch(url, init);
   });
   onTestFinished(() => door.close());
-  const browser = await launchChromium();
+  const browser = await launchHeadlessShell();
   onTestFinished(() => browser.close());
   const context = await browser.newContext();
   const tabs = await Promise.all(upTo(4).map(() => context.newPage()));

@@ -2,7 +2,7 @@
 
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, onTestFinished, test } from 'vitest';
-import { launchChromium } from '../end-to-end/chromium.ts';
+import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { openHarness, type TestNode } from '../end-to-end/harness.ts';
 import { makeConsole } from '../end-to-end/sample.ts';
 import { agreedLeader, createDatabase } from '../end-to-end/single-leader-cluster.ts';
@@ -16,7 +16,7 @@ let browser: Browser;
 let nodes: readonly TestNode[];
 
 beforeAll(async () => {
-  browser = await launchChromium();
+  browser = await launchHeadlessShell();
   const ports = await freePorts(3);
   const peers = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `http://127.0.0.1:${port}`]));
   const starting = ['seoul', 'oregon', 'berlin'].map((region, at) =>

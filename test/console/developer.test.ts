@@ -5,7 +5,7 @@ import { gzipSync } from 'node:zlib';
 import iconv from 'iconv-lite';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { launchChromium } from '../end-to-end/chromium.ts';
+import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { type Hands, handsOn } from './hands.ts';
 import { createOrders, longNumber } from './orders.ts';
 import { openSite, type Site } from './site.ts';
@@ -17,7 +17,7 @@ let admin: Visitor;
 let isSignedIn = false;
 
 beforeAll(async () => {
-  [browser, site] = await Promise.all([launchChromium(), openSite({ admins: { root: 'secret' } })]);
+  [browser, site] = await Promise.all([launchHeadlessShell(), openSite({ admins: { root: 'secret' } })]);
   admin = await newVisitor(browser);
   await createOrders(site, 'orders');
   await createOrders(site, 'carts', 'leaderless');

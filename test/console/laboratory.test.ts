@@ -13,7 +13,7 @@ import { catalog, firstScenario, freePlay, loadScenario } from '../../simulation
 import { type LabRunLink, parseLink, renderLink } from '../../simulation/laboratory/link.ts';
 import { replay } from '../../simulation/laboratory/replay.ts';
 import { root } from '../end-to-end/build.ts';
-import { launchChromium } from '../end-to-end/chromium.ts';
+import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { layoutFlawsOf, watchLayout } from './layout-flaws.ts';
 import { openSite, type Site } from './site.ts';
 import { inspect, newVisitor, pictureOf, screens, type Visitor, visit } from './visit.ts';
@@ -28,7 +28,7 @@ let site: Site;
 let visitor: Visitor;
 
 beforeAll(async () => {
-  browser = await launchChromium();
+  browser = await launchHeadlessShell();
   site = await openSite({ nodes: 1, admins: { admin: 'a long secret' } });
   visitor = await newVisitor(browser);
 }, 120_000);

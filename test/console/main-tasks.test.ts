@@ -2,7 +2,7 @@
 
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { launchChromium } from '../end-to-end/chromium.ts';
+import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { type Hands, handsOn } from './hands.ts';
 import { createConflict, createOrders, longNumber } from './orders.ts';
 import { openSite, type Site } from './site.ts';
@@ -25,7 +25,7 @@ const traces = [
 
 let browser: Browser;
 beforeAll(async () => {
-  browser = await launchChromium();
+  browser = await launchHeadlessShell();
 });
 afterAll(() => browser?.close());
 

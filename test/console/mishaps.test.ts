@@ -2,7 +2,7 @@
 
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { launchChromium } from '../end-to-end/chromium.ts';
+import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { type Hands, handsOn } from './hands.ts';
 import { addRevision, createConflict, createOrders, longNumber } from './orders.ts';
 import { openSite, type Site } from './site.ts';
@@ -14,7 +14,7 @@ let admin: Visitor;
 let isSignedIn = false;
 
 beforeAll(async () => {
-  browser = await launchChromium();
+  browser = await launchHeadlessShell();
   site = await openSite({ admins: { root: 'secret' }, corsOrigins: ['loopback'] });
   admin = await newVisitor(browser);
   await createOrders(site, 'orders');

@@ -3,7 +3,7 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { databaseCreatorNameHashOf, sha256HexOfText } from '../../src/sharing/shared-database-names.ts';
-import { launchChromium } from '../end-to-end/chromium.ts';
+import { launchHeadlessShell } from '../end-to-end/chromium.ts';
 import { handsOn } from './hands.ts';
 import { openSite, type Site } from './site.ts';
 import { inspect, signIn, visit } from './visit.ts';
@@ -19,7 +19,7 @@ let site: Site;
 
 beforeAll(async () => {
   [browser, site] = await Promise.all([
-    launchChromium(),
+    launchHeadlessShell(),
     openSite({ nodes: 1, admins: { root: 'secret' }, perUser: true }),
   ]);
   await site.call('PUT', '/_templates');

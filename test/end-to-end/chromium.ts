@@ -1,7 +1,7 @@
 /** The browser that is installed on this machine. */
 
 import { type Browser, type BrowserContext, chromium } from 'playwright-core';
-import { findBrowser } from '../find-browser.ts';
+import { findBrowser, findHeadlessShell } from '../find-browser.ts';
 
 /** Chromium reads only the last such list, so this one repeats those of Playwright's that keep pages local and navigations plain. */
 const disabledFeatures = [
@@ -29,6 +29,11 @@ const args = [
 
 export function launchChromium(): Promise<Browser> {
   return chromium.launch({ executablePath: findBrowser(), args });
+}
+
+/** The same engine for two thirds of the processor time. Tests of storage and of a browser's own behaviour need the whole one. */
+export function launchHeadlessShell(): Promise<Browser> {
+  return chromium.launch({ executablePath: findHeadlessShell(), args });
 }
 
 /** A browser that keeps its data in this directory, so that the next one finds it. */
