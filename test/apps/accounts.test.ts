@@ -2,13 +2,14 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { casesOfRun } from '../cases.ts';
 import { killChromium, launchProfile } from '../end-to-end/chromium.ts';
 import { eventOf, fieldOf, inNewYork, rowsOf } from './calendar-page.ts';
 import { inspect } from './inspect.ts';
 import { openStage, setOffline, signIn } from './stage.ts';
 import { editorOf, press, typeAt, untilSaved } from './typing.ts';
 
-const stage = openStage({ users: ['anna', 'ben'] });
+const stage = openStage({ users: ['anna', 'ben'], needsWholeBrowser: true });
 const { everythingIn } = stage;
 
 test('memos of `notes` and of the own database stay in sight, and the next person at the device sees no private one', async () => {
@@ -90,10 +91,12 @@ test('a reader sees who wrote each side of a conflict, and the app settles nothi
   await page.getByText('Synced', { exact: true }).waitFor();
 });
 
-test.each([
-  { app: 'memo', database: 'notes' },
-  { app: 'wiki', database: 'wiki' },
-])(
+test.each(
+  casesOfRun<{ app: string; database: string }>(
+    [{ app: 'memo', database: 'notes' }],
+    [{ app: 'wiki', database: 'wiki' }],
+  ),
+)(
   '$app: a person who lost the right to write keeps the text, and from then on is told before typing',
   async ({ app, database }) => {
     const at = 'page~Rules';

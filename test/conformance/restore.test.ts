@@ -16,6 +16,7 @@ import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import type { Database } from '../../src/database/database.ts';
 import type { RevisionId } from '../../src/document/graph/revision.ts';
 import type { TercetNode } from '../../src/node.ts';
+import { casesOfRun } from '../cases.ts';
 import { createProxyServer } from '../proxy-server.ts';
 import { runOn } from './backup-commands.ts';
 import { openWorld } from './replication-world.ts';
@@ -115,14 +116,20 @@ const proxyLimits = fc.record<ProxyLimit>({
   refusal: fc.constantFrom('json', 'html', 'cut'),
 });
 
-test.each([
-  { strategy: 'single-leader' },
-  { strategy: 'single-leader', resolver: 'last-write-wins' },
-  { strategy: 'multi-leader', resolver: 'merge' },
-  { strategy: 'multi-leader', resolver: 'last-write-wins' },
-  { strategy: 'leaderless', n: 2, resolver: 'merge' },
-  { strategy: 'leaderless', n: 2, resolver: 'last-write-wins' },
-])(
+test.each(
+  casesOfRun<{ strategy: string; n?: number; resolver?: string }>(
+    [
+      { strategy: 'single-leader' },
+      { strategy: 'multi-leader', resolver: 'merge' },
+      { strategy: 'leaderless', n: 2, resolver: 'last-write-wins' },
+    ],
+    [
+      { strategy: 'single-leader', resolver: 'last-write-wins' },
+      { strategy: 'multi-leader', resolver: 'last-write-wins' },
+      { strategy: 'leaderless', n: 2, resolver: 'merge' },
+    ],
+  ),
+)(
   'a backup and its restore give an equal database: %j',
   async (replication) => {
     const cases = fc.record({ steps, limit: proxyLimits, isRuled: fc.boolean(), at: fc.nat(2) });

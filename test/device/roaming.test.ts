@@ -4,6 +4,7 @@ import { describe, expect, it, type TestContext, vi } from 'vitest';
 import { Database } from '../../src/database/database.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import type { TercetNode } from '../../src/node.ts';
+import { casesOfRun } from '../cases.ts';
 import { alone, inRegions, openNodes, timeout, until } from '../conformance/linked-nodes.ts';
 import { ask } from '../conformance/node-requests.ts';
 import { idsIn } from './lone-node.ts';
@@ -62,11 +63,15 @@ function phone({ onTestFinished }: TestContext, nodes: readonly TercetNode[]) {
 
 const lag = /has not yet got everything/;
 
-describe.each([
-  ['leaders', alone, 'multi-leader'],
-  ['regions', inRegions, 'multi-leader'],
-  ['leaderless replicas', alone, 'leaderless&r=1&w=1'],
-] as const)('between %s', { timeout }, (_, options, strategy) => {
+describe.each(
+  casesOfRun<[string, readonly { region?: string }[], string]>(
+    [
+      ['regions', inRegions, 'multi-leader'],
+      ['leaderless replicas', alone, 'leaderless&r=1&w=1'],
+    ],
+    [['leaders', alone, 'multi-leader']],
+  ),
+)('between %s', { timeout }, (_, options, strategy) => {
   /** The device has seen `new` at the first node, which has not passed it on. */
   async function ahead(context: TestContext) {
     const nodes = await openNodes(context, options, `/notes?strategy=${strategy}`);

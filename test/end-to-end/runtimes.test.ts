@@ -5,6 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { casesOfRun } from '../cases.ts';
 import { createAuthority } from '../certificates.ts';
 import { builtDirectory, root } from './build.ts';
 import { fetchTrusting, type NodeOptions, openHarness, type Runtime, type TestNode } from './harness.ts';
@@ -63,7 +64,11 @@ for (const [name, runtime] of Object.entries(runtimes)) {
       expect((await ask('GET', `${first.url}/posts`))?.json.doc_count).toBe(6);
     });
 
-    test.each(strategies)('every node of a %s database has exactly the bytes that were sent', async (database) => {
+    // Bun and Deno have sockets and streams of their own, which each strategy uses in its own way.
+    const isNode = name !== 'Bun' && name !== 'Deno';
+    const databases = isNode ? casesOfRun<string>(['single-leader'], ['multi-leader', 'leaderless']) : strategies;
+
+    test.each(databases)('every node of a %s database has exactly the bytes that were sent', async (database) => {
       const files = [1, 16_000, 300_000, 3_000_000].flatMap((size) => {
         const bytes = randomBytes(size);
         const chunk = Buffer.concat([Buffer.from(`${size.toString(16)}\r\n`), bytes, Buffer.from('\r\n0\r\n\r\n')]);
