@@ -124,6 +124,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
   TERCET_SITE: ['yes', 'test/site.'],
   TERCET_TEXT_RUNS: [
     '200',
+    'test/conformance/erased-texts.',
     'test/conformance/formatted-texts.',
     'test/conformance/http-texts.',
     'test/conformance/text-law.',
