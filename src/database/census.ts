@@ -9,6 +9,7 @@
  * the first database of a group.
  */
 
+import { lowerBound } from '../runtime/lower-bound.ts';
 import type { Database } from './database.ts';
 import type { AckSettings, DatabaseReplicationConfig } from './model.ts';
 import { isDbLockedByRestore } from './unfinished-restores.ts';
@@ -71,7 +72,7 @@ export class DatabaseCensus {
     const key = JSON.stringify(profile);
     const group = this.#groups.get(key) ?? { key, profile, names: [], changes: 0, openConflicts: 0 };
     this.#groups.set(key, group);
-    group.names.splice(indexIn(group.names, database.name), 0, database.name);
+    group.names.splice(lowerBound(group.names, database.name), 0, database.name);
     const member = { database, replication, group, changes: 0, openConflicts: 0 };
     this.#members.set(database.name, member);
     this.recount(database.name);
@@ -83,7 +84,7 @@ export class DatabaseCensus {
     const { group } = member;
     setSums(member, 0, 0);
     this.#members.delete(name);
-    group.names.splice(indexIn(group.names, name), 1);
+    group.names.splice(lowerBound(group.names, name), 1);
     if (group.names.length === 0) this.#groups.delete(group.key);
   }
 
@@ -128,15 +129,4 @@ function setSums(member: Member, changes: number, openConflicts: number): void {
   member.group.openConflicts += openConflicts - member.openConflicts;
   member.changes = changes;
   member.openConflicts = openConflicts;
-}
-
-/** The place of a name in a sorted list, or the place where it belongs. */
-function indexIn(names: readonly string[], name: string): number {
-  let [low, high] = [0, names.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (names[middle]! < name) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

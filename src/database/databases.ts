@@ -20,7 +20,7 @@ import {
   droppedDatabaseKeyRange,
   erasureRecordKey,
   nextDatabaseNumberKey,
-  parseDroppedDatabaseKey,
+  parseNumberedKey,
 } from '../store/keys.ts';
 import type { StoreOperation } from '../store/store.ts';
 import type { StorageQuotaRules } from './admission/storage-quota.ts';
@@ -154,7 +154,7 @@ export class Databases {
       );
     }
     for await (const entries of store.scan(droppedDatabaseKeyRange, { keysOnly: true })) {
-      for (const { key } of entries) this.sweepLater(parseDroppedDatabaseKey(key));
+      for (const { key } of entries) this.sweepLater(parseNumberedKey(key));
     }
     return this;
   }

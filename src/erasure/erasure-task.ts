@@ -33,7 +33,7 @@ import {
   erasureRecordKeyRange,
   keyRangesOutsideOfDatabases,
   logErasureRecordKey,
-  parseErasureRecordKey,
+  parseNumberedKey,
 } from '../store/keys.ts';
 import type { KeyValueStore, StoreKeyRange, StoreOperation } from '../store/store.ts';
 
@@ -148,10 +148,10 @@ export class ErasureTask extends BackgroundTask {
   async #readRecords(): Promise<Map<number, ErasureRecord>> {
     const records = new Map<number, ErasureRecord>();
     const scan = this.#context.store.scan(erasureRecordKeyRange, {
-      onLost: ({ key }) => records.set(parseErasureRecordKey(key), {}),
+      onLost: ({ key }) => records.set(parseNumberedKey(key), {}),
     });
     for await (const entries of scan)
-      for (const { key, value } of entries) records.set(parseErasureRecordKey(key), decodeJsonRecord(value));
+      for (const { key, value } of entries) records.set(parseNumberedKey(key), decodeJsonRecord(value));
     return records;
   }
 

@@ -187,10 +187,6 @@ export function droppedDatabaseKey(number: number): Uint8Array {
 
 export const droppedDatabaseKeyRange = keysBeginningWith(DROPPED);
 
-export function parseDroppedDatabaseKey(key: Uint8Array): number {
-  return new DataView(key.buffer, key.byteOffset).getUint32(1);
-}
-
 export const logErasureRecordKey: Uint8Array = Uint8Array.of(ERASURE);
 
 export function erasureRecordKey(number: number): Uint8Array {
@@ -199,7 +195,8 @@ export function erasureRecordKey(number: number): Uint8Array {
 
 export const erasureRecordKeyRange: StoreKeyRange = { ...keysBeginningWith(ERASURE), from: erasureRecordKey(0) };
 
-export function parseErasureRecordKey(key: Uint8Array): number {
+/** The number of the database in a {@link droppedDatabaseKey} or an {@link erasureRecordKey}. */
+export function parseNumberedKey(key: Uint8Array): number {
   return new DataView(key.buffer, key.byteOffset).getUint32(1);
 }
 

@@ -5,6 +5,7 @@
  *     through 40: a 12, c 31, d 7        41 b   42 c deleted   43 a         through 43: a 43, b 41, d 7
  */
 
+import { lowerBound } from '../../runtime/lower-bound.ts';
 import { sequenceOrBucketOfStoreKey } from '../../store/keys.ts';
 import type { StoreEntry } from '../../store/store.ts';
 import { decodeChangesFeedRecord } from '../storage/records.ts';
@@ -40,7 +41,7 @@ export async function advanceLiveDocuments(
     for (const { key, value } of entries) {
       const record = decodeChangesFeedRecord(value);
       const id = Buffer.from(record.id).toString('latin1');
-      const at = countIdsBelow(before, id);
+      const at = lowerBound(before.ids, id);
       if (before.ids[at] === id) replaced.add(at);
       if (record.deleted) continue;
       added.set(id, sequenceOrBucketOfStoreKey(key));
@@ -60,20 +61,10 @@ export async function advanceLiveDocuments(
     }
   };
   for (const id of [...added.keys()].sort()) {
-    keepUpTo(countIdsBelow(before, id));
+    keepUpTo(lowerBound(before.ids, id));
     ids.push(id);
     sequences.push(added.get(id)!);
   }
   keepUpTo(before.ids.length);
   return bytes > idBytesMax ? undefined : { through, ids, sequences };
-}
-
-export function countIdsBelow({ ids }: LiveDocuments, id: string): number {
-  let [low, high] = [0, ids.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (ids[middle]! < id) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -13,6 +13,7 @@
  * 3. A reader takes the changes and the documents from one snapshot.
  */
 
+import { lowerBound } from '../../runtime/lower-bound.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { isDamagedDataError, readUnlessDamaged } from '../../store/damaged-values.ts';
 import {
@@ -26,7 +27,7 @@ import type { StoreEntry, StoreKeyRange, StoreScanOptions, StoreSnapshot } from 
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from '../storage/records.ts';
-import { advanceLiveDocuments, countIdsBelow, type LiveDocuments, noLiveDocuments } from './live-documents.ts';
+import { advanceLiveDocuments, type LiveDocuments, noLiveDocuments } from './live-documents.ts';
 
 /** A scan passes fewer deleted documents in about the time of a request. */
 const deletedMin = 500;
@@ -210,7 +211,7 @@ export class LiveDocumentList {
       if (documents === undefined) return yield* snapshot.scan(range, options);
       const [low, high] = [range.from, range.to].map((key) =>
         databaseKeyKindOf(key) === databaseKeyKinds.head
-          ? countIdsBelow(documents, storeKeyToString(key.subarray(databaseKeyPrefixLength)))
+          ? lowerBound(documents.ids, storeKeyToString(key.subarray(databaseKeyPrefixLength)))
           : documents.ids.length,
       ) as [number, number];
       const keyAt = (at: number) =>
