@@ -229,16 +229,42 @@ it(
     heal();
     await Operator.of(world).untilCalm();
 
-    // A follower loses the leader while that waits for its disk.
+    // A follower loses the leader while that waits for its disk. Its lines name what the leader's would have named.
     const next = await openClient(world);
     await next.expectLines('admin', ['PUT /carts'], ['database.create', 'carts']);
+    const { _rev } = (await world.insist('admin', 'GET /_users/org.couchdb.user:eve')).json;
     for (const host of cluster.members) host.extraSyncMs = 1_000;
-    const lost = next.send('admin', 'PUT /carts/_security', {});
+    const lost = Promise.all([
+      next.send('admin', 'PUT /carts/_security', {}),
+      next.send('admin', 'PUT /_node/_local/_config/admins/bela', 'hunter2'),
+      next.send('admin', `DELETE /_users/org.couchdb.user:eve?rev=${_rev}`),
+    ]);
     await time.wait(20);
     await next.leader.kill();
-    expect((await lost).json.error).toBe('write_outcome_unknown');
-    expect(next.newLines()).toMatchObject([{ audit: 'security.set', outcome: 'unknown', target: 'carts', address }]);
+    for (const { json } of await lost) expect(json.error).toBe('write_outcome_unknown');
+    expect(
+      next
+        .newLines()
+        .map((line) => `${line.audit} ${line.target} ${line.outcome} ${line.address}`)
+        .toSorted(),
+    ).toEqual(
+      ['admin.set bela', 'security.set carts', 'user.delete eve'].map((change) => `${change} unknown ${address}`),
+    );
     for (const host of cluster.members) host.extraSyncMs = 0;
     await cluster.start(next.leader);
+  }),
+);
+
+it(
+  'neither refuses nor hides a new database when the leader hands over before it has set the rule for conflicts',
+  withClient(async ({ follower, leader, newLines, send }, world) => {
+    for (const host of world.cluster.members) host.extraSyncMs = 100;
+    const [created] = await Promise.all([
+      send('admin', 'PUT /orders?strategy=multi-leader&resolver=merge', undefined, {}, leader),
+      world.time.wait(3).then(() => send('admin', 'POST /_cluster/transfer', { node: follower.name }, {}, leader)),
+    ]);
+    expect((await world.insist('admin', 'GET /orders/_replication')).json.resolver).toBe('keep');
+    expect(created.json).toEqual({ error: 'write_outcome_unknown', reason: expect.stringContaining('_replication') });
+    expect(newLines()).toContainEqual(expect.objectContaining({ audit: 'database.create', outcome: 'unknown' }));
   }),
 );

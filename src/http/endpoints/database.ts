@@ -6,6 +6,7 @@ import type { Database } from '../../database/database.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import { defaultReplicationStrategy } from '../../database/replication-default.ts';
+import type { ConflictResolverSetting } from '../../database/settings.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
 import type { ReplicaOwnerReplacement } from '../../services/node-services.ts';
@@ -53,11 +54,20 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
       'not_implemented',
       `The ${wanted.strategy} strategy is not offered here; databases are multi-leader.`,
     );
-  if (resolver !== undefined) await databases.get(name).setResolver(resolver);
+  if (resolver !== undefined) await setFirstResolver(databases.get(name), resolver);
   // A node that joined while `_users` was deleted has kept no settings, so the log brings them again.
   const { settings } = exchange.services;
   if (name === '_users' && settings !== undefined && settings.sections().size > 0) await settings.write([]);
   sendCreated(exchange, name);
+}
+
+/** The rule is a second entry in the log. Its refusal would tell the client and the audit log that there is no new database. */
+async function setFirstResolver(database: Database, resolver: ConflictResolverSetting): Promise<void> {
+  await database.setResolver(resolver).catch((cause: unknown) => {
+    if (!(cause instanceof TercetError)) throw cause;
+    const reason = `The database was created, but may lack its rule for conflicts (${cause.error}). Set the rule with PUT /{db}/_replication.`;
+    throw failure('write_outcome_unknown', reason);
+  });
 }
 
 /** Tells a person who means a template how its databases are named. @throws TercetError `unauthorized` */

@@ -5,13 +5,14 @@
  * The node that answers writes the line. A node that has forwarded the request writes one only if it loses that answer.
  */
 
+import { userDocumentIdPrefix } from '../../access/user-documents.ts';
 import { type AuditedChange, AuditTrail, mayHaveHappened } from '../../runtime/audit-trail.ts';
 import { clientDisconnectedError, type HttpExchange } from '../exchange/exchange.ts';
 import { booleanQueryParameter } from '../input/query-parameters.ts';
 import { classifyReadOrWrite } from './strategy-routing.ts';
 
 interface AuditedRoute {
-  /** Undefined for a dry run. */
+  /** Undefined for a dry run. A line for a lost answer names the action and the target as the leader's line does, if the path tells them. */
   readonly describe: (exchange: HttpExchange) => AuditedChange | undefined;
   /** A layer below the handler knows what changes, and writes the lines to `exchange.audit`. */
   readonly isLoggedBelow?: true;
@@ -20,14 +21,10 @@ interface AuditedRoute {
 const ofDatabase = (action: AuditedChange['action']): AuditedRoute => ({
   describe: ({ requested, segments }) => ({ action, target: segments[0]!, change: requested }),
 });
-const below = (
-  action: AuditedChange['action'],
-  targetOf = ({ segments }: HttpExchange) => segments[0]!,
-): AuditedRoute => ({
-  describe: (exchange) => ({ action, target: targetOf(exchange) }),
+const below = (action: AuditedChange['action']): AuditedRoute => ({
+  describe: ({ segments }) => ({ action, target: segments[0]! }),
   isLoggedBelow: true,
 });
-const settingOf = ({ segments }: HttpExchange) => segments.slice(3).join('/');
 
 export const auditedRoutes: ReadonlyMap<string, AuditedRoute> = new Map([
   ['PUT /{db}', { describe: ({ segments }) => ({ action: 'database.create', target: segments[0]! }) }],
@@ -43,8 +40,8 @@ export const auditedRoutes: ReadonlyMap<string, AuditedRoute> = new Map([
   ['DELETE /{db}/_invitations', below('security.withdraw')],
   ['POST /{db}/_join', below('security.join')],
   ['DELETE /_shared', below('security.leave')],
-  ['PUT /_node', below('config.set', settingOf)],
-  ['DELETE /_node', below('config.delete', settingOf)],
+  ['PUT /_node', { describe: describeSettingChange, isLoggedBelow: true }],
+  ['DELETE /_node', { describe: describeSettingChange, isLoggedBelow: true }],
   ['POST /_cluster_setup', below('admin.set')],
   ['POST /_cluster', { describe: describeClusterChange }],
   ['DELETE /_cluster', { describe: describeRemoval }],
@@ -52,8 +49,8 @@ export const auditedRoutes: ReadonlyMap<string, AuditedRoute> = new Map([
 
 /** For all other writes to these databases. */
 const auditedDatabases: ReadonlyMap<string, AuditedRoute> = new Map([
-  ['_users', below('user.change', ({ segments }) => segments.join('/'))],
-  ['_templates', below('template.set', ({ segments }) => segments.join('/'))],
+  ['_users', { describe: describeUserWrite, isLoggedBelow: true }],
+  ['_templates', { describe: describeTemplateWrite, isLoggedBelow: true }],
 ]);
 
 /** @param isOfServer the path names no database */
@@ -100,6 +97,24 @@ export async function handleWithAudit(
     throw cause;
   }
   if (route.isLoggedBelow !== true && !exchange.isAnsweredByPeer) record('done');
+}
+
+function describeSettingChange({ method, segments: [, , , ...key] }: HttpExchange): AuditedChange {
+  const verb = method === 'DELETE' ? 'delete' : 'set';
+  if (key[0] === 'admins') return { action: `admin.${verb}`, target: key[1] ?? '' };
+  return { action: `config.${verb}`, target: key.join('/') };
+}
+
+function describeUserWrite({ method, segments }: HttpExchange): AuditedChange {
+  const [, id, attachment] = segments;
+  if (!id?.startsWith(userDocumentIdPrefix)) return { action: 'user.change', target: segments.join('/') };
+  const isDeletion = method === 'DELETE' && attachment === undefined;
+  return { action: isDeletion ? 'user.delete' : 'user.change', target: id.slice(userDocumentIdPrefix.length) };
+}
+
+function describeTemplateWrite({ method, segments }: HttpExchange): AuditedChange {
+  const isDeletion = method === 'DELETE' && segments.length <= 3;
+  return { action: isDeletion ? 'template.delete' : 'template.set', target: segments.slice(1).join('/') };
 }
 
 function describeReplicationChange({ requested, response, segments }: HttpExchange): AuditedChange | undefined {
