@@ -6,6 +6,7 @@ import { admin, Cluster } from './machines/cluster.ts';
 import type { HeldTime } from './machines/held-time.ts';
 import type { Host } from './machines/host.ts';
 import { Network } from './machines/network.ts';
+import { type AuditLine, AuditLog } from './model/audit-log.ts';
 import { BrokenPromise, type Excuse, type Law } from './model/broken-promise.ts';
 import { Documents, type Revision } from './model/documents.ts';
 import { Rights } from './model/rights.ts';
@@ -55,6 +56,7 @@ export class World {
   readonly broken: Promise<never>;
   readonly offline = new Set<Person>();
   readonly endings: Readonly<Record<Phase, (() => unknown)[]>> = { send: [], check: [], close: [] };
+  readonly #auditLog: AuditLog;
   readonly #kept = new Map<string, unknown>();
   #break: (error: BrokenPromise) => void = () => {};
   #tokens = 0;
@@ -66,6 +68,7 @@ export class World {
     this.broken = new Promise((_, reject) => {
       this.#break = reject;
     });
+    this.#auditLog = new AuditLog(admin.name);
     this.network = new Network(time, random.fork('network'));
     this.cluster = new Cluster(regions, {
       time,
@@ -76,6 +79,11 @@ export class World {
         const line = `${host} logs: ${message} ${JSON.stringify(fields)} ${(level === 'error' ? err?.stack : err) ?? ''}`;
         this.say(line);
         if (level === 'error') this.fail(new BrokenPromise('nodes log no error', line));
+        try {
+          if (message === 'audit') this.#auditLog.see(fields as AuditLine);
+        } catch (error) {
+          this.fail(error);
+        }
       },
     });
   }
@@ -128,11 +136,13 @@ export class World {
       const isGuarded = who !== 'admin' && rest !== '_join';
       const rights = isGuarded ? this.databases.find((database) => database.name === name)?.rights : undefined;
       const succeeded = rights?.watch(who, request);
-      const answer = await this.cluster.fetch(url, init);
+      const { address, answered } = this.#auditLog.watch(credentialsOf(who).name, new URL(String(url)), init ?? {});
+      const answer = await this.cluster.fetch(url, { ...init, remoteAddress: address });
       try {
         if (answer.ok) succeeded?.();
         if (answer.status === 500)
           throw new BrokenPromise('no request gets 500', `${request}: ${await answer.clone().text()}`);
+        answered(answer);
       } catch (error) {
         this.fail(error);
       }

@@ -49,7 +49,10 @@ export class Cluster {
   }
 
   /** Takes a request to the node that its URL names, and its answer back. Each way takes a moment. */
-  readonly fetch = async (url: string | URL | Request, init: RequestInit = {}): Promise<Response> => {
+  readonly fetch = async (
+    url: string | URL | Request,
+    init: RequestInit & { remoteAddress?: string } = {},
+  ): Promise<Response> => {
     const { random, time } = this.#surroundings;
     await time.wait(random.between(1, 3));
     const serving = this.#hostAt(String(url))?.serving;

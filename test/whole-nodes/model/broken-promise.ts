@@ -12,6 +12,8 @@ export type Law =
   | 'feeds skip nothing'
   | 'indexes equal a scan'
   | 'rights hold'
+  | 'the audit log is whole'
+  | 'the audit log is true'
   | 'erased data is gone'
   | 'deleting makes room'
   | 'a backup names its gaps'

@@ -1,4 +1,4 @@
-/** Anna invites Cleo to a shared database, and Cleo joins. */
+/** Anna invites Cleo to a shared database. Cleo joins, unless Anna withdraws the invitation. */
 
 import { clientOf, orError } from '../edits.ts';
 import type { Step } from '../steps.ts';
@@ -9,8 +9,11 @@ export const step: Step = {
     const database = world.pickDatabase(random, ({ isShared }) => isShared);
     if (database === undefined) return;
     const { name, rights } = database;
-    const invited = await orError(clientOf(world, random, 'anna').tercet.database(name).invite({ right: 'write' }));
+    const ofAnna = clientOf(world, random, 'anna').tercet.database(name);
+    const invited = await orError(ofAnna.invite({ right: 'write' }));
     if (invited instanceof Error) return world.say(`anna cannot invite: ${invited.message}`);
+    if (random.fork('withdrawal').chance(0.15))
+      return world.say(`anna withdraws the invitation: ${(await orError(ofAnna.withdraw(invited.id))) ?? 'done'}`);
     const ended = rights.grant('cleo');
     const joined = await orError(clientOf(world, random, 'cleo').tercet.join(invited.code));
     world.say(`cleo joins: ${joined}`);

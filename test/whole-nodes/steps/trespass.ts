@@ -16,6 +16,19 @@ const requests: readonly (readonly [line: string, body?: object])[] = [
   ['POST /_bulk_docs', { docs: [] }],
 ];
 
+/** The audit log must have no line for these. `{db}` stands for the database. */
+const changes: typeof requests = [
+  ['DELETE /{db}'],
+  ['PUT /{db}/_security', { admins: { names: ['eve'] } }],
+  ['PUT /{db}/_people/eve', { right: 'manage' }],
+  ['POST /{db}/_join', { secret: 'e'.repeat(32) }],
+  ['PUT /{db}/_replication', { strategy: 'leaderless' }],
+  ['POST /{db}/_purge', { one: ['1-a'] }],
+  ['PUT /_node/_local/_config/admins/eve', {}],
+  ['PUT /_users/org.couchdb.user:mole', { name: 'mole', type: 'user', roles: ['staff'], password: 'a long password' }],
+  ['DELETE /_cluster/nodes/n1'],
+];
+
 export const step: Step = {
   weight: 3,
   async run(world, random) {
@@ -27,5 +40,7 @@ export const step: Step = {
         line.replace('/', `/${name}/`),
         body,
       );
+    const [line, body] = random.pick(changes);
+    await world.ask('eve', random.pick(world.cluster.members), line.replace('{db}', name), body);
   },
 };
