@@ -59,6 +59,7 @@ export class PersonalData {
       for (const id of ['purged', 'replaced', 'deleted'])
         await this.#put(`/${database}/${id}`, this.#content(`${database.slice(name.length + 1)}-${id}`));
       await this.#put(`/${database}/purged-failing`, { fails: true, secret: this.#marker('failing') });
+      await this.#put(`/${database}/page`, { text: this.#marker('page') });
       for (const id of ['purged-tombstone', 'tombstone'])
         await this.#put(`/${database}/${id}`, { _deleted: true, secret: this.#marker(id) });
     }
@@ -105,7 +106,7 @@ export class PersonalData {
     await this.#emptyLeaves(this.#account);
     await world.insist('admin', `DELETE /${this.privateDatabase}`, undefined, 404);
     for (const database of this.#shared.keys()) {
-      for (const id of ['purged', 'purged-failing', 'purged-tombstone']) {
+      for (const id of ['purged', 'purged-failing', 'purged-tombstone', 'page']) {
         const leaves = (await this.#leavesOf(`/${database}/${id}`)).map(({ _rev }) => _rev);
         if (leaves.length > 0) await world.insist('admin', `POST /${database}/_purge`, { [id]: leaves });
       }

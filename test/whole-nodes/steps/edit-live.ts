@@ -55,7 +55,7 @@ export const step: Step = {
 
 export function openEditor(
   { database, host, world }: Omit<Place, 'database'> & { readonly database: Pick<Database, 'name'> },
-  person: Person,
+  person: Person | 'admin',
   random: SeededRandom,
 ) {
   const { name, password } = credentialsOf(person);
