@@ -1,6 +1,6 @@
 /** A year with a constant live set and nobody on duty: costs level off, and erased data is gone after a day. */
 
-import { setFlagsFromString } from 'node:v8';
+import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
@@ -16,6 +16,8 @@ const strategies = ['single-leader', 'multi-leader', 'leaderless'] as const;
 const oldRevisionsBytesMax = 100_000;
 const revisionsLimit = 10;
 const ids = ['a', 'b', 'c', 'd', 'e', 'f'];
+const [photoBytes, textBytes] = [50_000, 2_000];
+const liveBytes = strategies.length * (photoBytes + ids.length * textBytes);
 /** An erasure compacts its databases, so the months that are judged last have none. */
 const erasureMonths = [1, 5, 11];
 const clusters = [
@@ -31,18 +33,33 @@ async function pass(world: World, ms: number): Promise<void> {
   await world.time.wait(3_000);
 }
 
+async function replaceDocuments(world: World, database: string, textOf: () => string): Promise<void> {
+  const { rows } = (await world.insist('admin', `POST /${database}/_all_docs`, { keys: ids })).json;
+  const docs = ids.map((_id, at) => ({ _id, _rev: rows[at].value?.rev, text: textOf() }));
+  const { json } = await world.insist('admin', `POST /${database}/_bulk_docs`, { docs });
+  expect(json.filter(({ error }: { error?: string }) => error)).toEqual([]);
+}
+
 /** Replaces each document five times, and a photo once. */
 async function replaceAll(world: World, random: SeededRandom, database: string): Promise<void> {
-  const { rows } = (await world.insist('admin', `POST /${database}/_all_docs`, { keys: [...ids, 'photo'] })).json;
-  let revisions: (string | undefined)[] = rows.map(({ value }: { value?: { rev: string } }) => value?.rev);
-  const _attachments = { cat: { content_type: 'image/png', data: btoa(random.hex(25_000)) } };
-  await world.insist('admin', `PUT /${database}/photo`, { _rev: revisions.at(-1), _attachments });
-  for (let count = 0; count < 5; count += 1) {
-    const docs = ids.map((_id, at) => ({ _id, _rev: revisions[at], text: random.hex(1_000) }));
-    const { json } = await world.insist('admin', `POST /${database}/_bulk_docs`, { docs });
-    revisions = json.map(({ rev }: { rev?: string }) => rev);
-    expect(revisions).not.toContain(undefined);
+  const { _rev } = (await world.insist('admin', `GET /${database}/photo`, undefined, 404)).json;
+  const _attachments = { cat: { content_type: 'image/png', data: btoa(random.hex(photoBytes / 2)) } };
+  await world.insist('admin', `PUT /${database}/photo`, { _rev, _attachments });
+  for (let count = 0; count < 5; count += 1) await replaceDocuments(world, database, () => random.hex(textBytes / 2));
+}
+
+/** The store traffic of replacing empty texts by empty texts. Large bodies would hide a history that grows. */
+async function measureWriteBytes(world: World, database: string): Promise<number> {
+  const traffic = () => world.cluster.members.reduce((sum, host) => sum + host.storeTrafficBytes, 0);
+  const costs: number[] = [];
+  for (let count = 0; count < 3; count += 1) {
+    const before = traffic();
+    await replaceDocuments(world, database, () => '');
+    await world.time.wait(300);
+    costs.push(traffic() - before);
   }
+  // The first write replaces large texts, and a compaction may fall into another one.
+  return Math.min(...costs);
 }
 
 /** The last node misses most of the erasure. @returns texts that only this person had */
@@ -54,23 +71,28 @@ async function addAndErasePerson(world: World, random: SeededRandom): Promise<re
   const account = `/_users/org.couchdb.user:${name}`;
   const user = { name, password: 'a long password', type: 'user', roles: [], address: marker() };
   const { rev } = (await world.insist('admin', `PUT ${account}`, user)).json;
-  const purges: (readonly [database: string, revision: string])[] = [];
+  const firsts: (readonly [database: string, revision: string])[] = [];
   for (const strategy of strategies) {
     await world.insist('admin', `PUT /${name}-${strategy}?strategy=${strategy}`);
     for (const database of [`${name}-${strategy}`, strategy]) {
       const _attachments = { letter: { content_type: 'image/png', data: btoa(marker()) } };
-      const first = await world.insist('admin', `PUT /${database}/${name}`, { secret: marker(), _attachments });
-      const second = await world.insist('admin', `PUT /${database}/${name}`, {
-        _rev: first.json.rev,
-        secret: marker(),
-      });
-      if (database === strategy) purges.push([database, second.json.rev]);
+      const { json } = await world.insist('admin', `PUT /${database}/${name}`, { secret: marker(), _attachments });
+      firsts.push([database, json.rev]);
     }
+  }
+  // The budget may compact a replaced body at once, so the search has to find each text while it is current.
+  const countFound = async (texts: readonly string[]) =>
+    new Set((await findRemains(world, texts)).map(({ marker }) => marker)).size;
+  expect(await countFound(markers)).toBe(markers.length);
+  const purges: typeof firsts = [];
+  for (const [database, _rev] of firsts) {
+    const { json } = await world.insist('admin', `PUT /${database}/${name}`, { _rev, secret: marker() });
+    if (!database.startsWith(name)) purges.push([database, json.rev]);
   }
   await time.wait(2_000);
   for (const host of cluster.members)
     for (const strategy of strategies) await world.ask('admin', host, `GET /${strategy}/_design/all/_view/secrets`);
-  expect(new Set((await findRemains(world, markers)).map(({ marker }) => marker)).size).toBe(markers.length);
+  expect(await countFound(markers.slice(-firsts.length))).toBe(firsts.length);
 
   const purge = ([database, revision]: (typeof purges)[number]) =>
     world.insist('admin', `POST /${database}/_purge`, { [name]: [revision] });
@@ -87,19 +109,24 @@ async function addAndErasePerson(world: World, random: SeededRandom): Promise<re
   return markers;
 }
 
-async function costsOf({ cluster }: World) {
+async function measureDiskBytes({ cluster }: World): Promise<number> {
   const stores = await Promise.all(cluster.members.map((host) => host.records()));
-  const bytesOf = (records: (typeof stores)[number]) =>
-    records.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
-  return {
-    diskBytes: Math.max(...stores.map(bytesOf)),
-    storeTrafficBytes: cluster.members.reduce((sum, host) => sum + host.storeTrafficBytes, 0),
-  };
+  return Math.max(
+    ...stores.map((records) => records.reduce((sum, { key, value }) => sum + key.length + value.length, 0)),
+  );
 }
 
-function heapBytes(): number {
+/** The heap and the buffers, but for compiled code and for the stores in memory, which stand for disks. */
+async function measureMemoryBytes({ cluster }: World): Promise<number> {
+  const records = (await Promise.all(cluster.members.map((host) => host.records()))).flat();
+  const stored = new Set(records.flatMap(({ key, value }) => [key.buffer, value.buffer]));
+  // Buffers are freed in the background, and the next collection waits for that.
   collectGarbage();
-  return process.memoryUsage().heapUsed;
+  collectGarbage();
+  const { arrayBuffers, heapUsed } = process.memoryUsage();
+  const code = getHeapCodeStatistics();
+  const codeBytes = code.code_and_metadata_size + code.bytecode_and_metadata_size;
+  return [...stored].reduce((rest, { byteLength }) => rest - byteLength, heapUsed + arrayBuffers - codeBytes);
 }
 
 it.each(clusters.map((regions) => [regions]))(
@@ -121,12 +148,11 @@ it.each(clusters.map((regions) => [regions]))(
         await world.insist('admin', `PUT /${strategy}/_design/all`, { views });
       }
 
-      const months: { diskBytes: number; writeBytes: number; heapBytes: number }[] = [];
+      const months: { diskBytes: number; writeBytes: number; memoryBytes: number }[] = [];
       for (let month = 0; month < 12; month += 1) {
-        const before = await costsOf(world);
+        let writeBytes = 0;
+        for (const strategy of strategies) writeBytes += await measureWriteBytes(world, strategy);
         for (const strategy of strategies) await replaceAll(world, random, strategy);
-        await world.time.wait(1_000);
-        const writeBytes = (await costsOf(world)).storeTrafficBytes - before.storeTrafficBytes;
         if (erasureMonths.includes(month)) {
           const markers = await addAndErasePerson(world, random);
           await passErasureTime(world);
@@ -136,16 +162,21 @@ it.each(clusters.map((regions) => [regions]))(
         await operator.untilWell();
         // The story is the only part of the test itself that grows.
         world.story.length = 0;
-        months.push({ diskBytes: (await costsOf(world)).diskBytes, writeBytes, heapBytes: heapBytes() });
+        months.push({
+          diskBytes: await measureDiskBytes(world),
+          writeBytes,
+          memoryBytes: await measureMemoryBytes(world),
+        });
       }
 
       const [early, late] = [months.slice(2, 7), months.slice(7, 11)];
       const growth = (cost: keyof (typeof months)[number]) =>
         Math.max(...late.map((month) => month[cost])) - Math.max(...early.map((month) => month[cost]));
-      // Each month replaces 330 kB on every node.
+      // Each month replaces 330 kB on every node. The limit of revisions alone would level the disk off too, but far above the budget.
+      expect(Math.max(...late.map(({ diskBytes }) => diskBytes))).toBeLessThan(liveBytes + oldRevisionsBytesMax);
       expect(growth('diskBytes')).toBeLessThan(oldRevisionsBytesMax / 2);
       expect(growth('writeBytes')).toBeLessThan(early[0]!.writeBytes / 10);
-      expect(growth('heapBytes')).toBeLessThan(1_500_000);
+      expect(growth('memoryBytes')).toBeLessThan(1_000_000);
     }),
 );
 
