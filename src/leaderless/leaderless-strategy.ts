@@ -93,7 +93,7 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
       setOf: (name) => this.sets.of(name),
       catchUp: (set, ids) => this.#requireOpen(this.#parts).applier.catchUp(set, ids),
       changeSettings: this.#options.changeSettings,
-      purge: (set, request) => purgeOnAllReplicas(set, request, this.#requireOpen(this.#parts)),
+      purge: (set, request) => purgeOnAllReplicas(set, request, this.#requireOpen(this.#parts), this.sets),
     });
   };
 

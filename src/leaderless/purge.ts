@@ -17,7 +17,7 @@ import {
   replicaControlPeerRequest,
 } from './messages/control-messages.ts';
 import type { PeerLivenessMonitor } from './owners/liveness-monitor.ts';
-import type { LeaderlessReplicaSet } from './owners/replica-sets.ts';
+import type { LeaderlessReplicaSet, LeaderlessReplicaSetRegistry } from './owners/replica-sets.ts';
 
 type PurgeMessage = Extract<ReplicaControlRequest, { op: 'purge' }>;
 type PurgeResponse = Extract<ReplicaControlResponse, { kind: 'purged' }>;
@@ -39,8 +39,11 @@ export async function purgeOnAllReplicas(
   { database, fallbackNodes, identity, owners }: LeaderlessReplicaSet,
   request: PurgeRequest,
   { liveness, self, transport }: ReplicaPurgeContext,
+  sets: Pick<LeaderlessReplicaSetRegistry, 'isMember'>,
 ): Promise<PurgeOutcome> {
-  const others = owners.filter((node) => node !== self);
+  // A removed node stays an owner until another one can take its place, but answers no read.
+  const isRemoved = (node: string) => sets.isMember(self) && !sets.isMember(node);
+  const others = owners.filter((node) => node !== self && !isRemoved(node));
   const unreachable = others.filter((node) => liveness.isSuspected(node));
   if (unreachable.length > 0) {
     throw failure(

@@ -1,11 +1,14 @@
 /** Purges that cross a partition, on the ways that random steps rarely take. */
 
 import { expect, it } from 'vitest';
+import { SeededRandom } from '../../simulation/random.ts';
 import { runBackupCommand } from '../../src/cli/backup.ts';
 import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { expectToHold } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
+import { promoteLearners } from './members.ts';
 import { Operator } from './operator.ts';
+import { passErasureTime, requireErased } from './remains.ts';
 import type { World } from './world.ts';
 
 const seeds = { 'three nodes': 6, 'two regions': 11 };
@@ -121,6 +124,30 @@ it('a restore knows a deletion that the database has forgotten before a switch',
     expect(world.story.join()).toContain('old: 1 deleted since');
     await operator.run(runRestoreCommand, host, file, '--revive');
     await world.insist('admin', 'GET /old/a');
+  };
+  return expectToHold({ seed: seeds['three nodes'], steps: [] }, { prelude });
+});
+
+it('a purge does not wait for a removed owner that no node can replace, and reaches that owner if it returns', () => {
+  const prelude = async (world: World) => {
+    const { cluster } = world;
+    const [operator, removed] = [Operator.of(world), cluster.members.at(-1)!];
+    await world.insist('admin', 'PUT /notes?strategy=leaderless');
+    const { rev } = (await world.insist('admin', 'PUT /notes/a', { secret: 'only in a' })).json;
+    await operator.untilCalm();
+    await removed.stop();
+    await world.insist('admin', `DELETE /_cluster/nodes/${cluster.members.pop()!.name}`);
+    await operator.untilCalm();
+    const purge = await world.ask('admin', cluster.members[0]!, 'POST /notes/_purge', { a: [rev] });
+    expect(purge.json).toMatchObject({ purged: { a: [rev] } });
+
+    await cluster.start(removed);
+    await world.insist('admin', 'POST /_cluster/nodes', { name: removed.name, url: removed.url }, 409);
+    cluster.members.push(removed);
+    await promoteLearners(world, new SeededRandom(1));
+    await operator.untilCalm();
+    await passErasureTime(world);
+    await requireErased(world, ['only in a']);
   };
   return expectToHold({ seed: seeds['three nodes'], steps: [] }, { prelude });
 });
