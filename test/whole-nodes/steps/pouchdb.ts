@@ -41,6 +41,13 @@ function openPouch(world: World, database: Database) {
       return `PouchDB does not sync ${database.name}: ${(error as Error).message ?? JSON.stringify(error)}`;
     }
   };
+  /** PouchDB hears of no purge. When a purged ancestor is written again, it keeps the descendant and takes no body for that ancestor. */
+  const isAncestor = async ({ _id, _rev }: Revision) => {
+    const found = (await local.get(_id, { revs_info: true }).catch((error: { status: number }) => {
+      if (error.status !== 404) throw error;
+    })) as { readonly _revs_info: readonly { readonly rev: string }[] } | undefined;
+    return found?._revs_info.slice(1).some(({ rev }) => rev === _rev) === true;
+  };
   const syncAtLast = () => world.eventually('synced clients agree', () => sync(world.cluster.members[0]!));
   world.endings.close.push(() => local.destroy());
   world.endings.send.push(async () => {
@@ -50,7 +57,8 @@ function openPouch(world: World, database: Database) {
   world.endings.check.push(() =>
     world.eventually('synced clients agree', async () => {
       await syncAtLast();
-      const leaves = await agreedLeaves(world, database);
+      const leaves: Revision[] = [];
+      for (const leaf of await agreedLeaves(world, database)) if (!(await isAncestor(leaf))) leaves.push(leaf);
       const missing = await lackedOf(leaves, (asked) => local.revsDiff(asked));
       return missing.length === 0 ? undefined : `PouchDB lacks ${missing} of ${database.name}`;
     }),
