@@ -1,6 +1,7 @@
 /** Nodes with leaderless databases for tests: real links, memory stores that outlive a node, and no leader. */
 
 import { buildLeaderlessSettings } from '../../simulation/leaderless/settings.ts';
+import { CatchUpWaiter } from '../../src/cluster/catch-up-waiter.ts';
 import type { Database } from '../../src/database/database.ts';
 import { Databases } from '../../src/database/databases.ts';
 import { defaultHintedHandoffLimits } from '../../src/leaderless/core/hint-scheduler.ts';
@@ -24,6 +25,8 @@ export interface LeaderlessTestNode {
   readonly defects: unknown[];
   /** The database that all nodes have. */
   readonly database: Database;
+  /** The wait of `/readyz` after a start. */
+  catchUp(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -142,6 +145,7 @@ export async function startLeaderlessNode(
     const replication = { ...inLog, strategy: 'leaderless', settings, owners } as const;
     await databases.create('carts', { incarnation: systemRandom.hex(8), replication });
   }
+  const waiter = new CatchUpWaiter({ transport: node.transport, clock, log: { warn: () => {} } });
   const started: Running = {
     name,
     store,
@@ -150,8 +154,10 @@ export async function startLeaderlessNode(
     defects,
     node,
     database: databases.get('carts'),
+    catchUp: () => opened.catchUp(waiter),
     async close() {
       running.delete(name);
+      waiter.close();
       await opened.close();
       await node.close();
       await databases.close();

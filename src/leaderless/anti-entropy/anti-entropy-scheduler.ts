@@ -76,6 +76,8 @@ export class AntiEntropyScheduler extends BackgroundTask {
   /** The end of the last round that copies, or waits to. Two at once would fetch the same documents. */
   readonly #copying = new Map<Database, Promise<unknown>>();
   readonly #copySemaphore = new Semaphore(copyingAtOnce);
+  /** By peer, the replicas whose rounds were left to its bootstrap. */
+  readonly #leftToPeer = new Map<string, WeakSet<Database>>();
   readonly #peersSeen = new Set<string>();
   #collected = Promise.resolve();
   #peerRotation = 0;
@@ -114,10 +116,14 @@ export class AntiEntropyScheduler extends BackgroundTask {
       .catch((error: unknown) => this.#report(error));
   }
 
-  /** Whether the replica still needs a round with the peer that succeeds. A bootstrapping one answers no reader, and needs none. */
+  /**
+   * Whether the replica still needs a round with the peer that succeeds. It needs none if either of the two bootstraps: such a replica
+   * answers no reader, and may take hours.
+   */
   lacksFirstRound(name: string, peer: string): boolean {
     const set = this.#due.current(name, peer);
-    return set?.isCaughtUp === true && (this.#lastRound(set.database, peer)?.outcome ?? 'failed') === 'failed';
+    if (set?.isCaughtUp !== true || this.#leftToPeer.get(peer)?.has(set.database) === true) return false;
+    return (this.#lastRound(set.database, peer)?.outcome ?? 'failed') === 'failed';
   }
 
   /** Rises while the first rounds since the start advance. Later ones do not count, because they may go on for ever. */
@@ -238,7 +244,9 @@ export class AntiEntropyScheduler extends BackgroundTask {
     if (this.#options.liveness.isSuspected(peer) || this.#options.willFetch(set, peer)) return undefined;
     const start = this.#startOf(set, collectsTombstones);
     const roots = await this.#options.roots.compare(set, peer);
-    return roots.kind === 'may_differ' && roots.willPeerFetch ? undefined : this.#finish(set, peer, start, roots);
+    if (roots.kind !== 'may_differ' || !roots.willPeerFetch) return this.#finish(set, peer, start, roots);
+    this.#leftToPeer.set(peer, (this.#leftToPeer.get(peer) ?? new WeakSet()).add(set.database));
+    return undefined;
   }
 
   async #run(set: LeaderlessReplicaSet, peer: string, roots: MerkleRootOutcome): Promise<AntiEntropyRoundResult> {

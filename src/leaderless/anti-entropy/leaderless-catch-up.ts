@@ -10,6 +10,7 @@ import type { CatchUpWaiter } from '../../cluster/catch-up-waiter.ts';
 import { json } from '../../peers/json-shapes.ts';
 import { declarePeerRequest, type PeerRequester, trySendPeerRequest } from '../../peers/typed-requests.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { allDatabasesTenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
 import type { AntiEntropyScheduler } from './anti-entropy-scheduler.ts';
 
@@ -55,8 +56,9 @@ function awaitRounds(context: LeaderlessCatchUpContext, waiter: CatchUpWaiter, p
   const { antiEntropy, clock, sets } = context;
   const names = sets.names();
   let [next, compareAt] = [0, 0];
-  return waiter.until(() => {
-    while (next < names.length && !antiEntropy.lacksFirstRound(names[next]!, peer)) next += 1;
+  return waiter.until(async () => {
+    for (; next < names.length && !antiEntropy.lacksFirstRound(names[next]!, peer); next += 1)
+      await yieldIfTimeSliceOver(allDatabasesTenant);
     if (next === names.length || !waiter.isLinked(peer)) return undefined;
     if (clock.monotonic() >= compareAt) {
       compareAt = Number.POSITIVE_INFINITY;
@@ -64,6 +66,6 @@ function awaitRounds(context: LeaderlessCatchUpContext, waiter: CatchUpWaiter, p
         compareAt = clock.monotonic() + retryMs;
       });
     }
-    return { awaited: `the comparison of ${names[next]} with ${peer}`, progress: antiEntropy.firstRoundSteps };
+    return { awaited: `the comparison of ${names[next]} with ${peer}`, progress: antiEntropy.firstRoundSteps + next };
   });
 }

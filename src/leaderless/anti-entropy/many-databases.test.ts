@@ -11,8 +11,10 @@ import { PeerRequestRefusal } from '../../peers/peer-acceptor.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
+import { AntiEntropyScheduler } from './anti-entropy-scheduler.ts';
 
 afterEach(closeLeaderlessNodes);
+afterEach(() => void vi.restoreAllMocks());
 
 const hourMs = 3_600_000;
 const waitOptions = { timeout: 20_000, interval: 5 };
@@ -163,6 +165,37 @@ it('leaves the copying to an emptied node, which scans each small database once'
   await vi.waitUntil(() => emptied.replicas.bootstrappingReplicas() === undefined, waitOptions);
   expect(people.filter((name) => emptied.databases.get(name).documentCount() !== notes.length)).toEqual([]);
   expect(scans.mock.calls.length).toBeLessThanOrEqual(people.length);
+});
+
+it('catches up after a start without waiting for the bootstrap of an emptied peer', async () => {
+  const { n1, n2 } = await started();
+  for (const name of people) await n1.databases.get(name).edit([documentEdit('note', {})], alone);
+  await n2.close();
+  const options = { names, settings, clock: steppedClock().clock, disk: '11111111', isReplaying: () => true };
+  const emptied = await startLeaderlessNode('n2', options);
+  for (const name of people) await create(emptied, name);
+  const caughtUp = vi.fn();
+  void n1.catchUp().then(caughtUp);
+  await vi.waitFor(() => expect(caughtUp).toHaveBeenCalled(), waitOptions);
+  expect(emptied.databases.get('person-1').documentCount()).toBe(0);
+});
+
+it('lets other work run while it looks for the databases that lack their first round', async () => {
+  const { n1, runRound } = await started();
+  await runRound();
+  const looks = vi.spyOn(AntiEntropyScheduler.prototype, 'lacksFirstRound');
+  // Each look takes a millisecond.
+  const beganAt = performance.now();
+  vi.spyOn(performance, 'now').mockImplementation(() => beganAt + looks.mock.calls.length);
+  let looksBeforeOtherWork = 0;
+  looks.mockImplementationOnce(() => {
+    setImmediate(() => {
+      looksBeforeOtherWork = looks.mock.calls.length;
+    });
+    return false;
+  });
+  await n1.catchUp();
+  expect(await vi.waitUntil(() => looksBeforeOtherWork, waitOptions)).toBeLessThan(people.length / 2);
 });
 
 it.each([
