@@ -14,6 +14,7 @@ import type { DocumentEdit } from '../database/model.ts';
 import type { RevisionBodyRecord } from '../database/storage/records.ts';
 import type { LiveDocumentCatchUpInput, LiveDocumentCatchUpResult } from '../database/text/live-document-jobs.ts';
 import { readRevisionBodyInBatch } from '../database/writing/edited-revision.ts';
+import { purgeNames } from '../database/writing/purge-fence.ts';
 import { findCommonAncestorRevision } from '../document/graph/ancestors.ts';
 import { encodeRevisionGraph } from '../document/graph/graph-codec.ts';
 import type { RevisionId } from '../document/graph/revision.ts';
@@ -110,11 +111,18 @@ export class LiveDocumentStorage {
   /** Names the latest purge of the document, in the same way on every replica. */
   get #purge(): string | undefined {
     const { database, id } = this.#context;
-    const fences = database().preview((batch) => batch.purgeFencesOf(id));
-    return fences
+    return database()
+      .purgeFencesOf(id)
       .map(({ revisions, timeMs }) => `${timeMs} ${revisions[0]}`)
       .sort()
       .at(-1);
+  }
+
+  /** A purge may take only another branch, or a document that this text has never shown. */
+  get #isSparedByPurges(): boolean {
+    const { database, id } = this.#context;
+    const [fences, shown] = [database().purgeFencesOf(id), this.#visibleLeaves ?? []];
+    return shown.length > 0 && !fences.some((fence) => shown.some((leaf) => purgeNames(fence, leaf)));
   }
 
   get isDeleted(): boolean {
@@ -238,6 +246,7 @@ export class LiveDocumentStorage {
       records,
       isLastWriteWins: resolver === 'last-write-wins',
       purge,
+      isSparedByPurges: this.#isSparedByPurges,
     };
     return {
       input,

@@ -29,7 +29,11 @@ import { scheduleMergeJob, textMergeWeightPerByte } from '../database/conflicts/
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit, EditOutcome } from '../database/model.ts';
 import type { YjsUpdateFragments } from '../document/text/split-updates.ts';
-import { hasEditsBesideErasures, predatesTextErasure, type YjsAuthors } from '../document/text/text-erasures.ts';
+import {
+  hasEditsBesideErasures,
+  predatesTextErasure,
+  predatesTextErasureOrDeletion,
+} from '../document/text/text-erasures.ts';
 import { hasInferredTextEditSince } from '../document/text/text-provenance.ts';
 import { yjsClientIdRangeSize } from '../document/text/yjs-snapshots.ts';
 import { failure, TercetError } from '../errors/errors.ts';
@@ -296,27 +300,30 @@ export class LiveDocument {
 
   /** Whether an erasure lies between the text and a state with this state vector. */
   isAcrossErasure(known: Uint8Array): boolean {
-    return this.#isAcrossErasure(decodeStateVector(known));
+    const [own, other] = [this.doc.store.clients, decodeStateVector(known)];
+    return predatesTextErasureOrDeletion(other, own) || predatesTextErasureOrDeletion(own, other);
   }
 
   /** What a person has typed without a connection is no part of an erased text, unless it comes with such a part. */
   bringsErasedEdits({ provenance }: YjsUpdateFragments, known: Uint8Array): boolean {
     // Texts that began over HTTP share a record, so the editor does not send that one.
     const hasOtherBeginning = provenance.beginsText && this.#sharesAuthorWith(known);
-    return (!provenance.isOnlyTyped || hasOtherBeginning) && this.isAcrossErasure(known);
+    const [own, other] = [this.doc.store.clients, decodeStateVector(known)];
+    if (predatesTextErasureOrDeletion(other, own)) return !provenance.isOnlyTyped || hasOtherBeginning;
+    // A compaction has taken away the `"yjs": null` that the editor knows of, so waiting for it would never end.
+    const { inferredFor = [] } = provenance;
+    return (
+      predatesTextErasure(own, other) && inferredFor.length > 0 && this.#stored.loadStatusOf(inferredFor) === 'shown'
+    );
   }
 
   #sharesAuthorWith(known: Uint8Array): boolean {
     return [...decodeStateVector(known).keys()].some((author) => this.doc.store.clients.has(author));
   }
 
-  #isAcrossErasure(other: YjsAuthors): boolean {
-    const own = this.doc.store.clients;
-    return predatesTextErasure(other, own) || predatesTextErasure(own, other);
-  }
-
   /** Rival inferred edits are never merged here: only the stored revisions can tell how to merge them. */
   #classifyReconnect({ provenance }: YjsUpdateFragments, known: Uint8Array): 'new' | 'outdated' | 'awaited' | 'apart' {
+    if (predatesTextErasure(this.doc.store.clients, decodeStateVector(known))) return 'awaited';
     const { inferredFor, hasInferredEdit, isComplete, wasStored } = provenance;
     const hasRival = this.hasInferredEditSince(known);
     // The live document has begun anew, as when a client has dropped the state that the editor has.
@@ -336,7 +343,8 @@ export class LiveDocument {
   }
 
   async #takeWholeState(edits: YjsUpdateFragments, node: LiveDocumentPeerNode): Promise<void> {
-    if (this.#isAcrossErasure(decodeSnapshot(edits.snapshot).sv))
+    const [own, other] = [this.doc.store.clients, decodeSnapshot(edits.snapshot).sv];
+    if (predatesTextErasure(other, own) || predatesTextErasure(own, other))
       throw failure('service_unavailable', 'The text is erased on one of the two nodes.');
     await this.edit(edits, node);
   }

@@ -4,7 +4,7 @@
  */
 
 import { afterEach, expect, it, vi } from 'vitest';
-import { encodeStateAsUpdate } from 'yjs';
+import { applyUpdate, encodeStateAsUpdate } from 'yjs';
 import { SeededRandom } from '../../simulation/random.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
@@ -15,6 +15,8 @@ afterEach(closeAll);
 const stories = Number(process.env.TERCET_TEXT_RUNS ?? 10);
 const soon = { interval: 2, timeout: 5_000 };
 const limits = { pauseMs: 1, lingerMs: 60_000 };
+/** While time stands still, a page does not store what is typed. */
+const unhurried = { clock: { ...systemClock, monotonic: () => 0 }, limits: { lingerMs: 60_000 } };
 /** Equal texts have equal Yjs authors, so a text that begins with these words again looks like the erased one. */
 const heading = 'Minutes';
 
@@ -200,8 +202,7 @@ it.each(['keep', 'text'])('holds in random stories under the rule %s', { timeout
 });
 
 it('gives up the words that are typed while the document is purged, and stores nothing', async () => {
-  // While time stands still, the page does not store what is typed.
-  const { app, edit, liveDocuments, stored } = await open({ clock: { ...systemClock, monotonic: () => 0 } });
+  const { app, edit, liveDocuments, stored } = await open(unhurried);
   await app.request('PUT', '/pages/home', { text: 'secret' });
   const [typist, reader] = [edit('home'), edit('home')];
   await expect.poll(() => typist.read() + reader.read(), soon).toBe('secretsecret');
@@ -242,7 +243,7 @@ it('takes no text from a node that has not heard of the purge, and gives it none
     .toEqual([2, 2]);
   expect([fresh.read(), old.read()]).toEqual(['', 'secret']);
   fresh.close();
-  expect([await outcomeOf(lagging.edit('home', { doc: fresh.doc })), fresh.read()]).toEqual([4404, '']);
+  expect([await outcomeOf(lagging.edit('home', { doc: fresh.doc })), fresh.read()]).toEqual([1013, '']);
 });
 
 it('keeps the editors of a deleted document when another one is purged', async () => {
@@ -255,4 +256,88 @@ it('keeps the editors of a deleted document when another one is purged', async (
   await app.request('POST', '/pages/_purge', { other: [(await stored('other'))._rev] });
   editor.text.insert(0, 'new');
   await expect.poll(async () => (await stored('home')).text, soon).toBe('new');
+});
+
+it('keeps editors and their unstored words when a leaf is purged that they do not show', async () => {
+  const { app, edit, liveDocuments, stored } = await open(unhurried);
+  await app.request('DELETE', '/pages');
+  await app.request('PUT', '/pages?strategy=multi-leader&resolver=keep');
+  const tombstone = { _id: 'home', _rev: `1-${'a'.repeat(32)}`, _deleted: true };
+  await app.request('PUT', '/pages/home', { text: 'kept' });
+  await app.request('POST', '/pages/_bulk_docs', { docs: [tombstone], new_edits: false });
+  const [typist, reader] = [edit('home'), edit('home')];
+  await expect.poll(() => typist.read() + reader.read(), soon).toBe('keptkept');
+  typist.text.insert(4, '!');
+  await expect.poll(reader.read, soon).toBe('kept!');
+  const { json } = await app.request('POST', '/pages/_purge', { home: [tombstone._rev] });
+  expect(json.purged.home).toHaveLength(1);
+  expect(await outcomeOf(edit('home'))).toBe('synced');
+  await liveDocuments.close();
+  expect((await stored('home')).text).toBe('kept!');
+});
+
+it('joins a node that has opened a text without knowing of a purge before it', async () => {
+  const [knowing, other] = await openTwo({ limits });
+  const { json } = await knowing.app.request('PUT', '/pages/home', { text: 'secret' });
+  await knowing.app.request('POST', '/pages/_purge', { home: [json.rev] });
+  for (const { app } of [knowing, other]) await app.request('PUT', '/pages/home', { text: 'new' });
+  await outcomeOf(other.edit('home'));
+  const editor = knowing.edit('home');
+  expect([await outcomeOf(editor), editor.read()]).toEqual(['synced', 'new']);
+});
+
+/** Two nodes that are cut off have the same deleted document. Its editor on the first one has seen the deletion. */
+async function deleteOnTwo() {
+  const [first, second] = await openTwo({ limits }, () => false);
+  const editor = first.edit('home');
+  for (const { app, stored } of [first, second]) {
+    await app.request('PUT', '/pages/home', { text: 'old' });
+    if (app === first.app) await expect.poll(editor.read, soon).toBe('old');
+    await app.request('DELETE', `/pages/home?rev=${(await stored('home'))._rev}`);
+  }
+  await expect.poll(editor.read, soon).toBe('');
+  return { editor, first, second };
+}
+
+async function replicate(from: World, to: World): Promise<void> {
+  const { json } = await from.app.request('GET', '/pages/home?revs=true');
+  await to.app.request('POST', '/pages/_bulk_docs', { docs: [json], new_edits: false });
+}
+
+it('keeps an editor that has seen a deletion when another node begins the text again', async () => {
+  const { editor, first, second } = await deleteOnTwo();
+  second.edit('home').text.insert(0, 'new');
+  await expect.poll(async () => (await second.stored('home')).text, soon).toBe('new');
+  await replicate(second, first);
+  await expect.poll(editor.read, soon).toBe('new');
+});
+
+it('lets the editor of a text that was typed again after its deletion move to a node that lags', async () => {
+  const { editor, first, second } = await deleteOnTwo();
+  editor.text.insert(0, 'new');
+  await expect.poll(async () => (await first.stored('home')).text, soon).toBe('new');
+  await replicate(first, second);
+  editor.text.insert(3, ' words');
+  await expect.poll(async () => (await first.stored('home')).text, soon).toBe('new words');
+  const { _rev } = await first.stored('home');
+  editor.close();
+  // The text gets a version now, which is an edit that nobody has typed.
+  await expect.poll(async () => (await first.stored('home'))._rev, soon).not.toBe(_rev);
+  applyUpdate(editor.doc, Buffer.from((await first.app.request('GET', '/pages/home')).json.yjs, 'base64'));
+  expect(await outcomeOf(second.edit('home', { doc: editor.doc }))).toBe('synced');
+  await expect.poll(async () => (await second.stored('home')).text, soon).toBe('new words');
+});
+
+it('lets an editor move to a node that does not know of a deletion before the text', async () => {
+  const { first, second } = await deleteOnTwo();
+  await second.app.request('PUT', '/pages/home', { text: 'new' });
+  await first.app.request('DELETE', '/pages');
+  await first.app.request('PUT', '/pages');
+  await replicate(second, first);
+  const editor = second.edit('home');
+  await expect.poll(editor.read, soon).toBe('new');
+  editor.close();
+  editor.text.insert(3, ' words');
+  expect(await outcomeOf(first.edit('home', { doc: editor.doc }))).toBe('synced');
+  await expect.poll(async () => (await first.stored('home')).text, soon).toBe('new words');
 });

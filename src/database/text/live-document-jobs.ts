@@ -80,6 +80,8 @@ export interface LiveDocumentCatchUpInput {
   readonly isLastWriteWins: boolean;
   /** Names the latest purge of the document. */
   readonly purge: string | undefined;
+  /** Whether the live document shows leaves, and no purge has taken any of them. */
+  readonly isSparedByPurges: boolean;
 }
 
 /** The live document has edits from before an erasure, and so cannot go on. */
@@ -141,12 +143,10 @@ class StoredEditsReader {
     const leaves = live.length > 0 ? live : this.#stored(revisionTreeLeavesOf(this.#graph, digest));
     const relayed = this.#relayedText(leaves);
     const text = relayed ?? merged ?? this.#united(leaves);
-    const erasures = createEmptyYjsDoc();
-    for (const name of [this.#input.purge, this.#deletionBefore(leaves[0]?.revision)])
-      if (name !== undefined) recordTextErasure(erasures, name, digest);
-    const isErased = [text, erasures].some(({ store }) =>
-      predatesTextErasure(this.#liveDoc.store.clients, store.clients),
-    );
+    const erasures = this.#erasuresBefore(leaves, text);
+    const { clients } = this.#liveDoc.store;
+    const own = this.#input.isSparedByPurges ? new Map([...clients, ...erasures.store.clients]) : clients;
+    const isErased = [text, erasures].some(({ store }) => predatesTextErasure(own, store.clients));
     if (isErased || this.#isHistoryDropped(leaves)) return { kind: 'erased' };
     const stored = relayed ?? this.#textOf(leaves, text, { isApart, isMerged: merged !== undefined });
     mergeYjsDocInto(stored, erasures);
@@ -161,8 +161,19 @@ class StoredEditsReader {
     };
   }
 
+  /** The records that follow from the replica, whether or not the stored text has them. */
+  #erasuresBefore(leaves: readonly RevisionWithJsonBody[], text: Doc): Doc {
+    const erasures = createEmptyYjsDoc();
+    const [{ purge }, deletion] = [this.#input, this.#deletionBefore(leaves[0]?.revision)];
+    if (purge !== undefined) recordTextErasure(erasures, purge, digest);
+    // A text that was open during the deletion names it as a source, and has the edit that deletes the old words.
+    if (deletion !== undefined && !listRevisionsMergedIntoText(text).includes(deletion))
+      recordTextErasure(erasures, deletion, digest, 'deletion');
+    return erasures;
+  }
+
   /**
-   * The latest deletion on the way to a leaf. For a live document that opens afterwards it counts as an erasure: after a compaction
+   * The latest deletion on the way to a leaf. A live document that opens afterwards records it: after a compaction
    * or a new beginning, no stored edit deletes the words that an editor brings back.
    */
   #deletionBefore(leaf: RevisionId | undefined): RevisionId | undefined {

@@ -4,6 +4,9 @@
  *
  * A state that is made after an erasure has a record of it, the same on every node. The number of its author is in a
  * range of its own. So the state vector, which an editor sends before any edit, already names its erasures.
+ *
+ * A deletion has a weaker record, because replicas may not know of it and an open text may go on through it. That record only keeps
+ * out states that lack it.
  */
 
 import { createDeleteSet, type Doc, getState, Item, iterateDeletedStructs, type Snapshot, snapshot, tryGc } from 'yjs';
@@ -13,22 +16,29 @@ import { yjsAuthorCategoryOf } from './yjs-snapshots.ts';
 
 const erasuresName = 'tercet:erasures';
 
+const erasureKinds = ['erasure', 'deletion'] as const;
+type ErasureKind = (typeof erasureKinds)[number];
+
 /** A state vector, or the edits of a document by their authors. */
 export type YjsAuthors = ReadonlyMap<number, unknown>;
 
 /** @param name differs for each erasure of the text */
-export function recordTextErasure(doc: Doc, name: string, digest: DigestFunction): void {
-  writeYjsTextMetadata(doc, erasuresName, [name], true, digest, 'erasure');
+export function recordTextErasure(doc: Doc, name: string, digest: DigestFunction, kind: ErasureKind = 'erasure'): void {
+  writeYjsTextMetadata(doc, erasuresName, [name], true, digest, kind);
 }
 
 export function hasEditsBesideErasures({ store }: Doc): boolean {
-  return [...store.clients.keys()].some((author) => yjsAuthorCategoryOf(author) !== 'erasure');
+  return [...store.clients.keys()].some((author) => !erasureKinds.some((kind) => yjsAuthorCategoryOf(author) === kind));
 }
 
 /** Whether a state has edits, and lacks an erasure that the other state has. */
-export function predatesTextErasure(state: YjsAuthors, other: YjsAuthors): boolean {
-  const isMissed = (author: number) => yjsAuthorCategoryOf(author) === 'erasure' && !state.has(author);
+export function predatesTextErasure(state: YjsAuthors, other: YjsAuthors, kind: ErasureKind = 'erasure'): boolean {
+  const isMissed = (author: number) => yjsAuthorCategoryOf(author) === kind && !state.has(author);
   return state.size > 0 && [...other.keys()].some(isMissed);
+}
+
+export function predatesTextErasureOrDeletion(state: YjsAuthors, other: YjsAuthors): boolean {
+  return erasureKinds.some((kind) => predatesTextErasure(state, other, kind));
 }
 
 /** Deletes all edits that the other state lacks, in every shared type. Returns their ranges. */

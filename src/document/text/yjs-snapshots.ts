@@ -8,9 +8,9 @@ import { createDeleteSet, createSnapshot, type Doc, mergeDeleteSets, type Snapsh
 const hexDigitsOfClient = 8;
 /**
  * An author's number tells its kind, and orders the edits at one position. Editors, inferred edits and metadata use the
- * first range. A writer has sent a whole plain text. text-erasures.ts explains the last kind.
+ * first range. A writer has sent a whole plain text. text-erasures.ts explains the last two kinds.
  */
-const authorKinds = ['editor', 'writer', 'separator', 'erasure'] as const;
+const authorKinds = ['editor', 'writer', 'separator', 'erasure', 'deletion'] as const;
 export const yjsClientIdRangeSize = 2 ** 32;
 
 export type YjsAuthorCategory = (typeof authorKinds)[number];
