@@ -232,3 +232,26 @@ it('a node becomes ready although a peer is down or hangs, or a database cannot 
     vi.restoreAllMocks();
     release();
   }));
+
+it('a long round keeps a node unready while it fetches, but not while it only sends', () =>
+  expectToHoldOn([none, none, none], async (world) => {
+    const { away, writer } = await rolesOf(world);
+    await create(world, { carts: 'strategy=leaderless&hint_window_ms=1' });
+    const { run } = AntiEntropyRound.prototype;
+    for (const work of ['fetched', 'sent']) {
+      await away.kill();
+      await write(world, writer, 'carts', [work]);
+      let hasEnded = false;
+      vi.spyOn(AntiEntropyRound.prototype, 'run').mockImplementation(async function (this: never, onProgress) {
+        for (let step = 1; step <= 14; step += 1) {
+          await world.time.wait(1_000);
+          onProgress({ questions: step, buckets: step, fetched: 0, sent: 0, [work]: step });
+        }
+        hasEnded = true;
+        return run.call(this, onProgress);
+      });
+      await startAll(world, [away]);
+      expect(hasEnded).toBe(work === 'fetched');
+      vi.restoreAllMocks();
+    }
+  }));

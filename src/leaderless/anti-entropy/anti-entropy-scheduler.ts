@@ -123,10 +123,17 @@ export class AntiEntropyScheduler extends BackgroundTask {
   lacksFirstRound(name: string, peer: string): boolean {
     const set = this.#due.current(name, peer);
     if (set?.isCaughtUp !== true || this.#leftToPeer.get(peer)?.has(set.database) === true) return false;
-    return (this.#lastRound(set.database, peer)?.outcome ?? 'failed') === 'failed';
+    return this.#lacksSuccess(set.database, peer);
   }
 
-  /** Rises while the first rounds since the start advance. Later ones do not count, because they may go on for ever. */
+  #lacksSuccess(database: Database, peer: string): boolean {
+    return (this.#lastRound(database, peer)?.outcome ?? 'failed') === 'failed';
+  }
+
+  /**
+   * Rises while the first rounds since the start fetch documents, or end without sending any. Later rounds may go on for ever. Sending
+   * does not count, or one replica that is far behind would keep all nodes unready after a common start.
+   */
   get firstRoundSteps(): number {
     return this.#firstRoundSteps;
   }
@@ -155,7 +162,7 @@ export class AntiEntropyScheduler extends BackgroundTask {
     const result = await this.#run(set, peer, roots);
     const round = { peer, startedAtMs, elapsedMs: clock.monotonic() - beganMs, ...result };
     this.#counts[result.outcome] += 1;
-    if (this.#lastRound(database, peer) === undefined) this.#firstRoundSteps += 1;
+    if (this.#lastRound(database, peer) === undefined && result.sent === 0) this.#firstRoundSteps += 1;
     const withOthers = this.lastRounds(database).filter((other) => other.peer !== peer);
     this.#lastRounds.set(database, [...withOthers, round]);
     if (result.outcome !== 'equal') log.info({ database: name, ...round }, 'compared with a replica');
@@ -279,8 +286,9 @@ export class AntiEntropyScheduler extends BackgroundTask {
       const sequence = database.currentSequence();
       const about = { database: database.name, peer, startedAtMs: clock.now() };
       const publishProgress = (counts: AntiEntropyRoundCounts) => {
+        const hasFetched = counts.fetched > (this.#activeRounds.get(database)?.fetched ?? 0);
+        if (hasFetched && this.#lacksSuccess(database, peer)) this.#firstRoundSteps += 1;
         this.#activeRounds.set(database, { ...about, ...counts });
-        if (this.#lastRound(database, peer) === undefined) this.#firstRoundSteps += 1;
       };
       publishProgress(noCounts);
       const result = await new AntiEntropyRound(comparison, set, peer).run(publishProgress);

@@ -66,6 +66,6 @@ function awaitRounds(context: LeaderlessCatchUpContext, waiter: CatchUpWaiter, p
         compareAt = clock.monotonic() + retryMs;
       });
     }
-    return { awaited: `the comparison of ${names[next]} with ${peer}`, progress: antiEntropy.firstRoundSteps + next };
+    return { awaited: `the comparison of ${names[next]} with ${peer}`, progress: antiEntropy.firstRoundSteps };
   });
 }
