@@ -14,12 +14,14 @@ import { type DocumentHead, decodeJsonRecord } from '../storage/records.ts';
 const idsMax = 1_000;
 const beyondAll = 1_000_000_000_000;
 
+export type RemovedDocument = Pick<DocumentHead, 'deleted' | 'id' | 'sequence'>;
+
 export interface PurgedDocumentsRecord {
   /** The number of documents that were purged so far. */
   readonly purged: number;
   /** The ids of the last purged documents, oldest first. */
   readonly ids: readonly string[];
-  /** The highest place of a forgotten deletion. */
+  /** The highest place of a deletion that was forgotten or purged. */
   readonly forgottenPlace: number;
 }
 
@@ -37,7 +39,7 @@ export function readPurgedDocumentsRecord({ keys, store }: DatabaseStoreAndKeyBu
 
 export function appendToPurgedDocsRecord(
   before: PurgedDocumentsRecord,
-  documents: readonly DocumentHead[],
+  documents: readonly RemovedDocument[],
 ): Uint8Array {
   const purged = documents.filter(({ deleted }) => !deleted).map(({ id }) => id);
   const forgotten = documents.filter(({ deleted }) => deleted).map(({ sequence }) => sequence);

@@ -97,6 +97,7 @@ function bury(batch: WriteBatch, head: DocumentHead, grave: RevisionGraph): void
   graves.set(graves.idDigest(head.id), grave);
   deleteRemovedRevisionBodies(batch, head, head.graph, emptyRevisionGraph);
   batch.setHead(head.id, undefined);
+  batch.countRemoved(head);
 }
 
 function quarantineLeaf(batch: WriteBatch, head: DocumentHead, leaf: RevisionGraphNode): boolean {

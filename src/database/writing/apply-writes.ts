@@ -306,8 +306,10 @@ export function purgeDocumentRevisions(
   for (const { revision } of batch.keepsFieldVersions ? [] : head.graph.nodes)
     if (findRevisionGraphNode(graph, revision) === undefined && batch.fieldVersionsOf(id, revision) !== undefined)
       batch.setFieldVersions(id, revision, undefined);
-  if (graph.nodes.length === 0) batch.setHead(id, undefined);
-  else storeWinnerInDocumentHead(batch, head, graph, undefined);
+  if (graph.nodes.length === 0) {
+    batch.setHead(id, undefined);
+    batch.countRemoved(head);
+  } else storeWinnerInDocumentHead(batch, head, graph, undefined);
   return purged;
 }
 

@@ -103,6 +103,9 @@ export function applyPurgePlan(
   }
   for (const purge of purges) {
     const { ancestors, id, revisions } = purge;
+    // The document has never been here, but a device may have it from another replica.
+    if (revisions.length > 0 && !purged.get(id)?.length && readUnlessDamaged(() => batch.head(id)) === undefined)
+      batch.countRemoved({ id, deleted: false, sequence: 0 });
     removeFromQuarantine(batch, id, [...revisions, ...ancestors]);
     deleteBodiesOfAncestors(batch, id, new Set([...revisions, ...ancestors]));
     recordPurge(batch, purge, settings);

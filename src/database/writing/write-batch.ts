@@ -27,7 +27,11 @@ import { conflictListEntryEmptyValue, conflictListKeyOf } from '../conflicts/con
 import type { ConflictPolicyChooser, ConflictResolutionPolicy } from '../conflicts/conflict-policy.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import { LeaderTermFeedChapters } from '../feed/log-chapters.ts';
-import { appendToPurgedDocsRecord, readPurgedDocumentsRecord } from '../feed/removed-documents.ts';
+import {
+  appendToPurgedDocsRecord,
+  type RemovedDocument,
+  readPurgedDocumentsRecord,
+} from '../feed/removed-documents.ts';
 import { WriteBatchGraves } from '../leaderless/graves.ts';
 import type {
   LeaderlessDatabaseCounters,
@@ -160,6 +164,7 @@ export class WriteBatch {
   readonly #designs = new Set<string>();
   #fieldVersions: Map<string, { key: Uint8Array; text: string | undefined }> | undefined;
   #hasFieldVersions: true | undefined;
+  #removed: RemovedDocument[] | undefined;
   #areFunctionsKnown = true;
   #hasListedConflict = false;
   #lastSequence: number;
@@ -398,6 +403,13 @@ export class WriteBatch {
     this.#cost += (head?.graph.nodes.length ?? 0) * writeCostWeights.passedRevision;
   }
 
+  /** Each removal counts, also of a document that came in this batch. So replicas that apply one log in different batches count alike. */
+  countRemoved(document: RemovedDocument): void {
+    this.#mutations += 1;
+    this.#removed ??= [];
+    this.#removed.push(document);
+  }
+
   /** Stores a head without a change of the document: no new sequence, and no row in the changes feed. */
   keepSequence(id: string, head: DocumentHead): void {
     this.#mutations += 1;
@@ -591,15 +603,10 @@ export class WriteBatch {
   }
 
   #recordRemovedDocuments(operations: StoreOperation[]): void {
-    const documents: DocumentHead[] = [];
-    for (const [id, head] of this.#heads) {
-      const before = head === undefined ? this.#committed.get(id) : undefined;
-      if (before !== undefined) documents.push(before);
-    }
-    if (documents.length === 0) return;
+    if (this.#removed === undefined) return;
     const before = readPurgedDocumentsRecord(this.#context);
     const key = this.#context.keys.single(databaseKeyKinds.vanished);
-    operations.push({ kind: 'put', key, value: appendToPurgedDocsRecord(before, documents) });
+    operations.push({ kind: 'put', key, value: appendToPurgedDocsRecord(before, this.#removed) });
   }
 
   #finishHead(

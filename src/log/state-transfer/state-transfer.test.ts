@@ -36,10 +36,10 @@ async function opened(...names: readonly string[]) {
 type Leader = Awaited<ReturnType<typeof opened>>['leader'];
 
 /** A follower that has applied the present log. */
-async function followerOf(log: ScriptedRaftLog, batchEntries = 3): Promise<ScriptedLogReplica> {
+async function followerOf(log: ScriptedRaftLog): Promise<ScriptedLogReplica> {
   await log.whenApplied();
   const follower = await openScriptedFollower();
-  await applyEntriesInBatches(follower, log.entries, [batchEntries]);
+  await applyEntriesInBatches(follower, log.entries, [3]);
   return follower;
 }
 
@@ -244,6 +244,17 @@ describe('A replica that the log no longer reaches', () => {
     expect(follower.databases.get('ledger').read('a-5')).toEqual({ kind: 'missing' });
   });
 
+  it('has counted a purged document that came in the same batch', async () => {
+    const { log, leader, ledger } = await opened('ledger');
+    await writeDocument(ledger, 'a', {});
+    await log.whenApplied();
+    await purge(ledger, 'a');
+    await log.whenApplied();
+    const follower = await openScriptedFollower();
+    await applyEntriesInBatches(follower, log.entries, [log.entries.length]);
+    for (const { databases } of [leader, follower]) expect(databases.get('ledger').feed.indexedNow().purged).toBe(1);
+  });
+
   it('forgets the purges that the leader has forgotten, although it gets only changes', async () => {
     const { log, leader, ledger } = await opened('ledger');
     for (const id of ['a', 'b']) {
@@ -251,7 +262,7 @@ describe('A replica that the log no longer reaches', () => {
       await log.whenApplied();
       await purge(ledger, id);
     }
-    const follower = await followerOf(log, 1);
+    const follower = await followerOf(log);
     const later = vi.spyOn(systemClock, 'now').mockReturnValue(Date.now() + 2 * purgeRetentionMs);
     onTestFinished(() => later.mockRestore());
     await ledger.setPurgedInfosLimit(1);

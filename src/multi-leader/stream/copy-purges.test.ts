@@ -201,6 +201,14 @@ test('a leader gets more purges than `_purged_infos_limit`, unless they are also
   expect(replica.preview((batch) => batch.purgeFencesOf('1'))).toEqual([]);
 });
 
+test('a leader counts a purged document that it never had, so that a device which comes there begins anew', async () => {
+  const [source, away] = await Promise.all(['n1', 'n2'].map((name) => openLeader(name, () => 1_000)));
+  await source!.replica.purge(new Map([['a', [await writeDocument(source!.replica, 'a', {})]]]));
+  await pull(away!, source!);
+  await pull(source!, away!);
+  expect([source, away].map((node) => node!.replica.feed.indexedNow().purged)).toEqual([1, 1]);
+});
+
 test('a page of purges is short when one document has had very many', async () => {
   let ms = 1_000;
   const [source, away] = await Promise.all(['n1', 'n2'].map((name) => openLeader(name, () => ms++)));
