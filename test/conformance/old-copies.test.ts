@@ -221,6 +221,20 @@ it('after a restore a device sends no purged edit again, and drops no edit that 
   await expectIds(name, ['later']);
 });
 
+it('a restore that goes on after an interruption brings the purges', async () => {
+  const name = await create('single-leader');
+  const { local, push } = openPouch(name);
+  await local.put({ _id: 'a' });
+  await push(0);
+  await purge(name, 'a');
+  await runCommand(runBackupCommand, name);
+  await ok(`DELETE /${name}`);
+  await ok(`PUT /${name}`);
+  await ok(`PUT /${name}/_security`, { ...(await ok(`GET /${name}/_security`)), tercet_restoring: true });
+  await runCommand(runRestoreCommand, name);
+  expect(await push(0)).toEqual(['a']);
+});
+
 it('a client that coordinates writes a purged revision again on all owners', async () => {
   const name = await create('leaderless');
   const urls = Object.fromEntries(cluster.urls.map((url, at) => [`n${at + 1}`, url]));

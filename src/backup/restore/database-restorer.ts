@@ -3,6 +3,7 @@
 import { adminDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { defaultDatabaseSettings } from '../../database/settings.ts';
+import { isDbLockedByRestore } from '../../database/unfinished-restores.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { formatProgress } from '../../reporting/counts.ts';
@@ -261,5 +262,6 @@ async function prepareDatabase(node: RunningNodeClient, options: DatabaseRestore
   // The rights come last, so the next restore finishes the work of one that ends in between.
   await rights.applyRights(inUse);
   if (ids === undefined || inUse === undefined) rightsReport.databases.push(rights.outcome);
-  return { isNew, isInUse: inUse !== undefined, notes, rights };
+  // An interrupted restore may have ended before the purges.
+  return { isNew, isInUse: inUse !== undefined && !isDbLockedByRestore(inUse), notes, rights };
 }
