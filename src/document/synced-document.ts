@@ -48,6 +48,8 @@ export interface SyncedDocumentRemovalInfo {
   readonly known?: string | undefined;
   /** Whether revisions of it were purged. A node remembers only its latest purges. */
   readonly purged?: 'yes' | 'perhaps' | undefined;
+  /** Beside `yes`: the purged revisions, if the node knows them all. Without it, all that the node lacks count as purged. */
+  readonly removed?: readonly RevisionId[] | undefined;
 }
 
 /** The first line of a response of `_sync`. */

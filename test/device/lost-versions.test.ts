@@ -118,6 +118,25 @@ describe.each([
     await expect.poll(async () => [await idsIn(notes), lostIn(notes)]).toEqual([['old', 'unechoed', 'x', 'y'], []]);
   });
 
+  it('keeps its lost edit of a document that had a purge before', async () => {
+    const remote = await database('cleaned', ['a']);
+    await world.post('/cleaned/_bulk_docs', { new_edits: false, docs: [{ _id: 'a', _rev: '1-0' }] });
+    await world.post('/cleaned/_purge', { a: ['1-0'] });
+    await copy('data', 'copy');
+    const first = world.phone('cleaned');
+    await first.notes.synced();
+    await first.notes.update('a', patch({ n: 1 }));
+    await first.notes.synced();
+    await first.device.close();
+    await copy('copy', 'data');
+    const { notes } = world.phone('cleaned', { storage: first.storage });
+    await notes.synced();
+    expect(lostIn(notes)).toEqual(['lost a']);
+    await notes.retry(notes.sync.refused[0]!);
+    await notes.synced();
+    expect(await remote.get('a')).toMatchObject({ n: 1 });
+  });
+
   it('drops a purged side, and compares nothing after a plain restart', async () => {
     const remote = await database('calm', ['a']);
     await world.post('/calm/_bulk_docs', { new_edits: false, docs: [{ _id: 'a', _rev: '1-side' }] });

@@ -36,29 +36,38 @@ import {
 } from './document-entry.ts';
 import { lastStemmedGeneration } from './pulled-documents.ts';
 
-const loss = { error: 'lost', reason: 'The node does not have this version.' };
-
 /** The entry with only the revisions that the node will get. `applyPulledDocument` then adds those that the node has. */
 export function reconcileLostRevisions(
   entry: DeviceDocumentEntry,
-  { history, known, purged, sides }: SyncedDocument & SyncedDocumentRemovalInfo,
+  { history, known, purged, removed, sides }: SyncedDocument & SyncedDocumentRemovalInfo,
 ): DeviceDocumentEntry {
-  const [ours, theirs] = [parseRevisionHistory(entry.history), parseRevisionHistory(history || (known ?? ''))];
+  const ours = parseRevisionHistory(entry.history);
+  const theirs = parseRevisionHistory(history || (known ?? ''));
   const stemmed = theirs.nodes.length > 0 ? lastStemmedGeneration(theirs) : 0;
   const lacks = (revision: RevisionId) => !findRevisionGraphNode(theirs, revision) && generationOf(revision) > stemmed;
   const own: RevisionId[] = [];
   const refused = [...(entry.refused ?? [])];
-  const isBehindLost = (rev: RevisionId) => entry.refused?.some(({ history }) => history?.split(' ').includes(rev));
-  for (const leaf of purged === 'yes' ? [] : ours.leaves) {
+  for (const leaf of ours.leaves) {
     const { deleted, revision: rev } = leaf;
-    if (entry.unsent?.includes(rev) || !lacks(rev) || isBehindLost(rev)) continue;
+    if (entry.unsent?.includes(rev) || !lacks(rev) || (removed?.includes(rev) ?? purged === 'yes')) continue;
+    // A descendant is kept as lost already.
+    if (entry.refused?.some(({ history }) => history?.split(' ').includes(rev))) continue;
     const version = findRevisionInDeviceEntry(entry, rev);
     if (version?.isOwn && !purged) own.push(rev);
     // A deletion matters only while the node shows the document.
     else if (!deleted || (sides > 0 && !looksLikeDerivedTombstone(rev))) {
       const history = encodeLeafHistory(ours, leaf);
       const base = (history.split(' ').slice(1) as RevisionId[]).find((each) => !lacks(each));
-      refused.push({ rev, body: '{}', ...version, deleted, base, history, ...loss });
+      refused.push({
+        rev,
+        body: '{}',
+        ...version,
+        deleted,
+        base,
+        history,
+        error: 'lost',
+        reason: 'The node does not have this version.',
+      });
     }
   }
   const next = requeueLostRevisions({ ...entry, refused }, own);

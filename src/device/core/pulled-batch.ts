@@ -118,7 +118,7 @@ function applyRequestedDocument(
   comparison: DeviceSyncMetadata['comparison'],
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
-  const { known, purged, ...document } = answer;
+  const { known, purged, removed, ...document } = answer;
   const mayLack = entry.comparison !== comparison || purged === 'yes' || known === '';
   return {
     ...applyPulledDocument(mayLack ? reconcileLostRevisions(entry, answer) : entry, document, context),

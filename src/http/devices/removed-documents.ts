@@ -18,11 +18,17 @@ export async function createSyncRemovalInfoLookup(
   for await (const records of database.counters.purgeSequence > 0 ? database.purgeRecords() : [])
     for (const { id, revisions } of records) if (revisions.length > 0) latest.add(id);
   const hasForgotten = database.hasForgottenPurges();
-  const purgedOf = (id: string) => {
+  const purgesOf = (id: string): SyncedDocumentRemovalInfo => {
     const fences = database.purgeFencesOf(id);
-    if (latest.has(id) || fences.some(({ revisions }) => revisions.length > 0)) return 'yes';
     // A purge from a backup names no leaves. The device may have the last copy of an edit that came after the backup.
-    return fences.length > 0 || hasForgotten ? 'perhaps' : undefined;
+    const removed = fences.flatMap(({ ancestors, revisions }) =>
+      revisions.length > 0 ? [...revisions, ...ancestors] : [],
+    );
+    // A history that has reached the limit lacks its oldest revisions, and the device may have one of these.
+    if (removed.length > 0)
+      return { purged: 'yes', removed: removed.length > database.revisionsLimit() ? undefined : removed };
+    if (latest.has(id)) return { purged: 'yes' };
+    return fences.length > 0 || hasForgotten ? { purged: 'perhaps' } : {};
   };
   // Graves outlive a switch to another strategy.
   const historyInGrave = (id: string) =>
@@ -31,6 +37,6 @@ export async function createSyncRemovalInfoLookup(
     );
   return ({ history, id }, isSent) => ({
     known: isSent && history ? undefined : history || historyInGrave(id),
-    purged: purgedOf(id),
+    ...purgesOf(id),
   });
 }
