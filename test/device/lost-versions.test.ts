@@ -137,6 +137,17 @@ describe.each([
     expect(await remote.get('a')).toMatchObject({ n: 1 });
   });
 
+  it('forgets a document that was deleted and then purged while the device was away', async () => {
+    const remote = await database('swept', ['a', 'b']);
+    const first = world.phone('swept');
+    await first.notes.synced();
+    await first.device.close();
+    await world.post('/swept/_purge', { a: [(await remote.remove((await remote.get('a'))!)).rev] });
+    const { notes } = world.phone('swept', { storage: first.storage });
+    await notes.synced();
+    expect([await idsIn(notes), lostIn(notes)]).toEqual([['b'], []]);
+  });
+
   it('drops a purged side, and compares nothing after a plain restart', async () => {
     const remote = await database('calm', ['a']);
     await world.post('/calm/_bulk_docs', { new_edits: false, docs: [{ _id: 'a', _rev: '1-side' }] });

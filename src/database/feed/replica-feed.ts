@@ -152,6 +152,12 @@ export class ReplicaChangesFeed {
     return place !== undefined && place < readPurgedDocumentsRecord(this.#context).forgottenPlace;
   }
 
+  /** Whether a reader of this feed would miss a deletion, because its tombstone is purged or forgotten. */
+  lacksDeletionAfter(sequence: string): boolean {
+    const place = this.readThrough(sequence);
+    return place !== undefined && place < readPurgedDocumentsRecord(this.#context).forgottenPlace;
+  }
+
   /** Leaves out the places that were given again, and adds those here at which the readers of former feeds go on. */
   #continued(given: readonly FeedPosition[]): readonly FeedPosition[] {
     const { incarnation } = this.#context;

@@ -70,7 +70,9 @@ export async function decideDeviceSyncStart(
   const received = parseSyncPosition(text);
   const { expiresMs, from, since } = received;
   // A first sync goes on however long it takes, or a short horizon would keep it from ever ending.
-  const isExpired = from === undefined && expiresMs > 0 && expiresMs < services.clock.now();
+  const isExpired =
+    from === undefined &&
+    ((expiresMs > 0 && expiresMs < services.clock.now()) || database.feed.lacksDeletionAfter(since));
   const anew = received.basis !== initial.basis || isExpired;
   const { strandedMs, visits } = received.trail;
   const own = visits.find(({ feed }) => feed === database.incarnation);
