@@ -38,7 +38,7 @@ import {
   replicaBootstrapToActiveTask,
   reportedFailureDetectorPhiMax,
 } from './owners/replica-status.ts';
-import { purgeOnAllReplicas } from './purge.ts';
+import { purgeOnAllReplicas, sendPurgesToOwners } from './purge.ts';
 import { runQuorumRead } from './quorums/quorum-reads.ts';
 import { QuorumWritePath, type QuorumWritePathContext } from './quorums/quorum-writes.ts';
 import { canReadFromLocalReplica, type QuorumReadPorts } from './quorums/read-round.ts';
@@ -94,6 +94,7 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
       catchUp: (set, ids) => this.#requireOpen(this.#parts).applier.catchUp(set, ids),
       changeSettings: this.#options.changeSettings,
       purge: (set, request) => purgeOnAllReplicas(set, request, this.#requireOpen(this.#parts), this.sets),
+      sendPurges: (set) => sendPurgesToOwners(set, this.#requireOpen(this.#parts)),
     });
   };
 

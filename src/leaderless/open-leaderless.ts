@@ -96,17 +96,19 @@ export async function openLeaderlessStrategy(
   });
   const { antiEntropy, attachments, handoff, liveness, bootstrapper } = parts;
   const { sets } = strategy;
+  const waitForNewDatabases = async () => options.cluster && waitForCatalogToCatchUp(options.cluster, options.clock);
   const server = new ReplicaRpcServer({
     databaseOf: (identity) => sets.databaseOf(identity),
     mayRead: (identity, node) => sets.mayRead(identity, node),
     isOwner: (identity, node) => sets.isOwner(identity, node),
-    waitForNewDatabases: async () => options.cluster && waitForCatalogToCatchUp(options.cluster, options.clock),
+    waitForNewDatabases,
     storeFallbackHints: (arrivals) => storeFallbackHints(arrivals, sets, handoff),
   });
   const router = new ReplicaRequestRouter({
     server,
     attachments,
     sets,
+    waitForNewDatabases,
     willFetch: (identity, peer) => bootstrapper.willFetch(sets.byIdentity(identity), peer),
     readiness: (identity) =>
       reportLocalCaughtUpStatus(sets.byIdentity(identity), { bootstrapper, members: sets.members() }),

@@ -57,9 +57,23 @@ test('a late copy does not bring a purged revision back, and a late purge spares
 test('an owner that lacks a purge gets it by anti-entropy', async () => {
   const nodes = await startLeaderlessNodes(3);
   for (const node of nodes) await insertAt(node, first);
-  await nodes[0]!.database.insertPurges([{ id: 'a', revisions: [first.revision], ancestors: [], timeMs: 1 }]);
+  const purges = [{ id: 'a', revisions: [first.revision], ancestors: [], timeMs: 1 }];
+  await nodes[0]!.database.insertPurges(purges, { isCopy: true });
   for (const { replicas } of nodes) await replicas.compareNow('carts');
   expect(counts(nodes)).toEqual([0, 0, 0]);
+}, 30_000);
+
+test('an owner that is away during a restore gets its purges later, although no document differs', async () => {
+  const [owner, , away] = await startLeaderlessNodes(3);
+  const { settings } = away!.replicas.sets.of('carts')!;
+  await away!.close();
+  await owner!.database.insertPurges([{ id: 'a', revisions: [], ancestors: [first.revision], timeMs: 1 }]);
+  const returned = await startLeaderlessNode('n3', { names: ['n1', 'n2', 'n3'], settings, store: away!.store });
+  const compare = async () => {
+    await owner!.replicas.compareNow('carts');
+    expect(returned.database.purgeFencesOf('a')).toHaveLength(1);
+  };
+  await vi.waitFor(compare, { timeout: 10_000 });
 }, 30_000);
 
 test('a purge takes a revision out of quarantine', async () => {

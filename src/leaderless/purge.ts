@@ -1,8 +1,9 @@
 /**
- * Brings purges to the replicas of a leaderless database: for `_purge` in the write path, and for replicas that missed them.
+ * Brings purges to the replicas of a leaderless database: for `_purge` and restores in the write path, and for replicas that missed them.
  *
  * `_purge` needs every owner, because a quorum read shows a revision that any one of them has. It takes two rounds. The replicas say
  * what they would purge, and then all apply the union, so an owner that lags loses the ancestor that it has as its leaf.
+ * The purges of a restore are planned already, and go to the owners that answer. Anti-entropy sends them to the others.
  * A new owner copies the purges in anti-entropy, and a fallback node when it hears of an owner again (fallback-purges.ts).
  */
 
@@ -10,6 +11,7 @@ import type { Database } from '../database/database.ts';
 import type { PurgeOutcome, ReplicatedPurge } from '../database/model.ts';
 import { applyPurgePlan, type PurgeRequest, planPurge } from '../database/writing/purge.ts';
 import { failure } from '../errors/errors.ts';
+import { PeerRequestError } from '../peers/peer-link.ts';
 import { type PeerRequester, sendPeerRequest, trySendPeerRequest } from '../peers/typed-requests.ts';
 import {
   type ReplicaControlRequest,
@@ -132,8 +134,41 @@ export async function copyPurgesFromReplica(
     const response = await sendPeerRequest(transport, peer, replicaControlPeerRequest, message);
     const page = response.kind === 'purged' ? response.page : undefined;
     if (page === undefined) return;
-    await database.insertPurges(page.purges);
+    await database.insertPurges(page.purges, { isCopy: true });
     cursors.set(database, (cursors.get(database) ?? new Map()).set(peer, page.through));
     hasMore = page.hasMore;
   }
+}
+
+/** For each replica, how far each peer has confirmed its purges. After a restart it sends them once more. */
+const sentCursors = new WeakMap<Database, Map<string, string>>();
+
+/** Sends no message when the peer has confirmed all purges. Resolves with the error if it does not take them. */
+export async function sendPurgesToReplica(
+  { database, identity }: Pick<LeaderlessReplicaSet, 'database' | 'identity'>,
+  peer: string,
+  transport: PeerRequester,
+): Promise<PeerRequestError | undefined> {
+  try {
+    for (let hasMore = database.counters.purgeSequence > 0; hasMore; ) {
+      const page = database.replicatedPurges(sentCursors.get(database)?.get(peer));
+      const message = { op: 'purge', identity, request: [], purges: page.purges } as const;
+      if (page.purges.length > 0) await sendPeerRequest(transport, peer, replicaControlPeerRequest, message);
+      sentCursors.set(database, (sentCursors.get(database) ?? new Map()).set(peer, page.through));
+      hasMore = page.hasMore;
+    }
+    return undefined;
+  } catch (error) {
+    if (error instanceof PeerRequestError) return error;
+    throw error;
+  }
+}
+
+/** Resolves when each other owner has the purges of this replica, or has failed to answer. A suspected one is tried too. */
+export async function sendPurgesToOwners(
+  set: LeaderlessReplicaSet,
+  { self, transport }: ReplicaPurgeContext,
+): Promise<void> {
+  const others = set.owners.filter((node) => node !== self);
+  await Promise.all(others.map((node) => sendPurgesToReplica(set, node, transport)));
 }

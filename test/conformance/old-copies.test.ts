@@ -235,6 +235,33 @@ it('a restore that goes on after an interruption brings the purges', async () =>
   expect(await push(0)).toEqual(['a']);
 });
 
+describe('the purges of a restore', () => {
+  const revision = `1-${'a'.repeat(32)}`;
+  const purges = [{ id: 'a', revisions: [revision], ancestors: [], timeMs: 1 }];
+  const oldCopy = { docs: [{ _id: 'a', _rev: revision }], new_edits: false };
+  const refusal = [{ id: 'a', error: 'forbidden' }];
+
+  it.for([0, 1, 2])('are on all leaderless owners when node %i, an owner or not, answers', async (at) => {
+    // The name decides on the owners, so one of the three nodes is none.
+    const name = 'restored';
+    onTestFinished(() => ok(`DELETE /${name}`, undefined, at));
+    await ok(`PUT /${name}`, { replication: { strategy: 'leaderless', n: 2 } }, at);
+    await ok(`POST /${name}/_restore`, { purges }, at);
+    for (const each of cluster.nodes.keys())
+      expect(await ok(`POST /${name}/_bulk_docs`, oldCopy, each)).toMatchObject(refusal);
+  });
+
+  it('reach the other leaders, although no document follows them', async () => {
+    const name = await create('multi-leader');
+    await ok(`POST /${name}/_restore`, { purges });
+    for (const at of cluster.nodes.keys()) {
+      const listed = async () => (await ok(`GET /${name}/_purged_infos`, undefined, at)).purged_infos;
+      await vi.waitFor(async () => expect(await listed()).toHaveLength(1), waitOptions);
+      expect(await ok(`POST /${name}/_bulk_docs`, oldCopy, at)).toMatchObject(refusal);
+    }
+  });
+});
+
 it('a client that coordinates writes a purged revision again on all owners', async () => {
   const name = await create('leaderless');
   const urls = Object.fromEntries(cluster.urls.map((url, at) => [`n${at + 1}`, url]));

@@ -52,7 +52,7 @@ export interface DatabaseWriteOptions {
    * was overtaken, with the tombstone that keeps its content.
    */
   readonly onOvertaken?: (overtaken: OvertakenDeposedLeaderRevision) => void;
-  /** The revisions are copies from another node of the cluster, so no client is told that this node has them. */
+  /** The revisions or purges are copies from another node of the cluster, so no client is told that this node has them. */
   readonly isCopy?: boolean | undefined;
   /** The revisions come from a replica that was replaced, or from a deposed leader. No client writes them now. */
   readonly isMoved?: true | undefined;

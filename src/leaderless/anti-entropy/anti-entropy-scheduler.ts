@@ -15,6 +15,7 @@ import { Semaphore } from '../../runtime/semaphore.ts';
 import type { AntiEntropyRoundCounts } from '../core/anti-entropy.ts';
 import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
 import type { LeaderlessReplicaSet, LeaderlessReplicaSetRegistry } from '../owners/replica-sets.ts';
+import { sendPurgesToReplica } from '../purge.ts';
 import { AntiEntropyRound, type AntiEntropyRoundContext, type AntiEntropyRoundResult } from './anti-entropy-round.ts';
 import { DueAntiEntropyRounds } from './due-rounds.ts';
 import type { MerkleRootComparer, MerkleRootOutcome } from './merkle-roots.ts';
@@ -258,8 +259,12 @@ export class AntiEntropyScheduler extends BackgroundTask {
 
   async #run(set: LeaderlessReplicaSet, peer: string, roots: MerkleRootOutcome): Promise<AntiEntropyRoundResult> {
     switch (roots.kind) {
-      case 'equal':
+      case 'equal': {
+        // The trees do not show a purge of documents that neither replica has, so the peer would not ask for it.
+        const error = await sendPurgesToReplica(set, peer, this.#options.comparison.transport);
+        if (error !== undefined) return failedRound(error.message);
         return { outcome: 'equal', comparedBytes: roots.comparedBytes, isRejected: false, ...noCounts, questions: 1 };
+      }
       case 'unanswered':
         return failedRound(roots.reason);
       case 'may_differ':

@@ -1,5 +1,5 @@
 /**
- * Lets `ReplicaRpcServer` wait for the cluster's log when a request names a leaderless database that this node does not
+ * Lets the handlers of replicas wait for the cluster's log when a request names a leaderless database that this node does not
  * know. A client may use a database as soon as the leader has created it, before the other owners hear of it.
  */
 

@@ -26,6 +26,7 @@ export interface ReplicaRequestRouterContext {
   readonly server: ReplicaRpcServer;
   readonly attachments: PeerAttachmentSender;
   readonly sets: LeaderlessReplicaSetRegistry;
+  readonly waitForNewDatabases: () => Promise<void>;
   /** Whether the replica here still has to bootstrap from that peer. */
   readonly willFetch: (identity: string, peer: string) => boolean;
   /** @throws TercetError of the store */
@@ -96,6 +97,8 @@ export class ReplicaRequestRouter {
       case 'standing':
         return { kind: 'standing', ...(await this.#readiness(request.identity)) };
       case 'purge':
+        // A restore sends its purges right after it has created the database.
+        if (this.#context.sets.databaseOf(request.identity) === undefined) await this.#context.waitForNewDatabases();
         return handlePurgeMessage(this.#databaseOf(request.identity), request).catch((error: unknown) => {
           throw toPeerRequestRefusal(error);
         });

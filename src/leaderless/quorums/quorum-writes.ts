@@ -61,6 +61,8 @@ export interface QuorumWritePathContext {
   /** Changes settings through the group's log, so that all nodes have the same ones. */
   readonly changeSettings: (database: string, change: Partial<DatabaseSettings>) => Promise<void>;
   readonly purge: (set: LeaderlessReplicaSet, request: PurgeRequest) => Promise<PurgeOutcome>;
+  /** Gives the purges of this replica to the other owners that answer. */
+  readonly sendPurges: (set: LeaderlessReplicaSet) => Promise<void>;
 }
 
 export class QuorumWritePath implements DatabaseWritePath {
@@ -116,10 +118,12 @@ export class QuorumWritePath implements DatabaseWritePath {
     return this.#context.local.insert(arrivals, options);
   }
 
-  purge(request: PurgeRequest, options: DatabaseWriteOptions): Promise<PurgeOutcome> {
-    // Anti-entropy brings the purges of another replica to the owners that lack them.
-    if (options.purges !== undefined) return this.#context.local.purge(request, options);
-    return this.#context.purge(this.#set(), request);
+  async purge(request: PurgeRequest, options: DatabaseWriteOptions): Promise<PurgeOutcome> {
+    if (options.purges === undefined) return this.#context.purge(this.#set(), request);
+    const purged = await this.#context.local.purge(request, options);
+    // An owner without the purges of a restore would accept old copies.
+    if (options.isCopy !== true && options.isGathered !== true) await this.#context.sendPurges(this.#set());
+    return purged;
   }
 
   /** Local documents stay on one replica: a replicator's checkpoint describes the feed of this replica alone. */
