@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { DeviceDatabase } from '../../src/device/device.ts';
+import { SharedText, type TextMembers } from '../../src/device/text/text.ts';
 import { openNode } from '../../src/node.ts';
 import { collect, upTo } from '../client/scene.ts';
 import { idsIn, LoneNode } from './lone-node.ts';
@@ -147,6 +148,28 @@ describe.each([
     await notes.synced();
     expect([await idsIn(notes), lostIn(notes)]).toEqual([['b'], []]);
   });
+
+  it.each(['purged', 'purged and written anew'])(
+    'stores no word of an open text again whose document is %s',
+    async (fate) => {
+      const name = fate.replaceAll(' ', '-');
+      const remote = await database(name, []);
+      const { notes } = world.phone(name);
+      const draft = (notes as unknown as DeviceDatabase<TextMembers>).draft('a');
+      await draft.ready;
+      const text = new SharedText(draft, { author: () => 'Ann' });
+      text.replace('SECRET');
+      await draft.flush();
+      await notes.synced();
+      await world.post(`/${name}/_purge`, { a: [(await remote.get('a'))!._rev] });
+      if (fate.endsWith('anew')) await world.post(`/${name}`, { _id: 'a', text: '' });
+      await expect.poll(() => text.shared.toString()).toBe('');
+      text.replace('More');
+      await draft.close();
+      expect(draft.value?.text).toBe('More');
+      expect(atob(draft.value!.yjs!)).not.toContain('SECRET');
+    },
+  );
 
   it('drops a purged side, and compares nothing after a plain restart', async () => {
     const remote = await database('calm', ['a']);

@@ -23,6 +23,8 @@ const saveMs = 400;
 export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Body> {
   value: (Body & { readonly _id: Id }) | undefined;
   error: Error | undefined;
+  /** For `SharedText`: whether the replica has lost the revision that `value` had before, as by a purge. */
+  isErased = false;
   readonly ready: Promise<void>;
   readonly #database: OpenedDeviceDatabase<Body>;
   readonly #id: Id;
@@ -154,6 +156,8 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
     const entry = this.#replica.pages.entry(this.#id);
     const side = entry.refused?.find(({ rev }) => rev === this.#rev) ?? findDescendantLeaf(entry, this.#rev);
     const document = side && this.#database.documentOf(this.#id, side);
+    // A document that has left the selector is gone only here, and so is an entry without a sequence, after `forget`.
+    this.isErased = !(this.#database.link.selector || !entry.sequence || entry.history.includes(this.#rev ?? ''));
     this.#rev = side?.rev;
     if (JSON.stringify(document) === JSON.stringify(this.value)) return;
     this.value = document;

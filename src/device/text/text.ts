@@ -8,7 +8,7 @@
  *
  * 1. An edit of this person is in the draft when its transaction ends.
  * 2. Reading a text writes nothing. Nor do edits that a provider brings: their author stores them.
- * 3. When the document's history is erased, the open text loses it too, so that the next edit does not store it again.
+ * 3. When the document or its history is erased, the open text loses it too, so that the next edit does not store it again.
  */
 
 import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, snapshot } from 'yjs';
@@ -59,6 +59,8 @@ export interface TextMembers {
 /** The part of a device's draft that a text needs. */
 export interface TextDraft {
   readonly value: TextMembers | undefined;
+  /** Whether the document that `value` had before was purged. */
+  readonly isErased?: boolean;
   change(fields: TextMembers): void;
   subscribe(listener: () => void): () => void;
 }
@@ -167,14 +169,15 @@ export class SharedText {
   }
 
   #follow(): void {
-    const body = this.#draft.value as JsonObject | undefined;
+    const { isErased: isPurged, value } = this.#draft;
+    const body = (value ?? {}) as JsonObject;
     // The text of a deleted document stays on the screen, and the next edit brings the document back.
-    if (body === undefined || hasSameTextFields(body, this.#stored.body)) return;
+    if ((value === undefined && !isPurged) || hasSameTextFields(body, this.#stored.body)) return;
     const text = yjsDocOfDocumentBody(body, portableDigest128);
     const isErased = body.yjs === null || predatesTextErasure(this.doc.store.clients, text.store.clients);
     const former = cloneYjsDoc(this.doc, isErased ? undefined : this.#stored.state);
     const known = snapshot(former);
-    if (isErased) {
+    if (isErased || isPurged) {
       const erased = deleteYjsEditsBeyond(former, text);
       mergeYjsDocInto(former, text);
       // The editor needs the contents to show their deletion, and may answer it with an edit that stores the state.
