@@ -30,7 +30,12 @@ const ofFirstName =
 
 const describeAccount: Describe = ({ body, names: [target = ''] }) => {
   // A follower that loses the leader's answer has not looked into the body.
-  if (body?._deleted === true) return { actions: ['user.delete', 'user.change'], target };
+  if (body?._deleted === true)
+    return {
+      actions: ['user.delete', 'user.change'],
+      target,
+      changesNothing: (past) => past.deletedAccounts.has(target),
+    };
   const changesNothing = ({ deletedAccounts }: LoggedPast) =>
     !(body?.roles?.length > 0) && (body?._rev !== undefined || !deletedAccounts.has(target));
   return { actions: ['user.create', 'user.change'], target, changesNothing };
