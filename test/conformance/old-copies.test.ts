@@ -1,6 +1,6 @@
 /**
  * The law of old copies. While a database remembers a purge, no unchanged copy brings a purged revision back, whichever client has it,
- * and the client's sync goes on. A new write, an edit of the copy and a restore are stored.
+ * and the client's sync goes on. A new write, an edit of the copy, a restore and a server admin's own request are stored.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -21,18 +21,22 @@ import { ask } from './node-requests.ts';
 PouchDB.plugin(memoryAdapter);
 
 const waitOptions = { timeout: 10_000, interval: 10 };
+const asAdmin = { authorization: `Basic ${btoa('root:secret')}` };
 const lone = new LoneNode();
 let cluster: TestCluster;
 let directory: string;
 
 beforeAll(async () => {
-  [cluster, directory] = await Promise.all([openTestCluster(), mkdtemp(join(tmpdir(), 'tercet-copies-'))]);
+  [cluster, directory] = await Promise.all([
+    openTestCluster({ admins: { root: 'secret' } }),
+    mkdtemp(join(tmpdir(), 'tercet-copies-')),
+  ]);
   lone.node = cluster.nodes[0]!;
 });
 afterAll(() => Promise.all([cluster.close(), rm(directory, { recursive: true })]));
 
 async function ok(line: string, body?: unknown, at = 0) {
-  const { json, status } = await ask(cluster.nodes[at]!, line, body, { accept: 'application/json' });
+  const { json, status } = await ask(cluster.nodes[at]!, line, body, { accept: 'application/json', ...asAdmin });
   expect(status, `${line} ${JSON.stringify(json)}`).toBeLessThan(300);
   return json;
 }
@@ -40,6 +44,9 @@ async function ok(line: string, body?: unknown, at = 0) {
 async function create(strategy: string): Promise<string> {
   const name = `notes-${randomUUID()}`;
   await ok(`PUT /${name}?strategy=${strategy}`);
+  await ok(`PUT /${name}/_security`, {});
+  for (const node of cluster.nodes)
+    await vi.waitFor(async () => expect((await ask(node, `GET /${name}`)).status).toBe(200), waitOptions);
   return name;
 }
 
@@ -76,7 +83,11 @@ async function outgrow(name: string, id: string): Promise<string> {
 
 async function runCommand(command: typeof runBackupCommand, name: string): Promise<void> {
   const printing = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  onTestFinished(() => printing.mockRestore());
+  vi.stubEnv('TERCET_ADMIN', 'root:secret');
+  onTestFinished(() => {
+    printing.mockRestore();
+    vi.unstubAllEnvs();
+  });
   const code = await command([join(directory, name), '--url', cluster.urls[0]!, '--database', name]);
   expect(code, printing.mock.calls.join()).toBe(0);
 }
@@ -142,6 +153,16 @@ describe.each(replicationStrategyNames)('in a %s database', (strategy) => {
     await purge(name, 'a');
     await expectIds(name, []);
     await runCommand(runRestoreCommand, name);
+    await expectIds(name, ['a']);
+  });
+
+  it('a server admin writes a purged revision back', async () => {
+    const name = await create(strategy);
+    await ok(`PUT /${name}/a`, {});
+    const copy = await ok(`GET /${name}/a?revs=true`);
+    await purge(name, 'a');
+    await expectIds(name, []);
+    expect(await ok(`POST /${name}/_bulk_docs`, { new_edits: false, docs: [copy] })).toEqual([]);
     await expectIds(name, ['a']);
   });
 
@@ -277,6 +298,6 @@ it.for([{ id: 'a' }, { id: 'a', revisions: ['x'], ancestors: [], timeMs: 1 }, 7]
   'a restore refuses the purge %j',
   async (purge) => {
     const name = await create('single-leader');
-    expect((await ask(lone.node, `POST /${name}/_restore`, { purges: [purge] })).status).toBe(400);
+    expect((await ask(lone.node, `POST /${name}/_restore`, { purges: [purge] }, asAdmin)).status).toBe(400);
   },
 );

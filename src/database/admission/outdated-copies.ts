@@ -3,7 +3,7 @@
  * each unknown revision that a client brings. A refused revision stays with its sender, whose other documents pass.
  *
  * A purge names its revisions. The same content makes the same revision, so only a time tells a copy from a new write, and
- * replicators name no time.
+ * replicators name no time. A server admin's revision without a time passes: programs purge a document and write it back to prune its tree.
  *
  *     purged at 200: 2-b 1-a         arrives 2-b  →  403         arrives 1-a, made at 300  →  stored
  *
@@ -40,10 +40,12 @@ export function checkOutdatedCopy(
   head: DocumentHead | undefined,
   arrival: ReplicatedRevision,
 ): TercetError | undefined {
-  const { author, from, id, revision } = arrival;
+  const { author, from, id, revision, stamp } = arrival;
   // A restore has no author.
   if (author === undefined) return undefined;
-  const fences = batch.purgeFencesOf(id).filter(({ timeMs }) => (from?.madeMs ?? 0) <= timeMs);
+  // The node's own replications have no `from`.
+  const isWrittenBack = author.isAdmin && from !== undefined && stamp === undefined;
+  const fences = isWrittenBack ? [] : batch.purgeFencesOf(id).filter(({ timeMs }) => (from?.madeMs ?? 0) <= timeMs);
   if (fences.some((fence) => purgeNames(fence, revision))) return failure('forbidden', purgedReason);
   if (arrival.deleted) return undefined;
   if (fences.some((fence) => isBehindPurge(fence, head, arrival))) return failure('forbidden', behindPurgeReason);
