@@ -44,10 +44,14 @@ async function ok(line: string, body?: unknown, at = 0) {
 async function create(strategy: string): Promise<string> {
   const name = `notes-${randomUUID()}`;
   await ok(`PUT /${name}?strategy=${strategy}`);
+  await admitEverybody(name);
+  return name;
+}
+
+async function admitEverybody(name: string): Promise<void> {
   await ok(`PUT /${name}/_security`, {});
   for (const node of cluster.nodes)
     await vi.waitFor(async () => expect((await ask(node, `GET /${name}`)).status).toBe(200), waitOptions);
-  return name;
 }
 
 /** Tombstones count too. */
@@ -253,6 +257,7 @@ it('a restore that goes on after an interruption brings the purges', async () =>
   await ok(`PUT /${name}`);
   await ok(`PUT /${name}/_security`, { ...(await ok(`GET /${name}/_security`)), tercet_restoring: true });
   await runCommand(runRestoreCommand, name);
+  await admitEverybody(name);
   expect(await push(0)).toEqual(['a']);
 });
 
@@ -260,6 +265,8 @@ describe('the purges of a restore', () => {
   const revision = `1-${'a'.repeat(32)}`;
   const purges = [{ id: 'a', revisions: [revision], ancestors: [], timeMs: 1 }];
   const oldCopy = { docs: [{ _id: 'a', _rev: revision }], new_edits: false };
+  const pushAt = async (at: number, name: string) =>
+    (await ask(cluster.nodes[at]!, `POST /${name}/_bulk_docs`, oldCopy)).json;
   const refusal = [{ id: 'a', error: 'forbidden' }];
 
   it.for([0, 1, 2])('are on all leaderless owners when node %i, an owner or not, answers', async (at) => {
@@ -268,8 +275,8 @@ describe('the purges of a restore', () => {
     onTestFinished(() => ok(`DELETE /${name}`, undefined, at));
     await ok(`PUT /${name}`, { replication: { strategy: 'leaderless', n: 2 } }, at);
     await ok(`POST /${name}/_restore`, { purges }, at);
-    for (const each of cluster.nodes.keys())
-      expect(await ok(`POST /${name}/_bulk_docs`, oldCopy, each)).toMatchObject(refusal);
+    await admitEverybody(name);
+    for (const each of cluster.nodes.keys()) expect(await pushAt(each, name)).toMatchObject(refusal);
   });
 
   it('reach the other leaders, although no document follows them', async () => {
@@ -278,7 +285,7 @@ describe('the purges of a restore', () => {
     for (const at of cluster.nodes.keys()) {
       const listed = async () => (await ok(`GET /${name}/_purged_infos`, undefined, at)).purged_infos;
       await vi.waitFor(async () => expect(await listed()).toHaveLength(1), waitOptions);
-      expect(await ok(`POST /${name}/_bulk_docs`, oldCopy, at)).toMatchObject(refusal);
+      expect(await pushAt(at, name)).toMatchObject(refusal);
     }
   });
 });
