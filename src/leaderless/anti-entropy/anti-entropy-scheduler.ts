@@ -62,8 +62,8 @@ interface RoundStart {
   readonly beganMs: number;
 }
 
-/** So many databases are compared at once, so that their roots share a frame. */
-const comparedAtOnce = 500;
+/** So many databases are compared at once, so that their roots share a frame. Larger frames can hold a leader up for an election timeout. */
+const comparedAtOnce = 128;
 /** Rounds that copy at the same time share their fsyncs, and each of them holds a batch of documents in memory. */
 const copyingAtOnce = 32;
 const noCounts: AntiEntropyRoundCounts = { questions: 0, buckets: 0, fetched: 0, sent: 0 };
