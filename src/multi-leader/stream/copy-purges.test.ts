@@ -4,7 +4,7 @@
  *
  * 1. The replicas have the same leaves.
  * 2. A purged revision cannot be read, and none of its ancestors is a leaf, unless a client may have written it again.
- *    An old copy that a replicator pushes to any node is no such write.
+ *    An old copy that a user's replicator pushes to any node is no such write.
  * 3. A write stays, unless it or a revision made from it was purged by a purge of which its node had not heard.
  */
 
@@ -27,7 +27,7 @@ import { MultiLeaderStreamServer } from './stream-server.ts';
 import { applyChangeBatch } from './write-changes.ts';
 
 const { signal } = new AbortController();
-const replicator = { name: undefined, roles: ['_admin'], isAdmin: true };
+const replicator = { name: 'anna', roles: [], isAdmin: false };
 
 async function openLeader(name: string, now: () => number) {
   const clock = { ...systemClock, now };
