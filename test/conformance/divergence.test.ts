@@ -209,8 +209,9 @@ const data: Checks = {
     expect((await request('GET', `${path}/d`)).json.reason).toBe('deleted');
     expect((await request('PUT', `${path}/d?new_edits=false`, { _rev: '44-a' })).status).toBe(403);
     expect((await request('PUT', `${path}/d?new_edits=false`, { _rev: '45-a' })).status).toBe(201);
+    // A server admin may write a purged revision back. old-copies.test.ts has the refusal for users.
     await request('POST', `${path}/_purge`, { d: ['45-a'] });
-    expect((await request('PUT', `${path}/d?new_edits=false`, { _rev: '45-a' })).status).toBe(403);
+    expect((await request('PUT', `${path}/d?new_edits=false`, { _rev: '45-a' })).status).toBe(201);
   },
   'instance-start-time': async () => {
     const [one, other] = [await newDatabase(), await newDatabase()];
