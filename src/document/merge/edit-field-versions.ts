@@ -68,6 +68,10 @@ export interface FieldWriteIdOptions {
   readonly runs?: FieldWriteIdAllocator | undefined;
   /** A revision that this one takes the place of, and that no other replica has seen. */
   readonly replaces?: RevisionId | undefined;
+  /** Another replica may make the same revision, for a repeated request. Both must then give it the same tallies. */
+  readonly isRepeatable?: boolean | undefined;
+  /** The last edit of the document by the author of a repeatable one. He names each revision for one edit only. */
+  readonly follows?: RevisionId | undefined;
 }
 
 interface EditContext extends FieldWriteIdOptions {

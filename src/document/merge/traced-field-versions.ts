@@ -16,6 +16,7 @@ import {
   type FieldWriteIdOptions,
 } from './edit-field-versions.ts';
 import { fieldValueComparisonKey, findWritesUniqueToConflictSide } from './field-merge.ts';
+import type { FieldRules } from './field-rules.ts';
 import {
   createAncestorWritePredicate,
   decodeFieldVersions,
@@ -39,6 +40,10 @@ export interface DocumentHistoryReader {
   readonly digest: DigestFunction;
   /** The revisions exist only for one merge, so a text must not name them as its sources. */
   readonly isSynthetic?: boolean;
+  /** The setting `fields` of the database. */
+  readonly rules?: FieldRules | undefined;
+  /** When an edit was made, by the clocks of the nodes. Undefined when that is not known. Only `rules` need it. */
+  readonly timeOf?: ((revision: RevisionId) => number | undefined) | undefined;
 }
 
 export interface RevisionWithFieldVersions extends VersionedField<FieldVersions> {
