@@ -24,7 +24,7 @@ export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: Devic
   const sides = deviceEntryLiveLeaves(entry);
   const isConcerned = entry.isParty || sides.some(({ isOwn }) => isOwn);
   if (!rule || !merger || sides.length < 2 || !isConcerned) return entry;
-  const history = deviceHistoryReaderOf(entry, parseRevisionHistory(entry.history), digest);
+  const history = deviceHistoryReaderOf(entry, parseRevisionHistory(entry.history), context);
   const end = (before: DeviceDocumentEntry, side: RevisionId) => {
     const tombstone = { parents: [side], deleted: true, body: '{}' };
     return addUnsentRevision(before, derivedTombstoneIdOf(side, digest), tombstone, context, {});

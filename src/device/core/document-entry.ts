@@ -14,6 +14,7 @@ import { branchCutoffForRevisionLimit, forgetOldMergedBranches } from '../../doc
 import { type DigestFunction, formatRevisionId, generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import type { RevisionGraph, RevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { descendantLeavesOf, revisionPathOf } from '../../document/graph/revision-path.ts';
+import type { FieldRules } from '../../document/merge/field-rules.ts';
 import {
   conflictAncestorOf,
   formatRevisionHistory,
@@ -67,6 +68,10 @@ export interface DeviceDocumentEntry extends SyncedDocument {
 export interface DeviceWriteContext {
   readonly digest: DigestFunction;
   readonly rule: 'merge' | TextMergeFunctions | undefined;
+  /** The setting `fields` of the database. */
+  readonly rules?: FieldRules | undefined;
+  /** When a version was made, by the clocks of the nodes. Undefined when that is not known. */
+  readonly timeOf?: ((version: DeviceDocumentVersion) => number | undefined) | undefined;
   readonly user: string | undefined;
   readonly ms: number;
   /** Differs between all tabs and devices. */

@@ -134,7 +134,7 @@ function mergedInto(
     rev: graph.nodes[at]!.revision,
     body: canonicalDocumentBodyOf(changedOf(body)),
   }));
-  const history = deviceHistoryReaderOf({ id: saving.id, history: '', sides: 2, versions }, graph, digest);
+  const history = deviceHistoryReaderOf({ id: saving.id, history: '', sides: 2, versions }, graph, { digest });
   const merge = merger?.mergeLeaves({
     rule,
     history: { ...history, isSynthetic: true },

@@ -1,12 +1,7 @@
 /** Makes the revisions for local writes and merges in the browser's offline replica, with the ids a node would give. */
 
 import type { AttachmentStub } from '../../document/document.ts';
-import {
-  type DigestFunction,
-  deriveRevisionId,
-  normalizeRevisionParents,
-  type RevisionId,
-} from '../../document/graph/revision.ts';
+import { deriveRevisionId, normalizeRevisionParents, type RevisionId } from '../../document/graph/revision.ts';
 import {
   buildRevisionGraph,
   findRevisionGraphNode,
@@ -93,14 +88,14 @@ export function addUnsentRevision(
   ofMerge?: Partial<DeviceDocumentVersion>,
 ): DeviceDocumentEntry {
   const { attachments, body, deleted = false, draft, parents } = made;
-  const { digest, ms, rule, user } = context;
+  const { ms, rule, user } = context;
   const before = parseRevisionHistory(entry.history);
   if (findRevisionGraphNode(before, rev)) return entry;
   const node = { revision: rev, parents: normalizeRevisionParents(parents), deleted, stored: false };
   const graph = unionRevisionGraphs(before, buildRevisionGraph([node]));
   const endsAll = graph.leaves[0]!.deleted || undefined;
   const version: DeviceDocumentVersion = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll };
-  const history = deviceHistoryReaderOf({ ...entry, versions: [...entry.versions, version] }, graph, digest);
+  const history = deviceHistoryReaderOf({ ...entry, versions: [...entry.versions, version] }, graph, context);
   const added = ofMerge ?? {
     marks: rule && context.merger?.fieldVersionsOf(history, rev, { ...context, replaces: made.replaces }),
   };
@@ -111,13 +106,22 @@ export function addUnsentRevision(
 export function deviceHistoryReaderOf(
   entry: DeviceDocumentEntry,
   graph: RevisionGraph,
-  digest: DigestFunction,
+  { digest, rules, timeOf }: Pick<DeviceWriteContext, 'digest' | 'rules' | 'timeOf'>,
 ): DocumentHistoryReader {
-  const contentOf = (revision: RevisionId) => {
-    const version = findRevisionInDeviceEntry(entry, revision);
-    return version && toResolvableLeaf(version);
+  const ofVersion =
+    <Part>(read: ((version: DeviceDocumentVersion) => Part) | undefined) =>
+    (revision: RevisionId) => {
+      const version = findRevisionInDeviceEntry(entry, revision);
+      return version && read?.(version);
+    };
+  return {
+    graph,
+    digest,
+    rules,
+    contentOf: ofVersion(toResolvableLeaf),
+    fieldVersionsOf: ofVersion(({ marks }) => marks),
+    timeOf: ofVersion(timeOf),
   };
-  return { graph, digest, contentOf, fieldVersionsOf: (revision) => findRevisionInDeviceEntry(entry, revision)?.marks };
 }
 
 export function toResolvableLeaf({ attachments = [], body, rev }: SyncedRevision): ResolvableLeaf {
