@@ -1,5 +1,6 @@
 /** The public types of the client library, shared with the browser device: options, documents, queries, conflicts. */
 
+import type { FieldRules } from '../document/merge/field-rules.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { TokenSource } from './tokens.ts';
 
@@ -279,14 +280,18 @@ export interface Access {
 }
 
 /** The settings of docs/reference/http-api.md, in camel case. */
-export type Settings =
+export type Settings = {
+  /** How each field merges, such as `{ votes: 'counter', '*': 'latest' }`. It implies the resolver `merge`. `null` removes the rules. */
+  readonly fields?: FieldRules | null;
+} & (
   | {
       readonly strategy?: 'single-leader';
       readonly ack?: Ack;
       readonly followers?: number | 'majority';
       readonly onTimeout?: 'fail' | 'degrade' | 'block';
       readonly ackTimeoutMs?: number;
-      readonly resolver?: 'keep' | 'last-write-wins';
+      readonly resolver?: 'keep' | 'last-write-wins' | 'merge';
     }
   | { readonly strategy: 'multi-leader'; readonly resolver?: 'keep' | 'last-write-wins' | 'merge' | 'text' }
-  | ({ readonly strategy: 'leaderless' } & Partial<LeaderlessSettings>);
+  | ({ readonly strategy: 'leaderless' } & Partial<LeaderlessSettings>)
+);

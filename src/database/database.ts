@@ -4,8 +4,10 @@
  * notifies them of each batch that is stored. open-database.ts makes it.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { limits } from '../config/config.ts';
 import type { RevisionId } from '../document/graph/revision.ts';
+import type { FieldRules } from '../document/merge/field-rules.ts';
 import type { SyncedDocument } from '../document/synced-document.ts';
 import { databaseNotFoundError, failure, type TercetError } from '../errors/errors.ts';
 import { formatFeedPosition } from '../replication/feed-position.ts';
@@ -139,6 +141,7 @@ export class Database {
   #applySettings!: RevisionWriteSettings & DatabaseSettings;
   /** The settings by which writes are applied. */
   #effectiveSettings!: RevisionWriteSettings & DatabaseSettings;
+  #fieldRules: FieldRules | undefined;
   #newDocuments = 0;
   #retiredError: TercetError | undefined;
   #hasLostData: boolean;
@@ -557,6 +560,11 @@ export class Database {
     return conflictResolverOfSettings(this.#applySettings);
   }
 
+  /** The setting `fields`, under every strategy. It is the same object for as long as the rules stay. */
+  fieldRules(): FieldRules | undefined {
+    return this.#fieldRules;
+  }
+
   /** Whether a rule merges the conflicts, so that revisions have field versions; see storage/stored-field-versions.ts. */
   get keepsFieldVersions(): boolean {
     return this.#policySelector.needsFieldVersions || this.#counters.hasMarks === true;
@@ -567,8 +575,8 @@ export class Database {
     return this.#policySelector.chosen?.forgetsBranches === true;
   }
 
-  async setResolver(resolver: ConflictResolverSetting): Promise<void> {
-    await this.#changeSettings(databaseSettingsFromResolver(resolver));
+  async setResolver(resolver: ConflictResolverSetting, fields?: FieldRules): Promise<void> {
+    await this.#changeSettings(databaseSettingsFromResolver(resolver, fields));
   }
 
   /** Applies the rule for conflicts in the background, if there is one. */
@@ -742,6 +750,7 @@ export class Database {
   #adoptSettings(settings: DatabaseSettings): void {
     const { digest, isOfRegion } = this.#context;
     this.#applySettings = { ...settings, digest };
+    if (!isDeepStrictEqual(settings.fields, this.#fieldRules)) this.#fieldRules = settings.fields ?? undefined;
     const revisionsLimit = limits.revisionsLimitDefault;
     this.#effectiveSettings = isOfRegion === true ? { ...this.#applySettings, revisionsLimit } : this.#applySettings;
   }

@@ -6,6 +6,7 @@
 import { limits } from '../config/config.ts';
 import { parseLosslessJson, stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import type { ConflictResolverName } from '../document/merge/conflict-resolution.ts';
+import type { FieldRules } from '../document/merge/field-rules.ts';
 import type { SecurityObject } from './model.ts';
 
 export interface DatabaseSettings {
@@ -19,6 +20,8 @@ export interface DatabaseSettings {
   readonly resolver?: Exclude<ConflictResolverSetting, 'text'> | undefined;
   /** Makes the rule `merge` the rule `text`. Disks and logs have that rule in this form. */
   readonly mergesText?: boolean | undefined;
+  /** Read it through `Database.fieldRules()`. */
+  readonly fields?: FieldRules | null | undefined;
 }
 
 /** `keep` leaves conflicts to people; the others are rules that resolve them. */
@@ -31,7 +34,11 @@ export function conflictResolverOfSettings({
   return resolver === 'merge' && mergesText === true ? 'text' : resolver;
 }
 
-export function databaseSettingsFromResolver(resolver: ConflictResolverSetting): Partial<DatabaseSettings> {
+export function databaseSettingsFromResolver(
+  resolver: ConflictResolverSetting,
+  fields?: FieldRules,
+): Partial<DatabaseSettings> {
+  if (fields !== undefined) return { ...databaseSettingsFromResolver(resolver), fields };
   return resolver === 'text' ? { resolver: 'merge', mergesText: true } : { resolver, mergesText: false };
 }
 

@@ -8,11 +8,13 @@ import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import { defaultReplicationStrategy } from '../../database/replication-default.ts';
 import type { ConflictResolverSetting } from '../../database/settings.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
+import type { FieldRules } from '../../document/merge/field-rules.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
 import type { ReplicaOwnerReplacement } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
+import { parseFieldRules } from '../input/field-rule-parameters.ts';
 import { requestParameterReaderOfJson, requestParameterReaderOfQuery } from '../input/parameter-source.ts';
 import type { QueryParameters } from '../input/query-parameters.ts';
 import {
@@ -54,7 +56,7 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
       'not_implemented',
       `The ${wanted.strategy} strategy is not offered here; databases are multi-leader.`,
     );
-  if (resolver !== undefined) await setFirstResolver(databases.get(name), resolver);
+  if (resolver !== undefined) await setFirstResolver(databases.get(name), resolver, parseFieldRules(parameters));
   // A node that joined while `_users` was deleted has kept no settings, so the log brings them again.
   const { settings } = exchange.services;
   if (name === '_users' && settings !== undefined && settings.sections().size > 0) await settings.write([]);
@@ -62,8 +64,12 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
 }
 
 /** The rule is a second entry in the log. Its refusal would tell the client and the audit log that there is no new database. */
-async function setFirstResolver(database: Database, resolver: ConflictResolverSetting): Promise<void> {
-  await database.setResolver(resolver).catch((cause: unknown) => {
+async function setFirstResolver(
+  database: Database,
+  resolver: ConflictResolverSetting,
+  fields?: FieldRules,
+): Promise<void> {
+  await database.setResolver(resolver, fields).catch((cause: unknown) => {
     if (!(cause instanceof TercetError)) throw cause;
     const reason = `The database was created, but may lack its rule for conflicts (${cause.error}). Set the rule with PUT /{db}/_replication.`;
     throw failure('write_outcome_unknown', reason);
@@ -212,7 +218,10 @@ export function databaseReplicationSettingsToJson(
   { services: { databases } }: HttpExchange,
   database: Database,
 ): object {
-  return strategyAndResolverToJson(databases.replication(database.name), database.resolver());
+  return {
+    ...strategyAndResolverToJson(databases.replication(database.name), database.resolver()),
+    fields: database.fieldRules(),
+  };
 }
 
 /** Changes the settings that the body names; all others stay. Another strategy or another `n` begins a switch. */

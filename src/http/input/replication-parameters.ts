@@ -10,6 +10,7 @@ import type { ConflictResolverSetting } from '../../database/settings.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { ackParameterNames, ackSettingsToJson, parseAckSettings } from './ack-parameters.ts';
+import { parseFieldRules } from './field-rule-parameters.ts';
 import {
   leaderlessParameterNames,
   leaderlessSettingsToJson,
@@ -19,9 +20,9 @@ import { type RequestParameterReader, readEnumParameter } from './parameter-sour
 import type { QueryParameters } from './query-parameters.ts';
 
 const settingNames: Readonly<Record<ReplicationStrategyName, readonly string[]>> = {
-  'multi-leader': ['resolver'],
-  'single-leader': [...ackParameterNames, 'resolver'],
-  leaderless: leaderlessParameterNames,
+  'multi-leader': ['resolver', 'fields'],
+  'single-leader': [...ackParameterNames, 'resolver', 'fields'],
+  leaderless: [...leaderlessParameterNames, 'fields'],
 };
 
 export interface ReplicationSettingsDefaults {
@@ -64,6 +65,10 @@ export function parseConflictResolverSetting(
   parameters: RequestParameterReader,
   { strategy }: ReplicationStrategyChoice,
 ): ConflictResolverSetting | undefined {
+  if (parseFieldRules(parameters) !== undefined)
+    return (
+      readEnumParameter(parameters, 'resolver', strategy === 'multi-leader' ? ['merge', 'text'] : ['merge']) ?? 'merge'
+    );
   return strategy === 'leaderless' ? undefined : readEnumParameter(parameters, 'resolver', conflictResolvers[strategy]);
 }
 
