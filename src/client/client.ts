@@ -27,6 +27,7 @@ import { basicAuthorization, isInBrowser } from './wire.ts';
 export { ExactNumber } from '../document/json/exact-number.ts';
 export { ConflictError, NoAnswerError, RequestError, SchemaError, TercetError } from './client-errors.ts';
 export type * from './client-types.ts';
+export { orderBetween } from './order-keys.ts';
 export { QuorumError } from './quorum-error.ts';
 export { connectReplicas } from './replicas.ts';
 export type * from './sharing-types.ts';

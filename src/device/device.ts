@@ -16,6 +16,7 @@ export {
   TercetError,
 } from '../client/client-errors.ts';
 export type * from '../client/client-types.ts';
+export { orderBetween } from '../client/order-keys.ts';
 export type * from '../client/sharing-types.ts';
 export type { TokenSource } from '../client/tokens.ts';
 export type * from './ports/device-types.ts';
