@@ -104,6 +104,11 @@ export function parseHlcStampAuthor({ node: text }: HlcStamp): HlcStampAuthor {
   return { node, user, isArrivalTime, deletes: deletes as HlcStampAuthor['deletes'], arrivedMs };
 }
 
+/** The time at which a revision was made. Undefined when only that of its arrival is known, or none. */
+export function editTimeOfHlcStamp(stamp: HlcStamp | undefined): number | undefined {
+  return stamp === undefined || stamp.node.startsWith(arrivalPrefix) ? undefined : stamp.ms;
+}
+
 /**
  * The stamp of a device's edit. The device tells how long ago it made the edit, and the node counts back on its own clock. So it does
  * no harm if the device's clock is wrong, unless somebody has set it since the edit.

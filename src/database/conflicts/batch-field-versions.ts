@@ -14,8 +14,8 @@ import {
   type RevisionGraph,
 } from '../../document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
-import type { HlcStamp } from '../../document/hlc-stamp.ts';
-import { FieldWriteIdAllocator } from '../../document/merge/edit-field-versions.ts';
+import { editTimeOfHlcStamp, type HlcStamp } from '../../document/hlc-stamp.ts';
+import { FieldWriteIdAllocator, type FieldWriteIdOptions } from '../../document/merge/edit-field-versions.ts';
 import { type RevisionBodyAndAttachments, writeIdOfRevision } from '../../document/merge/field-versions.ts';
 import {
   type DocumentHistoryReader,
@@ -24,7 +24,7 @@ import {
   fieldVersionsForLocalEdit,
 } from '../../document/merge/traced-field-versions.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import type { DocumentHead } from '../storage/records.ts';
+import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import { writeBatchCostMax, writeCostWeights } from '../writing/write-batch-cost.ts';
@@ -43,7 +43,7 @@ interface Grown {
   readonly head: DocumentHead | undefined;
   readonly graph: RevisionGraph;
   readonly revision: RevisionId;
-  readonly record: RevisionBodyAndAttachments;
+  readonly record: RevisionBodyRecord;
 }
 
 export function documentHistoryInWriteBatch(
@@ -57,12 +57,18 @@ export function documentHistoryInWriteBatch(
     digest,
     contentOf,
     fieldVersionsOf: (revision) => batch.fieldVersionsOf(head.id, revision),
+    rules: batch.fieldRules,
+    timeOf: (revision) => editTimeOfHlcStamp(contentOf(revision)?.stamp),
   };
 }
 
-export function fieldVersionsForNewEdit(batch: WriteBatch, grown: Grown, digest: DigestFunction): string | undefined {
+export function fieldVersionsForNewEdit(
+  batch: WriteBatch,
+  grown: Grown,
+  { digest, follows, isRepeatable }: Pick<FieldWriteIdOptions, 'digest' | 'follows' | 'isRepeatable'>,
+): string | undefined {
   return withinBudget(batch, grown, digest, (history) =>
-    fieldVersionsForLocalEdit(history, grown.revision, { digest, runs: writeIds }),
+    fieldVersionsForLocalEdit(history, grown.revision, { digest, follows, isRepeatable, runs: writeIds }),
   );
 }
 
@@ -168,7 +174,8 @@ function withinBudget(
     cost += writeCostWeights.document + (fieldVersions?.length ?? 0) * writeCostWeights.versionedByte;
     return fieldVersions;
   };
-  const fieldVersions = work({ graph, digest, contentOf, fieldVersionsOf });
+  const timeOf = (each: RevisionId) => (each === revision ? editTimeOfHlcStamp(record.stamp) : stored.timeOf?.(each));
+  const fieldVersions = work({ graph, digest, contentOf, fieldVersionsOf, rules: stored.rules, timeOf });
   batch.spend(Math.min(cost, versioningCostMax));
   return cost > versioningCostMax ? undefined : fieldVersions;
 }

@@ -7,6 +7,7 @@
 
 import type { ReplicationStrategyName } from '../../config/strategies.ts';
 import type { ConflictResolverName } from '../../document/merge/conflict-resolution.ts';
+import type { FieldRules } from '../../document/merge/field-rules.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 
@@ -24,6 +25,8 @@ export interface ConflictResolutionPolicy {
   readonly joinsAllSides: boolean;
   /** Whether old merged branches are forgotten; see document/graph/old-branches.ts. */
   readonly forgetsBranches: boolean;
+  /** The setting `fields`. Other rules make another policy, so that the stored conflicts are tried again. */
+  readonly fieldRules?: FieldRules;
 }
 
 /** Conflicts stay under a rule that has no row. A single-leader database may name such a rule after a switch. */
@@ -41,11 +44,15 @@ const policies: Readonly<Record<ReplicationStrategyName, readonly ConflictResolu
   ],
 };
 
+/** Without `fields`, only devices merge in a single-leader database. */
+const singleLeaderPoliciesWithFieldRules = policies['multi-leader'].map((row) => ({ ...row, forgetsBranches: false }));
+
 export class ConflictPolicyChooser {
   readonly #context: ServerDatabaseContext;
   readonly #database: Database;
   readonly #isSingleLeader: boolean;
   readonly #policies: readonly ConflictResolutionPolicy[];
+  #withFieldRules: ConflictResolutionPolicy | undefined;
 
   constructor(context: ServerDatabaseContext, database: Database) {
     this.#context = context;
@@ -58,7 +65,19 @@ export class ConflictPolicyChooser {
   /** The policy that the settings name, also while it is not in force. */
   get chosen(): ConflictResolutionPolicy | undefined {
     const named = this.#context.leaderless?.resolver() ?? this.#database.resolver();
-    return this.#policies.find(({ rule }) => rule === named);
+    const isNamed = ({ rule }: ConflictResolutionPolicy) => rule === named;
+    const fieldRules = this.#database.fieldRules();
+    if (fieldRules === undefined || named === 'last-write-wins') return this.#policies.find(isNamed);
+    if (this.#withFieldRules?.fieldRules !== fieldRules || !isNamed(this.#withFieldRules)) {
+      const row = (this.#isSingleLeader ? singleLeaderPoliciesWithFieldRules : this.#policies).find(isNamed);
+      this.#withFieldRules = row && { ...row, fieldRules };
+    }
+    return this.#withFieldRules;
+  }
+
+  /** Whether one node decides on all writes, so that no two nodes make the same edit. */
+  get isSingleLeader(): boolean {
+    return this.#isSingleLeader;
   }
 
   /** Whether the rule compares the version vectors of fields, so that revisions need them; see storage/stored-field-versions.ts. */

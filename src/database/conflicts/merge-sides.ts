@@ -7,6 +7,7 @@
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
 import type { ConflictResolution, ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
+import type { FieldRules } from '../../document/merge/field-rules.ts';
 import type { RevisionBodyAndAttachments } from '../../document/merge/field-versions.ts';
 import { planLeafMerge } from '../../document/merge/merge-leaves.ts';
 import {
@@ -38,6 +39,9 @@ export interface ConflictMergeInput extends Omit<ConflictMergeRequest, 'needed'>
   /** Undefined for an ancestor that is not stored. */
   readonly ancestors: ReadonlyMap<RevisionId, RevisionBodyAndAttachments | undefined>;
   readonly fieldVersions: ReadonlyMap<RevisionId, string>;
+  readonly rules: FieldRules | undefined;
+  /** The times of the leaves and ancestors, under `rules`. */
+  readonly times: ReadonlyMap<RevisionId, number | undefined>;
   /** The size of the contents and field versions, and of the walks through the history. */
   readonly bytes: number;
   readonly steps: number;
@@ -53,7 +57,7 @@ export function buildConflictMergeInput(
   history: DocumentHistoryReader,
   { needed, ...request }: ConflictMergeRequest,
 ): ConflictMergeInput | undefined {
-  const { graph } = history;
+  const { graph, rules, timeOf } = history;
   const { leaves } = request;
   const ancestors = new Map<RevisionId, RevisionBodyAndAttachments | undefined>();
   const fieldVersions = new Map<RevisionId, string>();
@@ -79,7 +83,9 @@ export function buildConflictMergeInput(
   // Leaves with field versions need no search for their ancestors.
   const isSearched = request.rule === 'text' || leaves.some(({ revision }) => !fieldVersions.has(revision));
   const steps = graph.nodes.length * (isSearched ? leaves.length : 1);
-  return { ...request, ancestors, fieldVersions, bytes, steps, graph: encodeRevisionGraph(graph) };
+  const timed = rules === undefined ? [] : [...leaves.map(({ revision }) => revision), ...needed];
+  const times = new Map(timed.map((revision) => [revision, timeOf?.(revision)]));
+  return { ...request, ancestors, fieldVersions, rules, times, bytes, steps, graph: encodeRevisionGraph(graph) };
 }
 
 export function revisionContentBytes({ attachments, body }: RevisionBodyAndAttachments): number {
@@ -91,6 +97,8 @@ export function mergeConflictSides({
   graph,
   fieldVersions,
   rule,
+  rules,
+  times,
   ...sides
 }: ConflictMergeInput): ConflictResolution | MergeNeedsAncestorsResult {
   const contents = new Map([...ancestors, ...sides.leaves.map((leaf) => [leaf.revision, leaf] as const)]);
@@ -99,6 +107,8 @@ export function mergeConflictSides({
     graph: decodeRevisionGraph(graph),
     digest: sha256Digest128,
     fieldVersionsOf: (revision) => fieldVersions.get(revision),
+    rules,
+    timeOf: (revision) => times.get(revision),
     contentOf: (revision) => {
       if (!contents.has(revision)) missing.add(revision);
       return contents.get(revision);

@@ -24,6 +24,7 @@ import {
 import { addRevisionPath } from '../../document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { type HlcStamp, hlcStampOfDeviceEdit, isValidHlcStamp, mergeHlcStamps } from '../../document/hlc-stamp.ts';
+import { revisionDigestUnderRules } from '../../document/merge/field-rule-flags.ts';
 import { assert, failure, TercetError } from '../../errors/errors.ts';
 import { decideRevisionQuarantine } from '../../leaderless/core/graves.ts';
 import { isDamagedDataError, readUnlessDamaged } from '../../store/damaged-values.ts';
@@ -44,6 +45,7 @@ import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import {
   buildRevisionFromEdit,
   findIdempotentEditOutcome,
+  isRepeatableEdit,
   missingAttachmentStubError,
   type RevisionCreationSettings,
   type RevisionFromEditResult,
@@ -119,7 +121,8 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
   }
   const stamp = batch.newStamp(edit.deleted ? deleterOf(batch, edit, grown.graph, settings) : edit);
   const record = { attachments: stubs, body, stamp };
-  const fieldVersions = fieldVersionsForNewEdit(batch, { head, graph: grown.graph, revision, record }, settings.digest);
+  const author = { digest: settings.digest, isRepeatable: isRepeatableEdit(batch, edit), follows: edit.follows };
+  const fieldVersions = fieldVersionsForNewEdit(batch, { head, graph: grown.graph, revision, record }, author);
   storeNewRevision(batch, edit.id, head, grown.graph, { revision, record, fieldVersions }, settings);
   resolveSiblingsInBatch(batch, edit.id, settings);
   return { kind: 'written', id: edit.id, revision };
@@ -277,12 +280,16 @@ export function acceptQuarantinedRevival(
   // The tree parent must be one generation before its child, so that paths are consistent.
   const parents = [revision, ...leavesOf(buried)].sort((a, b) => generationOf(b) - generationOf(a));
   const attachmentDigests = attachments.map((stub) => [stub.name, stub.blob] as const);
-  const merge = deriveRevisionId({ parents, deleted, body, attachmentDigests }, settings.digest);
+  const [{ digest }, { fieldRules }] = [settings, batch];
+  const content = { parents, deleted, body, attachmentDigests };
+  const merge = deriveRevisionId(content, revisionDigestUnderRules(digest, fieldRules));
   // The revision was not joined when the tombstone turned out to be made from it.
   const joined = batch.head(id) ?? buried;
   const { graph } = addRevision(joined.graph, { revision: merge, parents, deleted, stored: true });
   const record = { attachments, body, stamp: batch.leaderless.newStamp() };
-  storeNewRevision(batch, id, joined, graph, { revision: merge, record }, settings);
+  const grown = { head: joined, graph, revision: merge, record };
+  const fieldVersions = fieldRules && fieldVersionsForNewEdit(batch, grown, { digest, isRepeatable: true });
+  storeNewRevision(batch, id, joined, graph, { revision: merge, record, fieldVersions }, settings);
   return { kind: 'written', id, revision: merge };
 }
 

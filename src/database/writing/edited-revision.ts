@@ -22,6 +22,7 @@ import {
   revisionGenerationMax,
 } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
+import { revisionDigestUnderRules } from '../../document/merge/field-rule-flags.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, KeepAttachmentEdit } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
@@ -85,8 +86,17 @@ export function buildRevisionFromEdit(
         retryAfterValidationError);
   if (body instanceof TercetError) return { kind: 'failed', error: body };
   const attachmentDigests = stubs.map((stub) => [stub.name, stub.blob] as const);
-  const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
+  const { fieldRules } = batch;
+  // Equal edits count twice, but equal resolutions of a conflict count once. The time is for a node that has lost its earlier edit.
+  const ownKey = fieldRules && parents.length < 2 ? `\t${batch.node} ${batch.latestTimeMs}` : undefined;
+  const content = { parents, deleted, body, attachmentDigests, idempotencyKey: idempotencyKey ?? ownKey };
+  const revision = deriveRevisionId(content, revisionDigestUnderRules(digest, fieldRules));
   return { kind: 'made', revision, parents, stubs, body };
+}
+
+/** Whether another node may make the same revision of this edit. */
+export function isRepeatableEdit(batch: WriteBatch, { idempotencyKey, sides = [] }: DocumentEdit): boolean {
+  return sides.length > 1 || (idempotencyKey !== undefined && !batch.isSingleLeader);
 }
 
 /** Finds a kept attachment in the base. A merge may take it from another side, and it is then new on the base's branch. */

@@ -13,6 +13,8 @@
  * so 2-c stays the revision to write on. A client that still holds 2-f gets a conflict, like every client that was
  * overtaken. The tombstone's id follows from the revision that it ends. So bringing a revision twice, or from two disks,
  * changes nothing.
+ *
+ * In a database with `fields`, every edit has to count. There the revision stays a side and is merged, like the edit of a device.
  */
 
 import {
@@ -51,7 +53,8 @@ export function applyDeposedLeaderRevision(
   const before = batch.head(arrival.id)?.graph ?? emptyRevisionGraph;
   const outcome = applyReplicatedRevision(batch, arrival, settings);
   const after = batch.head(arrival.id)?.graph ?? emptyRevisionGraph;
-  const isOvertaken = outcome.kind === 'written' && wasOvertaken(before, after, arrival.revision);
+  const isOvertaken =
+    outcome.kind === 'written' && batch.fieldRules === undefined && wasOvertaken(before, after, arrival.revision);
   // A revision of the last generation cannot have a child. Only a malicious replicator can make such a revision.
   if (!isOvertaken || generationOf(arrival.revision) >= revisionGenerationMax) return { outcome, keptBy: undefined };
   const keptBy = tombstoneOn(batch, arrival, settings);

@@ -20,6 +20,7 @@ import {
   laterHlcTime,
   nextHlcTime,
 } from '../../document/hlc-stamp.ts';
+import type { FieldRules } from '../../document/merge/field-rules.ts';
 import { isDamagedDataError, readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, storeKeyToString } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
@@ -329,6 +330,15 @@ export class WriteBatch {
   /** How this batch may resolve conflicts from now on. Undefined: they stay. */
   get policy(): ConflictResolutionPolicy | undefined {
     return this.#context.policySelector?.inForce(this.#areFunctionsKnown);
+  }
+
+  /** The setting `fields`. Edits are recorded by it, also while no merge is allowed. */
+  get fieldRules(): FieldRules | undefined {
+    return this.#context.policySelector?.chosen?.fieldRules;
+  }
+
+  get isSingleLeader(): boolean {
+    return this.#context.policySelector?.isSingleLeader === true;
   }
 
   /** Records that a design document is about to change, so the functions that will decide are not known yet. */

@@ -237,7 +237,9 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
       // An overtaken revision and its tombstone are in one entry, so that no node ever shows the revision without the tombstone.
       const toLog = keptBy === undefined ? [incoming] : [incoming, keptBy];
       // In the cluster's log, tombstones end the other sides of a client's merge. A restored merge keeps its parents.
-      const namesParents = this.#context.region !== undefined || incoming.from === undefined;
+      // So does any merge under `fields`, or the leader would merge its sides again before the tombstones come.
+      const namesParents =
+        this.#context.region !== undefined || incoming.from === undefined || batch.fieldRules !== undefined;
       return {
         outcome,
         logged: toLog.flatMap(({ id, revision, path }) =>
@@ -251,7 +253,6 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
 
   /** Puts the merge of each document behind its last arrival, so that one entry has both. */
   #withMerges(batch: WriteBatch, part: readonly ValidatedDocumentWrite[]): readonly ValidatedDocumentWrite[] {
-    if (this.#context.region === undefined) return part;
     const settings = this.#settings();
     const toLog = part.flatMap(({ logged, outcome }) => (logged.length > 0 ? outcome : []));
     const ids = new Set(idsToMergeAfterReplication(batch, toLog));
