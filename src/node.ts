@@ -16,7 +16,6 @@ import { join } from 'node:path';
 import { DynamicClusterConfig } from './access/dynamic-settings.ts';
 import { CatchUpWaiter } from './cluster/catch-up-waiter.ts';
 import { ClusterNode } from './cluster/cluster.ts';
-import { createContentLoggingCheck } from './cluster/content-logging-check.ts';
 import { PullFromPeersProgress } from './cluster/copy-progress-tracker.ts';
 import { NodeRemovalDriver } from './cluster/node-removal-driver.ts';
 import { openClusterRaftLog } from './cluster/open-cluster-log.ts';
@@ -24,6 +23,7 @@ import { addReadinessGuardsToWrites } from './cluster/readiness/guarded-writes.t
 import { EmptyNodeBootstrapper } from './cluster/readiness/node-bootstrapper.ts';
 import { openReadinessStageTracker } from './cluster/readiness/stage-tracker.ts';
 import { StartupCatchUp } from './cluster/readiness/startup-catch-up.ts';
+import { createContentLoggingCheck } from './cluster/release-checks.ts';
 import { StrategySwitchManager } from './cluster/switching/switch-manager.ts';
 import { LiveDocumentRegistry } from './collaborate/live-document-registry.ts';
 import { type NodeSettings, type OpenOptions, resolveNodeOptions } from './config/config.ts';

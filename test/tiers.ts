@@ -33,6 +33,7 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
   // Nodes in one process that wait for real time-outs, or have many users and large requests.
   'test/client/suite.': 'rest',
   'test/conformance/divergence.': 'rest',
+  'test/conformance/field-rule-setting.': 'rest',
   'test/conformance/http-large-requests.': 'rest',
   'test/conformance/lasting-replications.': 'rest',
   'test/conformance/lost-members.': 'rest',

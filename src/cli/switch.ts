@@ -62,9 +62,18 @@ function bodyOf(strategy: string, settings: readonly string[]): object {
     const [, name, value = ''] = /^([^=]+)=(.+)$/s.exec(setting) ?? [];
     if (name === undefined) throw new OptionsError(`"${setting}" is no setting: write --set NAME=VALUE.`);
     if (name === 'strategy' || name === 'dry_run') throw new OptionsError(`${name} is no setting; see --help.`);
+    if (name === 'fields') return [name, parseFieldRulesFlag(value)];
     return [name, /^(true|false|0|[1-9]\d*)$/.test(value) ? JSON.parse(value) : value];
   });
   return { ...Object.fromEntries(fields), strategy };
+}
+
+function parseFieldRulesFlag(value: string): unknown {
+  try {
+    return JSON.parse(value);
+  } catch {
+    throw new OptionsError(`fields takes JSON: write --set 'fields={"votes":"counter"}', or --set fields=null.`);
+  }
 }
 
 async function begin(command: CliCommandContext): Promise<number> {

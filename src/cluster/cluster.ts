@@ -50,6 +50,7 @@ import type { NodeAddressBook } from './address-book.ts';
 import { DatabaseCountLimiter } from './database-count-limiter.ts';
 import { type LeaderPromotionOptions, promoteSelfToLeader } from './leader-promotion.ts';
 import { ClusterMembershipAdmin } from './membership-admin.ts';
+import { requirePeersKnowFieldRules } from './release-checks.ts';
 
 const APPLY_MS_MAX = 10_000;
 const droppedMeanwhile =
@@ -178,6 +179,15 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
     if (this.#databases.has(name) && !isAdopted) throw failure('file_exists');
     requireSatisfiableAckSettings(replication, undefined, this.#group.status().members);
     await this.#limit.admit(name, () => this.#create(name, replication));
+  }
+
+  /** @param hasPassedBefore true for the rules of a template, which were checked when it was written */
+  requireFieldRuleSupport(hasPassedBefore = false): Promise<void> {
+    const { databases, transport } = this.#context;
+    const { id, members } = this.#group.status();
+    const peers = members.filter((member) => member.id !== id && member.kind !== 'witness').map(({ name }) => name);
+    const isInUse = hasPassedBefore || databases.names().some((name) => databases.get(name).fieldRules());
+    return requirePeersKnowFieldRules(transport, peers, isInUse);
   }
 
   /** Creates a database of the group. A database of this node alone that has the same name is renamed. */

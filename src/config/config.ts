@@ -30,6 +30,8 @@ export const limits = {
   databaseNameLengthMax: 238,
   /** The databases of a cluster, without system databases such as `_users`. */
   databasesMax: 100_000,
+  /** The setting `fields` of a database as JSON. Devices get it with every sync. */
+  fieldRulesBytesMax: 4_096,
   attachmentNameBytesMax: 1_024,
   jsonDepthMax: 256,
   connectionsMax: 10_000,

@@ -83,6 +83,7 @@ import {
   type DatabaseSettings,
   databaseSettingsFromResolver,
   decodeDatabaseSettings,
+  requireResolverTakesFieldRules,
 } from './settings.ts';
 import { revisionRecordBytes } from './storage/batch-garbage.ts';
 import { AttachmentBlobStore, type BlobContent } from './storage/blobs.ts';
@@ -147,7 +148,10 @@ export class Database {
   #hasLostData: boolean;
 
   constructor(context: ServerDatabaseContext, { buckets, counters, designs, settings, tree }: OpenedState) {
-    const { clock, keys, leaderless, node, store } = context;
+    const { clock, keys, node, store } = context;
+    const leaderless = context.leaderless && {
+      resolver: () => (this.#fieldRules ? 'merge' : context.leaderless!.resolver()),
+    };
     const has = (key: Uint8Array) => readUnlessDamaged(() => store.get(key)) !== undefined;
     this.name = context.name;
     this.incarnation = context.incarnation;
@@ -156,6 +160,7 @@ export class Database {
     this.#hasLostData = has(keys.single(databaseKeyKinds.lostData));
     this.#context = {
       ...context,
+      leaderless,
       keepsFieldVersions: () => this.keepsFieldVersions,
       branchesLimit: () => (this.forgetsMergedBranches ? this.revisionsLimit() : undefined),
     };
@@ -555,9 +560,10 @@ export class Database {
     await this.#changeSettings({ purgedInfosLimit });
   }
 
-  /** The rule for conflicts. A leaderless database has its rule among the settings of its quorums. */
+  /** The rule for conflicts, under every strategy. A leaderless database has its rule among the settings of its quorums. */
   resolver(): ConflictResolverSetting {
-    return conflictResolverOfSettings(this.#applySettings);
+    const rule = this.#context.leaderless?.resolver() ?? conflictResolverOfSettings(this.#applySettings);
+    return rule === 'siblings' ? 'keep' : rule;
   }
 
   /** The setting `fields`, under every strategy. It is the same object for as long as the rules stay. */
@@ -575,7 +581,12 @@ export class Database {
     return this.#policySelector.chosen?.forgetsBranches === true;
   }
 
-  async setResolver(resolver: ConflictResolverSetting, fields?: FieldRules): Promise<void> {
+  /** @param fields null removes the rules; default: they stay @throws TercetError `bad_request` */
+  async setResolver(
+    resolver: ConflictResolverSetting,
+    fields: FieldRules | null | undefined = this.#fieldRules,
+  ): Promise<void> {
+    if (fields) requireResolverTakesFieldRules(resolver);
     await this.#changeSettings(databaseSettingsFromResolver(resolver, fields));
   }
 

@@ -7,6 +7,7 @@ import type { ReplicationStrategyName } from '../config/strategies.ts';
 import type { AttachmentStub, RevisionPath } from '../document/document.ts';
 import type { RevisionId } from '../document/graph/revision.ts';
 import type { HlcStamp } from '../document/hlc-stamp.ts';
+import type { FieldRules } from '../document/merge/field-rules.ts';
 import type { TercetError } from '../errors/errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { StrategySwitchState, SwitchCutoverCommand } from '../replication/switch-state.ts';
@@ -330,6 +331,8 @@ export interface ActiveStrategySwitch extends StrategySwitchState<StrategyChoice
   readonly identity: string;
   /** The successor's rule for conflicts, unless it is leaderless. */
   readonly resolver: ConflictResolverSetting;
+  /** The successor's rules for fields. Null removes them. Absent: the database has none, and gets none. */
+  readonly fields?: FieldRules | null | undefined;
   readonly startedAtMs: number;
 }
 

@@ -7,6 +7,7 @@ import { limits } from '../config/config.ts';
 import { parseLosslessJson, stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import type { ConflictResolverName } from '../document/merge/conflict-resolution.ts';
 import type { FieldRules } from '../document/merge/field-rules.ts';
+import { failure } from '../errors/errors.ts';
 import type { SecurityObject } from './model.ts';
 
 export interface DatabaseSettings {
@@ -20,7 +21,10 @@ export interface DatabaseSettings {
   readonly resolver?: Exclude<ConflictResolverSetting, 'text'> | undefined;
   /** Makes the rule `merge` the rule `text`. Disks and logs have that rule in this form. */
   readonly mergesText?: boolean | undefined;
-  /** Read it through `Database.fieldRules()`. */
+  /**
+   * Rules make the resolver `merge` or `text`, whatever `resolver` or the settings of a leaderless database say. Those say `keep`
+   * and `siblings`, so that a node before 0.5.0 leaves the conflicts alone: its `merge` would make one vote of two.
+   */
   readonly fields?: FieldRules | null | undefined;
 }
 
@@ -28,18 +32,31 @@ export interface DatabaseSettings {
 export type ConflictResolverSetting = 'keep' | ConflictResolverName;
 
 export function conflictResolverOfSettings({
+  fields,
   mergesText,
   resolver = 'keep',
 }: DatabaseSettings): ConflictResolverSetting {
-  return resolver === 'merge' && mergesText === true ? 'text' : resolver;
+  if (!fields && resolver !== 'merge') return resolver;
+  return mergesText === true ? 'text' : 'merge';
 }
 
+/** @param fields null removes the rules, and undefined leaves them */
 export function databaseSettingsFromResolver(
   resolver: ConflictResolverSetting,
-  fields?: FieldRules,
+  fields?: FieldRules | null,
 ): Partial<DatabaseSettings> {
-  if (fields !== undefined) return { ...databaseSettingsFromResolver(resolver), fields };
-  return resolver === 'text' ? { resolver: 'merge', mergesText: true } : { resolver, mergesText: false };
+  const mergesText = resolver === 'text';
+  if (fields) return { resolver: 'keep', mergesText, fields };
+  return { resolver: mergesText ? 'merge' : resolver, mergesText, ...(fields === null && { fields }) };
+}
+
+/** @throws TercetError `bad_request` */
+export function requireResolverTakesFieldRules(resolver: string): asserts resolver is 'merge' | 'text' {
+  if (resolver === 'merge' || resolver === 'text') return;
+  throw failure(
+    'bad_request',
+    `The resolver ${resolver} cannot have \`fields\`. Choose merge, or set \`fields\` to null.`,
+  );
 }
 
 const admins = { names: [], roles: ['_admin'] };

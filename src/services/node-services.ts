@@ -395,6 +395,8 @@ export interface ClusterServices extends LeadershipServices {
   isInCatalog(database: string): boolean;
   /** Runs on the leader only. Resolves once applied here. @throws TercetError `file_exists`, `illegal_database_name` */
   createDatabase(name: string, replication: ReplicationStrategyChoice): Promise<void>;
+  /** Asks the members whether a database may get the setting `fields`. @throws TercetError `not_implemented`, `service_unavailable` */
+  requireFieldRuleSupport(): Promise<void>;
   /** Runs on the leader only. @throws TercetError `not_found` */
   deleteDatabase(name: string): Promise<void>;
   /**

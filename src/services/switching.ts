@@ -21,7 +21,7 @@ export interface StrategySwitchServices {
   cancel(database: string): Promise<void>;
 }
 
-export type StrategySwitchRequest = Pick<ActiveStrategySwitch, 'resolver' | 'to'>;
+export type StrategySwitchRequest = Pick<ActiveStrategySwitch, 'fields' | 'resolver' | 'to'>;
 
 export interface StrategySwitchProgressSurvey {
   /** With the owners of a leaderless database. */

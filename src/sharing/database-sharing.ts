@@ -58,7 +58,9 @@ export class DatabaseSharing implements DatabaseSharingServices {
     const isDeleted = (person: string) => accountDeletionRevisionOf(person, context) !== undefined;
     this.changes = new LeaderSideSharingCommands({ ...context, index, isDeleted, templates });
     this.deletedAccountCleanup = new DeletedAccountCleanup({ ...context, index, changes: this.changes });
-    this.templateHooks = createSharingTemplateDocumentHooks(replicationOf);
+    this.templateHooks = createSharingTemplateDocumentHooks(async (replication) => {
+      if (replicationOf(replication).fields) await context.cluster.requireFieldRuleSupport();
+    });
     databases.onUpdate(({ name }) => {
       if (name === templatesDatabaseName) for (const watcher of this.#watchers) watcher();
     });

@@ -25,6 +25,7 @@ import {
 } from '../database/settings.ts';
 import { isDbLockedByRestore } from '../database/unfinished-restores.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
+import type { FieldRules } from '../document/merge/field-rules.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import { DocumentIdLocks } from '../log/writes/document-id-locks.ts';
 import type { AuditTrail } from '../runtime/audit-trail.ts';
@@ -60,7 +61,10 @@ const minuteMs = 60_000;
 const dayMs = 86_400_000;
 
 export interface LeaderSideSharingCommandsContext {
-  readonly cluster: Pick<ClusterNode, 'changeSettings' | 'createDatabase' | 'deleteDatabase'> & {
+  readonly cluster: Pick<
+    ClusterNode,
+    'changeSettings' | 'createDatabase' | 'deleteDatabase' | 'requireFieldRuleSupport'
+  > & {
     readonly log: Pick<ClusterNode['log'], 'barrier' | 'requireLeading' | 'whenApplied'>;
   };
   readonly databases: Databases;
@@ -72,6 +76,7 @@ export interface LeaderSideSharingCommandsContext {
   readonly replicationOf: (replication: JsonObject) => {
     readonly choice: ReplicationStrategyChoice;
     readonly resolver: ConflictResolverSetting | undefined;
+    readonly fields?: FieldRules | null | undefined;
   };
   readonly clock: Pick<Clock, 'monotonic' | 'now'>;
 }
@@ -105,9 +110,10 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
       }
       this.#requireCapacityFor(creator);
       const security = initialSharedDatabaseSecurity(creator);
-      const { choice, resolver } = replicationOf(template.replication);
+      const { choice, fields, resolver } = replicationOf(template.replication);
+      if (fields) await cluster.requireFieldRuleSupport(true);
       if (!isBegun) await cluster.createDatabase(name, choice);
-      await cluster.changeSettings(name, { security, ...(resolver && databaseSettingsFromResolver(resolver)) });
+      await cluster.changeSettings(name, { security, ...(resolver && databaseSettingsFromResolver(resolver, fields)) });
     };
     await this.#withPersonLock(creator, () => this.#afterReadBarrier(name, create));
   }

@@ -32,14 +32,14 @@ export interface DatabaseTemplate {
   readonly design: DesignDocumentText | undefined;
 }
 
-/** @param checkReplication throws for settings with which no database can be created */
+/** @param checkReplication rejects for settings with which no database can be created */
 export function createSharingTemplateDocumentHooks(
-  checkReplication: (replication: JsonObject) => unknown,
+  checkReplication: (replication: JsonObject) => Promise<void>,
 ): DocumentAccessHooks {
   return {
     async beforeEdit(edit, principal) {
       requireServerAdmin(principal);
-      if (edit._deleted !== true) checkReplication(parseTemplate(edit).replication);
+      if (edit._deleted !== true) await checkReplication(parseTemplate(edit).replication);
       return edit;
     },
     // The backup may be of a cluster with more nodes. The databases of the template still need its function.

@@ -147,7 +147,7 @@ interface DeprecatedOfDatabase {
   /** @deprecated */ revisionsLimit: EngineDatabase['revisionsLimit'];
   /** @deprecated */ security: EngineDatabase['security'];
   /** @deprecated */ setPurgedInfosLimit: EngineDatabase['setPurgedInfosLimit'];
-  /** @deprecated */ setResolver: EngineDatabase['setResolver'];
+  /** @deprecated */ setResolver: (resolver: ReturnType<EngineDatabase['resolver']>) => Promise<void>;
   /** @deprecated */ setRevisionsLimit: EngineDatabase['setRevisionsLimit'];
   /** @deprecated */ setSecurity: EngineDatabase['setSecurity'];
   /** @deprecated */ settleConflicts: EngineDatabase['resolveConflicts'];

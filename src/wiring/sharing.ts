@@ -4,11 +4,7 @@ import type { ClusterNode } from '../cluster/cluster.ts';
 import type { NodeSettings } from '../config/config.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import { requestParameterReaderOfJson } from '../http/input/parameter-source.ts';
-import {
-  parseConflictResolverSetting,
-  parseReplicationSettings,
-  rejectUnknownReplicationSettings,
-} from '../http/input/replication-parameters.ts';
+import { parseReplicationSettings, rejectUnknownReplicationSettings } from '../http/input/replication-parameters.ts';
 import { DatabaseSharing, type DatabaseSharingContext } from '../sharing/database-sharing.ts';
 
 interface Context extends Pick<DatabaseSharingContext, 'clock' | 'databases' | 'isOfUser' | 'log'> {
@@ -29,10 +25,10 @@ export function createDatabaseSharing({ providers }: NodeSettings, context: Cont
 /** The settings that a `replication` object gives with the present members. @throws TercetError `bad_request` */
 export function parseDatabaseReplicationSettings(replication: JsonObject, cluster: ClusterNode) {
   const parameters = requestParameterReaderOfJson(replication);
-  const choice = parseReplicationSettings(parameters, {
+  const requested = parseReplicationSettings(parameters, {
     nodes: cluster.ownersMax() ?? 1,
     defaultStrategy: 'single-leader',
   });
-  rejectUnknownReplicationSettings(replication, choice);
-  return { choice, resolver: parseConflictResolverSetting(parameters, choice) };
+  rejectUnknownReplicationSettings(replication, requested.choice);
+  return requested;
 }

@@ -45,6 +45,11 @@ test('nodes of 0.4.0 become further owners, and a chosen n stays', { timeout: 12
     if (leader !== n2) await ask('POST', `${leader.url}/_cluster/transfer`, { node: 'n2' });
     return leader === n2;
   });
+  const replication = { fields: { votes: 'counter' } };
+  const refused = { reason: '`fields` needs 0.5.0 on all nodes: upgrade n1, n3.' };
+  expect((await untilStatus(501, 'PUT', `${n2.url}/board`, { replication })).json).toMatchObject(refused);
+  await untilStatus(501, 'PUT', `${n2.url}/carts/_replication`, replication);
+  await untilStatus(404, 'GET', `${n2.url}/board`);
   const replicas = nodes.map(() => ({ state: 'whole' }));
   for (const node of nodes) {
     await expect.poll(() => settingsAt(node, 'carts')).toMatchObject({ n: 3, r: 2, w: 2, replicas });

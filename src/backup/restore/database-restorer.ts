@@ -25,6 +25,7 @@ import {
   createDatabaseForRestore,
   describeReplicationSettingsDiff,
   raiseReplicationFactorOnRestore,
+  restoreFieldRules,
 } from './replication.ts';
 import { type RestorePayloadDocument, type RestoreRefusalReason, RestoreRequestSender } from './request-sender.ts';
 import { DatabaseRightsRestorer, fetchSecurityIfDatabaseUsed } from './rights-restorer.ts';
@@ -252,6 +253,8 @@ async function prepareDatabase(node: RunningNodeClient, options: DatabaseRestore
     notes.push(`It has n=${replication.n} in this cluster, and had n=${settings.replication?.n} in the backup.`);
   // An admin's app may have created a replaced database again, before this command did.
   const inUse = isNew || replaces ? undefined : await fetchSecurityIfDatabaseUsed(node, name);
+  const otherRules = isNew ? undefined : await restoreFieldRules(node, path, replication, inUse !== undefined);
+  if (otherRules !== undefined) notes.push(otherRules);
   if (inUse === undefined) {
     const unusual = [
       { at: '/_revs_limit', value: revs_limit, usual: defaultDatabaseSettings.revisionsLimit },

@@ -10,7 +10,12 @@ import { formatCount } from '../../reporting/counts.ts';
 import { perUserDatabaseTemplateName } from '../../sharing/shared-database-names.ts';
 import { readBackupFileLines } from '../format/backup-file.ts';
 import type { BackupMissingDataTracker } from '../format/gap-tracker.ts';
-import { type BackupDatabaseHeader, type BackupLine, parseBackupLine } from '../format/lines.ts';
+import {
+  type BackupDatabaseHeader,
+  type BackupLine,
+  type BackupReplicationSettings,
+  parseBackupLine,
+} from '../format/lines.ts';
 import { type BackupAccountLeaf, ErasedUserDatabaseFinder } from './erased-users.ts';
 import type { RestoreOptions } from './options.ts';
 import { requireNonMergingRestoreTarget, requirePerUserTemplateForRestore } from './templates.ts';
@@ -30,6 +35,7 @@ export async function checkRestorePreconditions(
   let documents = 0;
   let chosen: BackupDatabaseHeader | undefined;
   let hasUserFunction = false;
+  const withFieldRules = new Set<string>();
   let lastLiveId: string | undefined;
   let conflictId: string | undefined;
   for await (const line of readBackupFileLines(path)) {
@@ -39,6 +45,7 @@ export async function checkRestorePreconditions(
       const { database: name, security } = settings;
       if (name === database) chosen = settings;
       names.push(name);
+      if (settings.replication?.fields) withFieldRules.add(name);
       erased.addDatabase(settings);
       if (security !== undefined) rightsReport.recordBackupSecurity(name, security);
     }
@@ -47,6 +54,7 @@ export async function checkRestorePreconditions(
     if (names.at(-1) === templatesDatabaseName) {
       const doc = leafIn(line);
       hasUserFunction ||= doc._id === `_design/${perUserDatabaseTemplateName}` && doc.validate_doc_update !== undefined;
+      if (doc.replication?.fields) withFieldRules.add(templatesDatabaseName);
     }
     if ((unseen.size > 0 || as !== undefined) && names.at(-1) === database) {
       const { _deleted, _id } = leafIn(line);
@@ -60,6 +68,8 @@ export async function checkRestorePreconditions(
     documents += 1;
     if (documents % 10_000 === 0) progress.show(`Checking the backup: ${formatCount(documents)} documents`);
   }
+  const hasFieldRules = database === undefined ? withFieldRules.size > 0 : withFieldRules.has(database);
+  if (hasFieldRules) await requireUpgraded(node, 'The setting fields', { mustAllAnswer: replaces });
   if (database === undefined) {
     const leftOut = await erased.find(node, { revives });
     for (const [name, { isCreatedAgain, user }] of leftOut) {
@@ -79,7 +89,8 @@ export async function checkRestorePreconditions(
     if (account?.isCreatedAgain)
       throw new OptionsError(`${database} is not restored, because ${createdAgainReason(database, account.user)}.`);
   }
-  if (replaces) await requireUpgraded(node);
+  // An older node would let devices clear their copies, and would take no documents after the deletion.
+  if (replaces) await requireUpgraded(node, '--replace');
   if (hasUserFunction) await requirePerUserTemplateForRestore(node, chosen, as ?? database);
   if (conflictId !== undefined && !replaces)
     await requireNonMergingRestoreTarget(node, chosen, as ?? database, conflictId);
@@ -94,11 +105,18 @@ function createdAgainReason(database: string, user: string): string {
   return `the account ${user} was deleted and created again, and may be another person's (--database ${database} --revive restores it for that account)`;
 }
 
-/** A node before 0.5.0 would let devices clear their copies, and would take no documents after the deletion. @throws OptionsError */
-async function requireUpgraded(node: RunningNodeClient): Promise<void> {
+/** @param mustAllAnswer for rules of fields, whose database could be deleted and then not be created again @throws OptionsError */
+async function requireUpgraded(
+  node: RunningNodeClient,
+  feature: string,
+  { mustAllAnswer = false } = {},
+): Promise<void> {
   const { nodes } = await requestJsonWithRetry<ClusterOverview>(node, 'GET', '/_cluster/overview');
   const older = nodes.filter(({ cluster }) => /^0\.[0-4]\./.test(cluster?.version ?? '')).map(({ name }) => name);
-  if (older.length > 0) throw new OptionsError(`--replace needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
+  if (older.length > 0) throw new OptionsError(`${feature} needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
+  const silent = nodes.filter(({ cluster }) => !cluster).map(({ name }) => name);
+  if (mustAllAnswer && silent.length > 0)
+    throw new OptionsError(`${feature} needs 0.5.0 on all nodes, and there is no answer from ${silent.join(', ')}.`);
 }
 
 function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError {
@@ -111,6 +129,7 @@ function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError 
 
 interface Leaf extends BackupAccountLeaf {
   readonly validate_doc_update?: unknown;
+  readonly replication?: BackupReplicationSettings;
 }
 
 function leafIn(line: BackupLine): Leaf {

@@ -32,7 +32,7 @@ export async function raiseReplicationFactorOnRestore(
 
 /**
  * Creates the database with as many of these settings as the cluster takes. One with fewer nodes than the original may refuse the
- * counts. The resolver always stays, because the version vectors of fields would be lost without it.
+ * counts. The resolver and `fields` always stay, because the version vectors of fields would be lost without them.
  * @returns in `lacks`, a sentence about the settings that were refused
  */
 export async function createDatabaseForRestore(
@@ -41,11 +41,14 @@ export async function createDatabaseForRestore(
   { owners: _, ...desired }: BackupReplicationSettings,
 ) {
   const { n, pr, pw, r, w, ...withoutCounts } = desired;
-  const { resolver, strategy } = desired;
+  const { fields, resolver, strategy } = desired;
   const attempts: readonly (readonly [BackupReplicationSettings, string?])[] = [
     [desired],
     ...(n === undefined ? [] : [[withoutCounts, 'It has the usual numbers of replicas'] as const]),
-    [{ strategy, resolver }, `It has its resolver, and otherwise the usual settings of ${String(strategy)} databases`],
+    [
+      { strategy, resolver, fields },
+      `It has its resolver, and otherwise the usual settings of ${String(strategy)} databases`,
+    ],
   ];
   let refusal: NodeAdminRequestError | undefined;
   for (const [replication, what] of attempts) {
@@ -74,9 +77,30 @@ export async function describeReplicationSettingsDiff(
     node.json<BackupReplicationSettings>('GET', `${path}/_replication`, { timeoutMs }),
   );
   if (present === undefined) return undefined;
-  const names = present.strategy === desired.strategy ? Object.keys(desired) : ['strategy'];
+  const names = present.strategy === desired.strategy ? Object.keys({ ...desired, fields: null }) : ['strategy'];
   const changes = names
     .filter((name) => name !== 'owners' && !isDeepStrictEqual(present[name], desired[name]))
-    .map((name) => `${name} ${JSON.stringify(desired[name])} in place of ${JSON.stringify(present[name])}`);
+    .map(
+      (name) => `${name} ${JSON.stringify(desired[name] ?? null)} in place of ${JSON.stringify(present[name] ?? null)}`,
+    );
   return changes.length === 0 ? undefined : changes.join(', ');
+}
+
+/**
+ * Gives the rules for fields to a database that the restore has not created, or whose creation has ended half way.
+ * @returns a note if the database is in use, and so keeps its other rules
+ */
+export async function restoreFieldRules(
+  node: RunningNodeClient,
+  path: string,
+  { fields, resolver, strategy }: BackupReplicationSettings,
+  isInUse: boolean,
+): Promise<string | undefined> {
+  if (fields === undefined) return undefined;
+  const present = await requestJsonWithRetry<BackupReplicationSettings>(node, 'GET', `${path}/_replication`);
+  if (isDeepStrictEqual(present.fields, fields)) return undefined;
+  if (isInUse) return `It keeps its own settings, and not the fields of the backup: ${JSON.stringify(fields)}`;
+  const rules = present.strategy === strategy ? { fields, resolver } : { fields };
+  await requestJsonWithRetry(node, 'PUT', `${path}/_replication`, rules);
+  return undefined;
 }

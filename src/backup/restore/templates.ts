@@ -42,7 +42,7 @@ export function restoredCopyLosesTemplateRules(original: BackupDatabaseHeader, c
 /** For a copy that leaves its template, and would merge the conflicts that the template's function has kept open. */
 export function withNonMergingResolver(replication: BackupReplicationSettings): BackupReplicationSettings {
   if (!hasMergingResolver(replication)) return replication;
-  return { ...replication, resolver: replication.n === undefined ? 'keep' : 'siblings' };
+  return { ...replication, fields: undefined, resolver: replication.n === undefined ? 'keep' : 'siblings' };
 }
 
 function hasMergingResolver({ resolver }: BackupReplicationSettings): boolean {

@@ -36,5 +36,6 @@ export function formatStrategySwitchPlan(database: string, plan: SwitchPlan): st
 
 function settingsText(settings: SwitchPlan['from']): string {
   const named = ['ack', 'n', 'r', 'w', 'owners', 'resolver'].filter((name) => name in settings);
-  return [settings.strategy, ...named.map((name) => `${name}=${settings[name]}`)].join(' ');
+  const fields = 'fields' in settings ? [`fields=${JSON.stringify(settings.fields)}`] : [];
+  return [settings.strategy, ...named.map((name) => `${name}=${settings[name]}`), ...fields].join(' ');
 }

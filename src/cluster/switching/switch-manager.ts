@@ -126,7 +126,7 @@ export class StrategySwitchManager implements StrategySwitchServices {
     // An owner that lacks the base's records at `succeed` must bootstrap before it answers.
     const owners = placed.owners?.map((owner) => ({ ...owner, joined: identity }));
     const to = (owners === undefined ? placed : { ...placed, owners }) as Target;
-    const plan = { identity, resolver: request.resolver };
+    const plan = { identity, resolver: request.resolver, fields: request.fields };
     await this.#log(name, { database: reference!, step: { kind: 'prepare', to, base }, plan });
     const { lastSwitch, switching } = databases.replication(name);
     if (switching?.identity === identity || lastSwitch?.identity === identity) return identity;

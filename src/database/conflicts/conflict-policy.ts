@@ -64,7 +64,7 @@ export class ConflictPolicyChooser {
 
   /** The policy that the settings name, also while it is not in force. */
   get chosen(): ConflictResolutionPolicy | undefined {
-    const named = this.#context.leaderless?.resolver() ?? this.#database.resolver();
+    const named = this.#database.resolver();
     const isNamed = ({ rule }: ConflictResolutionPolicy) => rule === named;
     const fieldRules = this.#database.fieldRules();
     if (fieldRules === undefined || named === 'last-write-wins') return this.#policies.find(isNamed);

@@ -87,7 +87,7 @@ export async function insertDeviceRevisions(
   // The ages are those at the start of the request, and its body may have taken long.
   const { clock } = services;
   const stamp = { ms: Math.floor(clock.now() - (clock.monotonic() - startedAtMs)), counter: 0, node };
-  const rule = services.databases.replication(database.name).settings?.resolver ?? database.resolver();
+  const rule = database.resolver();
   const withOrigin = (each: ReplicatedRevision): ReplicatedRevision => {
     const age = ownJsonField(ages, `${each.revision} ${each.id}`);
     const ageMs = typeof age === 'number' ? age : undefined;

@@ -1,30 +1,27 @@
 /** HTTP handlers (routes.ts) that create, describe and delete a database, and read or set its replication settings. */
 
+import { isDeepStrictEqual } from 'node:util';
 import { isAccessRightAtLeast, listGrantedRights, requireServerAdmin } from '../../access/database-security.ts';
-import { replicationStrategyNames, usesLogReplication, usesPullReplication } from '../../config/strategies.ts';
+import { usesLogReplication, usesPullReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import { defaultReplicationStrategy } from '../../database/replication-default.ts';
-import type { ConflictResolverSetting } from '../../database/settings.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import type { FieldRules } from '../../document/merge/field-rules.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
 import type { ReplicaOwnerReplacement } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { parseFieldRules } from '../input/field-rule-parameters.ts';
 import { requestParameterReaderOfJson, requestParameterReaderOfQuery } from '../input/parameter-source.ts';
 import type { QueryParameters } from '../input/query-parameters.ts';
 import {
   hasStrategySettings,
-  parseConflictResolverSetting,
   parseReplicationSettings,
   rejectOtherStrategySettings,
   rejectUnknownReplicationSettings,
-  resolverAfterStrategySwitch,
   strategyAndResolverToJson,
+  withInheritedResolver,
 } from '../input/replication-parameters.ts';
 import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
@@ -40,8 +37,7 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
   refuseMisnamedShared(exchange, name);
   if (isForSharing(exchange, name)) return createFromTemplate(exchange, name);
   checkShards(exchange.query);
-  const { parameters, wanted } = await readRequestedReplication(exchange);
-  const resolver = parseConflictResolverSetting(parameters, wanted);
+  const { choice: wanted, fields, parameters, resolver } = await readRequestedReplication(exchange);
   if (name === templatesDatabaseName && !usesLogReplication(wanted))
     throw failure('bad_request', `${templatesDatabaseName} must be a single-leader database.`);
   if (cluster !== undefined) {
@@ -49,6 +45,7 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
     // An admin's app names no strategy, and gets a database as everybody does. A restore names one.
     const isOwn = parameters.read('strategy') === undefined && sharing?.isMadeBy(name, exchange.principal) === true;
     if (isOwn && sharing.mayBeShared(name)) return createFromTemplate(exchange, name);
+    if (fields && !cluster.isInCatalog(name)) await cluster.requireFieldRuleSupport();
     await cluster.createDatabase(name, wanted);
   } else if (usesPullReplication(wanted)) await databases.create(name);
   else
@@ -56,24 +53,21 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
       'not_implemented',
       `The ${wanted.strategy} strategy is not offered here; databases are multi-leader.`,
     );
-  if (resolver !== undefined) await setFirstResolver(databases.get(name), resolver, parseFieldRules(parameters));
+  if (resolver !== undefined)
+    await databases.get(name).setResolver(resolver, fields).catch(rethrowAsHalfDone('created'));
   // A node that joined while `_users` was deleted has kept no settings, so the log brings them again.
   const { settings } = exchange.services;
   if (name === '_users' && settings !== undefined && settings.sections().size > 0) await settings.write([]);
   sendCreated(exchange, name);
 }
 
-/** The rule is a second entry in the log. Its refusal would tell the client and the audit log that there is no new database. */
-async function setFirstResolver(
-  database: Database,
-  resolver: ConflictResolverSetting,
-  fields?: FieldRules,
-): Promise<void> {
-  await database.setResolver(resolver, fields).catch((cause: unknown) => {
+/** The rule is a second entry in the log. Its refusal would tell the client and the audit log that the first one was refused too. */
+function rethrowAsHalfDone(done: 'created' | 'changed') {
+  return (cause: unknown): never => {
     if (!(cause instanceof TercetError)) throw cause;
-    const reason = `The database was created, but may lack its rule for conflicts (${cause.error}). Set the rule with PUT /{db}/_replication.`;
+    const reason = `The database was ${done}, but may lack its rule for conflicts (${cause.error}). Set the rule with PUT /{db}/_replication.`;
     throw failure('write_outcome_unknown', reason);
-  });
+  };
 }
 
 /** Tells a person who means a template how its databases are named. @throws TercetError `unauthorized` */
@@ -126,8 +120,8 @@ async function readRequestedReplication(exchange: HttpExchange) {
   if (inQuery !== undefined || services.cluster === undefined || !hasRequestBody(request)) {
     const parameters = requestParameterReaderOfQuery(query);
     const wanted = parseReplicationSettings(parameters, { nodes: nodesOf(exchange), defaultStrategy });
-    rejectOtherStrategySettings(query, wanted);
-    return { parameters, wanted };
+    rejectOtherStrategySettings(query, wanted.choice);
+    return { parameters, ...wanted };
   }
   const body = await readForwardableBody(exchange, settingsBodyLimits);
   const replication = requireJsonObject(
@@ -136,8 +130,8 @@ async function readRequestedReplication(exchange: HttpExchange) {
   );
   const parameters = requestParameterReaderOfJson(replication);
   const wanted = parseReplicationSettings(parameters, { nodes: nodesOf(exchange), defaultStrategy });
-  rejectUnknownReplicationSettings(replication, wanted);
-  return { parameters, wanted };
+  rejectUnknownReplicationSettings(replication, wanted.choice);
+  return { parameters, ...wanted };
 }
 
 /** How many nodes can hold a database. */
@@ -218,10 +212,7 @@ export function databaseReplicationSettingsToJson(
   { services: { databases } }: HttpExchange,
   database: Database,
 ): object {
-  return {
-    ...strategyAndResolverToJson(databases.replication(database.name), database.resolver()),
-    fields: database.fieldRules(),
-  };
+  return strategyAndResolverToJson(databases.replication(database.name), database.resolver(), database.fieldRules());
 }
 
 /** Changes the settings that the body names; all others stay. Another strategy or another `n` begins a switch. */
@@ -229,13 +220,14 @@ export async function handleSetReplicationSettings(exchange: HttpExchange, datab
   const body = await readForwardableBody(exchange, settingsBodyLimits);
   const { databases } = exchange.services;
   for (;;) {
-    const basis = databases.replication(database.name);
+    const [basis, fields] = [databases.replication(database.name), database.fieldRules()];
     try {
       return await changeReplication(exchange, database, body);
     } catch (error) {
       // If another change came first, the request applies to its result.
       const isConflict = error instanceof TercetError && error.code === 'conflict';
-      if (!isConflict || databases.replication(database.name) === basis) throw error;
+      if (!isConflict || (databases.replication(database.name) === basis && database.fieldRules() === fields))
+        throw error;
     }
   }
 }
@@ -249,32 +241,38 @@ async function changeReplication(exchange: HttpExchange, database: Database, bod
   if (present.switching !== undefined && !isDryRun)
     throw failure('conflict', `The database is being switched to ${present.switching.to.strategy} already.`);
   if (ownJsonField(body, 'owners') !== undefined) return replaceOwner(exchange, name, present, body);
-  const wanted = withInheritedRule(named, present, database);
-  const choice = parseReplicationSettings(requestParameterReaderOfJson(wanted), {
+  const wanted = withInheritedResolver(named, present, database);
+  const presentFields = database.fieldRules();
+  const { choice, fields, resolver } = parseReplicationSettings(requestParameterReaderOfJson(wanted), {
     nodes: nodesOf(exchange),
     defaultStrategy: present.strategy,
     present,
+    presentFields,
   });
   rejectUnknownReplicationSettings(wanted, choice);
-  const resolver = parseConflictResolverSetting(requestParameterReaderOfJson(wanted), choice);
-  if (choice.strategy !== present.strategy || choice.settings?.n !== present.settings?.n)
-    return handleBeginStrategySwitch(exchange, database, { to: choice, resolver: resolver ?? 'keep', isDryRun });
-  if (isDryRun)
+  const isSwitch = choice.strategy !== present.strategy || choice.settings?.n !== present.settings?.n;
+  if (isDryRun && !isSwitch)
     throw failure('bad_request', '`dry_run` is for another strategy or another `n`; other settings change at once.');
-  if (cluster?.isInCatalog(name) === true && hasStrategySettings(choice)) {
-    await cluster.setReplication(name, choice);
+  // An older node would miss the rules of a switch.
+  if (isSwitch ? fields !== undefined : fields && fields !== presentFields) {
+    await cluster?.requireFieldRuleSupport();
+    if (databases.replication(name) !== present || database.fieldRules() !== presentFields)
+      throw failure('conflict', 'The replication of the database was changed meanwhile: try again.');
   }
-  if (resolver !== undefined) await database.setResolver(resolver);
+  if (isSwitch)
+    return handleBeginStrategySwitch(exchange, database, {
+      to: choice,
+      resolver: resolver ?? 'keep',
+      fields,
+      isDryRun,
+    });
+  if (cluster?.isInCatalog(name) === true && hasStrategySettings(choice)) await cluster.setReplication(name, choice);
+  const changesRule = fields !== presentFields || (resolver !== undefined && 'resolver' in named);
+  if (changesRule) {
+    const isAlone = isDeepStrictEqual([choice.ack, choice.settings], [present.ack, present.settings]);
+    await database.setResolver(resolver ?? 'keep', fields).catch(isAlone ? undefined : rethrowAsHalfDone('changed'));
+  }
   sendJsonResponse(exchange, 200, { ok: true });
-}
-
-/** A switch that names no rule for conflicts, and no preset, keeps the present rule if it can. */
-function withInheritedRule(wanted: JsonObject, present: ReplicationStrategyChoice, database: Database): JsonObject {
-  const strategy = replicationStrategyNames.find((known) => known === ownJsonField(wanted, 'strategy'));
-  if (strategy === undefined || strategy === present.strategy || ownJsonField(wanted, 'preset') !== undefined)
-    return wanted;
-  const resolver = resolverAfterStrategySwitch(present.settings?.resolver ?? database.resolver(), strategy);
-  return resolver === undefined ? wanted : { resolver, ...wanted };
 }
 
 /** Replaces one owner in the list. A list equal to the present one changes nothing. */

@@ -1,11 +1,14 @@
 /** Lists the guarantees that change with a database's replication strategy, for the HTTP dry run in switching.ts. */
 
+import { isDeepStrictEqual } from 'node:util';
 import { type ReplicationStrategyName, usesLogReplication } from '../../config/strategies.ts';
+import type { FieldRules } from '../../document/merge/field-rules.ts';
 
 export interface StrategyGuaranteeInputs {
   readonly strategy: ReplicationStrategyName;
   /** `keep` also stands for a leaderless database that keeps siblings. */
   readonly rule: string;
+  readonly fields?: FieldRules | undefined;
   /** Undefined: every node has a replica. */
   readonly replicas: number | undefined;
 }
@@ -47,6 +50,11 @@ export function describeStrategyGuaranteeChanges(
     [isSingleLeader, 'transactions_begin', 'Transactions become available.'],
     [wasSingleLeader, 'transactions_end', 'Transactions are refused.'],
     [from.rule !== to.rule, 'rule_changes', `The rule for conflicts changes from ${from.rule} to ${to.rule}.`],
+    [
+      !isDeepStrictEqual({ ...from.fields }, { ...to.fields }),
+      'fields_change',
+      `The rules for fields ${to.fields ? 'change' : 'end'}.`,
+    ],
     [
       from.replicas !== to.replicas,
       'replicas_change',

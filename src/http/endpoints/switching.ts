@@ -3,6 +3,7 @@
 import type { Database } from '../../database/database.ts';
 import type { EndedStrategySwitch, ReplicationStrategyChoice } from '../../database/model.ts';
 import type { ConflictResolverSetting } from '../../database/settings.ts';
+import type { FieldRules } from '../../document/merge/field-rules.ts';
 import { failure } from '../../errors/errors.ts';
 import type { ActiveTask, NodeServices } from '../../services/node-services.ts';
 import type {
@@ -42,8 +43,8 @@ async function dryRun(exchange: HttpExchange, database: Database, request: Strat
     text: `The database is being switched to ${from.switching.to.strategy} already.`,
   };
   return {
-    from: strategyAndResolverToJson(from, database.resolver()),
-    to: strategyAndResolverToJson(to, request.resolver),
+    from: strategyAndResolverToJson(from, database.resolver(), database.fieldRules()),
+    to: strategyAndResolverToJson(to, request.resolver, request.fields),
     documents: Math.max(0, ...nodes.map(({ documents = 0 }) => documents)),
     open_conflicts: openConflicts,
     pause_ms_max: pauseMsMax,
@@ -52,8 +53,8 @@ async function dryRun(exchange: HttpExchange, database: Database, request: Strat
     ),
     drops: nodes.flatMap(({ isDropped, node }) => (isDropped ? [node] : [])),
     promises: describeStrategyGuaranteeChanges(
-      guaranteesOf(from, database.resolver()),
-      guaranteesOf(to, request.resolver),
+      guaranteesOf(from, database.resolver(), database.fieldRules()),
+      guaranteesOf(to, request.resolver, request.fields ?? undefined),
       openConflicts,
     ),
     hindrances: earlier === undefined ? blockersToJson(blockers) : [earlier],
@@ -63,9 +64,10 @@ async function dryRun(exchange: HttpExchange, database: Database, request: Strat
 function guaranteesOf(
   { settings, strategy }: ReplicationStrategyChoice,
   resolver: ConflictResolverSetting,
+  fields: FieldRules | undefined,
 ): StrategyGuaranteeInputs {
-  const rule = settings?.resolver ?? resolver;
-  return { strategy, rule: rule === 'siblings' ? 'keep' : rule, replicas: settings?.n };
+  const rule = fields ? resolver : (settings?.resolver ?? resolver);
+  return { strategy, rule: rule === 'siblings' ? 'keep' : rule, fields, replicas: settings?.n };
 }
 
 /** The fields `switch` and `last_switch`, each if there is one. */
@@ -73,13 +75,13 @@ export async function strategySwitchStatusToJson(exchange: HttpExchange, { name 
   const { lastSwitch, switching } = exchange.services.databases.replication(name);
   const last = lastSwitch && { last_switch: endedSwitchToJson(lastSwitch) };
   if (switching === undefined) return { ...last };
-  const { closed, identity, setback = null, startedAtMs, to, tries } = switching;
+  const { closed, fields, identity, resolver, setback = null, startedAtMs, to, tries } = switching;
   const { blockers, nodes } = await switchesOf(exchange).survey(name);
   const toGo = nodes.flatMap(({ changesToGo }) => changesToGo ?? []);
   const current = {
     id: identity,
     state: stateOf(closed),
-    to: replicationSettingsToJson(to),
+    to: { ...replicationSettingsToJson(to), ...(fields && { resolver, fields }) },
     started_at: new Date(startedAtMs).toISOString(),
     tries,
     setback,

@@ -79,7 +79,7 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
     formatSyncPosition(database, { ...start, since }),
   );
   addLine(stream, {
-    ...rulesOf(exchange, database),
+    ...rulesOf(database),
     instance: databaseInstanceStartTime(exchange, database),
     ...header,
     isPartial: omitsDeletions || (mayBePartial && hasGraves && (header.anew || header.rewound)) || undefined,
@@ -161,8 +161,8 @@ async function compileDocumentFilter({ tenant }: HttpExchange, selector: unknown
   };
 }
 
-function rulesOf({ services }: HttpExchange, database: Database): Pick<SyncResponseFirstLine, 'isTimed' | 'rule'> {
-  const rule = services.databases.replication(database.name).settings?.resolver ?? database.resolver();
+function rulesOf(database: Database): Pick<SyncResponseFirstLine, 'isTimed' | 'rule'> {
+  const rule = database.resolver();
   if (rule === 'last-write-wins') return { isTimed: true };
   return rule === 'merge' || rule === 'text' ? { rule } : {};
 }

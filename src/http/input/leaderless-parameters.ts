@@ -74,9 +74,7 @@ export function parseLeaderlessSettings(
     pr: upToN('pr', 0) ?? present?.pr ?? 0,
     pw: upToN('pw', 0) ?? present?.pw ?? 0,
     quorum: readEnumParameter(parameters, 'quorum', ['strict', 'sloppy']) ?? defaults.quorum,
-    resolver:
-      readEnumParameter(parameters, 'resolver', ['siblings', 'last-write-wins', 'merge']) ??
-      (parameters.read('fields') ? 'merge' : defaults.resolver),
+    resolver: readEnumParameter(parameters, 'resolver', ['siblings', 'last-write-wins', 'merge']) ?? defaults.resolver,
     hints: readBooleanParameter(parameters, 'hints') ?? defaults.hints,
     readRepair: readEnumParameter(parameters, 'read_repair', ['off', 'async', 'blocking']) ?? defaults.readRepair,
     antiEntropy: readBooleanParameter(parameters, 'anti_entropy') ?? defaults.antiEntropy,

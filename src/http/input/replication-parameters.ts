@@ -5,18 +5,20 @@ import {
   replicationStrategyNames,
   usesPullReplication,
 } from '../../config/strategies.ts';
+import type { Database } from '../../database/database.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
-import type { ConflictResolverSetting } from '../../database/settings.ts';
+import { type ConflictResolverSetting, requireResolverTakesFieldRules } from '../../database/settings.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
+import type { FieldRules } from '../../document/merge/field-rules.ts';
 import { failure } from '../../errors/errors.ts';
 import { ackParameterNames, ackSettingsToJson, parseAckSettings } from './ack-parameters.ts';
-import { parseFieldRules } from './field-rule-parameters.ts';
+import { parseFieldRules, rejectRulesForSharedText } from './field-rule-parameters.ts';
 import {
   leaderlessParameterNames,
   leaderlessSettingsToJson,
   parseLeaderlessSettings,
 } from './leaderless-parameters.ts';
-import { type RequestParameterReader, readEnumParameter } from './parameter-source.ts';
+import { type RequestParameterReader, readEnumParameter, requestParameterReaderOfJson } from './parameter-source.ts';
 import type { QueryParameters } from './query-parameters.ts';
 
 const settingNames: Readonly<Record<ReplicationStrategyName, readonly string[]>> = {
@@ -32,10 +34,47 @@ export interface ReplicationSettingsDefaults {
   readonly defaultStrategy: ReplicationStrategyName;
   /** Present settings, which stay where the request names no other value. Undefined for a new database. */
   readonly present?: ReplicationStrategyChoice;
+  readonly presentFields?: FieldRules | undefined;
 }
 
-/** @throws TercetError as `parameters.invalid` makes it */
+/** What a request or a template asks for. */
+export interface RequestedReplication {
+  readonly choice: ReplicationStrategyChoice;
+  /** Undefined: the request does not say, or `choice` has the resolver of a leaderless database. */
+  readonly resolver: ConflictResolverSetting | undefined;
+  /** Null removes the present rules. Undefined: the database has none, and gets none. */
+  readonly fields: FieldRules | null | undefined;
+}
+
+/** @throws TercetError `bad_request`, or as `parameters.invalid` makes it */
 export function parseReplicationSettings(
+  parameters: RequestParameterReader,
+  defaults: ReplicationSettingsDefaults,
+): RequestedReplication {
+  const choice = parseStrategyChoice(parameters, defaults);
+  const named = parseFieldRules(parameters);
+  const fields = named === undefined ? defaults.presentFields : named;
+  if (!fields) {
+    const { strategy } = choice;
+    const resolver =
+      strategy === 'leaderless' ? undefined : readEnumParameter(parameters, 'resolver', conflictResolvers[strategy]);
+    return { choice, resolver, fields: defaults.presentFields && null };
+  }
+  const resolver =
+    readEnumParameter(parameters, 'resolver', [...conflictResolvers['multi-leader'], 'siblings']) ?? 'merge';
+  requireResolverTakesFieldRules(resolver);
+  if (resolver === 'text') {
+    if (!usesPullReplication(choice)) throw parameters.invalid('Only a multi-leader database has the resolver text.');
+    rejectRulesForSharedText(fields);
+  }
+  // `DatabaseSettings.fields` says why the quorums' settings name no merge.
+  const logged = choice.settings
+    ? { ...choice, settings: { ...choice.settings, resolver: 'siblings' as const } }
+    : choice;
+  return { choice: logged, resolver, fields };
+}
+
+function parseStrategyChoice(
   parameters: RequestParameterReader,
   { nodes, defaultStrategy, present }: ReplicationSettingsDefaults,
 ): ReplicationStrategyChoice {
@@ -58,25 +97,25 @@ export function hasStrategySettings({ ack, settings }: ReplicationStrategyChoice
 }
 
 /**
- * How the leaders of a database treat conflicts. Undefined: the request does not say, or there are no leaders.
- * @throws as `parameters.invalid` makes it
+ * The resolver for a request that names none: the present one, as far as the strategy has it and the rules for fields allow it.
+ * A new preset brings its own.
  */
-export function parseConflictResolverSetting(
-  parameters: RequestParameterReader,
-  { strategy }: ReplicationStrategyChoice,
-): ConflictResolverSetting | undefined {
-  if (parseFieldRules(parameters) !== undefined)
-    return (
-      readEnumParameter(parameters, 'resolver', strategy === 'multi-leader' ? ['merge', 'text'] : ['merge']) ?? 'merge'
-    );
-  return strategy === 'leaderless' ? undefined : readEnumParameter(parameters, 'resolver', conflictResolvers[strategy]);
-}
-
-/** The rule that a database keeps through a switch, as far as the new strategy has it. */
-export function resolverAfterStrategySwitch(rule: string, strategy: ReplicationStrategyName): string | undefined {
-  if (strategy !== 'leaderless') return conflictResolvers[strategy].find((known) => known === rule);
-  if (rule === 'text') return 'merge';
-  return rule === 'keep' ? undefined : rule;
+export function withInheritedResolver(
+  wanted: JsonObject,
+  present: ReplicationStrategyChoice,
+  database: Database,
+): JsonObject {
+  const parameters = requestParameterReaderOfJson(wanted);
+  const strategy = readEnumParameter(parameters, 'strategy', replicationStrategyNames) ?? present.strategy;
+  const preset = parameters.read('preset') ?? present.settings?.preset;
+  const [rule, named] = [database.resolver(), parseFieldRules(parameters)];
+  const inherit = (resolver: string) => ({ resolver, ...wanted });
+  if (named === undefined ? database.fieldRules() : named)
+    return inherit(rule === 'text' && strategy === 'multi-leader' ? 'text' : 'merge');
+  const isUnchanged = strategy === present.strategy && database.fieldRules() === undefined;
+  if (isUnchanged || preset !== present.settings?.preset) return wanted;
+  if (strategy !== 'leaderless') return inherit(conflictResolvers[strategy].find((known) => known === rule) ?? 'keep');
+  return rule === 'keep' ? wanted : inherit(rule === 'text' ? 'merge' : rule);
 }
 
 const conflictResolvers = {
@@ -107,8 +146,10 @@ export function rejectUnknownReplicationSettings(object: JsonObject, { strategy 
 export function strategyAndResolverToJson(
   replication: ReplicationStrategyChoice,
   resolver: ConflictResolverSetting,
+  fields: FieldRules | null | undefined,
 ): object {
   const json = replicationSettingsToJson(replication);
+  if (fields) return { ...json, resolver, fields };
   return usesPullReplication(replication) || resolver !== 'keep' ? { ...json, resolver } : json;
 }
 

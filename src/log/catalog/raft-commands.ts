@@ -75,7 +75,7 @@ export interface StrategySwitchRaftCommand {
   /** By the leader's clock, for people to read. */
   readonly atMs: number;
   /** With the first `prepare`. */
-  readonly plan?: Pick<ActiveStrategySwitch, 'identity' | 'resolver'>;
+  readonly plan?: Pick<ActiveStrategySwitch, 'fields' | 'identity' | 'resolver'>;
   /** With `succeed`: the feeds that end, the base's first. */
   readonly feeds?: readonly PreSwitchFeed[];
 }

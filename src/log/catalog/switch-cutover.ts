@@ -230,10 +230,10 @@ function continueReplicaOperations(
 function copySettingsOperation(
   store: KeyValueStore,
   numbers: { readonly from: number; readonly to: number },
-  { resolver }: ActiveStrategySwitch,
+  { fields, resolver }: ActiveStrategySwitch,
 ): StoreOperation {
   const present = decodeDatabaseSettings(store.get(singleKeyOf(numbers.from, 'settings')));
-  const value = encodeDatabaseSettings({ ...present, ...databaseSettingsFromResolver(resolver) });
+  const value = encodeDatabaseSettings({ ...present, ...databaseSettingsFromResolver(resolver, fields) });
   return { kind: 'put', key: singleKeyOf(numbers.to, 'settings'), value };
 }
 

@@ -22,8 +22,8 @@ export function applyStrategySwitchEntry(
   const applied = applyStrategySwitchCommand(switching, step, index);
   if (applied.kind === 'ignored') return applied;
   if (applied.kind === 'changed') {
-    const { identity, resolver, startedAtMs } = switching ?? { ...plan!, startedAtMs: atMs };
-    const replication = { ...present, switching: { ...applied.state, identity, resolver, startedAtMs } };
+    const { fields, identity, resolver, startedAtMs } = switching ?? { ...plan!, startedAtMs: atMs };
+    const replication = { ...present, switching: { ...applied.state, fields, identity, resolver, startedAtMs } };
     return { kind: 'configured', replication };
   }
   const { identity, startedAtMs, to, tries } = switching!;
