@@ -164,6 +164,7 @@ export class TercetClient {
 
   /**
    * Gives a live database another strategy, or another `n`, and resolves when it has that. For server admins.
+   * Other settings, such as `fields`, change at once. Those that the options do not name stay.
    * @throws RequestError 409 `taken_back` with the cause, 409 during another switch, 412 and 507 for what {@link planSwitch} names
    * @example await tercet.switchDatabase('notes', { strategy: 'multi-leader', resolver: 'merge' });
    */
