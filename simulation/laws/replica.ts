@@ -21,10 +21,12 @@ import { FieldWriteIdAllocator } from '../../src/document/merge/edit-field-versi
 import { encodeFieldVersions } from '../../src/document/merge/field-versions.ts';
 import { mergeByLastWriteWins, resolveByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
 import {
-  type DocumentHistoryReader,
-  deriveFieldVersionsFromAncestors,
   fieldVersionsAfterCompaction,
   fieldVersionsForLocalEdit,
+} from '../../src/document/merge/recorded-field-versions.ts';
+import {
+  type DocumentHistoryReader,
+  deriveFieldVersionsFromAncestors,
 } from '../../src/document/merge/traced-field-versions.ts';
 import { buildSyncedDocument, type SyncedDocument } from '../../src/document/synced-document.ts';
 import { digest128 as digest } from '../digest.ts';

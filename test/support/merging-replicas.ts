@@ -17,6 +17,8 @@ import {
 import { canonicalJson } from '../../src/document/json/canonical-json.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
 import { FieldWriteIdAllocator } from '../../src/document/merge/edit-field-versions.ts';
+import { revisionDigestUnderRules } from '../../src/document/merge/field-rule-flags.ts';
+import type { FieldRules } from '../../src/document/merge/field-rules.ts';
 import {
   mergeableFieldsOf,
   mergedFieldsToDocument,
@@ -24,11 +26,11 @@ import {
 } from '../../src/document/merge/field-versions.ts';
 import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
 import {
-  type DocumentHistoryReader,
   fieldVersionsAfterCompaction,
   fieldVersionsForForeignRevision,
   fieldVersionsForLocalEdit,
-} from '../../src/document/merge/traced-field-versions.ts';
+} from '../../src/document/merge/recorded-field-versions.ts';
+import type { DocumentHistoryReader } from '../../src/document/merge/traced-field-versions.ts';
 import { sha256Digest128 as digest } from '../../src/runtime/digest.ts';
 
 /** `_attachments` names the content of each attachment. */
@@ -40,24 +42,37 @@ function contentOf({ _attachments = {}, ...fields }: JsonObject): RevisionBodyAn
 
 let processes = 0;
 
+/** A request with an idempotency key. */
+interface KeyedRequest {
+  readonly key: string;
+  readonly follows?: RevisionId | undefined;
+}
+
 export class MergingTestReplica implements DocumentHistoryReader {
   readonly digest = digest;
   graph = emptyRevisionGraph;
   revisionsLimit = 1_000;
+  rules: FieldRules | undefined;
+  /** The time of its next edit. */
+  nowMs = 0;
   /** The revisions that it has made by the rule. */
   readonly merges = new Set<RevisionId>();
   readonly #contents = new Map<RevisionId, RevisionBodyAndAttachments>();
   readonly #fieldVersions = new Map<RevisionId, string | undefined>();
+  readonly #times = new Map<RevisionId, number | undefined>();
+  readonly #name = String(processes++);
   #runs = new FieldWriteIdAllocator(String(processes++));
   /** False for PouchDB, and for a node of an earlier release. */
   readonly #keepsFieldVersions: boolean;
 
-  constructor({ keepsFieldVersions = true } = {}) {
+  constructor({ keepsFieldVersions = true, rules = undefined as FieldRules | undefined } = {}) {
+    this.rules = rules;
     this.#keepsFieldVersions = keepsFieldVersions;
   }
 
   readonly contentOf = (revision: RevisionId) => this.#contents.get(revision);
   readonly fieldVersionsOf = (revision: RevisionId) => this.#fieldVersions.get(revision);
+  readonly timeOf = (revision: RevisionId) => this.#times.get(revision);
 
   get live(): readonly RevisionId[] {
     return this.graph.leaves.filter(({ deleted }) => !deleted).map(({ revision }) => revision);
@@ -75,13 +90,18 @@ export class MergingTestReplica implements DocumentHistoryReader {
   put(
     document: JsonObject | undefined,
     parents = this.graph.leaves.slice(0, 1).map((leaf) => leaf.revision),
+    request?: KeyedRequest,
   ): RevisionId {
     const [content, deleted] = [contentOf(document ?? {}), document === undefined];
     const attachmentDigests = content.attachments.map(({ blob, name }) => [name, blob] as const);
-    const revision = deriveRevisionId({ parents, deleted, body: content.body, attachmentDigests }, digest);
+    const idempotencyKey = request?.key ?? (this.rules && this.#name);
+    const edit = { parents, deleted, body: content.body, attachmentDigests, idempotencyKey };
+    const revision = deriveRevisionId(edit, revisionDigestUnderRules(digest, this.rules));
     this.#add(revision, parents, deleted, content);
-    if (this.#keepsFieldVersions)
-      this.#fieldVersions.set(revision, fieldVersionsForLocalEdit(this, revision, { digest, runs: this.#runs }));
+    if (!this.#keepsFieldVersions) return revision;
+    const author = { digest, runs: this.#runs, isRepeatable: request !== undefined, follows: request?.follows };
+    this.#times.set(revision, this.nowMs);
+    this.#fieldVersions.set(revision, fieldVersionsForLocalEdit(this, revision, author));
     return revision;
   }
 
@@ -103,8 +123,9 @@ export class MergingTestReplica implements DocumentHistoryReader {
       const { parents } = findRevisionGraphNode(from.graph, revision)!;
       if (withFieldVersions) this.graph = addRevision(this.graph, { revision, parents, deleted, stored: true }).graph;
       const given = withFieldVersions ? from.fieldVersionsOf(revision) : undefined;
+      if (withFieldVersions) this.#times.set(revision, from.timeOf(revision));
       if (this.#keepsFieldVersions)
-        this.#fieldVersions.set(revision, given ?? fieldVersionsForForeignRevision(this, revision, this.#runs));
+        this.#fieldVersions.set(revision, fieldVersionsForForeignRevision(this, revision, this.#runs, given));
     }
     return this;
   }

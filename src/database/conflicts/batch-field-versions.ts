@@ -18,11 +18,11 @@ import { editTimeOfHlcStamp, type HlcStamp } from '../../document/hlc-stamp.ts';
 import { FieldWriteIdAllocator, type FieldWriteIdOptions } from '../../document/merge/edit-field-versions.ts';
 import { type RevisionBodyAndAttachments, writeIdOfRevision } from '../../document/merge/field-versions.ts';
 import {
-  type DocumentHistoryReader,
   fieldVersionsAfterCompaction,
   fieldVersionsForForeignRevision,
   fieldVersionsForLocalEdit,
-} from '../../document/merge/traced-field-versions.ts';
+} from '../../document/merge/recorded-field-versions.ts';
+import type { DocumentHistoryReader } from '../../document/merge/traced-field-versions.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';

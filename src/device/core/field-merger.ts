@@ -2,7 +2,7 @@
 
 import { FieldWriteIdAllocator } from '../../document/merge/edit-field-versions.ts';
 import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
-import { fieldVersionsForLocalEdit } from '../../document/merge/traced-field-versions.ts';
+import { fieldVersionsForLocalEdit } from '../../document/merge/recorded-field-versions.ts';
 
 export interface FieldMerger {
   readonly mergeLeaves: typeof mergeConflictingLeaves;

@@ -32,6 +32,8 @@ const pathLengthMax = 256;
  */
 export class FieldWriteIdAllocator {
   readonly #latest = new Map<string, FieldWriteId>();
+  /** This process's edits that end the run of a tally (tallies.ts), and that no edit has continued. */
+  readonly #uncontinued = new Set<FieldWriteId>();
   readonly #writer: string;
   #count = 0;
 
@@ -59,6 +61,18 @@ export class FieldWriteIdAllocator {
     all.set(run + pathHash, next);
     if (all.size > runsMax) all.delete(all.keys().next().value!);
     return next;
+  }
+
+  /** The test by which an edit finds the one earlier edit of this process whose runs it continues in tallies. */
+  continuationFor(writeId: FieldWriteId): (last: FieldWriteId) => boolean {
+    const all = this.#uncontinued;
+    let continued: FieldWriteId | undefined;
+    all.add(writeId);
+    if (all.size > runsMax) all.delete(all.keys().next().value!);
+    return (last) => {
+      if (continued === undefined && all.delete(last)) continued = last;
+      return last === continued;
+    };
   }
 }
 

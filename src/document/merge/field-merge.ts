@@ -7,16 +7,22 @@
  *     {a:0, b:1, c:2}   wrote b and c      →   {a:1, b:1, c:2}
  *
  * Objects are joined field by field. Every other value, including an array, counts as one value.
+ *
+ * The rules of `fields` (field-rules.ts) stand around this. Counters and sets whose tallies can be joined get one value before
+ * the vectors are compared, and `latest` chooses afterwards among the values that stay. So a rule that cannot decide leaves a conflict.
  */
 
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
+import { amountOfValue } from './counter-amounts.ts';
+import { type FieldRuleName, type FieldRuleScope, noFieldRules } from './field-rules.ts';
 import {
   buildObjectVersionVector,
   createSeenWritePredicate,
   emptyVersionVector,
   type FieldVersionVector,
   type FieldWriteId,
+  isTextWithState,
   listVersionVectorWriteIds,
   mergeVersionVectors,
   splitFieldWriteId,
@@ -24,6 +30,8 @@ import {
   versionedFieldNamesOf,
   versionedSubfieldOf,
 } from './field-versions.ts';
+import { isTallyable, joinTallies, type TalliedSide } from './tallies.ts';
+import { latestWriteTime, type WriteTimes } from './write-times.ts';
 
 /** The revisions in which a field has one value. All objects count as one value. */
 export interface RevisionsSharingFieldValue {
@@ -50,15 +58,16 @@ export function fieldValueComparisonKey(value: unknown): string {
 export function survivingFieldValues(
   fields: readonly VersionedField[],
   dropped: readonly FieldVersionVector[] = [],
+  keyOf = ({ value }: VersionedField) => fieldValueComparisonKey(value),
 ): readonly RevisionsSharingFieldValue[] {
   const byKey = new Map<string, VersionedField[]>();
   for (const field of fields) {
-    const key = fieldValueComparisonKey(field.value);
+    const key = keyOf(field);
     if (!byKey.has(key)) byKey.set(key, []);
     byKey.get(key)!.push(field);
   }
   const groups = Array.from(byKey, ([key, fields]) => {
-    const vectors = fields.map(({ vector }) => vector);
+    const vectors = [...new Set(fields.map(({ vector }) => vector))];
     return { key, fields, vector: mergeVersionVectors(vectors, []) };
   });
   if (groups.length === 1) return groups;
@@ -86,6 +95,54 @@ function createHasSeenPredicate({
 }: Omit<RevisionsSharingFieldValue, 'key'>): (writeId: FieldWriteId) => boolean {
   const covers = createSeenWritePredicate(listVersionVectorWriteIds(vector));
   return (writeId) => covers(writeId) || fields.some(({ descendsFrom }) => descendsFrom(writeId));
+}
+
+/** Gives the fields whose tallies can be compared one value and one vector. The others stay as they are. */
+export function joinTalliedFields(fields: readonly VersionedField[], rule: FieldRuleName): readonly VersionedField[] {
+  const joins: { readonly fields: VersionedField[]; joined: TalliedSide }[] = [];
+  for (const field of fields) {
+    if (field.vector.tally === undefined || !isTallyable(rule, field.value)) continue;
+    const own = { ...field, tally: field.vector.tally };
+    const isJoined = joins.some((join) => {
+      const joined = joinTallies(join.joined, own);
+      if (joined) join.joined = { ...join.joined, tally: joined.tally, value: joined.value };
+      return joined && join.fields.push(field);
+    });
+    const members = [field];
+    const descendsFrom = (writeId: FieldWriteId) => members.some((each) => each.descendsFrom(writeId));
+    if (!isJoined) joins.push({ fields: members, joined: { ...own, descendsFrom } });
+  }
+  const results = new Map<VersionedField, JoinedField>();
+  for (const { fields: members, joined } of joins) {
+    const vectors = members.map(({ vector }) => vector);
+    const vector = { ...mergeVersionVectors(vectors, []), tally: joined.tally };
+    for (const field of members) results.set(field, { value: joined.value, vector });
+  }
+  return fields.map((field) => (results.has(field) ? { ...field, ...results.get(field) } : field));
+}
+
+/** Two counters that have come to one number by different writes do not agree: each lacks the other's difference. */
+function counterKeyOf({ value, vector }: VersionedField): string {
+  const writes = amountOfValue(value) === undefined ? [] : vector.heads.map((head) => splitFieldWriteId(head)[0]);
+  return [fieldValueComparisonKey(value), ...writes.sort()].join(' ');
+}
+
+/** Of the values whose times are known, the latest one stays. A text that people type together is never discarded. */
+function latestFieldValues(
+  groups: readonly RevisionsSharingFieldValue[],
+  times: WriteTimes,
+): readonly RevisionsSharingFieldValue[] {
+  const timed = groups.flatMap((group) => {
+    const ms = isTextWithState(group.fields[0]!.value) ? undefined : latestWriteTime(group.vector.heads, times);
+    return ms === undefined ? [] : [{ group, ms }];
+  });
+  const [latest, ...earlier] = timed
+    .sort((a, b) => b.ms - a.ms || (a.group.key < b.group.key ? 1 : -1))
+    .map(({ group }) => group);
+  const replaced = earlier.map(({ vector }) => vector);
+  return groups
+    .filter((group) => !earlier.includes(group))
+    .map((group) => (group === latest ? { ...group, vector: mergeVersionVectors([group.vector], replaced) } : group));
 }
 
 /** The writes of those values of a side that none of the other sides has. Undefined when there are none. */
@@ -126,6 +183,11 @@ export function findUnseenFieldWrites(
   };
 }
 
+interface FieldMergeOptions extends Partial<Pick<FieldMergeContext, 'scope' | 'times'>> {
+  readonly dropped: readonly FieldVersionVector[];
+  readonly sidesMax: number;
+}
+
 export interface MergedConflictSide extends JoinedField {
   /** The indexes of the documents that become this side, the first of them first. */
   readonly indexes: number[];
@@ -149,10 +211,10 @@ export interface MergedConflictSide extends JoinedField {
 export function mergeDocumentsByField(
   documents: readonly VersionedField[],
   ownValues: readonly unknown[],
-  { dropped, sidesMax }: { readonly dropped: readonly FieldVersionVector[]; readonly sidesMax: number },
+  { dropped, scope = noFieldRules, sidesMax, times = new Map() }: FieldMergeOptions,
 ): readonly MergedConflictSide[] {
   const contested = new Map(documents.map(({ descendsFrom }, at) => [descendsFrom, [ownValues[at]]]));
-  const choose = choiceOf(documents, dropped, contested);
+  const choose = choiceOf(documents, { contested, dropped, scope, times });
   const sides: (MergedConflictSide & { readonly visible: Set<unknown> })[] = [];
   for (const [at, { descendsFrom }] of documents.entries()) {
     const values = contested.get(descendsFrom)!;
@@ -165,16 +227,20 @@ export function mergeDocumentsByField(
   return sides;
 }
 
-/** Collects the contested values of each revision. */
-type Contested = ReadonlyMap<RevisionKey, unknown[]>;
+interface FieldMergeContext {
+  /** Collects the contested values of each revision. */
+  readonly contested: ReadonlyMap<RevisionKey, unknown[]>;
+  readonly dropped: readonly FieldVersionVector[];
+  readonly scope: FieldRuleScope;
+  readonly times: WriteTimes;
+}
 
-function choiceOf(
-  fields: readonly VersionedField[],
-  dropped: readonly FieldVersionVector[],
-  contested: Contested,
-): Choice {
-  const groups = survivingFieldValues(fields, dropped);
-  const choices = groups.map((group) => [group, choiceInGroup(group, dropped, contested)] as const);
+function choiceOf(fields: readonly VersionedField[], context: FieldMergeContext): Choice {
+  const { contested, dropped, scope, times } = context;
+  const joined = scope.hasTallies ? joinTalliedFields(fields, scope.rule) : fields;
+  const surviving = survivingFieldValues(joined, dropped, scope.rule === 'counter' ? counterKeyOf : undefined);
+  const groups = scope.rule === 'latest' && surviving.length > 1 ? latestFieldValues(surviving, times) : surviving;
+  const choices = groups.map((group) => [group, choiceInGroup(group, context)] as const);
   if (choices.length === 1) return choices[0]![1];
   const own = new Map<RevisionKey, Choice>();
   for (const [group, choice] of choices)
@@ -190,17 +256,14 @@ function choiceOf(
   };
 }
 
-function choiceInGroup(
-  { key, vector, fields }: RevisionsSharingFieldValue,
-  dropped: readonly FieldVersionVector[],
-  contested: Contested,
-): Choice {
+function choiceInGroup({ key, vector, fields }: RevisionsSharingFieldValue, context: FieldMergeContext): Choice {
+  const { dropped, scope } = context;
   const inner = Array.from(versionedFieldNamesOf(fields), (name) => {
     const versions = fields.map((field) => versionedSubfieldOf(field, name));
     const below = dropped.flatMap(
       (each) => (ownFieldIfJsonObject(each.members, name) as FieldVersionVector | undefined) ?? [],
     );
-    return [name, choiceOf(versions, below, contested)] as const;
+    return [name, choiceOf(versions, { ...context, dropped: below, scope: scope.inside(name) })] as const;
   });
   const sources = fields.map((field) => field.vector);
   return (revisionKey, visible) => {
@@ -208,6 +271,10 @@ function choiceInGroup(
     const values = chosen.flatMap(([name, { value }]) => (value === undefined ? [] : [[name, value]]));
     const value = key === '{' ? Object.fromEntries(values) : fields[0]!.value;
     const listed = chosen.map(([name, field]) => [name, field.vector] as const);
-    return { value, vector: buildObjectVersionVector(vector, sources, value, listed) };
+    const built = buildObjectVersionVector(vector, sources, value, listed);
+    if (!isTallyable(scope.rule, value)) return { value, vector: built };
+    // Equal values may have tallies that cannot be joined. Each side then keeps its own.
+    const { tally } = (fields.find(({ descendsFrom }) => descendsFrom === revisionKey) ?? fields[0]!).vector;
+    return { value, vector: { ...built, tally } };
   };
 }

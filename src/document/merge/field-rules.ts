@@ -1,6 +1,6 @@
 /**
  * The setting `fields` of a database, which says how each field of its documents merges. Nodes and devices look a
- * field's rule up here when they record an edit (edit-field-versions.ts) and when they merge (field-merge.ts).
+ * field's rule up here when they record an edit (tallied-fields.ts) and when they merge (field-merge.ts).
  *
  *     {"votes": "counter", "poll.*": "counter", "title": "conflict", "*": "latest"}
  *
@@ -15,28 +15,33 @@ export type FieldRules = Readonly<Record<string, FieldRuleName>>;
 /** The rule of one field, and the way to those of the fields inside it. */
 export interface FieldRuleScope {
   readonly rule: FieldRuleName;
+  /** Whether this field, or one inside it, may be a counter or a set. */
+  readonly hasTallies: boolean;
   readonly inside: (name: string) => FieldRuleScope;
 }
 
 type Pattern = readonly [path: readonly string[], rule: FieldRuleName];
 
-export const noFieldRules: FieldRuleScope = { rule: 'conflict', inside: () => noFieldRules };
+export const noFieldRules: FieldRuleScope = { rule: 'conflict', hasTallies: false, inside: () => noFieldRules };
 
 /** The scope of a whole document. Attachments have no rules, because `*` would discard files. */
 export function documentRuleScope(rules: FieldRules | undefined): FieldRuleScope {
   if (rules === undefined) return noFieldRules;
   const patterns = Object.entries(rules).map(([path, rule]): Pattern => [parseFieldPath(path), rule]);
-  const { inside } = scopeOf(patterns, 'conflict');
-  return { rule: 'conflict', inside: (name) => (name === '_attachments' ? noFieldRules : inside(name)) };
+  const wildcardsOf = ([path]: Pattern) => path.map((part) => Number(part === '*')).join('');
+  const exactFirst = patterns.sort((a, b) => (wildcardsOf(a) < wildcardsOf(b) ? -1 : 1));
+  const scope = scopeOf(exactFirst, 'conflict');
+  return { ...scope, inside: (name) => (name === '_attachments' ? noFieldRules : scope.inside(name)) };
 }
 
 /** @param patterns the rest of each path that has matched so far, the more exact ones first */
 function scopeOf(patterns: readonly Pattern[], outer: FieldRuleName): FieldRuleScope {
   const rule = patterns.find(([path]) => path.length === 0)?.[1] ?? outer;
   const inside = (name: string) => {
-    const matching = (part: string) => patterns.filter(([path]) => path[0] === part);
-    const rests = [...matching(name), ...matching('*')].map(([path, own]): Pattern => [path.slice(1), own]);
+    const matching = patterns.filter(([[first]]) => first === name || first === '*');
+    const rests = matching.map(([path, own]): Pattern => [path.slice(1), own]);
     return scopeOf(rests, rule);
   };
-  return { rule, inside };
+  const hasTallies = [rule, ...patterns.map(([, own]) => own)].some((each) => each === 'counter' || each === 'set');
+  return { rule, hasTallies, inside };
 }

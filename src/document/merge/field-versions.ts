@@ -18,6 +18,7 @@ import { type DigestFunction, generationOf, type RevisionId } from '../graph/rev
 import { findRevisionGraphNode, type RevisionGraph } from '../graph/revision-graph.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { parseStoredJson } from '../json/stored-json.ts';
+import type { Tally } from './tallies.ts';
 
 /**
  * One write: `12-9c65296036~3fa1b2c4d5e6` names its revision, and after `~` its run. Each write of a run has seen the one before it.
@@ -34,6 +35,8 @@ export interface FieldVersionVector {
   readonly born?: FieldWriteId | undefined;
   /** The vectors of an object's fields. The key is part of the stored format. */
   readonly members?: Readonly<Record<string, FieldVersionVector>> | undefined;
+  /** Only of a counter or a set. */
+  readonly tally?: Tally | undefined;
 }
 
 export interface FieldVersions extends FieldVersionVector {
@@ -45,6 +48,8 @@ export interface FieldVersions extends FieldVersionVector {
   readonly dropped?: FieldVersionVector | undefined;
   /** Stands in for the content after a compaction; see traced-field-versions.ts. */
   readonly outline?: JsonObject | undefined;
+  /** See write-times.ts. Exactly the field versions that were recorded under `fields` have this. */
+  readonly times?: Readonly<Record<FieldWriteId, number>> | undefined;
 }
 
 /** A field as one revision has it. The value of a missing field is undefined. */
@@ -102,6 +107,10 @@ export function initialFieldVersions(revision: RevisionId, digest: DigestFunctio
  */
 class TextWithState extends Array<JsonObject> {}
 
+export function isTextWithState(value: unknown): boolean {
+  return value instanceof TextWithState;
+}
+
 /** The fields of a revision as a merge counts them, with its attachments as one more object. */
 export function mergeableFieldsOf(content: RevisionBodyAndAttachments): JsonObject {
   const { yjs, ...fields } = parseRevisionBody(content);
@@ -128,6 +137,7 @@ export function createAncestorWritePredicate(
   digest: DigestFunction,
 ): VersionedField['descendsFrom'] {
   const ancestors = new Map<number, RevisionId>();
+  const writeIds = new Map<RevisionId, FieldWriteId>();
   let next: RevisionId | undefined = revision;
   return (writeId) => {
     for (
@@ -137,7 +147,8 @@ export function createAncestorWritePredicate(
     )
       ancestors.set(generationOf(next), next);
     const found = ancestors.get(generationOfWrite(writeId));
-    return found !== undefined && writeIdOfRevision(found, digest) === splitFieldWriteId(writeId)[0];
+    if (found !== undefined && !writeIds.has(found)) writeIds.set(found, writeIdOfRevision(found, digest));
+    return found !== undefined && writeIds.get(found) === splitFieldWriteId(writeId)[0];
   };
 }
 
@@ -237,7 +248,8 @@ export function buildObjectVersionVector(
 }
 
 function isSame(vector: FieldVersionVector, { born, heads, past }: FieldVersionVector): boolean {
-  return !vector.members && vector.born === born && `${vector.heads} ${vector.past}` === `${heads} ${past}`;
+  const isPlain = !vector.members && !vector.tally;
+  return isPlain && vector.born === born && `${vector.heads} ${vector.past}` === `${heads} ${past}`;
 }
 
 function sizeOf({ members = {} }: FieldVersionVector): number {
@@ -247,6 +259,14 @@ function sizeOf({ members = {} }: FieldVersionVector): number {
 export function encodeFieldVersions(fieldVersions: FieldVersions): string | undefined {
   const text = JSON.stringify(fieldVersions);
   return text.length > fieldVersionsLengthMax ? undefined : text;
+}
+
+/** A write with a time in the future would win against all others until then. Without a time it makes a conflict. */
+export function withoutFutureTimes(text: string, latestMs: number): string {
+  const fieldVersions = decodeFieldVersions(text);
+  const all = Object.entries(fieldVersions?.times ?? {});
+  const kept = all.filter(([, ms]) => ms <= latestMs);
+  return kept.length < all.length ? JSON.stringify({ ...fieldVersions, times: Object.fromEntries(kept) }) : text;
 }
 
 /** Malformed field versions, which any device may send, count as none. */

@@ -30,7 +30,10 @@ import {
   type MultiParentRevision,
   type ResolvableLeaf,
 } from './conflict-resolution.ts';
+import { withFewHeads } from './crowded-heads.ts';
 import { findUnseenFieldWrites, mergeDocumentsByField } from './field-merge.ts';
+import { revisionDigestUnderRules } from './field-rule-flags.ts';
+import { documentRuleScope } from './field-rules.ts';
 import {
   emptyVersionVector,
   encodeFieldVersions,
@@ -39,6 +42,8 @@ import {
   mergedFieldsToDocument,
   parseRevisionBody,
 } from './field-versions.ts';
+import { ruledMergeSides } from './ruled-revisions.ts';
+import { formatTallies } from './tallied-fields.ts';
 import { planTextFieldMerge } from './text-field-merge.ts';
 import {
   type DocumentHistoryReader,
@@ -48,6 +53,7 @@ import {
   readStoredFieldVersions,
   withInitialFieldVersions,
 } from './traced-field-versions.ts';
+import { joinWriteTimes, withWriteTimes } from './write-times.ts';
 
 /** Each edit of a document in conflict makes a revision of each other side. Sides beyond these stay as they are. */
 const updatedSidesMax = 8;
@@ -84,8 +90,9 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   if (generationOf(live[0]!.revision) > revisionGenerationMax - 3) return () => ({ kind: 'kept' });
   const bodies = typeof rule === 'string' ? [] : live.map(parseRevisionBody);
   const text = typeof rule === 'string' || !bodies.every(rule.isTextFieldMergeable) ? undefined : rule;
-  const sides = comparableSides(live, history, text?.omitTextFields ?? ((value) => value));
-  if (sides.length < 2) return () => ({ kind: 'kept' });
+  const comparable = comparableSides(live, history, text?.omitTextFields ?? ((value) => value));
+  if (comparable.length < 2) return () => ({ kind: 'kept' });
+  const sides = history.rules ? withRules(comparable, history) : comparable;
   const chosen = sides.map(({ leaf }) => leaf);
   const chosenBodies = chosen.map((leaf) => bodies[live.indexOf(leaf)]!);
   const texts = text && planTextFieldMerge(text, chosen, chosenBodies, history);
@@ -99,7 +106,7 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
       fields[at]!.text !== chosenBodies[at]!.text &&
       !history.isSynthetic &&
       !descendsFromTextMerge(history.graph, chosen[at]!.revision);
-    return resolutionOf(goalsOf(sides, fields, dropped, takesFirstText), chosen, input);
+    return resolutionOf(goalsOf(sides, fields, { dropped, history, takesFirstText }), chosen, input);
   };
 }
 
@@ -143,7 +150,9 @@ function comparableSides(
   });
   let fieldVersions = plain.map(({ stored }) => stored);
   const areComparable = () => fieldVersions.every((each) => each && each.origin === fieldVersions[0]?.origin);
-  if (plain.some(({ text }) => text !== plain[0]!.text)) {
+  // Leaves that say the same may have counted different edits.
+  const { hasTallies } = documentRuleScope(history.rules);
+  if (hasTallies || plain.some(({ text }) => text !== plain[0]!.text)) {
     const revisions = live.map(({ revision }) => revision);
     fieldVersions = fieldVersions.map(
       (own, at) => own ?? deriveFieldVersionsFromAncestors(history, revisions[at]!)?.vector,
@@ -155,6 +164,7 @@ function comparableSides(
   const comparable = plain.flatMap((side, at) =>
     fieldVersions[at] && fieldVersions[at].origin === first?.origin ? [{ ...side, vector: fieldVersions[at] }] : [],
   );
+  if (hasTallies) return comparable.map((side) => ({ ...side, isTwin: false }));
   // A leaf that says the same as another one needs no field versions of its own.
   const twins = new Map(
     (comparable.length > 0 ? comparable : [{ ...plain[0]!, vector: emptyVersionVector }]).map((s) => [s.text, s]),
@@ -165,13 +175,22 @@ function comparableSides(
   });
 }
 
+function withRules(sides: readonly Side[], history: DocumentHistoryReader): readonly Side[] {
+  if (sides[0]!.vector === emptyVersionVector) return sides;
+  const given = sides.map((side) => [side.leaf.revision, side, side.stored !== side.vector] as const);
+  return ruledMergeSides(history, given).map((vector, at) => {
+    const [, side, isTraced] = given[at]!;
+    return { ...side, vector, stored: isTraced ? side.stored : vector };
+  });
+}
+
 /** What a leaf has to become, and the other leaves that go into it. */
 interface Goal {
   readonly leaf: ResolvableLeaf;
   readonly absorbed: readonly ResolvableLeaf[];
   readonly next: Next;
-  /** The writes that it takes from leaves which do not become its parents. */
-  readonly borrowed: FieldVersionVector | undefined;
+  /** Names the writes that it takes from leaves which do not become its parents. */
+  readonly borrowed: string | undefined;
   /** It is the first merge of a text on its branch (text/text-merge-flag.ts). */
   readonly isFlagged: boolean;
   readonly isBehind: boolean;
@@ -181,15 +200,22 @@ interface Goal {
 
 type Next = Omit<MultiParentRevision, 'parents' | 'revision'>;
 
+interface GoalOptions {
+  readonly dropped: readonly FieldVersionVector[];
+  readonly history: DocumentHistoryReader;
+  readonly takesFirstText: (at: number) => boolean;
+}
+
 /** @param texts the fields that hold the text of each side, if the rule merges them */
 function goalsOf(
   sides: readonly Side[],
   texts: readonly JsonObject[],
-  dropped: readonly FieldVersionVector[],
-  takesFirstText: (at: number) => boolean,
+  { dropped, history: { digest, rules }, takesFirstText }: GoalOptions,
 ): readonly Goal[] {
   const ownTexts = sides.map((_, at) => canonicalStoredJson(texts[at] ?? {}));
-  const joined = mergeDocumentsByField(sides, ownTexts, { dropped, sidesMax: updatedSidesMax });
+  const [scope, times] = [documentRuleScope(rules), joinWriteTimes(sides.map(({ vector }) => vector))];
+  const joined = mergeDocumentsByField(sides, ownTexts, { dropped, scope, times, sidesMax: updatedSidesMax });
+  const talliesOf = (field: Pick<Side, 'vector'>) => (scope.hasTallies ? formatTallies(field.vector) : '');
   // Of equal contents the one that was attached last counts, because somebody may have corrected its type.
   const all = sides
     .flatMap(({ leaf }) => leaf.attachments)
@@ -214,17 +240,20 @@ function goalsOf(
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, blob]) => stubs.get(blob + name)!);
     const body = new TextEncoder().encode(canonicalStoredJson({ ...fields, ...texts[result.indexes[0]!] }));
+    const vector = { ...result.vector, origin: side.vector.origin };
     const fieldVersions = areVersionsComplete
-      ? encodeFieldVersions({ ...result.vector, origin: side.vector.origin })
+      ? encodeFieldVersions(rules ? withWriteTimes(withFewHeads(vector, times, digest), times) : vector)
       : undefined;
     const stamp = joined.length > 1 ? leaf.stamp : latestStamp(sides);
     const next = { deleted: false, body, attachments, marks: fieldVersions, stamp };
     const lacksVersions = () =>
       areVersionsWanted && fieldVersions !== undefined && !!findUnseenFieldWrites([side], result);
-    const isBehind = isUpdated && (!hasSameContent(leaf, next) || lacksVersions());
+    const tallies = fieldVersions === undefined || talliesOf(result) === talliesOf(side) ? '' : talliesOf(result);
+    const isBehind = isUpdated && (!hasSameContent(leaf, next) || tallies !== '' || lacksVersions());
     const hasNewOrigin = isUpdated && (stored === undefined || stored.origin !== side.vector.origin);
-    const borrowed =
+    const unseen =
       fieldVersions && areStored && joined.length > 1 ? findUnseenFieldWrites([side, ...others], result) : undefined;
+    const borrowed = (joined.length > 1 && (unseen ? canonicalStoredJson(unseen) : '') + tallies) || undefined;
     const isFlagged = takesFirstText(result.indexes[0]!);
     const absorbed = others.map((other) => other.leaf);
     return { leaf, absorbed, next, borrowed, isFlagged, isBehind, hasNewOrigin };
@@ -265,7 +294,7 @@ function stepsTo(
   const own = isFlagged ? digestWithTextMergeFlag(history.digest) : history.digest;
   const digest: DigestFunction =
     isLoser && borrowed ? (...bytes) => losingPrefix + own(...bytes).slice(losingPrefix.length) : own;
-  const step = revisionOf([leaf], next, { digest }, borrowed && canonicalStoredJson(borrowed))!;
+  const step = revisionOf([leaf], next, { digest, rules: history.rules }, borrowed)!;
   return absorbed.length > 0 ? [step, revisionOf([step, ...absorbed], next, history)!] : [step];
 }
 
@@ -281,10 +310,10 @@ function loses(leaf: ResolvableLeaf, others: readonly ResolvableLeaf[]): boolean
 function revisionOf(
   parents: readonly ResolvableLeaf[],
   next: Next,
-  { digest }: Pick<DocumentHistoryReader, 'digest'>,
+  { digest, rules }: Pick<DocumentHistoryReader, 'digest' | 'rules'>,
   idempotencyKey?: string,
 ): MultiParentRevision | undefined {
-  const made = createMergeRevision(parents, next, next.stamp, digest, idempotencyKey);
+  const made = createMergeRevision(parents, next, next.stamp, revisionDigestUnderRules(digest, rules), idempotencyKey);
   return made.kind === 'merged' ? { ...made.revision, marks: next.marks } : undefined;
 }
 

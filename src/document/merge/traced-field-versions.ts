@@ -1,5 +1,5 @@
 /**
- * Finds the per-field version vectors of a revision when a node or a device stores, compacts or merges it. Revisions
+ * Finds the per-field version vectors of a revision, for recorded-field-versions.ts and for merges. Revisions
  * from PouchDB, CouchDB and earlier releases come without any, so the contents of their ancestors tell what they
  * changed. Compaction leaves an outline of a content for this, with a short hash in place of each value.
  *
@@ -15,20 +15,17 @@ import {
   type FieldWriteIdAllocator,
   type FieldWriteIdOptions,
 } from './edit-field-versions.ts';
-import { fieldValueComparisonKey, findWritesUniqueToConflictSide } from './field-merge.ts';
+import { fieldValueComparisonKey } from './field-merge.ts';
 import type { FieldRules } from './field-rules.ts';
 import {
   createAncestorWritePredicate,
   decodeFieldVersions,
   digestOfString,
-  encodeFieldVersions,
   type FieldVersions,
-  type FieldVersionVector,
   initialFieldVersions,
   mergeableFieldsOf,
   type RevisionBodyAndAttachments,
   type VersionedField,
-  writeIdOfRevision,
 } from './field-versions.ts';
 
 /** What a replica has of a document. */
@@ -53,10 +50,9 @@ export interface RevisionWithFieldVersions extends VersionedField<FieldVersions>
 
 /** The most contents that are compared in a row. */
 const pathLengthMax = 8;
-const comparedSidesMax = 16;
 const noFields = { _attachments: {} };
 
-function outlineOf(value: JsonObject, digest: DigestFunction): JsonObject {
+export function outlineOf(value: JsonObject, digest: DigestFunction): JsonObject {
   const outlined = (each: unknown) =>
     isJsonObject(each) ? outlineOf(each, digest) : digestOfString(fieldValueComparisonKey(each), digest).slice(0, 10);
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, outlined(each)]));
@@ -92,7 +88,7 @@ export function withInitialFieldVersions(
  * took from there.
  * @param own the revision, whose own field versions do not count
  */
-function deriveFromParents(
+export function deriveFromParents(
   [first, ...others]: readonly [RevisionWithFieldVersions, ...(RevisionWithFieldVersions | undefined)[]],
   [revision, own]: readonly [RevisionId, RevisionWithFieldVersions],
   author: FieldWriteIdOptions,
@@ -210,66 +206,4 @@ function sourcesOf(graph: RevisionGraph, leaves: readonly RevisionId[]): Map<Rev
     for (const parent of parents) descendants.set(parent, new Set([...(descendants.get(parent) ?? []), ...own]));
   }
   return descendants.size === 0 ? sources : undefined;
-}
-
-/** The revision is in the history already. A parent without field versions becomes their origin. */
-export function fieldVersionsForLocalEdit(
-  history: DocumentHistoryReader,
-  revision: RevisionId,
-  author: FieldWriteIdOptions,
-): string | undefined {
-  const { graph } = history;
-  const [first, ...others] = findRevisionGraphNode(graph, revision)!.parents.map(
-    (parent) =>
-      deriveFieldVersionsFromAncestors(history, parent, author.runs) ?? withInitialFieldVersions(history, parent),
-  );
-  const own = first && withInitialFieldVersions(history, revision);
-  if (!own) return undefined;
-  const { vector } = deriveFromParents([first, ...others], [revision, own], author);
-  const isDeletion = graph.leaves[0]!.deleted || undefined;
-  return encodeFieldVersions({ ...vector, isDeletion, dropped: droppedBy(history, revision) });
-}
-
-/** For a revision that a client has brought without field versions. */
-export function fieldVersionsForForeignRevision(
-  history: DocumentHistoryReader,
-  revision: RevisionId,
-  runs: FieldWriteIdAllocator,
-): string | undefined {
-  const versioned = deriveFieldVersionsFromAncestors(history, revision, runs);
-  return versioned && encodeFieldVersions({ ...versioned.vector, dropped: droppedBy(history, revision) });
-}
-
-/** The writes that a deletion resolves, if it ends one side of a conflict. */
-function droppedBy(history: DocumentHistoryReader, revision: RevisionId): FieldVersionVector | undefined {
-  const { digest, graph } = history;
-  const { deleted, parents } = findRevisionGraphNode(graph, revision)!;
-  const [parent] = parents;
-  if (!deleted || parent === undefined || graph.leaves[0]!.deleted) return undefined;
-  const others = graph.leaves
-    .slice(0, comparedSidesMax)
-    .filter(
-      (leaf) =>
-        !leaf.deleted && !createAncestorWritePredicate(graph, leaf.revision, digest)(writeIdOfRevision(parent, digest)),
-    )
-    .map((leaf) => withInitialFieldVersions(history, leaf.revision)?.value);
-  const side =
-    others.length > 0 && !others.includes(undefined) ? deriveFieldVersionsFromAncestors(history, parent) : undefined;
-  return (
-    side &&
-    findWritesUniqueToConflictSide(side, side.isOutline ? others.map((other) => outlineOf(other!, digest)) : others)
-  );
-}
-
-/** What stays of a revision whose content goes. Its past is left out: the replica has a later revision, which knows it. */
-export function fieldVersionsAfterCompaction(history: DocumentHistoryReader, revision: RevisionId): string | undefined {
-  const own = withInitialFieldVersions(history, revision);
-  if (own === undefined) return undefined;
-  const fieldVersions = readStoredFieldVersions(history, revision) ?? own.vector;
-  return encodeFieldVersions({ ...withoutPast(fieldVersions), outline: outlineOf(own.value, history.digest) });
-}
-
-function withoutPast<Of extends FieldVersionVector>(vector: Of): Of {
-  const fields = Object.entries(vector.members ?? {}).map(([name, each]) => [name, withoutPast(each)]);
-  return { ...vector, past: [], members: vector.members && Object.fromEntries(fields) };
 }

@@ -1,0 +1,31 @@
+/**
+ * Keeps the version vectors of a merge small under `fields`, for merge-leaves.ts. A thousand people who vote at once are a
+ * thousand heads, of the counter and of each object around it. One write that has seen them all takes their place.
+ */
+
+import type { DigestFunction } from '../graph/revision.ts';
+import {
+  digestOfString,
+  type FieldVersionVector,
+  type FieldWriteId,
+  truncateFieldWriteHistory,
+} from './field-versions.ts';
+import { latestWriteTime } from './write-times.ts';
+
+const headsMax = 32;
+
+/** @param times gets the time of each such write */
+export function withFewHeads<Of extends FieldVersionVector>(
+  vector: Of,
+  times: Map<FieldWriteId, number>,
+  digest: DigestFunction,
+): Of {
+  const { heads, past } = vector;
+  const inner = Object.entries(vector.members ?? {}).map(([name, each]) => [name, withFewHeads(each, times, digest)]);
+  const members = vector.members && Object.fromEntries(inner);
+  if (heads.length <= headsMax) return { ...vector, members };
+  const head = `${Number.parseInt(heads[0]!, 10)}-${digestOfString(heads.join(), digest).slice(0, 10)}`;
+  const ms = latestWriteTime(heads, times);
+  if (ms !== undefined) times.set(head, ms);
+  return { ...vector, members, heads: [head], past: truncateFieldWriteHistory([...heads, ...past]) };
+}

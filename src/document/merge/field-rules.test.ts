@@ -1,0 +1,128 @@
+import { expect, it } from 'vitest';
+import { MergingTestReplica } from '../../../test/support/merging-replicas.ts';
+import { ExactNumber } from '../json/exact-number.ts';
+import type { JsonObject } from '../json/json-values.ts';
+import { documentRuleScope, type FieldRules } from './field-rules.ts';
+import { withoutFutureTimes } from './field-versions.ts';
+
+const rules: FieldRules = { n: 'counter', 'a.b.n': 'counter', tags: 'set', note: 'conflict', '*': 'latest' };
+
+function created(document: JsonObject): MergingTestReplica {
+  const node = new MergingTestReplica({ rules });
+  node.put(document);
+  return node;
+}
+
+const copyOf = (node: MergingTestReplica) => new MergingTestReplica({ rules }).pull(node);
+const pouchOf = (node: MergingTestReplica) => new MergingTestReplica({ keepsFieldVersions: false }).pull(node);
+const fieldVersionsOf = (node: MergingTestReplica) => node.fieldVersionsOf(node.live[0]!)!;
+
+/** Each edit is made from the same revision, and later than the one before it. */
+function merged(document: JsonObject, ...edits: (JsonObject | undefined)[]): readonly JsonObject[] {
+  const node = created(document);
+  const others = edits.map((edit, at) => {
+    const other = Object.assign(copyOf(node), { nowMs: 1_000 * (at + 1) });
+    other.put(edit);
+    return other;
+  });
+  for (const other of others) node.pull(other);
+  return node.resolveConflicts().sides;
+}
+
+it('takes the rule of the longest path, and of a name before a wildcard', () => {
+  const scope = documentRuleScope({ '*': 'latest', '*.n': 'counter', 'a.*': 'set', b: 'conflict', 'c\\.d': 'set' });
+  const ruleOf = (...path: string[]) => path.reduce((outer, name) => outer.inside(name), scope).rule;
+  const paths = [['x'], ['x', 'y', 'z'], ['b', 'n'], ['b', 'y'], ['a', 'n'], ['c.d'], ['_attachments', 'photo']];
+  expect(paths.map((path) => ruleOf(...path)).join(' ')).toBe('latest latest counter conflict set set conflict');
+});
+
+it('adds whole numbers exactly, and decimal fractions as people do', () => {
+  const large = 2 ** 53 - 1;
+  expect(merged({ n: large - 1 }, { n: large }, { n: large }, { n: large })).toEqual([
+    { n: new ExactNumber('9007199254740993') },
+  ]);
+  expect(merged({ n: 0 }, { n: 0.1 }, { n: 0.2 })).toEqual([{ n: 0.3 }]);
+});
+
+it('counts from nothing where a field, its object or its document is new', () => {
+  const edit = { n: 1, a: { b: { n: 2 } }, tags: ['x'] };
+  expect(merged({}, edit, edit)).toEqual([{ n: 2, a: { b: { n: 4 } }, tags: ['x'] }]);
+  expect(
+    created({ n: 1 })
+      .pull(created({ n: 1 }))
+      .resolveConflicts().sides,
+  ).toEqual([{ n: 2 }]);
+});
+
+it('leaves a conflict for another type, a removal, and a text that people type together', () => {
+  for (const other of [{ n: 'many' }, { n: null }, {}, { n: { up: 1 } }])
+    expect(merged({ n: 1 }, { n: 2 }, other)).toHaveLength(2);
+  expect(merged({ tags: ['a'] }, { tags: ['a', 'b'] }, { tags: 'a' })).toHaveLength(2);
+  expect(merged({ text: '' }, { text: 'a', yjs: 'A' }, { text: 'b', yjs: 'B' })).toHaveLength(2);
+  expect(merged({ title: '' }, { title: 'b' }, { title: 'a' }, {}, { title: { x: 1 } })).toEqual([{ title: { x: 1 } }]);
+});
+
+it('does not double a counter when two people undo one deletion, or resolve one conflict alike', () => {
+  const node = created({ n: 5 });
+  node.put(undefined);
+  const other = copyOf(node);
+  for (const each of [node, other]) each.put({ n: 5 });
+  expect(node.pull(other).resolveConflicts().sides).toEqual([{ n: 5 }, { n: 5 }]);
+
+  const [ann, ben] = [created({ n: 1 }), new MergingTestReplica({ rules })];
+  ben.pull(ann).change({ n: 0 });
+  ann.change({ n: 0 }).pull(ben);
+  for (const each of [ben.pull(ann), ann]) each.put({ n: 0 }, [...each.live]);
+  expect(ann.pull(ben).resolveConflicts().sides).toEqual([{ n: 0 }]);
+});
+
+it('counts the edits of PouchDB, also from a compacted revision, and leaves its latest values in conflict', () => {
+  const node = created({ n: 1, title: '' }).change({ n: 2 });
+  const [first, second] = [pouchOf(node).change({ n: 3 }).change({ n: 4 }), pouchOf(node).change({ title: 'b' })];
+  node.change({ n: 12, title: 'a' }).compact().pull(first).resolveConflicts();
+  expect(node.sides).toEqual([{ n: 14, title: 'a' }]);
+  const { sides } = node.pull(second).resolveConflicts();
+  expect(sides.map(({ n, title }) => `${n} ${title}`).sort()).toEqual(['14 a', '14 b']);
+});
+
+it('counts a thousand writers of a nested counter, who arrive one by one and in a crowd', () => {
+  const node = created({ a: { b: { n: 0 } } });
+  const writers = Array.from({ length: 1_000 }, () => copyOf(node).change({ a: { b: { n: 1 } } }));
+  for (const [at, writer] of writers.entries())
+    if (node.pull(writer) && (at < 40 || at % 200 === 0)) node.resolveConflicts();
+  expect(node.resolveConflicts().sides).toEqual([{ a: { b: { n: 1_000 } } }]);
+  expect(fieldVersionsOf(node).length).toBeLessThan(30_000);
+});
+
+it('keeps one entry for a writer, however long two replicas are apart', () => {
+  const node = Object.assign(created({ n: 0 }), { revisionsLimit: 10 });
+  const other = Object.assign(copyOf(node), { revisionsLimit: 10 });
+  for (let n = 1; n <= 100; n++) for (const each of [node, other]) each.change({ n }).resolveConflicts();
+  expect(node.pull(other).resolveConflicts().sides).toEqual([{ n: 200 }]);
+  expect(fieldVersionsOf(node).length).toBeLessThan(1_000);
+});
+
+it('folds old writers, counts a replica that has seen them, and leaves a conflict with one that has not', () => {
+  const node = Object.assign(created({ n: 0 }), { revisionsLimit: 5 });
+  const vote = (replica: MergingTestReplica, key: string) =>
+    replica.put({ n: (replica.sides[0]!.n as number) + 1 }, undefined, { key }) && replica.resolveConflicts();
+  const away = new Map<number, MergingTestReplica>();
+  for (let n = 0; n < 1_520; n++) {
+    if (n === 100 || n === 1_400) away.set(n, vote(copyOf(node), 'away') as MergingTestReplica);
+    vote(node, String(n));
+  }
+  expect(fieldVersionsOf(node)).toContain('folded');
+  expect(node.pull(away.get(1_400)!).resolveConflicts().sides).toEqual([{ n: 1_521 }]);
+  expect(node.pull(away.get(100)!).resolveConflicts().sides).toEqual([{ n: 1_521 }, { n: 101 }]);
+});
+
+it('ignores a tally that does not add up to its value, and a time in the future', () => {
+  const node = created({ n: 0 });
+  const forger = Object.assign(copyOf(node), { nowMs: 5_000 }).change({ n: 1 });
+  const honest = fieldVersionsOf(forger);
+  expect(withoutFutureTimes(honest, 5_000)).toBe(honest);
+  expect(withoutFutureTimes(honest, 4_999)).not.toContain('5000');
+  Object.assign(forger, { fieldVersionsOf: () => honest.replace('":1}', '":1000}') });
+  const { sides } = node.change({ n: 2 }).pull(forger).resolveConflicts();
+  expect(sides.map(({ n }) => n).sort()).toEqual([1, 2]);
+});

@@ -1,0 +1,113 @@
+/**
+ * Makes the field versions that a node or a device stores beside a revision: for its own edit, for a revision that a
+ * client brings, and for one whose content a compaction removes.
+ */
+
+import type { RevisionId } from '../graph/revision.ts';
+import { findRevisionGraphNode } from '../graph/revision-graph.ts';
+import type { FieldWriteIdAllocator, FieldWriteIdOptions } from './edit-field-versions.ts';
+import { findWritesUniqueToConflictSide } from './field-merge.ts';
+import {
+  createAncestorWritePredicate,
+  decodeFieldVersions,
+  encodeFieldVersions,
+  type FieldVersionVector,
+  writeIdOfRevision,
+} from './field-versions.ts';
+import { asRuledParent, ruledForeignRevision, ruledLocalEdit } from './ruled-revisions.ts';
+import { isCounterTally } from './tallies.ts';
+import {
+  type DocumentHistoryReader,
+  deriveFieldVersionsFromAncestors,
+  deriveFromParents,
+  outlineOf,
+  readStoredFieldVersions,
+  withInitialFieldVersions,
+} from './traced-field-versions.ts';
+
+const comparedSidesMax = 16;
+/** A compacted revision keeps a counter's tally with up to so many runs, for an edit that PouchDB has made from it. */
+const compactedRunsMax = 16;
+
+/** The revision is in the history already. A parent without field versions becomes their origin. */
+export function fieldVersionsForLocalEdit(
+  history: DocumentHistoryReader,
+  revision: RevisionId,
+  author: FieldWriteIdOptions,
+): string | undefined {
+  const { graph, rules } = history;
+  const parents = findRevisionGraphNode(graph, revision)!.parents.map((parent) => {
+    // A device lacks the ancestors that a node could trace. Under rules, both must give an edit the same origin.
+    const isTraced = !rules || readStoredFieldVersions(history, parent);
+    const traced = isTraced && deriveFieldVersionsFromAncestors(history, parent, author.runs);
+    return traced || withInitialFieldVersions(history, parent);
+  });
+  const [first, ...others] = parents;
+  const own = first && withInitialFieldVersions(history, revision);
+  if (!own) return undefined;
+  const edit = deriveFromParents([first, ...others], [revision, own], author);
+  const vector = rules ? ruledLocalEdit(history, [revision, edit], parents, author) : edit.vector;
+  const isDeletion = graph.leaves[0]!.deleted || undefined;
+  return encodeFieldVersions({ ...vector, isDeletion, dropped: droppedBy(history, revision) });
+}
+
+/** @param given the field versions that the client has brought, if any. Under rules, those that were made without rules are completed */
+export function fieldVersionsForForeignRevision(
+  history: DocumentHistoryReader,
+  revision: RevisionId,
+  runs: FieldWriteIdAllocator,
+  given?: string,
+): string | undefined {
+  const { rules } = history;
+  const brought = given === undefined ? undefined : decodeFieldVersions(given);
+  if (given !== undefined && (!rules || brought?.times)) return given;
+  const own = brought
+    ? { ...withInitialFieldVersions(history, revision)!, vector: brought }
+    : deriveFieldVersionsFromAncestors(history, revision, runs);
+  if (own === undefined) return undefined;
+  const isKnown = (ancestor: RevisionId) => withInitialFieldVersions(history, ancestor) !== undefined;
+  const vector = rules ? ruledForeignRevision(history, [revision, own], { isTraced: !brought, isKnown }) : own.vector;
+  return encodeFieldVersions({ dropped: brought ? undefined : droppedBy(history, revision), ...vector });
+}
+
+/** The writes that a deletion resolves, if it ends one side of a conflict. */
+function droppedBy(history: DocumentHistoryReader, revision: RevisionId): FieldVersionVector | undefined {
+  const { digest, graph } = history;
+  const { deleted, parents } = findRevisionGraphNode(graph, revision)!;
+  const [parent] = parents;
+  if (!deleted || parent === undefined || graph.leaves[0]!.deleted) return undefined;
+  const others = graph.leaves
+    .slice(0, comparedSidesMax)
+    .filter(
+      (leaf) =>
+        !leaf.deleted && !createAncestorWritePredicate(graph, leaf.revision, digest)(writeIdOfRevision(parent, digest)),
+    )
+    .map((leaf) => withInitialFieldVersions(history, leaf.revision)?.value);
+  const side =
+    others.length > 0 && !others.includes(undefined) ? deriveFieldVersionsFromAncestors(history, parent) : undefined;
+  return (
+    side &&
+    findWritesUniqueToConflictSide(side, side.isOutline ? others.map((other) => outlineOf(other!, digest)) : others)
+  );
+}
+
+/** What stays of a revision whose content goes. Its past is left out: the replica has a later revision, which knows it. */
+export function fieldVersionsAfterCompaction(history: DocumentHistoryReader, revision: RevisionId): string | undefined {
+  const own = withInitialFieldVersions(history, revision);
+  if (own === undefined) return undefined;
+  const stored = { ...own, vector: readStoredFieldVersions(history, revision) ?? own.vector };
+  const fieldVersions = (history.rules ? asRuledParent(history, revision, stored) : stored).vector;
+  return encodeFieldVersions({ ...withoutPast(fieldVersions), outline: outlineOf(own.value, history.digest) });
+}
+
+function withoutPast<Of extends FieldVersionVector>(vector: Of): Of {
+  const fields = Object.entries(vector.members ?? {}).map(([name, each]) => [name, withoutPast(each)]);
+  const { tally } = vector;
+  const isKept = isCounterTally(tally) && Object.keys(tally.runs).length <= compactedRunsMax;
+  return {
+    ...vector,
+    past: [],
+    tally: isKept ? tally : undefined,
+    members: vector.members && Object.fromEntries(fields),
+  };
+}

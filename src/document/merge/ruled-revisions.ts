@@ -1,0 +1,125 @@
+/**
+ * Gives a revision what the rules of a database's `fields` need beside its version vectors: tallies (tallied-fields.ts)
+ * and the times of its writes (write-times.ts). recorded-field-versions.ts and merge-leaves.ts call it.
+ *
+ * The author of an edit records them. For a revision from PouchDB, an earlier release or the time before the rules, they follow from
+ * its difference to an ancestor, provided that only plain edits lie in between.
+ */
+
+import { findCommonAncestorRevision } from '../graph/ancestors.ts';
+import { generationOf, type RevisionId } from '../graph/revision.ts';
+import { findRevisionGraphNode, type RevisionGraphNode } from '../graph/revision-graph.ts';
+import type { FieldWriteIdOptions } from './edit-field-versions.ts';
+import { wasMadeUnderFieldRules } from './field-rule-flags.ts';
+import { documentRuleScope } from './field-rules.ts';
+import { type FieldVersions, writeIdOfRevision } from './field-versions.ts';
+import { withCountersOfOutline, withStartingTallies, withTalliesAfterEdit, withTalliesLost } from './tallied-fields.ts';
+import {
+  type DocumentHistoryReader,
+  deriveFieldVersionsFromAncestors,
+  type RevisionWithFieldVersions,
+  readStoredFieldVersions,
+  withInitialFieldVersions,
+} from './traced-field-versions.ts';
+import { timesAfterEdit, withWriteTimes } from './write-times.ts';
+
+type Versioned = readonly [revision: RevisionId, own: RevisionWithFieldVersions];
+
+/** A revision with its stored tallies and times, and with new tallies where it has none. */
+export function asRuledParent(
+  history: DocumentHistoryReader,
+  revision: RevisionId,
+  given: RevisionWithFieldVersions,
+): RevisionWithFieldVersions {
+  const { digest, rules, timeOf } = history;
+  const [stored, writeId] = [readStoredFieldVersions(history, revision), writeIdOfRevision(revision, digest)];
+  const own = given.isOutline ? { ...given, value: withCountersOfOutline(given.value, given.vector) } : given;
+  const vector = withStartingTallies(own, stored, [revision, writeId], documentRuleScope(rules));
+  if (vector.times || generationOf(revision) > 1) return { ...own, vector };
+  return { ...own, vector: withWriteTimes(vector, timesAfterEdit([], writeId, timeOf?.(revision))) };
+}
+
+/** @param parents in the order of the graph; undefined where the content is not here */
+export function ruledLocalEdit(
+  history: DocumentHistoryReader,
+  [revision, own]: Versioned,
+  parents: readonly (RevisionWithFieldVersions | undefined)[],
+  { follows, isRepeatable, runs }: FieldWriteIdOptions,
+): FieldVersions {
+  const { digest, graph, rules, timeOf } = history;
+  const ids = findRevisionGraphNode(graph, revision)!.parents;
+  const known = parents.flatMap((parent, at) => (parent ? [asRuledParent(history, ids[at]!, parent)] : []));
+  const areUsable = known.length === ids.length && ids.every((id) => !findRevisionGraphNode(graph, id)?.deleted);
+  const [writeId, followed] = [revision, follows].map((each) => each && writeIdOfRevision(each, digest)) as [
+    string,
+    string?,
+  ];
+  const continues = isRepeatable || !runs ? (last: string) => last === followed : runs.continuationFor(writeId);
+  const vector = withTalliesAfterEdit(own, areUsable ? known : [], documentRuleScope(rules), { writeId, continues });
+  const earlier = known.map((parent) => parent.vector);
+  return withWriteTimes(vector, timesAfterEdit(earlier, writeId, timeOf?.(revision)));
+}
+
+interface ForeignRevisionOptions {
+  /** Whether its version vectors come from its ancestors, and not from its author. */
+  readonly isTraced: boolean;
+  /** Finds the ancestor to compare it with. */
+  readonly isKnown: (ancestor: RevisionId) => boolean;
+}
+
+/** For a revision whose author has recorded no tallies, or whose tallies were dropped on the way. */
+export function ruledForeignRevision(
+  history: DocumentHistoryReader,
+  [revision, own]: Versioned,
+  { isKnown, isTraced }: ForeignRevisionOptions,
+): FieldVersions {
+  const { digest, graph, rules, timeOf } = history;
+  const edits: RevisionGraphNode[] = [];
+  let start = findRevisionGraphNode(graph, revision);
+  while (start && (start.revision === revision || !isKnown(start.revision))) {
+    edits.push(start);
+    start = start.parents[0] && findRevisionGraphNode(graph, start.parents[0]);
+  }
+  const id = start?.revision;
+  const ancestor = id && (deriveFieldVersionsFromAncestors(history, id) ?? withInitialFieldVersions(history, id));
+  const parents = ancestor ? [asRuledParent(history, id, ancestor)] : [];
+  const [writeId, ...skipped] = edits.map((edit) => writeIdOfRevision(edit.revision, digest)) as [string, ...string[]];
+  const isFlagged = edits.some((edit) => wasMadeUnderFieldRules(edit.revision));
+  const isPlain =
+    !isFlagged && !start?.deleted && edits.every(({ deleted, parents }) => !deleted && parents.length < 2);
+  const scope = documentRuleScope(rules);
+  const vector =
+    isFlagged && isTraced
+      ? withTalliesLost(own, scope, writeId)
+      : withTalliesAfterEdit(own, isPlain ? parents : [], scope, { writeId, skipped });
+  // Traced vectors ascribe the writes of skipped edits to the last one, which was made later.
+  const ms = !isTraced || (isPlain && skipped.length === 0) ? timeOf?.(revision) : undefined;
+  const earlier = parents.map((parent) => parent.vector);
+  return withWriteTimes(vector, timesAfterEdit(earlier, writeId, ms));
+}
+
+/** The field versions of the sides of a merge, with tallies for all counters and sets. */
+export function ruledMergeSides(
+  history: DocumentHistoryReader,
+  sides: readonly (readonly [...Versioned, isTraced: boolean])[],
+): FieldVersions[] {
+  const { digest, graph, rules } = history;
+  let fork: string | undefined;
+  const revisions = sides.map(([revision]) => revision);
+  const isKnown = (ancestor: RevisionId) => {
+    fork ??= findCommonAncestorRevision(graph, revisions);
+    return ancestor === fork;
+  };
+  return sides.map(([revision, own, isTraced]) => {
+    const stored = readStoredFieldVersions(history, revision);
+    if (generationOf(revision) === 1) return asRuledParent(history, revision, own).vector;
+    if (stored?.times) {
+      // Vectors that were traced from a new origin ascribe all writes since then to this revision.
+      const isDated = !isTraced || isKnown(findRevisionGraphNode(graph, revision)!.parents[0]!);
+      return { ...asRuledParent(history, revision, own).vector, times: isDated ? stored.times : {} };
+    }
+    const vector = ruledForeignRevision(history, [revision, own], { isKnown, isTraced });
+    const writeId = writeIdOfRevision(revision, digest);
+    return withStartingTallies({ ...own, vector }, vector, [revision, writeId], documentRuleScope(rules));
+  });
+}
