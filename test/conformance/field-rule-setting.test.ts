@@ -18,9 +18,11 @@ const other = { labels: 'set' };
 const waitOptions = { timeout: 20_000 };
 
 let world: SharingWorld;
+let file: string;
 
 beforeAll(async () => {
   world = await openSharingWorld(['east', 'east', 'west'], {}, await files.directory());
+  file = join(await files.directory(), 'backup');
 }, 60_000);
 afterAll(async () => {
   await world.close();
@@ -52,6 +54,12 @@ async function switchTo(name: string, body: object): Promise<void> {
   for (const { databases } of world.nodes)
     await expect.poll(() => databases.replication(name).lastSwitch?.identity, waitOptions).toBe(id);
   expect((await world.must('root', `GET /${name}/_replication`)).last_switch.outcome).toBe('succeeded');
+}
+
+async function restore(...words: readonly string[]): Promise<string> {
+  const { code, text } = await runOn(file, runRestoreCommand, world.nodes[1]!, ...words);
+  expect(code, text).toBe(0);
+  return text;
 }
 
 test.each<[object, string]>([
@@ -147,12 +155,6 @@ test('a template gives its rules to new databases, and a restore brings them bac
   await expectEverywhere(await world.create(anna, 'board'), 'merge', other);
   await expectEverywhere(board, 'merge', fields);
 
-  const file = join(await files.directory(), 'backup');
-  const restore = async (...words: readonly string[]) => {
-    const { code, text } = await runOn(file, runRestoreCommand, world.nodes[1]!, ...words);
-    expect(code, text).toBe(0);
-    return text;
-  };
   await runOn(file, runBackupCommand, world.nodes[0]!);
   for (const strategy of replicationStrategyNames) {
     await restore('--database', strategy, '--as', `${strategy}-copy`);
@@ -171,6 +173,31 @@ test('a template gives its rules to new databases, and a restore brings them bac
   await expectEverywhere(board, 'merge', other);
   expect(await restore('--database', board, '--replace')).toContain('in place of {"labels":"set"}');
   await expectEverywhere(board, 'merge', fields);
+});
+
+test.each(replicationStrategyNames)('a restored %s database counts each vote once', async (strategy) => {
+  const [original, copy] = [`${strategy}-votes`, `${strategy}-restored`];
+  const expectVotes = async (name: string, votes: number) => {
+    for (const node of world.nodes) {
+      const read = async () => (await world.as('root', `GET /${name}/card?conflicts=true`, undefined, node)).json;
+      await expect.poll(read, waitOptions).toEqual({ _id: 'card', _rev: expect.any(String), votes });
+    }
+  };
+  const vote = async (name: string) => {
+    const { _rev, votes = 0 } = (await world.as('root', `GET /${name}/card`)).json;
+    await world.must('root', `PUT /${name}/card`, { _rev, votes: votes + 1 });
+    await expectVotes(name, votes + 1);
+  };
+  await create(original, { strategy, fields });
+  await expectEverywhere(original, 'merge', fields);
+  // In each round the original and the copy get an equal vote, and a restore brings the two together.
+  for (const total of [1, 3, 5]) {
+    if (total > 1) await vote(copy);
+    await vote(original);
+    await runOn(file, runBackupCommand, world.nodes[0]!, '--database', original);
+    await restore('--database', original, '--as', copy);
+    await expectVotes(copy, total);
+  }
 });
 
 test('rules outlive a restart, and a node that is down stops no further database', { timeout: 60_000 }, async () => {
