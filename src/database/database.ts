@@ -7,6 +7,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { limits } from '../config/config.ts';
 import type { RevisionId } from '../document/graph/revision.ts';
+import { encodeHlcStampAuthor, type HlcStamp } from '../document/hlc-stamp.ts';
 import type { FieldRules } from '../document/merge/field-rules.ts';
 import type { SyncedDocument } from '../document/synced-document.ts';
 import { databaseNotFoundError, failure, type TercetError } from '../errors/errors.ts';
@@ -268,6 +269,12 @@ export class Database {
   async insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions = {}): Promise<EditOutcome[]> {
     const outcomes = await this.#throughGate(options, () => this.admission.insert(revisions, options));
     return outcomes.filter((outcome) => outcome.kind === 'failed');
+  }
+
+  /** The stamp of a revision that a user brings now, and that was made elsewhere. */
+  arrivalStamp(user: string | undefined): HlcStamp {
+    const { clock, node } = this.#context;
+    return { ms: Math.floor(clock.now()), counter: 0, node: encodeHlcStampAuthor({ node, user, isArrivalTime: true }) };
   }
 
   #throughGate<Result>({ isGathered }: DatabaseWriteOptions, write: () => Promise<Result>): Promise<Result> {

@@ -13,6 +13,7 @@ import { ClusterReplicatorCheckpoints } from './cluster-checkpoint-store.ts';
 import type { RemoteDatabaseAddress } from './http-client.ts';
 import { HttpReplicationEndpoint } from './http-endpoint.ts';
 import { LocalReplicationEndpoint } from './local-endpoint.ts';
+import { requireCompatibleMergeSettings } from './merge-settings.ts';
 import { movePurges } from './move-purges.ts';
 import type { ReplicationCheckpointStore, ReplicationEndpoint } from './replication-endpoint.ts';
 import {
@@ -43,6 +44,8 @@ export interface ReplicationEndpoints {
   readonly checkpoints: { readonly source: ReplicationCheckpointStore; readonly target: ReplicationCheckpointStore };
   /** Resolves when the local ones of the two databases are ready. @throws TercetError `service_unavailable` */
   admit?(signal: AbortSignal): Promise<void>;
+  /** @throws ReplicationEndpointError when the two databases would undo each other's rules for conflicts */
+  verifyMergeSettings?(signal: AbortSignal): Promise<void>;
   close(): void;
 }
 
@@ -72,6 +75,10 @@ export function createReplicationEndpoints(
       target: checkpointStoreOf(request.target, target),
     },
     admit: (signal) => admit(request, context, signal),
+    verifyMergeSettings: async (signal) => {
+      // The two ends of a move are replicas of one database.
+      if (!isMove(request, context)) await requireCompatibleMergeSettings({ source, target }, signal);
+    },
     close: () => {
       source.close();
       target.close();

@@ -1,8 +1,9 @@
-/** Tests the names and passwords of a replication's source and target, for `POST /_scheduler/trial`. */
+/** Tests the names, passwords and rules for conflicts of a replication's source and target, for `POST /_scheduler/trial`. */
 
 import type { Clock } from '../runtime/ports.ts';
 import { withTimeoutSignal } from '../runtime/timeouts.ts';
 import { createReplicationEndpoints, type ReplicationEndpointsContext } from './create-endpoints.ts';
+import { requireCompatibleMergeSettings } from './merge-settings.ts';
 import { classifyReplicationError, type ReplicationEndpoint } from './replication-endpoint.ts';
 import type { ReplicationRequest } from './replication-request.ts';
 
@@ -14,8 +15,8 @@ export async function probeReplicationEndpoints(
   context: ReplicationEndpointsContext & { readonly clock: Clock },
 ): Promise<object> {
   const endpoints = createReplicationEndpoints({ ...request, createTarget: false }, context);
-  const faultOf = (endpoint: ReplicationEndpoint, signal: AbortSignal) =>
-    endpoint.open(signal).then(
+  const faultOf = (endpoint: ReplicationEndpoint, signal: AbortSignal, work = endpoint.open(signal)) =>
+    work.then(
       () => undefined,
       (cause: unknown) => {
         if (signal.aborted) return { error: 'unreachable', reason: `${endpoint.displayName} does not answer` };
@@ -24,9 +25,11 @@ export async function probeReplicationEndpoints(
         return { error, reason };
       },
     );
-  const [source, ofTarget] = await withTimeoutSignal(context.clock, replicationEndpointProbeMsMax, (signal) =>
-    Promise.all([faultOf(endpoints.source, signal), faultOf(endpoints.target, signal)]),
-  ).finally(endpoints.close);
+  const [source, ofTarget] = await withTimeoutSignal(context.clock, replicationEndpointProbeMsMax, async (signal) => {
+    const faults = await Promise.all([faultOf(endpoints.source, signal), faultOf(endpoints.target, signal)]);
+    if (faults.some((fault) => fault !== undefined)) return faults;
+    return [undefined, await faultOf(endpoints.target, signal, requireCompatibleMergeSettings(endpoints, signal))];
+  }).finally(endpoints.close);
   const target = request.createTarget && ofTarget?.error === 'db_not_found' ? undefined : ofTarget;
   return { ok: source === undefined && target === undefined, source, target };
 }

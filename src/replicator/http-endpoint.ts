@@ -13,9 +13,11 @@ import {
 } from './http-client.ts';
 import { HttpRevisionFetcher } from './http-revision-fetcher.ts';
 import { HttpRevisionPusher } from './http-revision-pusher.ts';
+import { parseMergeSettings } from './merge-settings.ts';
 import {
   checkpointChangedError,
   type FetchedRevisionsChunk,
+  type MergeSettings,
   malformedResponseError,
   missingReplicationFilterError,
   type ReplicationEndpoint,
@@ -49,6 +51,7 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
   readonly #pusher: HttpRevisionPusher;
   /** The last known checkpoints in the `_local` documents; undefined when there is none. */
   readonly #knownCheckpoints = new Map<string, KnownCheckpoint | undefined>();
+  #isTercet = false;
 
   constructor(options: HttpReplicationEndpointOptions) {
     this.displayName = `${options.address.url}/`;
@@ -60,18 +63,32 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
   }
 
   async open(signal: AbortSignal): Promise<void> {
-    const { url } = this.#options.address;
     if (this.#options.create) {
       const created = await this.#client.json({ method: 'PUT', path: '', signal });
       if (created.status !== 412) this.#client.requireSuccess(created, 'creating the database');
     }
+    await this.#readInformation(signal);
+  }
+
+  async readMergeSettings(signal: AbortSignal): Promise<MergeSettings | undefined> {
+    return this.#isTercet ? this.#readInformation(signal) : undefined;
+  }
+
+  /** Learns which forms the other end understands and needs. */
+  async #readInformation(signal: AbortSignal): Promise<MergeSettings | undefined> {
+    const { url } = this.#options.address;
     const found = await this.#client.json({ method: 'GET', path: '', signal });
     if (found.status === 404) throw new ReplicationEndpointError('fatal', 'db_not_found', `could not open ${url}`);
     this.#client.requireSuccess(found, 'opening the database');
     if (!isJsonObject(found.body)) throw malformedResponseError(`${url} is not a database`);
     // Only pouchdb-server reports the adapter that stores a database.
     const isPouch = found.body.adapter !== undefined || found.body.backend_adapter !== undefined;
+    const settings = parseMergeSettings(found.body);
+    this.#isTercet = settings !== undefined;
     this.#pusher.takesMultipart = !isPouch;
+    this.#pusher.takesOrigins = settings?.fields !== undefined;
+    this.#fetcher.givesOrigins = settings?.fields !== undefined;
+    return settings;
   }
 
   async readCheckpoint(id: string, signal: AbortSignal): Promise<ReplicationCheckpoint | undefined> {

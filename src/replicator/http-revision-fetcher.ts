@@ -3,7 +3,7 @@
  * that adapt to the size of the documents, or by one GET for each document when the source has no `_bulk_get`.
  */
 
-import { isJsonObject } from '../document/json/json-values.ts';
+import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { toRevisionsByDocument } from './document-retries.ts';
 import {
   describeErrorResponse,
@@ -35,6 +35,8 @@ const bulkGetUnsupportedStatuses: ReadonlySet<number> = new Set([404, 405, 400, 
 type WantedRevision = { readonly id: string; readonly rev: string };
 
 export class HttpRevisionFetcher {
+  /** Whether the source has `fields`; see database/writing/foreign-origin.ts. */
+  givesOrigins = false;
   readonly #client: ReplicatorHttpClient;
   #revisionsPerChunk = chunkRevisionsFirst;
   #hasBulkGet = true;
@@ -77,10 +79,12 @@ export class HttpRevisionFetcher {
   async #bulkGet(chunk: readonly WantedRevision[], signal: AbortSignal): Promise<FetchedRevisionsChunk | undefined> {
     const response = await this.#client.json({
       method: 'POST',
-      path: '/_bulk_get?revs=true&latest=true&attachments=false&att_encoding_info=true',
+      path: `/_bulk_get?revs=true&latest=true&attachments=false&att_encoding_info=true${this.givesOrigins ? '&origins=true' : ''}`,
       body: Buffer.from(JSON.stringify({ docs: chunk })),
       signal,
     });
+    // A GET would bring the revisions without their origins.
+    if (this.givesOrigins) this.#client.requireSuccess(response, 'reading documents');
     if (bulkGetUnsupportedStatuses.has(response.status)) this.#hasBulkGet = false;
     // One document may have caused the status 500, so the documents are then read one by one.
     if (!this.#hasBulkGet || response.status === 500) return undefined;
@@ -113,8 +117,7 @@ export class HttpRevisionFetcher {
     this.#client.requireSuccess(response, 'reading a document');
     if (!Array.isArray(response.body)) throw malformedResponseError('open_revs is not answered by an array');
     const found = response.body.filter((row) => isJsonObject(row) && row.ok !== undefined);
-    const values = found.map((row) => row.ok);
-    return parseFetchedRevisions(values, this.#openAttachment);
+    return parseFetchedRevisions(found, this.#openAttachment);
   }
 
   readonly #openAttachment: SourceAttachmentStreamOpener = ({ id, revision, name, form }, signal) => {
@@ -168,7 +171,10 @@ function encodeSegment(text: string): string {
 /** The size doubles at most, so that after a batch of small documents a thousand large ones are not requested at once. */
 function nextChunkSize(documents: readonly RevisionInTransit[], current: number): number {
   if (documents.length === 0) return current;
-  const bytes = documents.reduce((sum, one) => sum + one.body.byteLength + one.path.ids.length * 34 + 200, 0);
+  const bytes = documents.reduce(
+    (sum, { body, origin, path }) => sum + body.byteLength + (origin?.marks?.length ?? 0) + path.ids.length * 34 + 200,
+    0,
+  );
   const fitting = Math.floor(chunkBytesWanted / (bytes / documents.length));
   return Math.max(1, Math.min(fitting, current * 2, chunkRevisionsMax));
 }
@@ -176,7 +182,7 @@ function nextChunkSize(documents: readonly RevisionInTransit[], current: number)
 function readBulkGet(body: unknown, openAttachment: SourceAttachmentStreamOpener): FetchedRevisionsChunk {
   if (!isJsonObject(body) || !Array.isArray(body.results))
     throw malformedResponseError('_bulk_get is answered without results');
-  const found: unknown[] = [];
+  const found: JsonObject[] = [];
   const refused: RevisionSkippedByReplication[] = [];
   const failed: RevisionSkippedByReplication[] = [];
   for (const result of body.results) {
@@ -184,7 +190,7 @@ function readBulkGet(body: unknown, openAttachment: SourceAttachmentStreamOpener
       throw malformedResponseError('_bulk_get is answered by a malformed result');
     for (const row of result.docs) {
       if (!isJsonObject(row)) throw malformedResponseError('_bulk_get is answered by a malformed row');
-      if (row.ok !== undefined) found.push(row.ok);
+      if (row.ok !== undefined) found.push(row);
       else readErrorRow(result.id, row.error, { refused, failed });
     }
   }

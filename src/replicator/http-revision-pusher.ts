@@ -1,9 +1,10 @@
 /**
  * Writes revisions to the remote target of a replication, for `HttpReplicationEndpoint`. Many go into one `_bulk_docs` with
- * `new_edits: false`. A document with large attachments gets a streamed PUT of its own, so that memory stays bounded.
+ * `new_edits: false`. A document with large attachments gets a streamed request of its own, so that memory stays bounded.
  */
 
 import { randomUUID } from 'node:crypto';
+import { limits } from '../config/config.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { describeErrorResponse, type ReplicatorHttpClient } from './http-client.ts';
 import { encodeDocumentIdForUrl } from './http-revision-fetcher.ts';
@@ -22,10 +23,14 @@ import { ReplicationWriteFailureCollector } from './write-result-collector.ts';
 const inlineBytesMax = 262_144;
 /** The approximate size of one `_bulk_docs` request in bytes. */
 const bulkBytesMax = 4_000_000;
+/** As base64, larger attachments do not fit into a `_bulk_docs`. Their revision goes without its origin. */
+const streamedBulkBytesMax = 0.7 * limits.attachedBodyBytesMax;
 
 export class HttpRevisionPusher {
   /** PouchDB's server crashes on a multipart body, so it gets large attachments inline. */
   takesMultipart = true;
+  /** Whether the target has `fields`; see database/writing/foreign-origin.ts. */
+  takesOrigins = false;
   readonly #client: ReplicatorHttpClient;
 
   constructor(client: ReplicatorHttpClient) {
@@ -41,13 +46,15 @@ export class HttpRevisionPusher {
       // Inline, a content that a client of CouchDB sent compressed would lose its encoding and its digest.
       const isEncoded = this.takesMultipart && document.attachments.some((one) => one.gzip !== undefined);
       if (attached > inlineBytesMax || isEncoded) {
-        await this.#pushAlone(inObjectOrder(document), results, signal);
+        const needsBulk = this.takesOrigins && document.origin !== undefined && attached <= streamedBulkBytesMax;
+        if (needsBulk) await this.#pushAloneWithOrigin(document, results, signal);
+        else await this.#pushAlone(inObjectOrder(document), results, signal);
         continue;
       }
       const json = await results.unlessUnreadable(document, () => writeInline(document, signal));
       if (json === undefined) continue;
       waiting.push({ document, json });
-      bytes += json.byteLength;
+      bytes += json.byteLength + (document.origin?.marks?.length ?? 0);
       if (bytes < bulkBytesMax) continue;
       await this.#pushBulk(waiting, results, signal);
       waiting = [];
@@ -63,7 +70,7 @@ export class HttpRevisionPusher {
     results: ReplicationWriteFailureCollector,
     signal: AbortSignal,
   ): Promise<void> {
-    const body = bulkBody(rows.map((row) => row.json));
+    const body = bulkBody(rows, this.takesOrigins);
     const response = await this.#client.json({ method: 'POST', path: '/_bulk_docs', body, signal });
     if (!contentRefusalStatuses.has(response.status) || (response.status !== 413 && (await this.#refusesAll(signal)))) {
       this.#client.requireSuccess(response, 'writing documents');
@@ -79,9 +86,30 @@ export class HttpRevisionPusher {
 
   /** A target that refuses even an empty list of documents does not refuse because of their content. */
   async #refusesAll(signal: AbortSignal): Promise<boolean> {
-    const body = bulkBody([]);
+    const body = bulkBody([], false);
     const response = await this.#client.json({ method: 'POST', path: '/_bulk_docs', body, signal });
     return contentRefusalStatuses.has(response.status);
+  }
+
+  /** A PUT has no place for an origin that earlier releases would ignore. */
+  async #pushAloneWithOrigin(
+    document: RevisionInTransit,
+    results: ReplicationWriteFailureCollector,
+    signal: AbortSignal,
+  ): Promise<void> {
+    async function* body(): AsyncIterable<Uint8Array> {
+      yield bulkHead([{ document }], true);
+      yield* inlineBody(document, signal);
+      yield Buffer.from(']}');
+    }
+    const response = await results.unlessUnreadable(document, () =>
+      this.#client.json({ method: 'POST', path: '/_bulk_docs', body: body(), signal }),
+    );
+    if (response === undefined) return;
+    if (contentRefusalStatuses.has(response.status))
+      return results.refuse(document, describeErrorResponse(response, writeAction));
+    this.#client.requireSuccess(response, 'writing a document');
+    readRows(response.body, [{ document }], results);
   }
 
   async #pushAlone(
@@ -126,17 +154,26 @@ function inObjectOrder(document: RevisionInTransit): RevisionInTransit {
   return { ...document, attachments: Object.values(byName) };
 }
 
-function bulkBody(documents: readonly Buffer[]): Buffer {
-  const parts: Buffer[] = [Buffer.from('{"new_edits":false,"docs":[')];
-  for (const [index, document] of documents.entries()) {
+function bulkHead(rows: readonly Pick<BulkRow, 'document'>[], withOrigins: boolean): Buffer {
+  const origins = withOrigins ? `"origins":${JSON.stringify(rows.map(({ document }) => document.origin))},` : '';
+  return Buffer.from(`{"new_edits":false,${origins}"docs":[`);
+}
+
+function bulkBody(rows: readonly BulkRow[], withOrigins: boolean): Buffer {
+  const parts = [bulkHead(rows, withOrigins)];
+  for (const [index, { json }] of rows.entries()) {
     if (index > 0) parts.push(Buffer.from(','));
-    parts.push(document);
+    parts.push(json);
   }
   parts.push(Buffer.from(']}'));
   return Buffer.concat(parts);
 }
 
-function readRows(body: unknown, sent: readonly BulkRow[], results: ReplicationWriteFailureCollector): void {
+function readRows(
+  body: unknown,
+  sent: readonly Pick<BulkRow, 'document'>[],
+  results: ReplicationWriteFailureCollector,
+): void {
   if (!Array.isArray(body)) throw malformedResponseError('_bulk_docs is not answered by an array');
   for (const row of body) {
     if (!isJsonObject(row) || row.error === undefined || row.error === null) continue;

@@ -13,6 +13,7 @@ import type {
   WriteUserContext,
 } from '../database/model.ts';
 import type { RevsDiffOptions } from '../database/reading/reads.ts';
+import { readRevisionOrigin, withForeignOrigin } from '../database/writing/foreign-origin.ts';
 import { type RevisionPath, renderDocument } from '../document/document.ts';
 import { generationOf, type RevisionId, revisionDigestOf } from '../document/graph/revision.ts';
 import { parseLosslessJson } from '../document/json/lossless-json.ts';
@@ -28,6 +29,7 @@ import {
   checkpointChangedError,
   type FetchedRevisionsChunk,
   isDesignFunctionError,
+  type MergeSettings,
   missingReplicationFilterError,
   type ReplicationEndpoint,
   ReplicationEndpointError,
@@ -82,6 +84,13 @@ export class LocalReplicationEndpoint implements ReplicationEndpoint {
     if (!databases.has(name) && createDatabase !== undefined) await ignoreAlreadyExists(createDatabase(name));
     // A write may be acknowledged a moment before it can be read, and checkpoints are such writes.
     await this.#database().ensureFullCommit();
+  }
+
+  async readMergeSettings(): Promise<MergeSettings> {
+    const { databases, name } = this.#options;
+    const database = this.#database();
+    const resolver = databases.replication(name).settings?.resolver ?? database.resolver();
+    return { resolver, fields: database.fieldRules() };
   }
 
   async readCheckpoint(id: string): Promise<ReplicationCheckpoint | undefined> {
@@ -171,12 +180,11 @@ export class LocalReplicationEndpoint implements ReplicationEndpoint {
     signal: AbortSignal,
   ): Promise<ReplicationTargetWriteReport> {
     const target = this.#database();
-    const taken = target.keepsFieldVersions ? documents : documents.map(withoutFieldVersions);
-    return writeRevisionsToReplica(target, taken, {
-      author: replicationsAuthor,
-      isMoved: this.#options.isMoved,
-      signal,
-    });
+    const { isMoved } = this.#options;
+    // Under `fields`, the field versions of another database count only as a part of an origin.
+    const takesVersions = target.keepsFieldVersions && (isMoved || target.fieldRules() === undefined);
+    const taken = takesVersions ? documents : documents.map(withoutFieldVersions);
+    return writeRevisionsToReplica(target, taken, { author: replicationsAuthor, isMoved, signal });
   }
 
   async ensureFullCommit(): Promise<void> {
@@ -267,6 +275,7 @@ function toRevisionInTransit(source: Database, document: DocumentRevision): Revi
     stamp: document.stamp,
     parents: document.parents,
     marks: source.fieldVersionsOf(document),
+    origin: readRevisionOrigin(source, document),
     attachments: document.attachments.map((stub) => ({
       name: stub.name,
       contentType: stub.contentType,
@@ -323,7 +332,7 @@ async function insertAll(
   try {
     for (const [index, document] of documents.entries()) {
       if (document.attachments.length === 0) {
-        found[index] = revisionOf(document, [], author);
+        found[index] = revisionOf(target, document, [], options);
         continue;
       }
       await reading.begin(attachedBytes(document), async () => {
@@ -363,7 +372,7 @@ async function toRevision(
     const attachments = await options.results.unlessUnreadable(document, () =>
       storeAttachments(target, document, options),
     );
-    return attachments && revisionOf(document, attachments, options.author);
+    return attachments && revisionOf(target, document, attachments, options);
   } catch (error) {
     if (!(error instanceof TercetError && error.code === 'too_large')) throw error;
     options.results.refuse(document, error.message);
@@ -372,11 +381,13 @@ async function toRevision(
 }
 
 function revisionOf(
-  { body, deleted, id, marks: fieldVersions, parents, path, revision, stamp }: RevisionInTransit,
+  target: Database,
+  { body, deleted, id, marks: fieldVersions, origin, parents, path, revision, stamp }: RevisionInTransit,
   attachments: readonly AttachmentEdit[],
-  author: WriteUserContext | undefined,
+  { author, isMoved }: InsertOptions,
 ): ReplicatedRevision {
-  return { id, revision, path, deleted, body, parents, stamp, marks: fieldVersions, attachments, author };
+  const made = { id, revision, path, deleted, body, parents, stamp, marks: fieldVersions, attachments, author };
+  return isMoved ? made : withForeignOrigin(target, made, origin);
 }
 
 /**

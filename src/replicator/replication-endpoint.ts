@@ -1,5 +1,6 @@
 /** The interface and errors of a replication's source or target, local or remote, as `ReplicationJob` uses it. */
 
+import type { RevisionOrigin } from '../database/writing/foreign-origin.ts';
 import type { RevisionPath } from '../document/document.ts';
 import type { RevisionId } from '../document/graph/revision.ts';
 import type { HlcStamp } from '../document/hlc-stamp.ts';
@@ -20,6 +21,14 @@ export interface RevisionInTransit {
   readonly parents?: readonly RevisionId[] | undefined;
   /** The field versions, under their key in messages. Only a replica of this cluster reports them. */
   readonly marks?: string | undefined;
+  /** The stamp and the field versions for another database. Only a source with `fields` reports them. */
+  readonly origin?: RevisionOrigin | undefined;
+}
+
+/** The settings of a Tercet database that decide how it resolves conflicts. */
+export interface MergeSettings {
+  readonly resolver: string;
+  readonly fields: object | undefined;
 }
 
 /** An attachment whose content has not been read yet. */
@@ -104,6 +113,8 @@ export interface ReplicationEndpoint {
   readonly identity: string;
   /** Rejects with a fatal fault when the database does not exist and should not be created. */
   open(signal: AbortSignal): Promise<void>;
+  /** The present ones. Undefined: this is not a Tercet database. */
+  readMergeSettings(signal: AbortSignal): Promise<MergeSettings | undefined>;
   readCheckpoint(id: string, signal: AbortSignal): Promise<ReplicationCheckpoint | undefined>;
   /**
    * Replaces the checkpoint that this endpoint last read or wrote. Rejects with {@link checkpointChangedError} when

@@ -192,10 +192,11 @@ export class ReplicationJob {
     const { createEndpoints, replicator } = this.#options;
     this.#endpoints?.close();
     this.#endpoints = createEndpoints();
-    const { admit, checkpoints, source, target } = this.#endpoints;
+    const { admit, checkpoints, source, target, verifyMergeSettings } = this.#endpoints;
     await source.open(signal);
     await target.open(signal);
     await admit?.(signal);
+    await verifyMergeSettings?.(signal);
     if (!replicator.continuous) this.#goal ??= await source.newestSequence(signal);
     if (!replicator.useCheckpoints) return { kind: 'checkpoints_read', source: undefined, target: undefined };
     const { former, id } = await this.#options.checkpointIds(source, signal);
@@ -281,7 +282,8 @@ export class ReplicationJob {
     const batch = this.#batch(number);
     const named = new Map<string, readonly string[]>();
     for (const { id, revisions } of batch.rows) named.set(id, [...(named.get(id) ?? []), ...revisions]);
-    const missing = await this.#openEndpoints.target.missingRevisions(named, signal);
+    const { target, verifyMergeSettings } = this.#openEndpoints;
+    const [missing] = await Promise.all([target.missingRevisions(named, signal), verifyMergeSettings?.(signal)]);
     signal.throwIfAborted();
     batch.missing = missing;
     const revisionsMissing = countRevisions(missing);

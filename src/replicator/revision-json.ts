@@ -1,10 +1,11 @@
 /** Parses and writes revisions as CouchDB's JSON, for the replicator's fetches from and pushes to remote servers. */
 
 import { limits } from '../config/config.ts';
+import { parseRevisionOrigin } from '../database/writing/foreign-origin.ts';
 import { checkContentType } from '../document/attachment-input.ts';
 import { parseDocument } from '../document/document.ts';
 import { generationOf, type RevisionId } from '../document/graph/revision.ts';
-import { isJsonObject } from '../document/json/json-values.ts';
+import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import {
   type AttachmentInTransit,
@@ -33,11 +34,14 @@ export type SourceAttachmentStreamOpener = (
 export type AttachmentJsonFormatter = (attachment: AttachmentInTransit) => Readonly<Record<string, unknown>>;
 
 /**
- * Reads a document from a reply to `_bulk_get?revs=true`.
+ * Reads a row of a reply to `_bulk_get?revs=true`.
  * @throws TercetError when it breaks a rule for documents
  * @throws ReplicationEndpointError when it lacks fields that replication needs
  */
-function parseRevisionInTransit(value: unknown, openAttachment: SourceAttachmentStreamOpener): RevisionInTransit {
+function parseRevisionInTransit(
+  { ok: value, origin }: JsonObject,
+  openAttachment: SourceAttachmentStreamOpener,
+): RevisionInTransit {
   const parsed = parseDocument(value, documentLimits);
   const { id, revision, path } = parsed;
   if (id === undefined || revision === undefined || path === undefined)
@@ -50,6 +54,7 @@ function parseRevisionInTransit(value: unknown, openAttachment: SourceAttachment
     deleted: parsed.deleted,
     body: parsed.body,
     stamp: parsed.stamp,
+    origin: parseRevisionOrigin(origin),
     attachments: readStubs(value, id, revision, openAttachment),
   };
 }
@@ -115,18 +120,18 @@ export function serializeRevisionInTransit(
  * become the same leaf. A document that breaks a rule is refused, and does not stop the others.
  */
 export function parseFetchedRevisions(
-  values: readonly unknown[],
+  rows: readonly JsonObject[],
   openAttachment: SourceAttachmentStreamOpener,
 ): FetchedRevisionsChunk {
   const documents = new Map<string, RevisionInTransit>();
   const refused: RevisionSkippedByReplication[] = [];
-  for (const value of values) {
+  for (const row of rows) {
     try {
-      const document = parseRevisionInTransit(value, openAttachment);
+      const document = parseRevisionInTransit(row, openAttachment);
       documents.set(`${document.revision}/${document.id}`, document);
     } catch (error) {
       if (!(error instanceof TercetError)) throw error;
-      refused.push({ ...namesIn(value), reason: error.message });
+      refused.push({ ...namesIn(row.ok), reason: error.message });
     }
   }
   return { documents: [...documents.values()], refused, failed: [] };

@@ -4,6 +4,7 @@ import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { OpenRevsReadOutcome } from '../../database/model.ts';
 import type { OpenRevisionsOptions } from '../../database/reading/reads.ts';
+import { type RevisionOrigin, readRevisionOrigin } from '../../database/writing/foreign-origin.ts';
 import { generationOf, parseRevision } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
@@ -29,6 +30,7 @@ import { toErrorJson } from '../exchange/respond.ts';
 import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
 import { booleanQueryParameter } from '../input/query-parameters.ts';
 import { checkRequestParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
+import { documentAccessHooksOf } from '../request/access-control.ts';
 import { fetchMissingRevisions } from '../request/roaming.ts';
 import { parseDocumentResponseOptions } from './document-reading.ts';
 
@@ -43,11 +45,16 @@ interface BulkGetContext {
   readonly exchange: HttpExchange;
   readonly database: Database;
   readonly latest: boolean;
+  readonly withOrigins: boolean;
   readonly last?: OpenRevisionsOptions['last'];
 }
 
 type LookupResult =
-  | { readonly kind: 'revisions'; readonly revisions: readonly OpenRevsReadOutcome[] }
+  | {
+      readonly kind: 'revisions';
+      readonly revisions: readonly OpenRevsReadOutcome[];
+      readonly origins?: readonly (RevisionOrigin | undefined)[];
+    }
   | { readonly kind: 'refused'; readonly error: TercetError };
 
 interface Row {
@@ -64,7 +71,10 @@ export async function handleBulkGet(exchange: HttpExchange, database: Database):
   const documents = ownJsonField(await readJsonObjectBody(exchange), 'docs');
   if (!Array.isArray(documents)) throw failure('bad_request', 'Missing JSON list of `docs`.');
   if (documents.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
-  const context = { exchange, database, latest: booleanQueryParameter(exchange.query, 'latest') };
+  // Field versions name the fields that a hook may hide.
+  const withOrigins =
+    booleanQueryParameter(exchange.query, 'origins') && documentAccessHooksOf(exchange, database) === undefined;
+  const context = { exchange, database, latest: booleanQueryParameter(exchange.query, 'latest'), withOrigins };
   const wanted: RequestedRow[] = [];
   for (const item of documents) {
     wanted.push(parseRequestedRow(exchange, item));
@@ -130,7 +140,8 @@ async function* lookUpRows(context: BulkGetContext, wanted: readonly RequestedRo
 
 function bytesOf(found: LookupResult): number {
   if (found.kind === 'refused') return 0;
-  return found.revisions.reduce((sum, one) => sum + (one.kind === 'found' ? one.document.body.length : 0), 0);
+  const originBytes = found.origins?.reduce((sum, origin) => sum + (origin?.marks?.length ?? 0), 0) ?? 0;
+  return found.revisions.reduce((sum, one) => sum + (one.kind === 'found' ? one.document.body.length : 0), originBytes);
 }
 
 function isMissing(found: LookupResult): boolean {
@@ -153,7 +164,11 @@ function namedAndMissing(rows: readonly Row[]): ReadonlyMap<string, readonly str
 /** Finds one row. A tombstone counts as found, and a missing revision does not end the client's batch. */
 function find(context: BulkGetContext, wanted: RequestedRow): LookupResult {
   try {
-    return lookUp(context, wanted);
+    const found = lookUp(context, wanted);
+    if (!context.withOrigins || found.kind === 'refused') return found;
+    const originOf = (one: OpenRevsReadOutcome) =>
+      one.kind === 'found' ? readRevisionOrigin(context.database, one.document) : undefined;
+    return { ...found, origins: found.revisions.map(originOf) };
   } catch (error) {
     // A damaged document fails alone, so that a replicator still gets the others.
     if (error instanceof TercetError && isDamagedDataError(error)) return { kind: 'refused', error };
@@ -202,7 +217,8 @@ async function sendRows(context: BulkGetContext, wanted: readonly RequestedRow[]
     if (revisions.length === 0) stream.text(errorItem(item, found.kind === 'refused' ? found.error : missing()));
     for (const [index, revision] of revisions.entries()) {
       if (index > 0) stream.text(',');
-      const pending = writeItem(context, stream, { wanted: item, revision });
+      const origin = found.kind === 'revisions' ? found.origins?.[index] : undefined;
+      const pending = writeItem(context, stream, { wanted: item, revision, origin });
       if (pending !== undefined) await pending;
     }
     stream.text(']}');
@@ -217,7 +233,15 @@ async function sendRows(context: BulkGetContext, wanted: readonly RequestedRow[]
 function writeItem(
   { exchange, database }: BulkGetContext,
   stream: StreamedResponse,
-  { wanted, revision }: { readonly wanted: RequestedRow; readonly revision: OpenRevsReadOutcome },
+  {
+    wanted,
+    revision,
+    origin,
+  }: {
+    readonly wanted: RequestedRow;
+    readonly revision: OpenRevsReadOutcome;
+    readonly origin: RevisionOrigin | undefined;
+  },
 ): Promise<void> | undefined {
   if (revision.kind === 'missing') {
     stream.text(errorItem({ ...wanted, revision: revision.revision }, missing()));
@@ -228,7 +252,7 @@ function writeItem(
     stream.text(errorItem(wanted, refusal));
     return undefined;
   }
-  stream.text('{"ok":');
+  stream.text(origin === undefined ? '{"ok":' : `{"origin":${JSON.stringify(origin)},"ok":`);
   const pending = streamDocumentToResponse(exchange, database, stream, revision.document, wanted.view);
   if (pending !== undefined) return pending.then(() => stream.text('}'));
   stream.text('}');

@@ -3,6 +3,7 @@
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit, DocumentEdit, ReplicatedRevision } from '../../database/model.ts';
+import { parseRevisionOrigin, withForeignOrigin } from '../../database/writing/foreign-origin.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
@@ -68,6 +69,13 @@ type RowResult =
   | { readonly kind: 'written'; readonly id: string; readonly revision: string }
   | { readonly kind: 'failed'; readonly id: string; readonly error: TercetError };
 
+/** The fields that a device, or the replicator of another cluster, sends beside its revisions. */
+interface ReplicationMetadata {
+  readonly device: DeviceUploadMetadata | undefined;
+  /** One for each document; see database/writing/foreign-origin.ts. */
+  readonly origins: readonly unknown[];
+}
+
 const noAttachments: readonly AttachmentEdit[] = [];
 
 export async function handleBulkDocs(exchange: HttpExchange, database: Database): Promise<void> {
@@ -95,7 +103,13 @@ async function writeAll(exchange: HttpExchange, database: Database, body: JsonOb
       JSON.stringify(allOrNothingErrorRow(row)),
     );
   }
-  const results = await writeRows(exchange, database, { rows, newEdits }, device);
+  const origins = ownJsonField(body, 'origins');
+  const results = await writeRows(
+    exchange,
+    database,
+    { rows, newEdits },
+    { device, origins: Array.isArray(origins) ? origins : [] },
+  );
   for (const result of results)
     if (result.kind === 'failed' && result.error.limit !== undefined)
       incrementLimitRefusals(exchange.shared.counters, result.error.limit);
@@ -116,7 +130,7 @@ async function writeRows(
   exchange: HttpExchange,
   database: Database,
   { rows, newEdits }: { readonly rows: readonly Row[]; readonly newEdits: boolean },
-  device: DeviceUploadMetadata | undefined,
+  metadata: ReplicationMetadata,
 ): Promise<RowResult[]> {
   const prepared: PreparedRow[] = new Array(rows.length);
   const preparing = new BoundedTaskGroup(concurrentAttachmentBytesMax);
@@ -136,7 +150,7 @@ async function writeRows(
       if (pause !== undefined) await pause;
     }
     await preparing.allDone();
-    return newEdits ? await edit(exchange, database, prepared) : await insert(exchange, database, prepared, device);
+    return newEdits ? await edit(exchange, database, prepared) : await insert(exchange, database, prepared, metadata);
   } catch (cause) {
     await preparing.allDone().catch(() => undefined);
     // `_local` documents are written before all others, so the request may have changed something already.
@@ -247,13 +261,15 @@ async function insert(
   exchange: HttpExchange,
   database: Database,
   prepared: readonly PreparedRow[],
-  device: DeviceUploadMetadata | undefined,
+  { device, origins }: ReplicationMetadata,
 ): Promise<RowResult[]> {
   const failed: RowResult[] = [];
   const revisions: ReplicatedRevision[] = [];
-  for (const row of prepared) {
-    if (row.kind === 'ready') revisions.push(buildReplicatedRevision(exchange, row.incoming, row.attachments));
-    else if (row.result.kind === 'failed') failed.push(row.result);
+  for (const [index, row] of prepared.entries()) {
+    if (row.kind === 'ready') {
+      const revision = buildReplicatedRevision(exchange, row.incoming, row.attachments);
+      revisions.push(withForeignOrigin(database, revision, parseRevisionOrigin(origins[index])));
+    } else if (row.result.kind === 'failed') failed.push(row.result);
     const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;
   }
