@@ -201,7 +201,7 @@ export class Database {
 
   /** The document in the form for devices. @param generations the length of its history; all of it by default */
   readSynced(id: string, generations?: number): SyncedDocument {
-    return readDocumentForDeviceSync(this.#records, id, generations);
+    return readDocumentForDeviceSync(this.#records, id, { generations, tellsTimes: this.#fieldRules !== undefined });
   }
 
   /**

@@ -18,6 +18,7 @@ import {
   type RevisionGraph,
   type RevisionGraphNode,
 } from './graph/revision-graph.ts';
+import type { FieldRules } from './merge/field-rules.ts';
 
 export interface SyncedRevision {
   readonly rev: RevisionId;
@@ -27,6 +28,8 @@ export interface SyncedRevision {
   readonly node?: string | undefined;
   readonly user?: string | undefined;
   readonly ms?: number | undefined;
+  /** In a database with `fields`: when the edit was made, by the clocks of the nodes. `ms` may be the time of its arrival. */
+  readonly madeMs?: number | undefined;
   /** The encoded field versions, where a rule merges. The key is part of the sync protocol and of device storage. */
   readonly marks?: string | undefined;
 }
@@ -56,6 +59,10 @@ export interface SyncedDocumentRemovalInfo {
 export interface SyncResponseFirstLine {
   /** The rule by which devices merge. The others need the clock of a node, or a person. */
   readonly rule?: 'merge' | 'text' | undefined;
+  /** The setting of this name, for a device that has asked with `fields`. */
+  readonly fields?: FieldRules | undefined;
+  /** The node's time, for such a device. Without it the node is one of 0.4.0, and cannot tell whether there are `fields`. */
+  readonly nowMs?: number | undefined;
   /** The later edit wins. So an edit needs a revision of its own, also if somebody else has made the same one earlier. */
   readonly isTimed?: boolean | undefined;
   /** Tells the database from an earlier one of the same name. */

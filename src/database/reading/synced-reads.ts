@@ -16,10 +16,11 @@ import {
 
 const decoder = new TextDecoder();
 
+/** @param tellsTimes the database has `fields`, of which `latest` needs the times of edits */
 export function readDocumentForDeviceSync(
   context: DocumentReadContext,
   id: string,
-  generations?: number,
+  { generations, tellsTimes }: { readonly generations: number | undefined; readonly tellsTimes: boolean },
 ): SyncedDocument {
   const head = readDocumentHead(context, id);
   if (head === undefined) return removedSyncedDocument(id);
@@ -35,6 +36,7 @@ export function readDocumentForDeviceSync(
       node: author?.node,
       user: author?.user,
       ms: stamp?.ms,
+      madeMs: tellsTimes && author?.isArrivalTime === false ? stamp?.ms : undefined,
       marks: fieldVersionsOfRevision(context, id, rev),
     };
   };

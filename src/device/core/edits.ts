@@ -12,6 +12,7 @@ import {
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import type { ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
+import { revisionDigestUnderRules } from '../../document/merge/field-rule-flags.ts';
 import type { DocumentHistoryReader } from '../../document/merge/traced-field-versions.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
 import {
@@ -65,7 +66,7 @@ export function applyDeviceEdit(
   context: DeviceWriteContext,
 ): DeviceEditResult {
   const { attachments = [], deleted = false, parents } = wanted;
-  const { digest, rule, writer } = context;
+  const { digest, rule, rules, writer } = context;
   let body = encodeUtf8(wanted.body);
   if (typeof rule === 'object' && !deleted) {
     const before = findRevisionInDeviceEntry(entry, parents[0])?.body;
@@ -74,8 +75,10 @@ export function applyDeviceEdit(
   }
   const attachmentDigests = attachments.map(({ blob, name }) => [name, blob] as const);
   // A node checks the id of a revision with several parents, and could not with a key.
-  const idempotencyKey = context.isTimed && parents.length < 2 ? writer : undefined;
-  const rev = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
+  const idempotencyKey = (context.isTimed || rules) && parents.length < 2 ? writer : undefined;
+  // An edit without field versions must not have the flag, so that a node derives them.
+  const flagged = revisionDigestUnderRules(digest, rule && context.merger && rules);
+  const rev = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, flagged);
   return { entry: addUnsentRevision(entry, rev, { ...wanted, body: decodeUtf8(body) }, context), rev };
 }
 
@@ -96,9 +99,9 @@ export function addUnsentRevision(
   const endsAll = graph.leaves[0]!.deleted || undefined;
   const version: DeviceDocumentVersion = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll };
   const history = deviceHistoryReaderOf({ ...entry, versions: [...entry.versions, version] }, graph, context);
-  const added = ofMerge ?? {
-    marks: rule && context.merger?.fieldVersionsOf(history, rev, { ...context, replaces: made.replaces }),
-  };
+  // Only an edit with several parents has an id that another device may make, too.
+  const author = { ...context, replaces: made.replaces, isRepeatable: parents.length > 1 };
+  const added = ofMerge ?? { marks: rule && context.merger?.fieldVersionsOf(history, rev, author) };
   const versions = [...entry.versions, { ...version, ...added }];
   return replaceDeviceEntryGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);
 }

@@ -22,7 +22,10 @@ import type { DeviceReplicaChange, DeviceReplicaPageIndex, DeviceSyncMetadata } 
 import { completePartialEntry } from './partial-entries.ts';
 import { applyPulledDocument } from './pulled-documents.ts';
 
-export interface PulledDocumentBatch extends SyncResponseFirstLine, SyncCheckpointLine {
+export interface PulledDocumentBatch
+  extends SyncResponseFirstLine,
+    SyncCheckpointLine,
+    Pick<DeviceSyncMetadata, 'clockOffsetMs'> {
   readonly documents: readonly (SyncedDocument & SyncedDocumentRemovalInfo)[];
   /** So many of the first documents were asked for by their ids. */
   readonly asked: number;
@@ -31,13 +34,27 @@ export interface PulledDocumentBatch extends SyncResponseFirstLine, SyncCheckpoi
   readonly isShared?: boolean;
 }
 
+/**
+ * The rules of fields after this first line, with the offset of the clocks that they need. The node read its clock between the
+ * request and the answer. An offset that fits this stays, so a slow answer changes nothing.
+ */
+export function fieldRulesFromPull(
+  { clockOffsetMs = 0, ...known }: DeviceSyncMetadata,
+  { fields, instance, nowMs }: SyncResponseFirstLine,
+  [askedMs, answeredMs]: readonly [number, number],
+): Pick<DeviceSyncMetadata, 'clockOffsetMs' | 'fields'> {
+  // A node of 0.4.0 tells neither.
+  if (nowMs === undefined) return { fields: instance === known.instance ? known.fields : undefined, clockOffsetMs };
+  return { fields, clockOffsetMs: fields && Math.min(Math.max(clockOffsetMs, nowMs - answeredMs), nowMs - askedMs) };
+}
+
 /** Undefined when nothing changes. */
 export function replicaChangeFromPull(
   pages: DeviceReplicaPageIndex,
   pulled: PulledDocumentBatch,
   context: DeviceWriteContext,
 ): DeviceReplicaChange | undefined {
-  const { anew, asked, documents, end, instance, isTimed, lag, position, rule } = pulled;
+  const { anew, asked, clockOffsetMs, documents, end, fields, instance, isTimed, lag, position, rule } = pulled;
   const { facts } = pages;
   const isPartial = facts.isPartial ?? pulled.isPartial;
   const isAnother = (facts.instance ?? instance) !== instance;
@@ -79,13 +96,13 @@ export function replicaChangeFromPull(
       else if (isLeftOver)
         changed.set(id, hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearDeviceEntryRevisions(entry));
     }
-  const isSame =
-    position === facts.position && rule === facts.rule && isTimed === facts.isTimed && facts.takenFrom === undefined;
+  const told = { clockOffsetMs, fields, isTimed, position, rule };
+  const isSame = JSON.stringify({ ...facts, ...told, takenFrom: undefined }) === JSON.stringify(facts);
   if (changed.size === 0 && isSame) return undefined;
   const progress = end === 'all' ? { isFilled: true, refillsFrom: undefined, takenFrom: undefined } : { refillsFrom };
   return {
     entries: [...changed.values()],
-    facts: { instance, isPartial, isTimed, position, rule, comparison, ...progress },
+    facts: { ...told, instance, isPartial, comparison, ...progress },
   };
 }
 

@@ -153,18 +153,22 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
       }, onFault);
   }
 
-  writeContext(ofDatabase = this.pages.facts.rule): DeviceWriteContext {
-    const { author, resolver = ofDatabase, upgradedBodyOf, user } = this.options;
+  /** @param told by a node, if the replica has not stored it yet */
+  writeContext(told: Partial<DeviceSyncMetadata> = this.pages.facts): DeviceWriteContext {
+    const { clockOffsetMs = 0, fields, isTimed } = told;
+    const { author, resolver = told.rule, upgradedBodyOf, user } = this.options;
     const rule = resolver === 'text' ? this.#textRule : resolver;
     return {
       digest: portableDigest128,
       rule,
+      rules: fields,
+      timeOf: ({ isOwn, madeMs, ms }) => madeMs ?? (isOwn ? ms && ms + clockOffsetMs : undefined),
       upgradedBodyOf,
       user: user ?? (author?.() || undefined),
       ms: Date.now(),
       writer: randomHex(8),
       merger: this.#merger,
-      isTimed: this.pages.facts.isTimed,
+      isTimed,
     };
   }
 

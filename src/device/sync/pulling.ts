@@ -4,7 +4,8 @@ import { hasHttpStatus } from '../../client/client-errors.ts';
 import { readResponseLines } from '../../client/failover.ts';
 import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '../../document/synced-document.ts';
 import { awaitsAnswerById } from '../core/document-entry.ts';
-import { replicaChangeFromPull } from '../core/pulled-batch.ts';
+import type { DeviceSyncMetadata } from '../core/pages.ts';
+import { fieldRulesFromPull, replicaChangeFromPull } from '../core/pulled-batch.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
 
 export interface PullProgress {
@@ -14,6 +15,12 @@ export interface PullProgress {
   lag?: string | undefined;
   /** How far the pull has come: a node has begun to answer, or the replica has a new position. */
   reached?: 'answer' | 'progress';
+}
+
+interface PullRequest {
+  readonly askedMs: number;
+  readonly ids: readonly string[];
+  readonly position: string | undefined;
 }
 
 const idsMax = 1_000;
@@ -34,13 +41,14 @@ export async function pullDocumentsIntoDevice(
     .slice(0, idsMax)
     .map(({ id }) => id);
   const { position } = replica.pages.facts;
-  const body = { user: replica.options.user, position, selector, ids, fine: true, partial: true };
+  const body = { user: replica.options.user, position, selector, ids, fine: true, partial: true, fields: true };
+  const askedMs = Date.now();
   // Another person's session would be denied before the node reads the body.
   const user = link.createIfNew && body.user;
   try {
     const end = await nodes.send(`${path}/_sync`, { body, signal, user }, (chunks) => {
       onAnswer();
-      return store(link, progress, body, readResponseLines(chunks));
+      return store(link, progress, { ...body, askedMs }, readResponseLines(chunks));
     });
     return end === 'more' || (!progress.lag && replica.pending().some(awaitsAnswerById));
   } catch (error) {
@@ -55,10 +63,10 @@ export async function pullDocumentsIntoDevice(
 async function store(
   { createIfNew, replica, signal }: DeviceSyncContext,
   progress: PullProgress,
-  { ids, position }: { readonly ids: readonly string[]; readonly position: string | undefined },
+  { askedMs, ids, position }: PullRequest,
   lines: AsyncIterable<string>,
 ): Promise<SyncCheckpointLine['end']> {
-  let opening: SyncResponseFirstLine | undefined;
+  let opening: (SyncResponseFirstLine & Pick<DeviceSyncMetadata, 'clockOffsetMs'>) | undefined;
   let checkpoint: SyncCheckpointLine | undefined;
   let end: SyncCheckpointLine['end'];
   let [asked, checkpointedCount, length] = [ids.length, 0, 0];
@@ -66,15 +74,14 @@ async function store(
 
   /** Stores the documents before the last checkpoint. False when another tab has pulled or emptied the replica meanwhile. */
   async function storeUpToCheckpoint(): Promise<boolean> {
-    const { instance, isTimed, rule } = opening!;
     const pulled = { ...opening!, ...checkpoint!, ...progress, asked, documents: arrived.splice(0, checkpointedCount) };
     let fits = false;
-    opening = { instance, isTimed, rule, anew: false };
+    opening = { ...opening!, anew: false, rewound: false, doubted: false };
     [checkpoint, asked, length] = [undefined, asked - checkpointedCount, 0];
     await replica.change((pages) => {
       fits = pages.facts.position === position && !signal.aborted;
       return fits
-        ? replicaChangeFromPull(pages, { ...pulled, isShared: Boolean(createIfNew) }, replica.writeContext(rule))
+        ? replicaChangeFromPull(pages, { ...pulled, isShared: Boolean(createIfNew) }, replica.writeContext(pulled))
         : undefined;
     }, 'relaxed');
     ({ position } = pulled);
@@ -89,7 +96,7 @@ async function store(
       length += text.length;
       if ('id' in line) arrived.push(line);
       else if ('instance' in line) {
-        opening = line;
+        opening = { ...line, ...fieldRulesFromPull(replica.pages.facts, line, [askedMs, Date.now()]) };
         progress.reached = 'answer';
         progress.lag = line.lag;
         await replica.loadRule(line.rule);

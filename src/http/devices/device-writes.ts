@@ -23,6 +23,7 @@ import {
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import { clockSkewMsMax, encodeHlcStampAuthor } from '../../document/hlc-stamp.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
+import { revisionDigestUnderRules, wasMadeUnderFieldRules } from '../../document/merge/field-rule-flags.ts';
 import { fieldVersionsLengthMax } from '../../document/merge/field-versions.ts';
 import { failure } from '../../errors/errors.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
@@ -71,8 +72,10 @@ function provenParents(
   { body, deleted, revision }: ReplicatedRevision,
   merge: Merge | undefined,
 ): readonly RevisionId[] | undefined {
-  if (merge === undefined || deriveRevisionId({ ...merge, body, deleted }, sha256Digest128) === revision)
-    return merge?.parents;
+  if (merge === undefined) return undefined;
+  // The device may know of other rules than this node. The flag is the same for all rules.
+  const digest = revisionDigestUnderRules(sha256Digest128, wasMadeUnderFieldRules(revision) ? {} : undefined);
+  if (deriveRevisionId({ ...merge, body, deleted }, digest) === revision) return merge.parents;
   throw failure('bad_request', `The revision ${revision} was not made from these parents.`);
 }
 

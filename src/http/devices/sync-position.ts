@@ -2,10 +2,10 @@
  * Parses, checks and formats the checkpoint of an offline device: how far it has read a database. The handlers of
  * `_sync` and `_news` use it. The device keeps the text, and may send it to any node.
  *
- *     basis expiry since~v5f1c….42.1767225600000_a1b2c3d4~s1767225609000~p from
+ *     basis expiry since~v5f1c….42.1767225600000_a1b2c3d4~s1767225609000~r9c652960~p from
  *
- * The trail of visits (replication/device-visits.ts) stands behind `since`, where nodes of 0.3.0 pass over it. So does
- * the `p` of a partial first sync, which a node that does not know it drops.
+ * The trail of visits (replication/device-visits.ts) stands behind `since`, where nodes of 0.3.0 pass over it. So do
+ * the `r` of the rules and the `p` of a partial first sync, which a node that does not know them drops.
  */
 
 import { usesLogReplication } from '../../config/strategies.ts';
@@ -22,6 +22,7 @@ import {
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
+import { deviceMergeRulesOf } from './merge-rules.ts';
 
 export interface DeviceSyncPosition {
   /** Stands for the events that remove documents without a row in the feed: a purge, a new database, another selector. */
@@ -33,6 +34,8 @@ export interface DeviceSyncPosition {
   readonly from: string | undefined;
   /** In a first sync of a new device that has met no other replica: it may leave out old deletions and ancestors. */
   readonly isPartial?: boolean;
+  /** Stands for the rules for merges that the device was told. */
+  readonly rules: string | undefined;
   readonly trail: DeviceReplicaVisitHistory;
 }
 
@@ -42,6 +45,7 @@ export interface DeviceSyncStart extends Pick<SyncResponseFirstLine, 'anew' | 'd
 
 const visitPattern = /~v([\w.]{1,32})\.(\d{1,15})\.(\d{1,15})(?:_([0-9a-f]{1,16}))?/g;
 const strandedPattern = /~s(\d{1,15})/;
+const rulesPattern = /~r([0-9a-f]{8})/;
 const partialFlag = '~p';
 const lag = 'This node has not yet got everything that the device saw at another node.';
 
@@ -50,13 +54,19 @@ export function initialSyncPosition(exchange: HttpExchange, database: Database, 
   const horizonMs = exchange.services.databases.replication(database.name).settings?.tombstoneHorizonMs;
   // The time moves in steps, so that an idle device rarely has a new position to store.
   const stepMs = Math.ceil((horizonMs ?? 0) / 4);
+  const rules = deviceMergeRulesOf(database);
   return {
-    basis: sha256Digest128(Buffer.from(JSON.stringify(facts))).slice(0, 12),
+    basis: digestOfJson(facts).slice(0, 12),
+    rules: rules && digestOfJson(rules).slice(0, 8),
     expiresMs: stepMs && (Math.floor(exchange.services.clock.now() / stepMs) + 4) * stepMs,
     since: '0',
     from: database.currentSequence(),
     trail: { visits: [] },
   };
+}
+
+function digestOfJson(value: unknown): string {
+  return sha256Digest128(Buffer.from(JSON.stringify(value)));
 }
 
 /** Where the device goes on: at its position, or at the beginning if that no longer counts. @throws TercetError `bad_request` */
@@ -102,6 +112,7 @@ export async function decideDeviceSyncStart(
       ...(isBroken && { since: '0' }),
       // Otherwise the device may hold a document that is deleted here, in a place before `from`.
       isPartial: received.isPartial === true && !anew && !isBroken && own !== undefined && others.length === 0,
+      rules: initial.rules,
       trail: { ...trail, visits: kept },
     },
     anew,
@@ -114,7 +125,8 @@ export async function decideDeviceSyncStart(
 
 /** Whether a pull would bring nothing, and give no other position that matters. @throws TercetError `bad_request` */
 export function isSyncPositionCaughtUp(database: Database, text: unknown, initial: DeviceSyncPosition): boolean {
-  const { basis, expiresMs, from, since, trail } = parseSyncPosition(text);
+  const { basis, expiresMs, from, rules, since, trail } = parseSyncPosition(text);
+  if (rules !== initial.rules) return false;
   // A device that never syncs would let its position expire.
   if (basis !== initial.basis || from !== undefined || expiresMs !== initial.expiresMs) return false;
   if (trail.visits.some((visit) => visit.feed !== database.incarnation || database.feed.mayLack(visit))) return false;
@@ -122,7 +134,8 @@ export function isSyncPositionCaughtUp(database: Database, text: unknown, initia
   return sequence === database.feed.visiblePosition().through && sequence >= Number.parseInt(since, 10);
 }
 
-function parseSyncPosition(text: unknown): DeviceSyncPosition {
+/** @throws TercetError `bad_request` */
+export function parseSyncPosition(text: unknown): DeviceSyncPosition {
   const [, basis, expires, since, from] =
     /^(\w+) (\d+) (\S{1,1100})(?: (\S+))?$/.exec(typeof text === 'string' ? text : '') ?? [];
   if (basis === undefined || since === undefined)
@@ -134,7 +147,12 @@ function parseSyncPosition(text: unknown): DeviceSyncPosition {
   return {
     basis,
     expiresMs: Number(expires),
-    since: since.replace(visitPattern, '').replace(strandedPattern, '').replace(partialFlag, ''),
+    since: since
+      .replace(visitPattern, '')
+      .replace(strandedPattern, '')
+      .replace(rulesPattern, '')
+      .replace(partialFlag, ''),
+    rules: rulesPattern.exec(since)?.[1],
     from,
     isPartial: since.includes(partialFlag),
     trail: { visits, strandedMs: stranded === undefined ? undefined : Number(stranded) },
@@ -152,6 +170,7 @@ export function formatSyncPosition(database: Database, position: DeviceSyncPosit
     ({ chapter, feed, ms, place }) => `~v${feed}.${place}.${Math.ceil(ms)}${chapter ? `_${chapter}` : ''}`,
   );
   if (trail.strandedMs !== undefined) texts.push(`~s${trail.strandedMs}`);
+  if (position.rules !== undefined) texts.push(`~r${position.rules}`);
   if (position.isPartial === true) texts.push(partialFlag);
   // A token can have further parts only behind the name of a feed.
   return `${basis} ${expiresMs} ${since === '0' ? '0-0' : since}${texts.join('')} ${from}`.trimEnd();

@@ -2,7 +2,7 @@
  * HTTP handler (routes.ts) of `POST /{db}/_sync`, by which an offline device pulls the changes after its position. Each
  * comes with its history and content, as a line of JSON.
  *
- *     {"position": …, "selector": …, "ids": […], "fine": true, "partial": true}   ─►   a header, then documents and checkpoints
+ *     {"position": …, "selector": …, "ids": […], "fine": true, "partial": true, "fields": true}   ─►   a header, then documents and checkpoints
  *
  * document/synced-document.ts has the lines. An answer is finite and holds no snapshot. The device asks again while there is
  * more, and then waits at `_news`. Documents that `ids` names come first, with their whole history.
@@ -22,12 +22,14 @@ import {
 import { failure } from '../../errors/errors.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
+import { deviceMergeRulesOf, mergeRulesForEarlierDevice } from '../devices/merge-rules.ts';
 import { createSyncRemovalInfoLookup } from '../devices/removed-documents.ts';
 import {
   type DeviceSyncPosition,
   decideDeviceSyncStart,
   formatSyncPosition,
   initialSyncPosition,
+  parseSyncPosition,
 } from '../devices/sync-position.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
@@ -66,6 +68,8 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
   const selector = ownJsonField(body, 'selector');
   const isWanted = await compileDocumentFilter(exchange, selector);
   const first = initialSyncPosition(exchange, database, selector);
+  const rules = deviceMergeRulesOf(database);
+  const knowsFields = ownJsonField(body, 'fields') === true;
   const [position, mayBePartial] = [ownJsonField(body, 'position'), ownJsonField(body, 'partial') === true];
   const { start, ...header } = await decideDeviceSyncStart(exchange, database, position, {
     ...first,
@@ -79,11 +83,18 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
     formatSyncPosition(database, { ...start, since }),
   );
   addLine(stream, {
-    ...rulesOf(database),
+    ...(knowsFields
+      ? { ...rules, nowMs: Math.floor(exchange.services.clock.now()) }
+      : mergeRulesForEarlierDevice(rules)),
     instance: databaseInstanceStartTime(exchange, database),
     ...header,
     isPartial: omitsDeletions || (mayBePartial && hasGraves && (header.anew || header.rewound)) || undefined,
   });
+  // A device of 0.4.0 merges the first documents of an answer by the rule that it has stored. So it forgets that rule first.
+  if (!knowsFields && rules?.fields && position !== undefined && parseSyncPosition(position).rules !== first.rules) {
+    addLine(stream, { position: formatSyncPosition(database, start), end: 'more' });
+    return stream.end();
+  }
   for (const id of ids) {
     await stream.throttle();
     const document = database.readSynced(id);
@@ -159,12 +170,6 @@ async function compileDocumentFilter({ tenant }: HttpExchange, selector: unknown
     }
     return false;
   };
-}
-
-function rulesOf(database: Database): Pick<SyncResponseFirstLine, 'isTimed' | 'rule'> {
-  const rule = database.resolver();
-  if (rule === 'last-write-wins') return { isTimed: true };
-  return rule === 'merge' || rule === 'text' ? { rule } : {};
 }
 
 function parseIds(ids: unknown): readonly string[] {

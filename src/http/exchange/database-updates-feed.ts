@@ -6,6 +6,7 @@
 
 import type { Databases } from '../../database/databases.ts';
 import type { RandomSource } from '../../runtime/ports.ts';
+import { watchDeviceMergeRules } from '../devices/merge-rules.ts';
 
 /** Deleted databases stay in the log too, so they need a limit of their own. */
 const deletedMax = 100_000;
@@ -24,17 +25,20 @@ export class DatabaseUpdatesFeed {
   #compactedLength = 0;
   readonly #listeners = new Set<() => void>();
   readonly #watchers = new Map<string, Set<(name: string) => void>>();
-  readonly #stop: () => void;
+  readonly #stops: readonly (() => void)[];
   #last = 0;
 
   constructor(databases: Databases, random: RandomSource) {
     this.#process = random.hex(6);
     for (const name of databases.names()) this.#record(name, 'created');
-    this.#stop = databases.onUpdate(({ name, kind }) => this.#record(name, kind));
+    this.#stops = [
+      databases.onUpdate(({ name, kind }) => this.#record(name, kind)),
+      watchDeviceMergeRules(databases, (name) => this.#tellWatchers(name)),
+    ];
   }
 
   close(): void {
-    this.#stop();
+    for (const stop of this.#stops) stop();
   }
 
   lastSequence(): string {
@@ -72,7 +76,7 @@ export class DatabaseUpdatesFeed {
     });
   }
 
-  /** Calls back for each update of one database. The returned function stops that. */
+  /** Calls back for each update of one database, and when its rules for merges change. The returned function stops that. */
   watch(name: string, watcher: (name: string) => void): () => void {
     const watchers = this.#watchers.get(name) ?? new Set();
     this.#watchers.set(name, watchers.add(watcher));
@@ -88,6 +92,10 @@ export class DatabaseUpdatesFeed {
     this.#latest.set(name, update);
     if (this.#ordered.push(update) > 2 * this.#compactedLength + 100) this.#compact();
     for (const listener of [...this.#listeners]) listener();
+    this.#tellWatchers(name);
+  }
+
+  #tellWatchers(name: string): void {
     for (const watcher of this.#watchers.get(name) ?? []) watcher(name);
   }
 
