@@ -172,13 +172,17 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
     return this.#databases.replication(database).reference !== undefined;
   }
 
-  async createDatabase(name: string, replication: ReplicationStrategyChoice): Promise<void> {
+  async createDatabase(
+    name: string,
+    replication: ReplicationStrategyChoice,
+    settings?: Partial<DatabaseSettings>,
+  ): Promise<void> {
     validateDatabaseName(name);
     this.log.requireLeading();
     const isAdopted = usesPullReplication(replication) && !this.isInCatalog(name);
     if (this.#databases.has(name) && !isAdopted) throw failure('file_exists');
     requireSatisfiableAckSettings(replication, undefined, this.#group.status().members);
-    await this.#limit.admit(name, () => this.#create(name, replication));
+    await this.#limit.admit(name, () => this.#create(name, replication, settings));
   }
 
   /** @param hasPassedBefore true for the rules of a template, which were checked when it was written */
@@ -195,11 +199,15 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
     await this.#create(name, { strategy: 'single-leader', ack: catalogWriteAckSettings });
   }
 
-  async #create(name: string, replication: ReplicationStrategyChoice): Promise<void> {
+  async #create(
+    name: string,
+    replication: ReplicationStrategyChoice,
+    settings?: Partial<DatabaseSettings>,
+  ): Promise<void> {
     const identity = this.#context.random.hex(8);
     const { members } = this.#group.status();
     const placed = assignInitialReplicaOwners(replication, { identity, members, place: this.#context.placeOwners });
-    await this.#commitCommand({ kind: 'create', name, incarnation: identity, replication: placed });
+    await this.#commitCommand({ kind: 'create', name, incarnation: identity, replication: placed, settings });
     // The log decides between two creations of one name. If the database was dropped since, nobody can tell whose it was.
     if (!this.#databases.has(name)) throw failure('write_outcome_unknown', droppedMeanwhile);
     if (clusterWideDatabaseIdentityOf(this.#databases, name) !== identity) throw failure('file_exists');

@@ -14,6 +14,7 @@ import {
   catalogEntryKey,
   catalogKeyRange,
   DatabaseKeyBuilder,
+  databaseKeyKinds,
   databaseKeyRange,
   databaseNameOfCatalogKey,
   droppedDatabaseKey,
@@ -30,6 +31,7 @@ import type { ServerDatabaseContext } from './context.ts';
 import type { Database } from './database.ts';
 import type { DatabaseReplicationConfig } from './model.ts';
 import { openDatabase } from './open-database.ts';
+import { type DatabaseSettings, defaultDatabaseSettings, encodeDatabaseSettings } from './settings.ts';
 import { restoreSettingsToNewUsersDb, saveSettingsOnUsersDbDrop } from './settings-document.ts';
 import { CompactionHolds } from './storage/compaction-holds.ts';
 import { CompactionQueue } from './storage/compaction-queue.ts';
@@ -229,14 +231,23 @@ export class Databases {
   }
 
   /** @throws TercetError illegal_database_name, file_exists */
-  create(name: string, options?: CreateDatabaseOptions): Promise<Database> {
+  create(name: string, options?: CreateDatabaseOptions, settings?: Partial<DatabaseSettings>): Promise<Database> {
     return this.#runExclusive(async () => {
       validateDatabaseName(name);
       if (this.#open.has(name)) throw failure('file_exists');
       const { random, store } = this.#context;
       const { number, taken } = this.#nextNumber();
       const record: CatalogRecord = { number, incarnation: random.hex(8), ...options };
-      await store.commit([taken, ...restoreSettingsToNewUsersDb(store, name, number), putRecord(name, record)]);
+      const operations = [taken, ...restoreSettingsToNewUsersDb(store, name, number), putRecord(name, record)];
+      if (settings !== undefined) {
+        const key = new DatabaseKeyBuilder(number).single(databaseKeyKinds.settings);
+        operations.push({
+          kind: 'put',
+          key,
+          value: encodeDatabaseSettings({ ...defaultDatabaseSettings, ...settings }),
+        });
+      }
+      await store.commit(operations);
       const database = await this.load(name, record);
       this.#notify({ name, kind: 'created' });
       return database;

@@ -9,6 +9,7 @@ import type { AdjustableLimits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { ReplicationStrategyChoice } from '../database/model.ts';
+import type { DatabaseSettings } from '../database/settings.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import type { TercetError } from '../errors/errors.ts';
 import type { ReplicationLinkMetrics } from '../replication/stream-progress.ts';
@@ -394,7 +395,11 @@ export interface ClusterServices extends LeadershipServices {
   /** Whether the group created the database. It is then on every node, and only the group can drop it. */
   isInCatalog(database: string): boolean;
   /** Runs on the leader only. Resolves once applied here. @throws TercetError `file_exists`, `illegal_database_name` */
-  createDatabase(name: string, replication: ReplicationStrategyChoice): Promise<void>;
+  createDatabase(
+    name: string,
+    replication: ReplicationStrategyChoice,
+    settings?: Partial<DatabaseSettings>,
+  ): Promise<void>;
   /** Asks the members whether a database may get the setting `fields`. @throws TercetError `not_implemented`, `service_unavailable` */
   requireFieldRuleSupport(): Promise<void>;
   /** Runs on the leader only. @throws TercetError `not_found` */

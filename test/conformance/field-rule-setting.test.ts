@@ -4,10 +4,12 @@
  */
 
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { runBackupCommand } from '../../src/cli/backup.ts';
 import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { Database } from '../../src/database/database.ts';
+import { failure } from '../../src/errors/errors.ts';
 import { runOn } from './backup-commands.ts';
 import { openWorld } from './replication-world.ts';
 import { openSharingWorld, type SharingWorld } from './sharing-world.ts';
@@ -115,6 +117,17 @@ test.each([
   await expect(embedded.setResolver('keep')).rejects.toThrow('cannot have `fields`');
 });
 
+test.each(replicationStrategyNames)(
+  'a %s database has its rules even if its creation ends half way',
+  async (strategy) => {
+    const failing = vi.spyOn(Database.prototype, 'setResolver').mockRejectedValue(failure('not_leader'));
+    onTestFinished(() => failing.mockRestore());
+    const answer = await world.as('root', `PUT /${strategy}-half`, { replication: { strategy, fields } });
+    expect(answer.json.error).toBe('write_outcome_unknown');
+    await expectEverywhere(`${strategy}-half`, 'merge', fields);
+  },
+);
+
 test('rules stand beside the resolver text, but not on its fields', async () => {
   await create('notes', { strategy: 'multi-leader', resolver: 'text' });
   await change('notes', { fields });
@@ -163,10 +176,9 @@ test('a template gives its rules to new databases, and a restore brings them bac
   await restore('--database', board, '--as', 'outside');
   await expectEverywhere('outside', 'siblings');
 
-  // The creation of a database is a step before its rules.
-  await create('half', { strategy: 'multi-leader' });
-  await restore('--database', 'multi-leader', '--as', 'half');
-  await expectEverywhere('half', 'merge', fields);
+  await create('unused', { strategy: 'multi-leader' });
+  await restore('--database', 'multi-leader', '--as', 'unused');
+  await expectEverywhere('unused', 'merge', fields);
 
   await change(board, { fields: other });
   expect(await restore('--database', board)).toContain('not the fields of the backup');

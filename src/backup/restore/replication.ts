@@ -87,7 +87,7 @@ export async function describeReplicationSettingsDiff(
 }
 
 /**
- * Gives the rules for fields to a database that the restore has not created, or whose creation has ended half way.
+ * Gives the rules for fields to an unused database that an admin or an app has created before the restore.
  * @returns a note if the database is in use, and so keeps its other rules
  */
 export async function restoreFieldRules(

@@ -7,6 +7,7 @@ import type { Database } from '../../database/database.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import { defaultReplicationStrategy } from '../../database/replication-default.ts';
+import { databaseSettingsFromResolver } from '../../database/settings.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
 import type { ReplicaOwnerReplacement } from '../../services/node-services.ts';
@@ -46,7 +47,8 @@ export async function handleCreateDatabase(exchange: HttpExchange): Promise<void
     const isOwn = parameters.read('strategy') === undefined && sharing?.isMadeBy(name, exchange.principal) === true;
     if (isOwn && sharing.mayBeShared(name)) return createFromTemplate(exchange, name);
     if (fields && !cluster.isInCatalog(name)) await cluster.requireFieldRuleSupport();
-    await cluster.createDatabase(name, wanted);
+    // A client that repeats this request after a failure finds the database, and would count votes without the rules.
+    await cluster.createDatabase(name, wanted, fields ? databaseSettingsFromResolver(resolver!, fields) : undefined);
   } else if (usesPullReplication(wanted)) await databases.create(name);
   else
     throw failure(

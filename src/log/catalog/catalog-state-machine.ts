@@ -222,7 +222,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
 
   async #create(
     reference: number,
-    { name, incarnation, replication: choice }: Extract<RaftCommand, { kind: 'create' }>,
+    { name, incarnation, replication: choice, settings }: Extract<RaftCommand, { kind: 'create' }>,
   ): Promise<void> {
     const { databases } = this.#context;
     const identity = databaseIdAfterForcedMembership(this.#forced, { reference, identity: incarnation, choice });
@@ -231,7 +231,7 @@ export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases
     if (databases.has(name) && databases.replication(name).reference !== undefined) return;
     if (this.replicaOf(descriptor) === undefined) {
       await this.freeName(name, usesPullReplication(choice) && this.#region() !== undefined ? identity : undefined);
-      await databases.create(name, this.createOptions(descriptor));
+      await databases.create(name, this.createOptions(descriptor), settings);
     } else await this.#adopt(descriptor);
     this.#names.set(reference, name);
   }
