@@ -43,7 +43,7 @@ export class ConflictError extends RequestError {
   declare readonly status: 409;
 }
 
-/** The schema of the database refuses a document, which was not sent. */
+/** The schema of the database refuses a document, or JSON cannot hold one of its values. The document was not sent. */
 export class SchemaError extends RequestError {
   declare readonly issues: readonly SchemaIssue[];
 

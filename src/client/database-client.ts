@@ -38,6 +38,7 @@ import { type DatabaseNameAndCallExecutor, findRemoteDocuments, listRemoteDocume
 import type { DocumentWriteQueue } from './document-write-queue.ts';
 import { followRemoteChanges, followRemoteQuery } from './feeds.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
+import { checkDocumentIsJson } from './json-checks.ts';
 import { checkCallOptions, writeCallOptionNames } from './options.ts';
 import { QuorumError } from './quorum-error.ts';
 import { generateAscendingId } from './random-ids.ts';
@@ -443,6 +444,7 @@ export class DatabaseClient<Body extends object> {
   /** The JSON of a document as it is now. @throws SchemaError */
   async #toCheckedJson(document: object): Promise<string> {
     const { calls } = this.#target;
+    checkDocumentIsJson(document);
     const text = calls.stringify(document) ?? 'null';
     if (this.#schema) await validateDocumentBySchema(this.#schema, calls.parse(text));
     return text;

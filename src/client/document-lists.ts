@@ -4,6 +4,7 @@ import type { ClientCallExecutor, ClientLibraryRequest } from './client-call-exe
 import { RequestError } from './client-errors.ts';
 import type { Call, Doc, Found, ListOptions, Page, Query } from './client-types.ts';
 import { readResponseLines } from './failover.ts';
+import { checkSelectorIsJson } from './json-checks.ts';
 import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from './options.ts';
 
 export interface DatabaseNameAndCallExecutor {
@@ -105,6 +106,7 @@ export function findRemoteDocuments<Body>(
   async function page(limit: number, after: string | undefined): Promise<Page<Body>> {
     checkCallOptions(call);
     refuseMisplacedOptions(query, `selector sort limit after ${couchQueryFields}`);
+    checkSelectorIsJson(query.selector);
     const from = after !== undefined && { bookmark: after, skip: undefined };
     const body = { selector: {}, ...query, limit, after: undefined, ...from };
     const request = { ...call, database, path: '/_find', body, isLong: true };

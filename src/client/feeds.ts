@@ -13,6 +13,7 @@ import {
   findRemoteDocuments,
   isDesignDocumentId,
 } from './document-lists.ts';
+import { checkSelectorIsJson } from './json-checks.ts';
 import { checkCallOptions, feedCallOptionNames } from './options.ts';
 import type { AuthHeaderAcrossRetries } from './tokens.ts';
 import { documentUrlPath } from './url-paths.ts';
@@ -33,6 +34,7 @@ export async function* followRemoteChanges<Body>(
   options: ChangesOptions,
 ): AsyncIterable<Change<Body>> {
   checkCallOptions(options, feedCallOptionNames);
+  checkSelectorIsJson(options.selector);
   const { designs = !target.calls.options.strict, includeDocuments, live, signal } = options;
   let left = options.limit ?? Infinity;
   if (!(left >= 0)) throw invalidCallError('limit must be 0 or more.');

@@ -26,6 +26,7 @@ import {
 } from '../leaderless/core/write-coordinator.ts';
 import { hasHttpStatus, isDefinitelyNotWritten, RequestError } from './client-errors.ts';
 import type { ClientReplicaSet } from './client-replica-set.ts';
+import { checkDocumentIsJson } from './json-checks.ts';
 import { QuorumError } from './quorum-error.ts';
 import type {
   DocumentToWrite,
@@ -52,6 +53,7 @@ export async function writeToReplicas(
   edit: DocumentToWrite,
   w: number,
 ): Promise<ClientQuorumWriteResult> {
+  checkDocumentIsJson(edit);
   return new WriteRound(replicaSet, edit, w).run();
 }
 

@@ -57,7 +57,7 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'] as const)('in a %s
   it('fails only the call that is at fault', async () => {
     const { notes } = await opened(settings);
     const calls = [notes.put({ _id: 'a' }), notes.put({ _id: 'b', _bad: 1 }), notes.put({ _id: 'c', n: 1n })];
-    expect(await outcomes(calls)).toMatchObject([{ id: 'a' }, { status: 400 }, { name: 'TypeError' }]);
+    expect(await outcomes(calls)).toMatchObject([{ id: 'a' }, { status: 400 }, { error: 'invalid_document' }]);
   });
 
   it('writes once when the answer is lost', async () => {

@@ -132,7 +132,7 @@ describe.each([
   ['a device', 'at once', counter((result) => result)],
   ['a device', 'later', counter(async (result) => result)],
 ] as const)('%s with a schema that answers %s', (kind, _, schema) => {
-  const bad = { n: Number.NaN };
+  const bad = { n: { toJSON: () => null } as never as number };
   async function open() {
     const name = `d${crypto.randomUUID()}`;
     await connect(node).createDatabase(name);

@@ -2,6 +2,7 @@
 
 import { ConflictError, invalidCallError, RequestError } from '../../client/client-errors.ts';
 import type { Call } from '../../client/client-types.ts';
+import { checkDocumentIsJson } from '../../client/json-checks.ts';
 import { checkCallOptions } from '../../client/options.ts';
 import { documentUrlPath } from '../../client/url-paths.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
@@ -30,6 +31,7 @@ export function validateAndSerializeDocument(document: unknown): string {
   if (!isJsonObject(document)) throw invalidCallError('Document must be a JSON object');
   const unknown = Object.keys(document).find((name) => unknownField.test(name));
   if (unknown) throw invalidCallError(`Bad special document member: ${unknown}`, 'doc_validation');
+  checkDocumentIsJson(document);
   const body = rethrowAsRequestError(() => canonicalDocumentBodyOf(JSON.parse(JSON.stringify(document))));
   if (3 * body.length > documentBytesMax && encodeUtf8(body).length > documentBytesMax)
     throw new RequestError(413, 'document_too_large', `The limit is ${documentBytesMax} bytes.`, 'did_not_happen');
