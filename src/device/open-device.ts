@@ -3,11 +3,13 @@
 import type { UserAccountHttpTransport } from '../client/accounts.ts';
 import { invalidCallError } from '../client/client-errors.ts';
 import type { Call } from '../client/client-types.ts';
+import { checkSelectorIsJson } from '../client/json-checks.ts';
 import { refuseMisplacedOptions } from '../client/options.ts';
 import { randomHex } from '../client/random-ids.ts';
 import { newSharedDatabaseName, parseSharedDatabaseName } from '../client/shared-database-names.ts';
 import type { SharedDatabase } from '../client/sharing-types.ts';
 import { basicAuthorization } from '../client/wire.ts';
+import { viewForOptions } from './database/database-views.ts';
 import { createDeviceDatabase } from './database/device-database.ts';
 import {
   type DeviceComponents,
@@ -39,7 +41,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   readonly key = randomHex();
   readonly #components: DeviceComponents;
   readonly #accountTransport: UserAccountHttpTransport;
-  readonly #opened: DeviceComponents['opened'] = new Map();
+  readonly #opened: DeviceComponents['opened'] = new Set();
   readonly #open = new AbortController();
   #signingOut = Promise.resolve();
   #sharing: DeviceSharingManager | undefined;
@@ -95,20 +97,14 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
 
   database<Body extends object>(name: string, options: DatabaseOptions<Body> = {}): DeviceDatabase<Body> {
     refuseMisplacedOptions(options, 'schema selector attachments create resolver upgrade');
-    const { onFault, sharing } = this.#components;
-    let opened = this.#openedAs(databaseNameAfterSignIn(this.user, name));
-    if (!opened) {
-      const added = new OpenedDeviceDatabase(this.#components, name, options);
-      opened = added as OpenedDeviceDatabase<unknown>;
-      this.#opened.set(opened, createDeviceDatabase(added) as never);
-      // A closed device must not open the database again.
-      added.subscribe(() => added.isClosed && !this.#open.signal.aborted && this.#opened.delete(opened!));
-      if (parseSharedDatabaseName(name))
-        sharing()
-          .then((loaded) => loaded.watch(opened!))
-          .catch(onFault);
-    }
-    return this.#opened.get(opened) as never;
+    checkSelectorIsJson(options.selector);
+    const opened = (this.#openedAs(databaseNameAfterSignIn(this.user, name)) ??
+      new OpenedDeviceDatabase(this.#components, name)) as OpenedDeviceDatabase<Body>;
+    opened.applyOptions(options);
+    this.#keepOpen(opened as OpenedDeviceDatabase<unknown>);
+    const view = viewForOptions(opened.views, options);
+    view.calls ??= createDeviceDatabase(opened, view) as never;
+    return view.calls as never;
   }
 
   newDatabase(template: string, id?: string): string {
@@ -197,12 +193,24 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   async close(): Promise<void> {
     await this.#flush();
     this.#open.abort();
-    for (const database of this.#opened.keys()) database.close();
+    for (const database of this.#opened) database.close();
     this.#components.tabs.close();
   }
 
+  #keepOpen(database: OpenedDeviceDatabase<unknown>): void {
+    const { onFault, sharing } = this.#components;
+    if (this.#opened.has(database)) return;
+    this.#opened.add(database);
+    // A closed device must not open the database again.
+    database.subscribe(() => database.isClosed && !this.#open.signal.aborted && this.#opened.delete(database));
+    if (parseSharedDatabaseName(database.givenName))
+      sharing()
+        .then((loaded) => loaded.watch(database))
+        .catch(onFault);
+  }
+
   #openedAs(name: string): OpenedDeviceDatabase<unknown> | undefined {
-    return [...this.#opened.keys()].find((each) => each.name === name);
+    return [...this.#opened].find((each) => each.name === name);
   }
 
   #checkSignInArguments(name: string | undefined): void {
@@ -225,10 +233,10 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     await this.#flush();
     if (this.#open.signal.aborted) return;
     this.#components.nodes.user = user;
-    for (const database of this.#opened.keys()) {
+    for (const database of this.#opened) {
       const name = databaseNameAfterSignIn(user, database.givenName);
       // A database that was made while nobody was signed in may become one that is open already.
-      if ([...this.#opened.keys()].some((each) => each !== database && each.givenName === name)) database.dispose();
+      if ([...this.#opened].some((each) => each !== database && each.givenName === name)) database.dispose();
       else database.start();
     }
     this.notify();
@@ -236,7 +244,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
 
   /** A draft that cannot be saved is in the journal. */
   #flush(): Promise<unknown> {
-    const flushes = [...this.#opened.keys()].flatMap(({ flushes }) => [...flushes]);
+    const flushes = [...this.#opened].flatMap(({ flushes }) => [...flushes]);
     return Promise.all(flushes.map((flush) => flush().catch(this.#components.onFault)));
   }
 

@@ -157,6 +157,22 @@ describe.each(engines)('%s', (engine) => {
       await shown(page, 'notes.sync').toMatchObject({ state: 'synced', isFilled: true });
     });
 
+  // skip: the messages between tabs do not depend on the engine.
+  it.runIf(engine === 'chromium')('syncs the documents of all tabs, when each has another selector', async () => {
+    const { name, remote, tab } = await app('&own=unused');
+    await remote.bulk([0, 1, 2].map((n) => ({ _id: `${n}`, n })));
+    const syncedIds = (options: object) => `(async (view) => {
+      await view.synced();
+      return Array.fromAsync(view.all(), ({ _id }) => _id);
+    })(device.database('${name}', ${JSON.stringify(options)}))`;
+    const first = await tab();
+    await signIn(first);
+    expect(await first.evaluate(syncedIds({ selector: { n: 0 } }))).toEqual(['0']);
+    expect(await (await tab()).evaluate(syncedIds({ selector: { n: 1 } }))).toEqual(['1']);
+    expect(await (await tab()).evaluate(syncedIds({}))).toEqual(['0', '1', '2']);
+    expect(await first.evaluate(syncedIds({ selector: { n: 0 } }))).toEqual(['0']);
+  });
+
   it('fills itself again when the browser deletes its storage, and keeps what an open tab has not sent', async () => {
     const { name, origin, remote, syncedTab } = await app();
     await remote.bulk(noise(5));

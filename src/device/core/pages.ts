@@ -20,6 +20,8 @@ export interface DeviceSyncMetadata
   readonly position?: string | undefined;
   /** The first sync has ended. This key and the next one are part of the stored format. */
   readonly isFilled?: boolean;
+  /** The JSON of each selector of the last complete pull. An empty text stands for all documents. Older releases store none. */
+  readonly selectors?: readonly string[] | undefined;
   /** In a first sync: the sequence at its beginning. */
   readonly refillsFrom?: number | undefined;
   /** Counts the occasions on which the node may have lost revisions; see lost-revisions.ts. */

@@ -32,6 +32,7 @@ export interface PulledDocumentBatch
   /** No pull has come to its end since the tab was opened or the connection broke. */
   readonly isResumed: boolean;
   readonly isShared?: boolean;
+  readonly selectors?: DeviceSyncMetadata['selectors'];
 }
 
 /**
@@ -96,7 +97,8 @@ export function replicaChangeFromPull(
       else if (isLeftOver)
         changed.set(id, hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearDeviceEntryRevisions(entry));
     }
-  const told = { clockOffsetMs, fields, isTimed, position, rule };
+  const selectors = end === 'all' ? pulled.selectors : facts.selectors;
+  const told = { clockOffsetMs, fields, isTimed, position, rule, selectors };
   const isSame = JSON.stringify({ ...facts, ...told, takenFrom: undefined }) === JSON.stringify(facts);
   if (changed.size === 0 && isSame) return undefined;
   const progress = end === 'all' ? { isFilled: true, refillsFrom: undefined, takenFrom: undefined } : { refillsFrom };

@@ -12,10 +12,12 @@ import type { OpenedDeviceDatabase } from './open-device-database.ts';
 export async function* followDeviceChanges<Body>(
   database: OpenedDeviceDatabase<Body>,
   options: ChangesOptions,
+  ofView: object | undefined,
 ): AsyncIterable<Change<Body>> {
   checkCallOptions(options, feedCallOptionNames);
   const { checkpoint, includeDocuments, live, selector, signal } = options;
   const matches = await compileDeviceSelector(selector);
+  const isInView = await compileDeviceSelector(ofView);
   const replica = await database.loaded();
   const { notes } = replica.options.storage;
   const key = `checkpoint ${replica.space}${checkpoint}`;
@@ -34,7 +36,7 @@ export async function* followDeviceChanges<Body>(
       const rev = winner?.rev ?? parseRevisionHistory(entry.history).leaves[0]?.revision;
       const doc = document ?? ({ _id: id, _rev: rev, _deleted: true } as unknown as NonNullable<typeof document>);
       since = entry.sequence + ending;
-      if (matches(doc)) {
+      if (matches(doc) && (!winner || isInView(doc))) {
         left -= 1;
         const documentFields = includeDocuments !== false && { document, ...(includeDocuments && { doc }) };
         yield { seq: since, id, changes: rev ? [{ rev }] : [], ...(!winner && { deleted: true }), ...documentFields };

@@ -2,6 +2,7 @@
 
 import { invalidCallError } from '../../client/client-errors.ts';
 import type { Query } from '../../client/client-types.ts';
+import { checkSelectorIsJson } from '../../client/json-checks.ts';
 import { parseFieldPath, valueAtFieldPath } from '../../document/json/field-paths.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
 import { compareCodeUnits } from '../../query/code-units.ts';
@@ -20,6 +21,7 @@ export interface CompiledDeviceQuery {
 
 export async function compileDeviceSelector(selector: object = {}): Promise<DocumentMatcher> {
   if (!isJsonObject(selector)) throw invalidCallError('Selector error: expected a JSON object');
+  checkSelectorIsJson(selector);
   // As on the way to a node, dates become texts and undefined fields vanish.
   const text = JSON.stringify(selector);
   const regex = text.includes('"$regex"') ? await import('../../query/regex.ts') : undefined;
@@ -29,10 +31,11 @@ export async function compileDeviceSelector(selector: object = {}): Promise<Docu
   );
 }
 
-export async function compileDeviceQuery<Body>(query: Query<Body>): Promise<CompiledDeviceQuery> {
+export async function compileDeviceQuery<Body>(query: Query<Body>, ofView?: object): Promise<CompiledDeviceQuery> {
+  const isInView = await compileDeviceSelector(ofView);
   const matches = await compileDeviceSelector(query.selector);
   const { compare, keyOf } = rethrowAsRequestError(() => compileOrder(query));
-  return { compare, keyOf: (document) => (matches(document) ? keyOf(document) : undefined) };
+  return { compare, keyOf: (document) => (isInView(document) && matches(document) ? keyOf(document) : undefined) };
 }
 
 function compileOrder<Body>({ after, sort = [] }: Query<Body>): CompiledDeviceQuery {

@@ -8,6 +8,7 @@ import { diffDocumentFields, type FieldValueOrMissing } from '../../document/mer
 import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
+import { compileDeviceSelector } from './compiled-query.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
 import { type IncomingDocumentWrite, parseDocumentWrite } from './writes.ts';
 
@@ -15,10 +16,16 @@ import { type IncomingDocumentWrite, parseDocumentWrite } from './writes.ts';
 export async function* followDeviceConflicts<Body>(
   database: OpenedDeviceDatabase<Body>,
   call: Call,
+  ofView: object | undefined,
 ): AsyncIterable<readonly Conflict<Body>[]> {
+  const matches = await compileDeviceSelector(ofView);
+  const isInView = (entry: DeviceDocumentEntry) =>
+    !ofView || deviceEntryLiveLeaves(entry).some((side) => matches(database.documentOf(entry.id, side)));
   let previous: Map<DeviceDocumentEntry, Conflict<Body>> | undefined;
   for await (const [{ pending }] of watchChangedDocumentIds(database, call)) {
-    const entries = [...pending.values()].filter(({ sides }) => sides > 1).sort((a, b) => b.sequence! - a.sequence!);
+    const entries = [...pending.values()]
+      .filter((entry) => entry.sides > 1 && isInView(entry))
+      .sort((a, b) => b.sequence! - a.sequence!);
     if (previous?.size === entries.length && entries.every((entry) => previous?.has(entry))) continue;
     previous = new Map(entries.map((entry) => [entry, previous?.get(entry) ?? conflictOf(database, entry)]));
     yield [...previous.values()];

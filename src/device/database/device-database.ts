@@ -11,6 +11,7 @@ import { discardUnsentRevisions, dismissRefusedEdit } from '../core/push-offers.
 import { browserGlobals } from '../ports/browser.ts';
 import type { DeviceDatabase, Permission, SyncStatus } from '../ports/device-types.ts';
 import type { DeviceSyncContext } from '../sync/sync-link.ts';
+import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import { createDeviceDocumentCalls, deviceDeadlineMsDefault } from './document-calls.ts';
 import { DocumentDraft } from './draft.ts';
 import { checkDeviceDocumentId, checkRefusedEditArgument, validateAndSerializeDocument } from './input-checks.ts';
@@ -20,7 +21,10 @@ import type { DatabaseSharingCalls } from './sharing.ts';
 /** A person waits for this answer before typing. */
 const permissionMs = 3_000;
 
-export function createDeviceDatabase<Body extends object>(database: OpenedDeviceDatabase<Body>): DeviceDatabase<Body> {
+export function createDeviceDatabase<Body extends object>(
+  database: OpenedDeviceDatabase<Body>,
+  view: DeviceDatabaseView,
+): DeviceDatabase<Body> {
   let status = database.status();
   let hasRequestedPersistence = false;
   database.subscribe(() => {
@@ -77,7 +81,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenedDevice
   }
 
   return {
-    ...createDeviceDocumentCalls(database),
+    ...createDeviceDocumentCalls(database, view),
     invite: lazyCall('invite'),
     withdraw: lazyCall('withdraw'),
     people: lazyCall('people'),
@@ -101,7 +105,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenedDevice
     sent: (call) => until(() => status.unsent === 0, call),
     synced: (call) => until(() => status.state === 'synced', call),
     async *liveConflicts(call = {}) {
-      yield* (await database.onDemand()).conflicts(database, call);
+      yield* (await database.onDemand()).conflicts(database, call, view.selector);
     },
 
     async mayWrite(document) {
@@ -118,7 +122,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenedDevice
 
     draft(id) {
       checkDeviceDocumentId(id);
-      return new DocumentDraft(database, id);
+      return new DocumentDraft(database, id, view);
     },
 
     async save(seen, fields) {
@@ -132,7 +136,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenedDevice
         wanted: validateAndSerializeDocument({ ...seen, ...fields }),
       };
       const store = database.writer();
-      await database.check(saving.wanted);
+      await checkBodyInView(view, saving.wanted);
       const { entry, rev } = await store((replica) => replica.save(saving));
       return database.documentOf(id, findDescendantLeaf(entry, rev)!);
     },

@@ -10,6 +10,7 @@ import { attachmentUrlPath } from '../../client/url-paths.ts';
 import { deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
+import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import {
   checkDeviceCallOptions,
   checkDeviceDocumentId,
@@ -25,10 +26,14 @@ type Calls<Body extends object> = Omit<Database<Body>, keyof DatabaseSharingCall
 
 export const deviceDeadlineMsDefault = 30_000;
 
-export function createDeviceDocumentCalls<Body extends object>(database: OpenedDeviceDatabase<Body>): Calls<Body> {
+export function createDeviceDocumentCalls<Body extends object>(
+  database: OpenedDeviceDatabase<Body>,
+  view: DeviceDatabaseView,
+): Calls<Body> {
+  const { selector } = view;
   const writeQueue = new DocumentWriteQueue();
   const entryOf = async (id: string) => (await database.loaded()).pages.entry(id);
-  const check = ({ body, deleted }: IncomingDocumentWrite) => deleted || database.check(body);
+  const check = ({ body, deleted }: IncomingDocumentWrite) => deleted || checkBodyInView(view, body);
 
   async function write(
     incoming: IncomingDocumentWrite,
@@ -108,11 +113,11 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenedD
       });
     },
 
-    all: (options = {}) => listDeviceDocuments(database, options),
-    find: (query, call = {}) => findDeviceDocuments(database, query as Query<Body>, call) as never,
-    live: (query, call = {}) => followDeviceQuery(database, query as Query<Body>, call) as never,
+    all: (options = {}) => listDeviceDocuments(database, options, selector),
+    find: (query, call = {}) => findDeviceDocuments(database, query as Query<Body>, call, selector) as never,
+    live: (query, call = {}) => followDeviceQuery(database, query as Query<Body>, call, selector) as never,
     async *changes(options = {}) {
-      yield* (await database.onDemand()).changes(database, options as ChangesOptions);
+      yield* (await database.onDemand()).changes(database, options as ChangesOptions, selector);
     },
     // Every query runs in memory, so an index has nothing to add.
     createIndex: async (_, options) => {
@@ -123,7 +128,8 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenedD
     setAccess: () => Promise.reject(unsupportedOnDeviceError('setAccess')),
 
     async *conflicts(call = {}) {
-      for await (const conflicts of (await database.onDemand()).conflicts(database, call)) return yield* conflicts;
+      for await (const conflicts of (await database.onDemand()).conflicts(database, call, selector))
+        return yield* conflicts;
     },
 
     async settle(conflict, choice, options) {

@@ -14,6 +14,7 @@ import { onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import type { Draft } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
+import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import { journalDraftSaves, readJournaledDraftSaves } from './draft-save-journal.ts';
 import { validateAndSerializeDocument } from './input-checks.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
@@ -27,6 +28,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   isErased = false;
   readonly ready: Promise<void>;
   readonly #database: OpenedDeviceDatabase<Body>;
+  readonly #view: DeviceDatabaseView;
   readonly #id: Id;
   readonly #name = randomHex(8);
   readonly #open = new AbortController();
@@ -39,10 +41,11 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   #lastSave: Promise<unknown>;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(database: OpenedDeviceDatabase<Body>, id: Id) {
+  constructor(database: OpenedDeviceDatabase<Body>, id: Id, view: DeviceDatabaseView) {
     super();
     database.checkUsable();
     this.#database = database;
+    this.#view = view;
     this.#id = id;
     this.#replica = database.link.replica;
     const { signal } = this.#open;
@@ -138,7 +141,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
     const [before, value] = [this.#seen, this.value];
     if (value === before) return;
     const [seen, wanted] = [validateAndSerializeDocument(before ?? {}), validateAndSerializeDocument(value)];
-    const checking = this.#database.check(wanted);
+    const checking = checkBodyInView(this.#view, wanted);
     if (checking) await checking;
     if (this.#seen !== before) return this.#queueChanges();
     this.#saves.push({ id: this.#id, rev: this.#rev, seen, wanted, step: [this.#name, ++this.#number] });

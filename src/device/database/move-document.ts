@@ -9,6 +9,7 @@ import type { SyncedRevision } from '../../document/synced-document.ts';
 import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { canonicalDocumentBodyOf } from '../core/edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
+import { checkBodyInView } from './database-views.ts';
 import { checkDeviceDocumentId, updateConflictError } from './input-checks.ts';
 import type { DeviceComponents, OpenedDeviceDatabase } from './open-device-database.ts';
 import { type IncomingDocumentWrite, writeDeviceDocuments } from './writes.ts';
@@ -24,7 +25,9 @@ interface Move {
 export async function moveDocumentToDatabase({ from, id, opened, target }: Move, call: Call): Promise<void> {
   checkDeviceDocumentId(id);
   checkCallOptions(call);
-  const [to, calls] = [...opened].find(([, each]) => each === target) ?? [];
+  const to = [...opened].find(({ views }) => views.some((each) => each.calls === target));
+  const view = to?.views.find((each) => each.calls === target);
+  const calls = view?.calls;
   if (!to || !calls || to === from) throw invalidCallError('The target must be another open database of this device.');
   const [storeCopy, storeDeletion] = [to.writer(), from.writer()];
   const [source, replica] = [await from.loaded(), await to.loaded()];
@@ -41,7 +44,7 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
     if (present && contentFingerprint(present) === contentFingerprint(original)) copied = present.rev;
     else {
       const body = presentBody(original);
-      await to.check(body);
+      await checkBodyInView(view, body);
       const attachments: IncomingDocumentWrite['attachments'][number][] = [];
       for (const stub of original.attachments ?? []) {
         const data = await loadAttachmentContent(from.link, id, stub, call);

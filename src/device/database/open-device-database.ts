@@ -2,7 +2,6 @@
 
 import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import type { Doc } from '../../client/client-types.ts';
-import { validateDocumentBySchema } from '../../client/schema.ts';
 import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
 import { clientDatabaseUrlPath } from '../../client/url-paths.ts';
 import { onAbort } from '../../client/waiting.ts';
@@ -12,7 +11,7 @@ import { unsentEditsFingerprint } from '../core/push-outbox.ts';
 import type { retryRefusedEdit } from '../core/retry-refused.ts';
 import { onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
-import type { DatabaseOptions, DeviceDatabase, Refused, SyncStatus } from '../ports/device-types.ts';
+import type { DatabaseOptions, Refused, SyncStatus } from '../ports/device-types.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
 import { clearDeviceReplica, transferAnonymousEdits } from '../storage/signed-in-user.ts';
@@ -23,6 +22,7 @@ import type { BrowserTabCoordinator } from '../sync/tab-coordinator.ts';
 import type { followDeviceChanges } from './changes.ts';
 import type { compileDeviceQuery } from './compiled-query.ts';
 import type { followDeviceConflicts, resolvingWriteOf } from './conflicts.ts';
+import { type DeviceDatabaseView, optionTextOf } from './database-views.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 import type { importPouchDbRevisions } from './foreign-revisions.ts';
 import { validateAndSerializeDocument } from './input-checks.ts';
@@ -33,8 +33,8 @@ import type { DeviceSharingManager } from './sharing.ts';
 export interface DeviceComponents extends Omit<DeviceReplicaOptions, 'database' | 'user'> {
   readonly nodes: DeviceHttpClient;
   readonly tabs: BrowserTabCoordinator;
-  /** The open databases of this tab, each with the object that the program has. */
-  readonly opened: Map<OpenedDeviceDatabase<unknown>, DeviceDatabase<object>>;
+  /** The open databases of this tab. */
+  readonly opened: Set<OpenedDeviceDatabase<unknown>>;
   readonly onDemand: () => Promise<LazyLoadedDeviceFunctions>;
   readonly sharing: () => Promise<DeviceSharingManager>;
 }
@@ -56,10 +56,14 @@ export function signedOutError(outcome: RequestError['writeOutcome']): RequestEr
   return new RequestError(401, 'unauthorized', 'Signed out.', outcome);
 }
 
+/** The options that all views of a database share. */
+const replicaOptionNames = ['attachments', 'create', 'resolver', 'upgrade'] as const;
+
 /** Listeners get the ids that have changed, which are none when only the status has. */
 export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly string[]> {
   /** These functions save the open drafts, and wait for the writes that are being stored. */
   readonly flushes = new Set<() => Promise<unknown>>();
+  readonly views: DeviceDatabaseView[] = [];
   readonly onDemand: DeviceComponents['onDemand'];
   readonly sharing: DeviceComponents['sharing'];
   /** As the program gave it. */
@@ -69,21 +73,34 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   link!: DeviceSyncContext;
   isClosed = false;
   readonly #components: DeviceComponents;
-  readonly #options: DatabaseOptions<Body>;
+  readonly #options: Pick<DatabaseOptions<Body>, (typeof replicaOptionNames)[number]> = {};
+  /** The JSON of the selectors that this tab and others have asked for. An empty text stands for all documents. */
+  #selectors: readonly string[] = [];
   readonly #refused = new WeakMap<RefusedDocumentVersion, Refused<Body>>();
   #isDisposed = false;
   #loopStatus!: SyncLoopStatus;
   #loading: Promise<void> | undefined;
   #running: AbortController | undefined;
 
-  constructor(components: DeviceComponents, name: string, options: DatabaseOptions<Body>) {
+  constructor(components: DeviceComponents, name: string) {
     super();
     this.#components = components;
     this.onDemand = components.onDemand;
     this.sharing = components.sharing;
     this.givenName = name;
-    this.#options = options;
-    this.start();
+  }
+
+  /** Takes the options of a call of `database`. The first one starts the sync. @throws RequestError 400 for one that differs */
+  applyOptions(options: DatabaseOptions<Body>): void {
+    const given = replicaOptionNames.filter((name) => options[name]);
+    const added = given.filter((name) => !this.#options[name]);
+    for (const name of given)
+      if (!added.includes(name) && optionTextOf(options[name]) !== optionTextOf(this.#options[name]))
+        throw invalidCallError(
+          `"${this.name}" is open with another "${name}". Give all calls the same, or close it first.`,
+        );
+    for (const name of given) Object.assign(this.#options, { [name]: options[name] });
+    this.#widen([JSON.stringify(options.selector) ?? ''], added.length > 0);
   }
 
   /** Begins again, for the present user. */
@@ -95,8 +112,11 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     this.#running?.abort();
     this.#running = new AbortController();
     const { signal } = this.#running;
+    const selectors = this.#selectors.map((text) => (text ? JSON.parse(text) : undefined));
     this.link = {
       ...this.#options,
+      selector: selectors.length > 1 ? { $or: selectors } : selectors[0],
+      selectors: this.#selectors,
       replica,
       nodes,
       signal,
@@ -113,7 +133,11 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     );
     onAbort(
       signal,
-      tabs.subscribe(({ kind, space }) => kind === 'written' && space === replica.space && catchUp()),
+      tabs.subscribe((message) => {
+        if (message.space !== replica.space) return;
+        if (message.kind === 'written') void catchUp();
+        if (message.kind === 'question') this.#widen(message.selectors);
+      }),
     );
     onWindowEvents(['pageshow', 'visibilitychange'], signal, () =>
       catchUp()
@@ -187,12 +211,6 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     };
   }
 
-  /** Only an asynchronous schema gives a promise. @throws SchemaError */
-  check(body: string): Promise<void> | void {
-    const { schema } = this.#options;
-    return schema && validateDocumentBySchema(schema, JSON.parse(body));
-  }
-
   documentOf(id: string, { attachments, body, rev }: SyncedRevision): Doc<Body> {
     const document = { _id: id, _rev: rev, ...JSON.parse(body) };
     if (attachments?.length)
@@ -233,9 +251,12 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     ).length;
     const delayed = this.#loopStatus.delayed?.filter(({ id }) => hasUnsentRevisions(replica.pages.entry(id))) ?? [];
     const reason = this.#loopStatus.reason ?? delayed[0]?.reason;
-    const { isFilled = false, position, refillsFrom } = replica.pages.facts;
+    const { isFilled = false, position, refillsFrom, selectors = [''] } = replica.pages.facts;
+    // Another tab may report `synced` before it has heard of this tab's selectors, or before this tab has read its pull.
+    const isPart = selectors[0] && !this.#selectors.every((each) => selectors.includes(each));
     const differs = unsent > 0 || refillsFrom !== undefined || open.some(({ isStale }) => isStale);
-    const isBusy = state === 'synced' ? differs || !isFilled : state === 'connecting' && position && !isFilled;
+    const isBusy =
+      state === 'synced' ? differs || isPart || !isFilled : state === 'connecting' && position && !isFilled;
     const refused = open.flatMap(({ id, refused = [] }) =>
       refused.map((version) => {
         const { error, reason, rev } = version;
@@ -261,6 +282,16 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     };
   }
 
+  /** Syncs the documents of further selectors too. Any tab may be the one that syncs, so all learn of them. */
+  #widen(more: readonly string[] = [], mustStart = false): void {
+    const all = [...new Set([...this.#selectors, ...more])].sort();
+    const selectors = all[0] ? all : [''];
+    if (this.isClosed || (!mustStart && JSON.stringify(selectors) === JSON.stringify(this.#selectors))) return;
+    this.#selectors = selectors;
+    this.start();
+    this.#components.tabs.post({ kind: 'question', space: this.link.replica.space, selectors });
+  }
+
   async #load(link: DeviceSyncContext): Promise<void> {
     const { onFault, tabs } = this.#components;
     const { replica } = link;
@@ -274,6 +305,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     const syncing = tabs.elect({
       space: replica.space,
       signal: link.signal,
+      selectors: this.#selectors,
       isAble: () => !replica.lost,
       onStatus: (loopStatus) => this.#setLoopStatus(loopStatus),
       work(signal, show) {
@@ -298,10 +330,21 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   }
 
   #replicaOf(user: string | undefined): DeviceReplica {
-    const { resolver, upgrade } = this.#options;
-    const upgradedBodyOf =
-      upgrade && ((id: string, version: SyncedRevision) => validateAndSerializeDocument(this.documentOf(id, version)));
-    return new DeviceReplica({ ...this.#components, user, database: this.name, resolver, upgradedBodyOf });
+    const options = this.#options;
+    const upgraded = (id: string, version: SyncedRevision) =>
+      validateAndSerializeDocument(this.documentOf(id, version));
+    return new DeviceReplica({
+      ...this.#components,
+      user,
+      database: this.name,
+      // A later call of `database` may give these.
+      get resolver() {
+        return options.resolver;
+      },
+      get upgradedBodyOf() {
+        return options.upgrade && upgraded;
+      },
+    });
   }
 
   #setLoopStatus(loopStatus: SyncLoopStatus): void {

@@ -1,4 +1,7 @@
-/** Runs an app's `all`, `find` and `live` queries over the in-memory documents of the browser's offline replica. */
+/**
+ * Runs an app's `all`, `find` and `live` queries over the in-memory documents of the browser's offline replica.
+ * `ofView` is the selector with which the app has opened the database.
+ */
 
 import type { Call, Doc, Found, ListOptions, Query } from '../../client/client-types.ts';
 import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from '../../client/options.ts';
@@ -27,15 +30,18 @@ const sliceMs = 12;
 export async function* listDeviceDocuments<Body>(
   database: OpenedDeviceDatabase<Body>,
   options: ListOptions,
+  ofView: object | undefined,
 ): AsyncIterable<Doc<Body>> {
   checkCallOptions(options, listCallOptionNames);
   const { descending, endKey, inclusiveEnd = true, limit, skip, startKey } = options;
   const compare = (a: string, b: string) => (descending ? -1 : 1) * compareCodeUnits(a, b);
+  const view = ofView && (await (await database.onDemand()).query({}, ofView));
   const entries = [...(await database.loaded()).pages.entries.values()].filter(
-    ({ id, sides }) =>
+    ({ id, sides, versions }) =>
       sides > 0 &&
       compare(id, startKey ?? id) >= 0 &&
-      (endKey === undefined || compare(id, endKey) < Number(inclusiveEnd)),
+      (endKey === undefined || compare(id, endKey) < Number(inclusiveEnd)) &&
+      (!view || view.keyOf(database.documentOf(id, versions[0]!))),
   );
   for (const { id, versions } of entries
     .sort((a, b) => compare(a.id, b.id))
@@ -50,9 +56,10 @@ export function findDeviceDocuments<Body>(
   database: OpenedDeviceDatabase<Body>,
   query: Query<Body>,
   call: Call,
+  ofView: object | undefined,
 ): Found<Body> {
   async function first(limit: number | undefined): Promise<readonly Row<Body>[]> {
-    for await (const rows of matchingRows(database, query, call)) return rows.slice(0, limit);
+    for await (const rows of matchingRows(database, query, call, ofView)) return rows.slice(0, limit);
     throw call.signal?.reason ?? new Error('The device is closed.');
   }
   return {
@@ -71,9 +78,10 @@ export async function* followDeviceQuery<Body>(
   database: OpenedDeviceDatabase<Body>,
   query: Query<Body>,
   call: Call,
+  ofView: object | undefined,
 ): AsyncIterable<readonly Doc<Body>[]> {
   let previous: readonly Doc<Body>[] | undefined;
-  for await (const rows of matchingRows(database, query, call)) {
+  for await (const rows of matchingRows(database, query, call, ofView)) {
     const documents = rows.slice(0, query.limit).map(({ document }) => document);
     if (previous?.length === documents.length && previous.every((each, at) => each === documents[at])) continue;
     previous = documents;
@@ -86,10 +94,11 @@ async function* matchingRows<Body>(
   database: OpenedDeviceDatabase<Body>,
   query: Query<Body>,
   call: Call,
+  ofView: object | undefined,
 ): AsyncIterable<readonly Row<Body>[]> {
   refuseMisplacedOptions(query, 'selector sort limit after');
-  const isPlain = query.selector === undefined && !query.sort && !query.after;
-  const { compare, keyOf } = isPlain ? byId : await (await database.onDemand()).query(query);
+  const isPlain = !ofView && query.selector === undefined && !query.sort && !query.after;
+  const { compare, keyOf } = isPlain ? byId : await (await database.onDemand()).query(query, ofView);
   const present = new Map<string, Row<Body>>();
   const outdated = new Set<Row<Body>>();
   const added: Row<Body>[] = [];

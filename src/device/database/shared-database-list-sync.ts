@@ -240,7 +240,7 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
     for (const { name, right } of databases)
       if (current ? rights[name] !== right : !rights[name]) changes[name] = right;
     // The device may have a database that it never saw listed. A server admin has such databases by right, so a node must also deny it.
-    const denied = [...this.#options.opened.keys()].filter((each) => each.status().state === 'denied');
+    const denied = [...this.#options.opened].filter((each) => each.status().state === 'denied');
     const lost = new Set(current ? [...Object.keys(rights), ...denied.map(({ name }) => name)] : []);
     for (const { name } of databases) lost.delete(name);
     const doubted: string[] = [];
@@ -270,7 +270,7 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
 
   #opened(name: string): OpenedDeviceDatabase<unknown> | undefined {
     if (this.#signal.aborted) return undefined;
-    return [...this.#options.opened.keys()].find((each) => each.name === name);
+    return [...this.#options.opened].find((each) => each.name === name);
   }
 
   #replicaOf(database: string): DeviceReplica {

@@ -38,7 +38,10 @@ export interface DeviceOptions extends Pick<ClientOptions, 'credentials' | 'fetc
 
 /** The options of a device's `database`. */
 export interface DatabaseOptions<Body> extends SchemaOptions<Body> {
-  /** The device gets only the documents that match this Mango selector, and forgets others once their edits are sent. All tabs need the same one. */
+  /**
+   * Lists, queries and conflicts show only the documents that match this Mango selector. The device forgets others once their edits
+   * are sent, unless another call or tab has opened them.
+   */
   readonly selector?: SelectorWithUntypedValues<NoInfer<Body>>;
   /** `all` fetches attachments in the background. By default they come when they are asked for. */
   readonly attachments?: 'all';
@@ -61,7 +64,11 @@ export interface Device extends Watched {
   readonly key: string;
   /** The owner of the replica. The name stays while the device is offline, and when the login expires. */
   readonly user: string | undefined;
-  /** Opens a database and keeps it in sync. The same name gives the same object, with the options of the first call. */
+  /**
+   * Opens a database and keeps it in sync. Equal options give the same object. Another `selector` or `schema` gives another view of
+   * the same replica, and a call without a schema keeps an earlier one. The other options hold for all views, and `close` closes them all.
+   * @throws RequestError 400 when `attachments`, `create`, `resolver` or `upgrade` differs from that of an earlier call
+   */
   database<Body extends object = Record<string, unknown>>(
     name: string,
     options?: DatabaseOptions<Body>,

@@ -61,7 +61,7 @@ export async function pullDocumentsIntoDevice(
 }
 
 async function store(
-  { createIfNew, replica, signal }: DeviceSyncContext,
+  { createIfNew, replica, selectors, signal }: DeviceSyncContext,
   progress: PullProgress,
   { askedMs, ids, position }: PullRequest,
   lines: AsyncIterable<string>,
@@ -81,7 +81,11 @@ async function store(
     await replica.change((pages) => {
       fits = pages.facts.position === position && !signal.aborted;
       return fits
-        ? replicaChangeFromPull(pages, { ...pulled, isShared: Boolean(createIfNew) }, replica.writeContext(pulled))
+        ? replicaChangeFromPull(
+            pages,
+            { ...pulled, isShared: Boolean(createIfNew), selectors },
+            replica.writeContext(pulled),
+          )
         : undefined;
     }, 'relaxed');
     ({ position } = pulled);

@@ -7,6 +7,8 @@ import type { recoverFromLostAttachments } from './lost-attachments.ts';
 import type { createMissingDatabase } from './missing-database.ts';
 
 export interface DeviceSyncContext extends Pick<DatabaseOptions<unknown>, 'attachments' | 'create' | 'selector'> {
+  /** The JSON of the selectors of which `selector` is the union. */
+  readonly selectors: readonly string[];
   readonly replica: DeviceReplica;
   readonly nodes: DeviceHttpClient;
   /** The database's part of a URL. */

@@ -15,12 +15,15 @@ import type { SyncLoopStatus } from './sync-loop.ts';
 /** Tabs of other releases read these keys. `question` asks the holder for its status, and `standing` answers. */
 type Message =
   | { readonly kind: 'session'; readonly user: string | undefined; readonly space?: undefined }
-  | { readonly kind: 'written' | 'question' | 'farewell'; readonly space: string }
+  | { readonly kind: 'written' | 'farewell'; readonly space: string }
+  | { readonly kind: 'question'; readonly space: string; readonly selectors?: SingleTabTask['selectors'] }
   | { readonly kind: 'standing'; readonly space: string; readonly standing: SyncLoopStatus; readonly sinceMs: number };
 
 interface SingleTabTask {
   readonly space: string;
   readonly signal: AbortSignal;
+  /** The holder must sync the documents of these too. */
+  readonly selectors?: readonly string[];
   readonly onStatus: (loopStatus: SyncLoopStatus) => void;
   /** A tab that has lost its storage falls silent, so that another one becomes the holder. */
   readonly isAble: () => boolean;
@@ -124,14 +127,18 @@ export class BrowserTabCoordinator extends SimpleEventEmitter<Message> {
   }
 
   /** A lock passes to a hidden tab by itself, so that tab need not keep asking. */
-  #watchHolder({ onStatus, signal, space }: SingleTabTask, probesWhenHidden: boolean, onSilence: () => void): void {
+  #watchHolder(
+    { onStatus, selectors, signal, space }: SingleTabTask,
+    probesWhenHidden: boolean,
+    onSilence: () => void,
+  ): void {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const next = (step: () => void, ms: number) => {
       clearTimeout(timer);
       if (probesWhenHidden || !browserGlobals.document?.hidden) timer = setTimeout(step, ms);
     };
     const probe = () => {
-      this.post({ kind: 'question', space });
+      this.post({ kind: 'question', space, selectors });
       next(onSilence, answerMs);
     };
     const stop = this.subscribe((message) => {
