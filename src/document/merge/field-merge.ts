@@ -14,7 +14,6 @@
 
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
-import { amountOfValue } from './counter-amounts.ts';
 import { type FieldRuleName, type FieldRuleScope, noFieldRules } from './field-rules.ts';
 import {
   buildObjectVersionVector,
@@ -30,7 +29,7 @@ import {
   versionedFieldNamesOf,
   versionedSubfieldOf,
 } from './field-versions.ts';
-import { isTallyable, joinTallies, type TalliedSide } from './tallies.ts';
+import { isTallyable, joinTallies, type TalliedSide, type TalliedValue } from './tallies.ts';
 import { latestWriteTime, type WriteTimes } from './write-times.ts';
 
 /** The revisions in which a field has one value. All objects count as one value. */
@@ -54,15 +53,16 @@ export function fieldValueComparisonKey(value: unknown): string {
 /**
  * The values that stay, at least one, in the order of the fields.
  * @param dropped writes whose side a person has deleted. They lose to a value that they are in conflict with
+ * @param isCumulative whether a value is made of all its writes, as a sum is. Only one that has seen them all replaces it
  */
 export function survivingFieldValues(
   fields: readonly VersionedField[],
   dropped: readonly FieldVersionVector[] = [],
-  keyOf = ({ value }: VersionedField) => fieldValueComparisonKey(value),
+  isCumulative = false,
 ): readonly RevisionsSharingFieldValue[] {
   const byKey = new Map<string, VersionedField[]>();
   for (const field of fields) {
-    const key = keyOf(field);
+    const key = isCumulative ? cumulativeKeyOf(field) : fieldValueComparisonKey(field.value);
     if (!byKey.has(key)) byKey.set(key, []);
     byKey.get(key)!.push(field);
   }
@@ -75,6 +75,7 @@ export function survivingFieldValues(
   const stays = ({ heads, knows }: (typeof views)[number]) => {
     // A value that was replaced itself replaces nothing. So vectors that contradict each other make a conflict.
     const newer = views.filter((other) => other.heads.length === 0 || !other.heads.every(knows));
+    if (isCumulative) return !newer.some((other) => other.heads.length > 0 && heads.every(other.knows));
     // A field without heads was never there, or its removal is forgotten.
     if (heads.length === 0) return views.every((other) => other.heads.every(knows));
     return heads.some((head) => !newer.some((other) => other.knows(head)));
@@ -84,6 +85,7 @@ export function survivingFieldValues(
   const isDropped = createSeenWritePredicate(dropped.flatMap(({ heads }) => heads));
   const chosen = unseen.filter(({ vector }) => !vector.heads.every(isDropped));
   const live = chosen.length > 0 ? chosen : unseen;
+  if (isCumulative) return live;
   const replaced = groups.filter((group) => !live.includes(group)).map(({ vector }) => vector);
   return live.map((group) => ({ ...group, vector: mergeVersionVectors([group.vector], replaced) }));
 }
@@ -99,18 +101,23 @@ function createHasSeenPredicate({
 
 /** Gives the fields whose tallies can be compared one value and one vector. The others stay as they are. */
 export function joinTalliedFields(fields: readonly VersionedField[], rule: FieldRuleName): readonly VersionedField[] {
-  const joins: { readonly fields: VersionedField[]; joined: TalliedSide }[] = [];
+  const joins: { readonly fields: VersionedField[]; readonly tests: TalliedSide['hasSeen'][]; joined: TalliedValue }[] =
+    [];
   for (const field of fields) {
-    if (field.vector.tally === undefined || !isTallyable(rule, field.value)) continue;
-    const own = { ...field, tally: field.vector.tally };
-    const isJoined = joins.some((join) => {
-      const joined = joinTallies(join.joined, own);
-      if (joined) join.joined = { ...join.joined, tally: joined.tally, value: joined.value };
-      return joined && join.fields.push(field);
-    });
-    const members = [field];
-    const descendsFrom = (writeId: FieldWriteId) => members.some((each) => each.descendsFrom(writeId));
-    if (!isJoined) joins.push({ fields: members, joined: { ...own, descendsFrom } });
+    const { value, vector } = field;
+    if (vector.tally === undefined || !isTallyable(rule, value)) continue;
+    const own = { value, tally: vector.tally, hasSeen: createHasSeenPredicate({ vector, fields: [field] }) };
+    let isJoined = false;
+    for (const join of joins) {
+      const hasSeen = (writeId: FieldWriteId) => join.tests.some((test) => test(writeId));
+      const joined = joinTallies({ ...join.joined, hasSeen }, own);
+      if (joined === undefined) continue;
+      [join.joined, isJoined] = [joined, true];
+      join.fields.push(field);
+      join.tests.push(own.hasSeen);
+      break;
+    }
+    if (!isJoined) joins.push({ fields: [field], tests: [own.hasSeen], joined: own });
   }
   const results = new Map<VersionedField, JoinedField>();
   for (const { fields: members, joined } of joins) {
@@ -122,8 +129,8 @@ export function joinTalliedFields(fields: readonly VersionedField[], rule: Field
 }
 
 /** Two counters that have come to one number by different writes do not agree: each lacks the other's difference. */
-function counterKeyOf({ value, vector }: VersionedField): string {
-  const writes = amountOfValue(value) === undefined ? [] : vector.heads.map((head) => splitFieldWriteId(head)[0]);
+function cumulativeKeyOf({ value, vector }: VersionedField): string {
+  const writes = isJsonObject(value) ? [] : vector.heads.map((head) => splitFieldWriteId(head)[0]);
   return [fieldValueComparisonKey(value), ...writes.sort()].join(' ');
 }
 
@@ -237,8 +244,9 @@ interface FieldMergeContext {
 
 function choiceOf(fields: readonly VersionedField[], context: FieldMergeContext): Choice {
   const { contested, dropped, scope, times } = context;
-  const joined = scope.hasTallies ? joinTalliedFields(fields, scope.rule) : fields;
-  const surviving = survivingFieldValues(joined, dropped, scope.rule === 'counter' ? counterKeyOf : undefined);
+  const isCumulative = fields.some(({ value }) => isTallyable(scope.rule, value));
+  const joined = isCumulative ? joinTalliedFields(fields, scope.rule) : fields;
+  const surviving = survivingFieldValues(joined, dropped, isCumulative);
   const groups = scope.rule === 'latest' && surviving.length > 1 ? latestFieldValues(surviving, times) : surviving;
   const choices = groups.map((group) => [group, choiceInGroup(group, context)] as const);
   if (choices.length === 1) return choices[0]![1];
@@ -273,7 +281,7 @@ function choiceInGroup({ key, vector, fields }: RevisionsSharingFieldValue, cont
     const listed = chosen.map(([name, field]) => [name, field.vector] as const);
     const built = buildObjectVersionVector(vector, sources, value, listed);
     if (!isTallyable(scope.rule, value)) return { value, vector: built };
-    // Equal values may have tallies that cannot be joined. Each side then keeps its own.
+    // Tallies of the same writes may have begun at different revisions. Each side then keeps its own.
     const { tally } = (fields.find(({ descendsFrom }) => descendsFrom === revisionKey) ?? fields[0]!).vector;
     return { value, vector: { ...built, tally } };
   };

@@ -85,6 +85,14 @@ it('counts the edits of PouchDB, also from a compacted revision, and leaves its 
   expect(sides.map(({ n, title }) => `${n} ${title}`).sort()).toEqual(['14 a', '14 b']);
 });
 
+it('leaves a conflict where two nodes got edits of PouchDB in different portions', () => {
+  const node = created({ n: 0 });
+  const [pouch, other] = [pouchOf(node), copyOf(node)];
+  other.pull(pouch.change({ n: 1 })).change({ n: 11 });
+  node.pull(pouch.change({ n: 0 }));
+  expect(node.pull(other).resolveConflicts().sides).toHaveLength(2);
+});
+
 it('counts a thousand writers of a nested counter, who arrive one by one and in a crowd', () => {
   const node = created({ a: { b: { n: 0 } } });
   const writers = Array.from({ length: 1_000 }, () => copyOf(node).change({ a: { b: { n: 1 } } }));
@@ -103,13 +111,14 @@ it('keeps one entry for a writer, however long two replicas are apart', () => {
 });
 
 it('folds old writers, counts a replica that has seen them, and leaves a conflict with one that has not', () => {
-  const node = Object.assign(created({ n: 0 }), { revisionsLimit: 5 });
-  const vote = (replica: MergingTestReplica, key: string) =>
-    replica.put({ n: (replica.sides[0]!.n as number) + 1 }, undefined, { key }) && replica.resolveConflicts();
+  const node = created({ n: 0 });
+  const pouch = pouchOf(node);
   const away = new Map<number, MergingTestReplica>();
-  for (let n = 0; n < 1_520; n++) {
-    if (n === 100 || n === 1_400) away.set(n, vote(copyOf(node), 'away') as MergingTestReplica);
-    vote(node, String(n));
+  // Each edit of PouchDB counts as a writer.
+  for (let n = 1; n <= 1_520; n++) {
+    pouch.change({ n });
+    if (n % 100 === 0 || n === 1_520) node.pull(pouch);
+    if (n === 100 || n === 1_400) away.set(n, copyOf(node).change({ n: n + 1 }));
   }
   expect(fieldVersionsOf(node)).toContain('folded');
   expect(node.pull(away.get(1_400)!).resolveConflicts().sides).toEqual([{ n: 1_521 }]);

@@ -91,8 +91,8 @@ export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
   const bodies = typeof rule === 'string' ? [] : live.map(parseRevisionBody);
   const text = typeof rule === 'string' || !bodies.every(rule.isTextFieldMergeable) ? undefined : rule;
   const comparable = comparableSides(live, history, text?.omitTextFields ?? ((value) => value));
-  if (comparable.length < 2) return () => ({ kind: 'kept' });
-  const sides = history.rules ? withRules(comparable, history) : comparable;
+  const sides = history.rules && comparable.length > 1 ? withRules(comparable, history) : comparable;
+  if (sides.length < 2) return () => ({ kind: 'kept' });
   const chosen = sides.map(({ leaf }) => leaf);
   const chosenBodies = chosen.map((leaf) => bodies[live.indexOf(leaf)]!);
   const texts = text && planTextFieldMerge(text, chosen, chosenBodies, history);
@@ -178,9 +178,9 @@ function comparableSides(
 function withRules(sides: readonly Side[], history: DocumentHistoryReader): readonly Side[] {
   if (sides[0]!.vector === emptyVersionVector) return sides;
   const given = sides.map((side) => [side.leaf.revision, side, side.stored !== side.vector] as const);
-  return ruledMergeSides(history, given).map((vector, at) => {
+  return ruledMergeSides(history, given).flatMap((vector, at) => {
     const [, side, isTraced] = given[at]!;
-    return { ...side, vector, stored: isTraced ? side.stored : vector };
+    return vector ? [{ ...side, vector, stored: isTraced ? side.stored : vector }] : [];
   });
 }
 

@@ -67,7 +67,7 @@ export function fieldVersionsForForeignRevision(
   if (own === undefined) return undefined;
   const isKnown = (ancestor: RevisionId) => withInitialFieldVersions(history, ancestor) !== undefined;
   const vector = rules ? ruledForeignRevision(history, [revision, own], { isTraced: !brought, isKnown }) : own.vector;
-  return encodeFieldVersions({ dropped: brought ? undefined : droppedBy(history, revision), ...vector });
+  return vector && encodeFieldVersions({ dropped: brought ? undefined : droppedBy(history, revision), ...vector });
 }
 
 /** The writes that a deletion resolves, if it ends one side of a conflict. */

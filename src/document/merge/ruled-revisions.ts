@@ -13,7 +13,13 @@ import type { FieldWriteIdOptions } from './edit-field-versions.ts';
 import { wasMadeUnderFieldRules } from './field-rule-flags.ts';
 import { documentRuleScope } from './field-rules.ts';
 import { type FieldVersions, writeIdOfRevision } from './field-versions.ts';
-import { withCountersOfOutline, withStartingTallies, withTalliesAfterEdit, withTalliesLost } from './tallied-fields.ts';
+import {
+  formatTallies,
+  withAllTalliesWritten,
+  withCountersOfOutline,
+  withStartingTallies,
+  withTalliesAfterEdit,
+} from './tallied-fields.ts';
 import {
   type DocumentHistoryReader,
   deriveFieldVersionsFromAncestors,
@@ -67,12 +73,15 @@ interface ForeignRevisionOptions {
   readonly isKnown: (ancestor: RevisionId) => boolean;
 }
 
-/** For a revision whose author has recorded no tallies, or whose tallies were dropped on the way. */
+/**
+ * For a revision whose author has recorded no tallies. Undefined when he has, and they were dropped on the way: its edits may
+ * be counted elsewhere already, so it waits for a replica that has them, or for a person.
+ */
 export function ruledForeignRevision(
   history: DocumentHistoryReader,
   [revision, own]: Versioned,
   { isKnown, isTraced }: ForeignRevisionOptions,
-): FieldVersions {
+): FieldVersions | undefined {
   const { digest, graph, rules, timeOf } = history;
   const edits: RevisionGraphNode[] = [];
   let start = findRevisionGraphNode(graph, revision);
@@ -85,41 +94,41 @@ export function ruledForeignRevision(
   const parents = ancestor ? [asRuledParent(history, id, ancestor)] : [];
   const [writeId, ...skipped] = edits.map((edit) => writeIdOfRevision(edit.revision, digest)) as [string, ...string[]];
   const isFlagged = edits.some((edit) => wasMadeUnderFieldRules(edit.revision));
-  const isPlain =
-    !isFlagged && !start?.deleted && edits.every(({ deleted, parents }) => !deleted && parents.length < 2);
+  const isPlain = !isFlagged && !start?.deleted && edits.every((edit) => !edit.deleted && edit.parents.length < 2);
   const scope = documentRuleScope(rules);
-  const vector =
-    isFlagged && isTraced
-      ? withTalliesLost(own, scope, writeId)
-      : withTalliesAfterEdit(own, isPlain ? parents : [], scope, { writeId, skipped });
+  const counted = withTalliesAfterEdit(own, isPlain ? parents : [], scope, { writeId, skipped });
+  const hidesEdits = isTraced && skipped.length > 0;
+  const recorded = hidesEdits
+    ? withAllTalliesWritten({ ...own, vector: counted }, scope, { writeId, skipped })
+    : counted;
+  const vector = withStartingTallies({ ...own, vector: recorded }, recorded, [revision, writeId], scope);
+  if (isFlagged && isTraced && formatTallies(vector) !== '') return undefined;
   // Traced vectors ascribe the writes of skipped edits to the last one, which was made later.
   const ms = !isTraced || (isPlain && skipped.length === 0) ? timeOf?.(revision) : undefined;
   const earlier = parents.map((parent) => parent.vector);
   return withWriteTimes(vector, timesAfterEdit(earlier, writeId, ms));
 }
 
-/** The field versions of the sides of a merge, with tallies for all counters and sets. */
+/** The field versions of the sides of a merge, with tallies for all counters and sets. Undefined for a side that must wait. */
 export function ruledMergeSides(
   history: DocumentHistoryReader,
   sides: readonly (readonly [...Versioned, isTraced: boolean])[],
-): FieldVersions[] {
+): (FieldVersions | undefined)[] {
   const { digest, graph, rules } = history;
-  let fork: string | undefined;
   const revisions = sides.map(([revision]) => revision);
+  let fork: string | undefined;
   const isKnown = (ancestor: RevisionId) => {
     fork ??= findCommonAncestorRevision(graph, revisions);
     return ancestor === fork;
   };
   return sides.map(([revision, own, isTraced]) => {
     const stored = readStoredFieldVersions(history, revision);
-    if (generationOf(revision) === 1) return asRuledParent(history, revision, own).vector;
-    if (stored?.times) {
-      // Vectors that were traced from a new origin ascribe all writes since then to this revision.
-      const isDated = !isTraced || isKnown(findRevisionGraphNode(graph, revision)!.parents[0]!);
-      return { ...asRuledParent(history, revision, own).vector, times: isDated ? stored.times : {} };
-    }
-    const vector = ruledForeignRevision(history, [revision, own], { isKnown, isTraced });
-    const writeId = writeIdOfRevision(revision, digest);
-    return withStartingTallies({ ...own, vector }, vector, [revision, writeId], documentRuleScope(rules));
+    const isFirst = generationOf(revision) === 1;
+    if (!isFirst && !stored?.times) return ruledForeignRevision(history, [revision, own], { isKnown, isTraced });
+    const ruled = asRuledParent(history, revision, own);
+    if (isFirst || !isTraced) return ruled.vector;
+    // Vectors that were traced from a new origin know only the difference to it, which hides all edits in between.
+    if (isKnown(findRevisionGraphNode(graph, revision)!.parents[0]!)) return { ...ruled.vector, times: stored?.times };
+    return withAllTalliesWritten(ruled, documentRuleScope(rules), { writeId: writeIdOfRevision(revision, digest) });
   });
 }

@@ -116,15 +116,16 @@ function hasBorrowedWrites({ descendsFrom, vector }: VersionedField, parents: re
   return listVersionVectorWriteIds(vector).some((writeId) => !isInherited(writeId) && !descendsFrom(writeId));
 }
 
-/**
- * For a revision that has lost its tallies on the way. Its edits may cancel each other out, so it counts as a writer of all its
- * counters and sets, also of those that look unchanged.
- */
-export function withTalliesLost(own: VersionedDocument, scope: FieldRuleScope, writeId: FieldWriteId): FieldVersions {
-  return mapTalliedFields(own, [], scope, ({ vector }) => ({
-    heads: [writeId],
-    past: truncateFieldWriteHistory(listVersionVectorWriteIds(vector).filter((each) => !each.startsWith(writeId))),
-  }));
+/** Unknown edits may cancel each other out, so their revision counts as a writer also of counters and sets that look unchanged. */
+export function withAllTalliesWritten(
+  own: VersionedDocument,
+  scope: FieldRuleScope,
+  { skipped = [], writeId }: TalliedEdit,
+): FieldVersions {
+  return mapTalliedFields(own, [], scope, ({ vector }) => {
+    const earlier = listVersionVectorWriteIds(vector).filter((each) => !each.startsWith(writeId));
+    return { ...vector, heads: [writeId], past: truncateFieldWriteHistory([...earlier, ...skipped]) };
+  });
 }
 
 /** An outline has a hash in place of each value. The counters that kept their tallies get their numbers back. */

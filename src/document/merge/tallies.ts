@@ -175,9 +175,9 @@ function foldedThrough(tally: Tally, generation: number): Tally {
   return { ...tally, start: formatAmount(start), folded: [Math.max(through, generation), checksum], runs: kept };
 }
 
-/** A side of a join, with a test for the edits from which its revision was made. */
+/** A side of a join, with a test for the edits that its revision is known to come from. */
 export interface TalliedSide extends TalliedValue {
-  readonly descendsFrom: (writeId: FieldWriteId) => boolean;
+  readonly hasSeen: (writeId: FieldWriteId) => boolean;
 }
 
 /** The value that has the edits of both. Undefined when the tallies cannot be compared (invariant 2). */
@@ -211,7 +211,7 @@ function newerRunsOf({ tally }: TalliedSide, other: TalliedSide): FieldWriteId[]
   for (const [entry, stored] of Object.entries(tally.runs)) {
     const lead = generationOfEntry(entry) - generationOfEntry(known.get(runOf(entry)) ?? '0');
     if (lead === 0 && other.tally.runs[entry] !== stored) return undefined;
-    if (lead > 0 && other.descendsFrom(entry)) return undefined;
+    if (lead > 0 && other.hasSeen(entry)) return undefined;
     if (lead > 0) newer.push(entry);
   }
   return newer;
