@@ -87,10 +87,8 @@ export class LocalReplicationEndpoint implements ReplicationEndpoint {
   }
 
   async readMergeSettings(): Promise<MergeSettings> {
-    const { databases, name } = this.#options;
     const database = this.#database();
-    const resolver = databases.replication(name).settings?.resolver ?? database.resolver();
-    return { resolver, fields: database.fieldRules() };
+    return { resolver: database.resolver(), fields: database.fieldRules() };
   }
 
   async readCheckpoint(id: string): Promise<ReplicationCheckpoint | undefined> {

@@ -21,8 +21,8 @@ const waitOptions = { timeout: 40_000, interval: 50 };
 const design = { views: { all: { map: 'function (doc) { emit(doc._id); }' } } };
 const switches = {
   ledger: ['strategy=multi-leader', { strategy: 'single-leader' }],
-  carts: ['strategy=multi-leader', { strategy: 'leaderless', n: 2 }],
-  notes: ['strategy=leaderless&n=2', { strategy: 'multi-leader' }],
+  carts: ['strategy=multi-leader', { strategy: 'leaderless', n: 2, fields: { votes: 'counter' } }],
+  notes: ['strategy=leaderless&n=2', { strategy: 'multi-leader', fields: { labels: 'set' } }],
 } as const;
 const names = Object.keys(switches) as (keyof typeof switches)[];
 

@@ -24,7 +24,7 @@ export interface LeaderlessSettings {
   readonly pr: number;
   readonly pw: number;
   readonly quorum: QuorumStrictness;
-  /** Whether siblings stay, or are resolved in the same way on every replica. */
+  /** Whether siblings stay, or are resolved in the same way on every replica. Rules for fields override it, so ask `Database.resolver()`. */
   readonly resolver: 'siblings' | 'last-write-wins' | 'merge';
   /** Whether a write is kept for an owner that did not answer. */
   readonly hints: boolean;
