@@ -30,7 +30,7 @@ export interface Databases extends DeprecatedOfDatabases {
   /** Makes a multi-leader database that belongs to this node alone. @throws `illegal_database_name`, `file_exists` */
   create(name: string): Promise<Database>;
   /** @deprecated The options are the engine's. `connect(node).createDatabase` chooses a strategy. */
-  create(...all: Parameters<EngineDatabases['create']>): Promise<Database>;
+  create(name: string, options?: Parameters<EngineDatabases['create']>[1]): Promise<Database>;
   /** Deletes a database that belongs to this node alone. @throws `not_found`, also for a database of the cluster */
   delete(name: string): Promise<void>;
   /** Calls back for every created, changed or deleted database. The returned function stops that. An error of the listener goes to the log. */
@@ -147,7 +147,7 @@ interface DeprecatedOfDatabase {
   /** @deprecated */ revisionsLimit: EngineDatabase['revisionsLimit'];
   /** @deprecated */ security: EngineDatabase['security'];
   /** @deprecated */ setPurgedInfosLimit: EngineDatabase['setPurgedInfosLimit'];
-  /** @deprecated */ setResolver: (resolver: ReturnType<EngineDatabase['resolver']>) => Promise<void>;
+  /** @deprecated */ setResolver(resolver: Parameters<EngineDatabase['setResolver']>[0]): Promise<void>;
   /** @deprecated */ setRevisionsLimit: EngineDatabase['setRevisionsLimit'];
   /** @deprecated */ setSecurity: EngineDatabase['setSecurity'];
   /** @deprecated */ settleConflicts: EngineDatabase['resolveConflicts'];
