@@ -15,6 +15,7 @@ import { databaseCreationBody } from './database-creation-body.ts';
 import { DocumentWriteQueue } from './document-write-queue.ts';
 import { JsonHttpClient } from './json-http-client.ts';
 import { checkCallOptions, extractUrlCredentials, refuseMisplacedOptions } from './options.ts';
+import { PreviousWrites } from './previous-writes.ts';
 import { newSharedDatabaseName } from './shared-database-names.ts';
 import { createJsonRequester, followSharedDatabases } from './shared-databases-feed.ts';
 import { catchHandlerForStatus, fetchOwnUserName, redeemInvitation } from './sharing-requests.ts';
@@ -104,6 +105,7 @@ export class TercetClient {
       calls,
       watcher: new DatabaseChangeWatcher(calls, tabs),
       writeQueue: new DocumentWriteQueue(),
+      previousWrites: new PreviousWrites(calls.session),
       batcher: new ClientCallBatcher(calls),
     };
   }

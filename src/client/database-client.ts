@@ -40,6 +40,7 @@ import { followRemoteChanges, followRemoteQuery } from './feeds.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
 import { checkDocumentIsJson } from './json-checks.ts';
 import { checkCallOptions, writeCallOptionNames } from './options.ts';
+import type { PreviousWrites } from './previous-writes.ts';
 import { QuorumError } from './quorum-error.ts';
 import { generateAscendingId } from './random-ids.ts';
 import { validateDocumentBySchema } from './schema.ts';
@@ -64,6 +65,7 @@ export interface DatabaseClientDependencies {
   readonly watcher: DatabaseChangeWatcher;
   readonly writeQueue: DocumentWriteQueue;
   readonly batcher: ClientCallBatcher;
+  readonly previousWrites: PreviousWrites;
 }
 
 type Named = { readonly _id?: Id; readonly _rev?: unknown };
@@ -454,8 +456,14 @@ export class DatabaseClient<Body extends object> {
     checkCallOptions(options, writeCallOptionNames);
     const { _id, _rev } = document;
     const body = await this.#toCheckedJson(document);
-    const { calls, database, batcher } = this.#target;
-    if (!calls.mayBatch) return this.#write({ ...request, body }, options);
+    const { calls, database, batcher, previousWrites } = this.#target;
+    const writeAlone = (alone: ClientLibraryRequest, call: WriteOptions) =>
+      _rev === undefined || call.idempotencyKey !== undefined
+        ? this.#write(alone, call)
+        : previousWrites.write(database, _id, (key) =>
+            this.#write(alone, key ? { ...call, idempotencyKey: key } : call),
+          );
+    if (!calls.mayBatch) return writeAlone({ ...request, body }, options);
     // A multi-leader node fails the whole request while it cannot find the `_rev` of one row.
     const isRow = isPlain(document) && (_rev === undefined || calls.session.isSingleLeader(database));
     const batched = await batcher.write(database, _id, isRow ? body : undefined, options);
@@ -463,7 +471,7 @@ export class DatabaseClient<Body extends object> {
     // Sent again, the write could come after a later one of its document, and succeed.
     if (row?.error === 'conflict' && !mayHaveArrived)
       throw new ConflictError(409, row.error, row.reason!, 'did_not_happen');
-    if (!row?.rev) return this.#write({ ...request, body, login, mayHaveArrived }, left ?? options);
+    if (!row?.rev) return writeAlone({ ...request, body, login, mayHaveArrived }, left ?? options);
     if (calls.options.strict) requireQuorum(row, response!);
     return row as Written;
   }

@@ -95,11 +95,15 @@ export class ReplicaHttpClient {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Makes a revision of the edit. Every replica that has the edit's base makes the same revision of it. */
-  async edit(document: DocumentToWrite): Promise<ReplicaEditResponse> {
+  /**
+   * Makes a revision of the edit. Every replica that has the edit's base makes the same revision of it.
+   * @param key tells the edit from an equal one, in a database with `fields`
+   */
+  async edit(document: DocumentToWrite, key: string): Promise<ReplicaEditResponse> {
     const by = this.name;
     try {
-      const { rev, stamp } = await this.#json<Written>('PUT', documentUrlPath(document._id), { body: document });
+      const request = { query: { write_key: key }, body: document };
+      const { rev, stamp } = await this.#json<Written>('PUT', documentUrlPath(document._id), request);
       return { kind: 'made', by, revision: rev, stamp };
     } catch (error) {
       if (!hasHttpStatus(error, 409)) return { kind: isDefinitelyNotWritten(error) ? 'refused' : 'unknown', by, error };

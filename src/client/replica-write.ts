@@ -28,6 +28,7 @@ import { hasHttpStatus, isDefinitelyNotWritten, RequestError } from './client-er
 import type { ClientReplicaSet } from './client-replica-set.ts';
 import { checkDocumentIsJson } from './json-checks.ts';
 import { QuorumError } from './quorum-error.ts';
+import { randomHex } from './random-ids.ts';
 import type {
   DocumentToWrite,
   DocumentWithRevisionPath,
@@ -60,6 +61,7 @@ export async function writeToReplicas(
 class WriteRound {
   readonly #replicaSet: ClientReplicaSet;
   readonly #edit: DocumentToWrite;
+  readonly #key = randomHex();
   readonly #w: number;
   readonly #attempts = new Map<string, Promise<ReplicaEditResponse>>();
   readonly #errors = new Map<string, unknown>();
@@ -142,7 +144,7 @@ class WriteRound {
   #attempt(replica: ReplicaHttpClient): Promise<ReplicaEditResponse> {
     const known = this.#attempts.get(replica.name);
     if (known !== undefined) return known;
-    const attempt = this.#replicaSet.timed(replica.name, replica.edit(this.#edit)).then((answer) => {
+    const attempt = this.#replicaSet.timed(replica.name, replica.edit(this.#edit, this.#key)).then((answer) => {
       if (answer.kind !== 'made') this.#errors.set(answer.by, answer.error);
       return answer;
     });

@@ -21,8 +21,12 @@ import {
   type RevisionId,
   revisionGenerationMax,
 } from '../../document/graph/revision.ts';
-import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
-import { revisionDigestUnderRules } from '../../document/merge/field-rule-flags.ts';
+import {
+  countRevisionsAboveGeneration,
+  findRevisionGraphNode,
+  type RevisionGraph,
+} from '../../document/graph/revision-graph.ts';
+import { differsOnlyInFieldRuleFlag, revisionDigestUnderRules } from '../../document/merge/field-rule-flags.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, KeepAttachmentEdit } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
@@ -139,8 +143,9 @@ export function findIdempotentEditOutcome(
     if (base !== undefined && findRevisionGraphNode(graph, base) === undefined) continue;
     const made = buildRevisionFromEdit(batch, head, { edit, base }, settings);
     if (made.kind === 'failed' && made.error === retryAfterValidationError) return { ...made, id: edit.id };
-    if (made.kind === 'failed' || findRevisionGraphNode(graph, made.revision) === undefined) continue;
-    const { revision } = made;
+    if (made.kind === 'failed') continue;
+    const revision = findWithOrWithoutRules(graph, made.revision);
+    if (revision === undefined) continue;
     // A lost leader made the revision, and other writes overtook it before it came back. It is in the history, but the
     // document has never shown it.
     const tombstone = overtakenRevisionTombstoneId(
@@ -153,6 +158,14 @@ export function findIdempotentEditOutcome(
     return { kind: 'written', id: edit.id, revision };
   }
   return undefined;
+}
+
+/** The setting `fields` may have come or gone since the first attempt of an edit. */
+function findWithOrWithoutRules({ nodes }: RevisionGraph, wanted: RevisionId): RevisionId | undefined {
+  const generation = generationOf(wanted);
+  return nodes
+    .slice(countRevisionsAboveGeneration(nodes, generation), countRevisionsAboveGeneration(nodes, generation - 1))
+    .find(({ revision }) => differsOnlyInFieldRuleFlag(revision, wanted))?.revision;
 }
 
 /** The tombstone that keeps the content of an overtaken revision; see late-revision.ts. */

@@ -23,3 +23,9 @@ export function revisionDigestUnderRules(digest: DigestFunction, rules: FieldRul
 export function wasMadeUnderFieldRules(revision: RevisionId): boolean {
   return revision.startsWith(flag, revision.indexOf('-') + 1 + flagStart);
 }
+
+/** Whether two ids are equal, or stand for one edit that was made once with rules and once without. */
+export function differsOnlyInFieldRuleFlag(a: RevisionId, b: RevisionId): boolean {
+  const at = a.indexOf('-') + 1 + flagStart;
+  return a.slice(0, at) === b.slice(0, at) && a.slice(at + flag.length) === b.slice(at + flag.length);
+}

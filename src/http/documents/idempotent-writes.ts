@@ -10,13 +10,17 @@ import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
 import { failure, type TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import type { SessionConsistencyService } from '../../services/sessions.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { withCoordinatorKey, withFollowedWrite } from '../request/idempotency.ts';
 
 /** @throws TercetError `write_outcome_unknown`, ... */
 export function writeEditsIdempotently(
   exchange: HttpExchange,
   database: Database,
-  edits: readonly DocumentEdit[],
+  given: readonly DocumentEdit[],
 ): Promise<EditOutcome[]> {
+  const isMadeByAll = exchange.writeOptions.coordinator === 'client' && database.leaderless && database.fieldRules();
+  const keyed = isMadeByAll ? given.map((edit, index) => withCoordinatorKey(exchange, edit, index)) : given;
+  const edits = withFollowedWrite(exchange, keyed);
   const write = (some: readonly DocumentEdit[]) => database.edit(some, exchange.writeOptions);
   const sessions = sessionsForRetry(exchange, database);
   if (sessions === undefined) return write(edits);

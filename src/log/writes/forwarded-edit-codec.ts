@@ -9,7 +9,7 @@
  *                         u8 2, code, reason (refused: it has no outcome) or u8 3 (busy: not begun)
  *             u8 0 │ code │ reason                          the whole was refused
  *
- * The length of a text stands before its UTF-8 bytes.
+ * The length of a text stands before its UTF-8 bytes. A key may end with a space and the revision that the edit follows.
  */
 
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
@@ -57,15 +57,16 @@ const noReceipt = 0xffff;
 export function encodeForwardedEdits({ reference, name, onBehalfOf, ack, edits }: ForwardedEditsRequest): Uint8Array {
   const { followers = noFollowers, onTimeout, policy, timeoutMs = -1 }: Partial<RequestedAckSettings> = ack ?? {};
   let bytesMax = fixedBytes + bytesPerUnit * (name.length + onBehalfOf.length);
-  for (const { id, body } of edits) bytesMax += fixedBytes + bytesPerUnit * id.length + body.length;
+  for (const { id, body, follows = '' } of edits)
+    bytesMax += fixedBytes + bytesPerUnit * (id.length + follows.length) + body.length;
   const writer = new ByteWriter(bytesMax).u48(reference).utf8(name).utf8(onBehalfOf);
   writer.u8(policies.indexOf(policy)).u8(followers === 'majority' ? majorityOfFollowers : followers);
   writer.u8(timeouts.indexOf(onTimeout)).f64(timeoutMs).u16(edits.length);
-  for (const { id, base, idempotencyKey, deleted, body } of edits) {
+  for (const { id, base, idempotencyKey = '', follows, deleted, body } of edits) {
     writer
       .utf8(id)
       .utf8(base ?? '')
-      .utf8(idempotencyKey ?? '')
+      .utf8(follows === undefined ? idempotencyKey : `${idempotencyKey} ${follows}`)
       .u8(deleted ? 1 : 0)
       .u32(body.length)
       .bytes(body);
@@ -91,7 +92,9 @@ function readEdit(reader: ByteReader): DocumentEdit {
   const [id, baseText, key, deleted] = [reader.utf8(), reader.utf8(), reader.utf8(), reader.u8() === 1];
   const body = reader.bytes(reader.u32());
   const base = baseText === '' ? undefined : revisionIn(baseText);
-  return { id, base, deleted, body, attachments: [], idempotencyKey: key === '' ? undefined : key };
+  const [idempotencyKey, follows] = key.split(' ');
+  const edit = { id, base, deleted, body, attachments: [], idempotencyKey: idempotencyKey || undefined };
+  return follows === undefined ? edit : { ...edit, follows: revisionIn(follows) };
 }
 
 export function encodeForwardedEditResponses(responses: readonly ForwardedEditResponse[]): Uint8Array {
