@@ -104,6 +104,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
   TERCET_LAB_SEEDS: ['60', 'simulation/laboratory/', 'console/laboratory/experiment/'],
   TERCET_LARGE: [
     'yes',
+    'test/conformance/field-rules.',
     'test/conformance/many-databases.',
     'test/conformance/returning-follower.',
     'test/end-to-end/limits.',

@@ -1,6 +1,11 @@
 /** Tracks the replicas' latencies and running work for the leaderless quorum reads and writes that a client runs. */
 
-import type { DocumentWithRevisionPath, ReplicaHttpClient, ReplicaLeafDocument } from './replica-http-client.ts';
+import {
+  type DocumentWithRevisionPath,
+  hasTallies,
+  type ReplicaHttpClient,
+  type ReplicaLeafDocument,
+} from './replica-http-client.ts';
 
 /** The weight of earlier answers in a replica's usual time; the latest answer has the rest. */
 const smoothingFactor = 0.7;
@@ -43,7 +48,7 @@ export class ClientReplicaSet {
 
   /** The document with the contents of its attachments, which a read of leaves lacks, so that it can be sent on. */
   whole({ document, from }: ReplicaLeafDocument): Promise<DocumentWithRevisionPath> | DocumentWithRevisionPath {
-    if (document._attachments === undefined) return document;
+    if (document._attachments === undefined && !hasTallies(document)) return document;
     return this.replica(from).revision(document._id, document._rev);
   }
 

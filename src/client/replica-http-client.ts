@@ -4,7 +4,8 @@
  */
 
 import type { RevisionPath } from '../document/document.ts';
-import { parseRevision, type RevisionId } from '../document/graph/revision.ts';
+import { generationOf, parseRevision, type RevisionId } from '../document/graph/revision.ts';
+import { wasMadeUnderFieldRules } from '../document/merge/field-rule-flags.ts';
 import type { RevisionWithPath } from '../leaderless/core/replica-leaves.ts';
 import { hasHttpStatus, isDefinitelyNotWritten, RequestError } from './client-errors.ts';
 import type { HttpRequestOptions, JsonHttpClient } from './json-http-client.ts';
@@ -16,6 +17,9 @@ export interface DocumentToWrite {
   readonly _deleted?: boolean;
 }
 
+/** The key of a revision's tallies. They travel beside the document, and its JSON leaves a symbol out. */
+const originKey = Symbol('origin');
+
 /** One revision with its history, in the form that CouchDB's replicators use. */
 export interface DocumentWithRevisionPath {
   readonly _id: string;
@@ -25,6 +29,7 @@ export interface DocumentWithRevisionPath {
   /** The time at which the revision was made, as a replica reported it. */
   readonly _stamp?: object;
   readonly _attachments?: object;
+  readonly [originKey]?: object | undefined;
 }
 
 /** A leaf, and the replica that reported it. */
@@ -121,8 +126,10 @@ export class ReplicaHttpClient {
    * long for one request, they are sent one by one.
    */
   async insertTogether(documents: readonly DocumentWithRevisionPath[]): Promise<void> {
-    if (documents.length === 1) return this.insert(documents[0]!);
-    const body = { new_edits: false, docs: documents };
+    const origins = documents.map((document) => document[originKey] ?? null);
+    const hasOrigins = origins.some((origin) => origin !== null);
+    if (documents.length === 1 && !hasOrigins) return this.insert(documents[0]!);
+    const body = { new_edits: false, docs: documents, ...(hasOrigins && { origins }) };
     const failed = await this.#json<readonly FailedRow[]>('POST', '_bulk_docs', { body }).catch((error: unknown) => {
       if (hasHttpStatus(error, 413)) return undefined;
       throw error;
@@ -135,7 +142,12 @@ export class ReplicaHttpClient {
 
   /** One revision with its history and the contents of its attachments. */
   async revision(id: string, revision: string): Promise<DocumentWithRevisionPath> {
-    return this.#json('GET', documentUrlPath(id), { query: { rev: revision, revs: true, attachments: true } });
+    const query = { rev: revision, revs: true, attachments: true };
+    const document = await this.#json<DocumentWithRevisionPath>('GET', documentUrlPath(id), { query });
+    if (!hasTallies(document)) return document;
+    const request = { query: { origins: true }, body: { docs: [{ id, rev: revision }] } };
+    const { results } = await this.#json<{ results: { docs: { origin?: object }[] }[] }>('POST', '_bulk_get', request);
+    return { ...document, [originKey]: results[0]?.docs[0]?.origin };
   }
 
   /** The leaves that the replica has of a document; none when it does not know the document. */
@@ -174,6 +186,11 @@ export class ReplicaHttpClient {
     const options = { body, query: { ...query, coordinator: 'client' }, signal: AbortSignal.timeout(this.#timeoutMs) };
     return this.#requests.json(method, `${this.#path}/${path}`, options);
   }
+}
+
+/** Such a revision counts only by its tallies, which `open_revs` does not show. */
+export function hasTallies({ _rev }: DocumentWithRevisionPath): boolean {
+  return wasMadeUnderFieldRules(_rev as RevisionId) && generationOf(_rev as RevisionId) > 1;
 }
 
 function toLeafDocument(document: DocumentWithRevisionPath, from: string): ReplicaLeafDocument {

@@ -511,12 +511,12 @@ export class Database {
 
   /** Undefined when the document does not exist or is deleted. */
   explainConflict(id: string): ConflictExplanation | undefined {
-    return explainConflict(this.#records, id);
+    return explainConflict({ ...this.#records, rules: this.fieldRules() }, id);
   }
 
   /** As {@link explainConflict}, without holding up the main thread. */
   showConflict(id: string, tenant: Tenant): Promise<FormattedConflictExplanation | undefined> {
-    return explainConflictForResponse(this.#records, id, tenant);
+    return explainConflictForResponse({ ...this.#records, rules: this.fieldRules() }, id, tenant);
   }
 
   history(id: string, limit: number): DocumentRevisionHistory | undefined {

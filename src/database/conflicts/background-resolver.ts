@@ -192,7 +192,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
 
   async #resolve(id: string, pass: Pass): Promise<void> {
     const head = this.#database.preview((batch) => batch.head(id));
-    if (head === undefined || isGivenUp(pass, head)) return;
+    if (head === undefined || isGivenUp(pass, head) || this.#policySelector.lacksFieldRulesOf(head)) return;
     try {
       const left = pass.policy.joinsAllSides
         ? await this.#readInSlices(head, pass.policy.rule)
@@ -279,7 +279,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
       const head = batch.policy === pass.policy ? batch.head(id) : undefined;
       // The write of a design document forbids merges. If it is refused, no commit and no new pass follow.
       if (batch.policy !== pass.policy) this.#deferred.add(id);
-      result = head && work(batch, head);
+      result = head && !batch.lacksFieldRulesOf(head) ? work(batch, head) : undefined;
     };
     const database = this.#database;
     await database.gate.pass(() => this.#writePath.rework?.(id, inBatch) ?? database.submitPastGate(inBatch));

@@ -14,9 +14,13 @@ import {
   type RevisionGraph,
 } from '../../document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
-import { editTimeOfHlcStamp, type HlcStamp } from '../../document/hlc-stamp.ts';
+import { clockSkewMsMax, editTimeOfHlcStamp, type HlcStamp } from '../../document/hlc-stamp.ts';
 import { FieldWriteIdAllocator, type FieldWriteIdOptions } from '../../document/merge/edit-field-versions.ts';
-import { type RevisionBodyAndAttachments, writeIdOfRevision } from '../../document/merge/field-versions.ts';
+import {
+  type RevisionBodyAndAttachments,
+  withoutFutureTimes,
+  writeIdOfRevision,
+} from '../../document/merge/field-versions.ts';
 import {
   fieldVersionsAfterCompaction,
   fieldVersionsForForeignRevision,
@@ -25,6 +29,7 @@ import {
 import type { DocumentHistoryReader } from '../../document/merge/traced-field-versions.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
+import type { RevisionWriteSettings } from '../writing/apply-writes.ts';
 import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import { writeBatchCostMax, writeCostWeights } from '../writing/write-batch-cost.ts';
@@ -72,16 +77,22 @@ export function fieldVersionsForNewEdit(
   );
 }
 
-/** The field versions of a revision that a client has brought without any. */
+/**
+ * The field versions of a revision that was made elsewhere. Under `fields`, those that a client brings may lack tallies, or have
+ * a time in the future. Those of a peer or a log stay as they are, because the replicas must agree on them.
+ */
 export function fieldVersionsForIncomingRevision(
   batch: WriteBatch,
   grown: Grown,
-  digest: DigestFunction,
+  brought: string | undefined,
+  { digest, isOfClient }: Pick<RevisionWriteSettings, 'digest' | 'isOfClient'>,
 ): string | undefined {
-  if (looksLikeDerivedTombstone(grown.revision)) return undefined;
-  return withinBudget(batch, grown, digest, (history) =>
-    fieldVersionsForForeignRevision(history, grown.revision, writeIds),
-  );
+  if (brought !== undefined && !(isOfClient && batch.fieldRules)) return brought;
+  if (looksLikeDerivedTombstone(grown.revision)) return brought;
+  const given = brought && withoutFutureTimes(brought, batch.latestTimeMs + clockSkewMsMax);
+  const complete = (history: DocumentHistoryReader) =>
+    fieldVersionsForForeignRevision(history, grown.revision, writeIds, given);
+  return withinBudget(batch, grown, digest, complete) ?? given;
 }
 
 /**
@@ -169,9 +180,13 @@ function withinBudget(
     cost += content === undefined ? 0 : costOfVersioning(content);
     return cost > versioningCostMax ? undefined : content;
   };
+  // Tallies are long, and the rules ask for them several times. An edit that lost them would cause a conflict.
+  const counted = stored.rules && new Set<RevisionId>();
   const fieldVersionsOf = (each: RevisionId) => {
     const fieldVersions = stored.fieldVersionsOf(each);
-    cost += writeCostWeights.document + (fieldVersions?.length ?? 0) * writeCostWeights.versionedByte;
+    const length = counted?.has(each) ? 0 : (fieldVersions?.length ?? 0);
+    counted?.add(each);
+    cost += writeCostWeights.document + length * writeCostWeights.versionedByte;
     return fieldVersions;
   };
   const timeOf = (each: RevisionId) => (each === revision ? editTimeOfHlcStamp(record.stamp) : stored.timeOf?.(each));

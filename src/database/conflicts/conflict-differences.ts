@@ -11,6 +11,7 @@ import {
   type FieldDifference,
   type FieldValueOrMissing,
 } from '../../document/merge/field-differences.ts';
+import { documentRuleScope, type FieldRuleScope, type FieldRules } from '../../document/merge/field-rules.ts';
 import type { RevisionBodyRecord } from '../storage/records.ts';
 
 const differencesMax = 100;
@@ -21,10 +22,11 @@ const listCharactersMax = 2_000_000;
 export interface ConflictSideContents {
   readonly ancestor: RevisionBodyRecord | undefined;
   readonly sides: readonly RevisionBodyRecord[];
+  readonly rules?: FieldRules | undefined;
 }
 
 export interface ConflictDifferences {
-  /** The fields in which the compared sides differ, in their order. */
+  /** The fields in which the compared sides differ, in their order. If there are none: the counters and sets that they changed. */
   readonly fields: readonly FieldDifference[];
   /** The attachments in which the compared sides differ, by name. */
   readonly attachments: readonly FieldDifference[];
@@ -32,18 +34,25 @@ export interface ConflictDifferences {
   readonly isCut: boolean;
 }
 
-export function diffConflictSides({ ancestor, sides }: ConflictSideContents): ConflictDifferences {
+export function diffConflictSides({ ancestor, rules, sides }: ConflictSideContents): ConflictDifferences {
   let isCut = false;
-  const compare = (partOf: (record: RevisionBodyRecord) => JsonObject) => {
+  const compare = (partOf: (record: RevisionBodyRecord) => JsonObject, diff = diffDocumentFields) => {
     const first: FieldDifference[] = [];
-    for (const difference of diffDocumentFields(ancestor === undefined ? {} : partOf(ancestor), sides.map(partOf))) {
+    for (const difference of diff(ancestor === undefined ? {} : partOf(ancestor), sides.map(partOf))) {
       isCut ||= first.length === differencesMax;
       if (first.length === differencesMax) break;
       first.push(difference);
     }
     return first;
   };
-  return { fields: compare(fieldsOf), attachments: compare(digestsOf), isCut };
+  const [fields, attachments] = [compare(fieldsOf), compare(digestsOf)];
+  if (rules === undefined || sides.length < 2 || fields.length + attachments.length > 0)
+    return { fields, attachments, isCut };
+  return {
+    fields: compare(fieldsOf, (before, versions) => changedTalliedFields(before, versions, documentRuleScope(rules))),
+    attachments,
+    isCut,
+  };
 }
 
 /** The fields `differences`, `attachments` and `more_differences` of an explanation, as the text of a JSON object. */
@@ -56,6 +65,17 @@ export function formatConflictDifferences(compared: ConflictSideContents): strin
     ...(files.items.length > 0 && { attachments: files.items }),
     ...((found.isCut || fields.isCut || files.isCut) && { more_differences: true }),
   });
+}
+
+/** Equal sums may come from different edits. So equal sides stay in conflict where their tallies cannot be compared. */
+function* changedTalliedFields(
+  before: JsonObject,
+  sides: readonly JsonObject[],
+  scope: FieldRuleScope,
+): Generator<FieldDifference> {
+  for (const { path, values } of diffDocumentFields({}, [before, sides[0]!]))
+    if (path.reduce((outer, name) => outer.inside(name), scope).hasTallies)
+      yield { path, before: values[0]!, values: sides.map(() => values[1]!) };
 }
 
 function fieldsOf({ body }: RevisionBodyRecord): JsonObject {

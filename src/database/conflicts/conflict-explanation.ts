@@ -7,6 +7,7 @@ import { findCommonAncestorRevision } from '../../document/graph/ancestors.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
+import type { FieldRules } from '../../document/merge/field-rules.ts';
 import { liveLeafRevisionsOf } from '../../document/synced-document.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import { type DocumentReadContext, readDocumentHead, readRevisionBody } from '../reading/reads.ts';
@@ -43,20 +44,22 @@ export type ConflictExplanation = ConflictSummary & ConflictDifferences;
 /** `differences` is the text of `formatConflictDifferences`. */
 export type FormattedConflictExplanation = ConflictSummary & { readonly differences: string };
 
+type ExplanationContext = DocumentReadContext & { readonly rules: FieldRules | undefined };
+
 interface FoundSides {
   readonly conflict: ConflictSummary;
   readonly compared: ConflictSideContents;
 }
 
 /** Undefined when the document does not exist or is deleted. */
-export function explainConflict(context: DocumentReadContext, id: string): ConflictExplanation | undefined {
+export function explainConflict(context: ExplanationContext, id: string): ConflictExplanation | undefined {
   const found = findSides(context, id);
   return found && { ...found.conflict, ...diffConflictSides(found.compared) };
 }
 
 /** As {@link explainConflict}, for a response to a client: large sides are compared in a thread. */
 export async function explainConflictForResponse(
-  context: DocumentReadContext,
+  context: ExplanationContext,
   id: string,
   tenant: Tenant,
 ): Promise<FormattedConflictExplanation | undefined> {
@@ -76,7 +79,7 @@ function weightOf({ ancestor, sides }: ConflictSideContents): number {
   return contents.reduce((sum, { attachments, body }) => sum + body.length + attachments.length * 100, 0);
 }
 
-function findSides(context: DocumentReadContext, id: string): FoundSides | undefined {
+function findSides(context: ExplanationContext, id: string): FoundSides | undefined {
   const head = readDocumentHead(context, id);
   if (head === undefined || head.deleted) return undefined;
   const live = liveLeafRevisionsOf(head.graph);
@@ -102,7 +105,7 @@ function findSides(context: DocumentReadContext, id: string): FoundSides | undef
     ancestor: ancestor && { revision: ancestor, isKept: base !== undefined },
     mergedFrom: parents.length > 1 ? parents : [],
   };
-  return { conflict, compared: { ancestor: base && contentOf(base), sides: compared } };
+  return { conflict, compared: { ancestor: base && contentOf(base), sides: compared, rules: context.rules } };
 }
 
 /** A head also has its graph, which a thread does not need. */

@@ -7,9 +7,11 @@
 
 import type { ReplicationStrategyName } from '../../config/strategies.ts';
 import type { ConflictResolverName } from '../../document/merge/conflict-resolution.ts';
+import { wasMadeUnderFieldRules } from '../../document/merge/field-rule-flags.ts';
 import type { FieldRules } from '../../document/merge/field-rules.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
+import type { DocumentHead } from '../storage/records.ts';
 
 export interface ConflictResolutionPolicy {
   readonly rule: ConflictResolverName;
@@ -67,12 +69,21 @@ export class ConflictPolicyChooser {
     const named = this.#database.resolver();
     const isNamed = ({ rule }: ConflictResolutionPolicy) => rule === named;
     const fieldRules = this.#database.fieldRules();
-    if (fieldRules === undefined || named === 'last-write-wins') return this.#policies.find(isNamed);
+    if (fieldRules === undefined) return this.#policies.find(isNamed);
     if (this.#withFieldRules?.fieldRules !== fieldRules || !isNamed(this.#withFieldRules)) {
       const row = (this.#isSingleLeader ? singleLeaderPoliciesWithFieldRules : this.#policies).find(isNamed);
       this.#withFieldRules = row && { ...row, fieldRules };
     }
     return this.#withFieldRules;
+  }
+
+  /**
+   * Whether a side was made under `fields`, of which this replica has not heard yet. Revisions may overtake the cluster's log,
+   * and the former rule would make one vote of two. Rules that were removed are `null`.
+   */
+  lacksFieldRulesOf({ graph }: DocumentHead): boolean {
+    const isUnheard = this.#database.applySettings().fields === undefined;
+    return isUnheard && graph.leaves.some(({ deleted, revision }) => !deleted && wasMadeUnderFieldRules(revision));
   }
 
   /** Whether one node decides on all writes, so that no two nodes make the same edit. */

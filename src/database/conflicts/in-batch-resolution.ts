@@ -94,6 +94,7 @@ function resolveInBatch(
   policy: ConflictResolutionPolicy,
   digest: DigestFunction,
 ): ConflictResolution | undefined {
+  if (batch.lacksFieldRulesOf(head)) return { kind: 'kept' };
   const { joinsAllSides, rule } = policy;
   const leaves: ResolvableLeaf[] = [];
   for (const side of chooseLeavesToResolve(head, rule)) {

@@ -377,8 +377,12 @@ function joinIntoGraph(
     compare();
     return tooLong;
   }
-  const fieldVersions =
-    arrival.marks ?? fieldVersionsForIncomingRevision(batch, { head, graph, revision, record }, settings.digest);
+  const fieldVersions = fieldVersionsForIncomingRevision(
+    batch,
+    { head, graph, revision, record },
+    arrival.marks,
+    settings,
+  );
   storeNewRevision(batch, id, head, graph, { revision, record, fieldVersions }, settings);
   return undefined;
 }

@@ -337,6 +337,11 @@ export class WriteBatch {
     return this.#context.policySelector?.chosen?.fieldRules;
   }
 
+  /** See ConflictPolicyChooser.lacksFieldRulesOf. */
+  lacksFieldRulesOf(head: DocumentHead): boolean {
+    return this.#context.policySelector?.lacksFieldRulesOf(head) === true;
+  }
+
   get isSingleLeader(): boolean {
     return this.#context.policySelector?.isSingleLeader === true;
   }

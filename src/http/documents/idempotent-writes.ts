@@ -1,16 +1,20 @@
 /**
  * Makes the edits of the HTTP write handlers safe to retry at another node of a multi-leader database. The first
  * attempt may not have been replicated here yet. So a write with an idempotency key is a conflict only once this node
- * has fetched the revisions of the others.
+ * has fetched the revisions of the others. Under `fields`, all nodes that make one edit must also count it alike.
  */
 
 import { usesPullReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
+import { parseRevision } from '../../document/graph/revision.ts';
 import { failure, type TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import type { SessionConsistencyService } from '../../services/sessions.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { withCoordinatorKey, withFollowedWrite } from '../request/idempotency.ts';
+import { idempotencyKeyOfEdit } from '../request/idempotency.ts';
+
+/** Applications do not choose such a key by chance, as they might choose one that merely ends with a revision. */
+const followingKeyPattern = /^[0-9a-f]{32}\.follows\.(\d{1,16}-[0-9a-f]{32})$/;
 
 /** @throws TercetError `write_outcome_unknown`, ... */
 export function writeEditsIdempotently(
@@ -38,6 +42,27 @@ export function writeEditsIdempotently(
       throw outcomes.some(({ kind }) => kind === 'written') ? toUnknownOutcomeError(cause) : cause;
     }
   });
+}
+
+/**
+ * Adds the earlier write that the key of the typed client names (client/previous-writes.ts). The id of the revision covers
+ * the key, so all nodes that make the revision know the same earlier write.
+ */
+function withFollowedWrite(exchange: HttpExchange, edits: readonly DocumentEdit[]): readonly DocumentEdit[] {
+  const named = edits.length === 1 ? followingKeyPattern.exec(exchange.header('idempotency-key') ?? '') : null;
+  return named ? [{ ...edits[0]!, follows: parseRevision(named[1]!) }] : edits;
+}
+
+/**
+ * A client that coordinates has each replica make its edit, and under `fields` each would count. Its parameter `write_key` makes
+ * them one revision. Other databases ignore the parameter, because equal edits are one revision there.
+ * @throws TercetError `bad_request`
+ */
+function withCoordinatorKey(exchange: HttpExchange, edit: DocumentEdit, editIndex: number): DocumentEdit {
+  if (edit.idempotencyKey !== undefined) return edit;
+  const key = exchange.query.get('write_key');
+  if (key) return { ...edit, idempotencyKey: idempotencyKeyOfEdit(exchange, key, editIndex) };
+  throw failure('bad_request', 'In a database with `fields`, an edit with coordinator=client needs a `write_key`.');
 }
 
 /** Waits until a write can read the revision that it changes. @throws TercetError `write_outcome_unknown`, ... */
