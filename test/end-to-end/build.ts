@@ -65,11 +65,27 @@ export function lastReleaseVersion(): string {
  * clone or an archive.
  */
 export function releasedMain(version: string): string | undefined {
+  const directory = buildRelease(version, '', (tree) => {
+    cpSync(join(root, 'dist', 'collation'), join(tree, 'dist', 'collation'), { recursive: true });
+    compile(tree, tree, []);
+  });
+  return directory && join(directory, mainName);
+}
+
+/** The module with the device of a release, like {@link releasedMain}. */
+export function releasedDevice(version: string): string | undefined {
+  const directory = buildRelease(version, '-device', (tree) =>
+    bundle({ entryPoints: [join(tree, 'src/device/device.ts')], outfile: join(tree, 'device.js'), format: 'esm' }),
+  );
+  return directory && join(directory, 'device.js');
+}
+
+function buildRelease(version: string, suffix: string, compileIn: (tree: string) => void): string | undefined {
   const git = (...argv: string[]) => spawnSync('git', argv, { cwd: root, encoding: 'utf8' }).stdout?.trim();
   // The commit that records a release has its source. In a shallow clone, git names the oldest commit that it has instead.
   const commit = git('log', '-1', '--format=%H', `-S"${version}"`, '--', 'releases.json');
   if (!commit || JSON.parse(git('show', `${commit}:./package.json`)).version !== version) return undefined;
-  const directory = join(root, 'dist', 'releases', commit);
+  const directory = join(root, 'dist', 'releases', commit + suffix);
   if (!existsSync(directory)) {
     const unfinished = `${directory}.${process.pid}`;
     mkdirSync(unfinished, { recursive: true });
@@ -78,13 +94,12 @@ export function releasedMain(version: string): string | undefined {
       cwd: root,
       env: { ...process.env, GIT_INDEX_FILE: join(unfinished, 'index') },
     });
-    cpSync(join(root, 'dist', 'collation'), join(unfinished, 'dist', 'collation'), { recursive: true });
-    compile(unfinished, unfinished, []);
+    compileIn(unfinished);
     // Tools that search the project for tests must not find those of the release.
     rmSync(join(unfinished, 'src'), { recursive: true });
     finish(unfinished, directory);
   }
-  return join(directory, mainName);
+  return directory;
 }
 
 /** @param programs further modules that are started by their names */

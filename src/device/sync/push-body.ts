@@ -33,6 +33,7 @@ export async function buildPushRequestBody(
   const device = {
     user: replica.options.user,
     author,
+    fields: true,
     ages: ofEach((revision) => editAgeMsOf(revision, nowMs)),
     marks: ofEach(({ marks: fieldVersions }) => fieldVersions),
     merges: Object.fromEntries(merges),

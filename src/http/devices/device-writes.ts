@@ -6,6 +6,7 @@
  *
  * A merge with `attachments` names the SHA-256 of each. The device made the revision 3-d of the document `tea` five
  * seconds before it sent the request. The key `marks` of this format has the field versions, named like the ages.
+ * With `"fields":true` the device says that it knows the setting of this name.
  */
 
 import { usesLogReplication } from '../../config/strategies.ts';
@@ -30,6 +31,7 @@ import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { requireSignedInAsDeviceUser } from '../request/device-user.ts';
+import { findDocumentsWithUnruledMerges } from './unruled-merges.ts';
 
 type Merge = Pick<RevisionDigestInput, 'attachmentDigests' | 'parents'>;
 
@@ -38,9 +40,12 @@ export interface DeviceUploadMetadata {
   readonly merges: ReadonlyMap<string, Merge>;
   readonly ages: JsonObject;
   readonly fieldVersions: JsonObject;
+  readonly knowsFields: boolean;
 }
 
 const parentsMax = 10_000;
+const unruledMerge =
+  'This device has merged two changes of a counter without knowing the rule for it, and one would be lost. Update the app, and make the edit again.';
 const emptyBody = Buffer.from('{}');
 
 /** @throws TercetError `bad_request`, `unauthorized` */
@@ -55,6 +60,7 @@ export function parseDeviceUploadMetadata(exchange: HttpExchange, value: unknown
     merges: new Map(merges.map(([revision, merge]) => [revision, parseMerge(merge)])),
     ages: requireJsonObject(ownJsonField(device, 'ages') ?? {}, '`ages` must be an object.'),
     fieldVersions: requireJsonObject(ownJsonField(device, 'marks') ?? {}, '`marks` must be an object.'),
+    knowsFields: ownJsonField(device, 'fields') === true,
   };
 }
 
@@ -81,9 +87,9 @@ function provenParents(
 
 /** Like `database.insert`. The revisions get a stamp in every strategy, so that a conflict can name its people. */
 export async function insertDeviceRevisions(
-  { services, startedAtMs, writeOptions }: HttpExchange,
+  { services, startedAtMs, tenant, writeOptions }: HttpExchange,
   database: Database,
-  { ages, fieldVersions, merges, user }: DeviceUploadMetadata,
+  { ages, fieldVersions, knowsFields, merges, user }: DeviceUploadMetadata,
   revisions: readonly ReplicatedRevision[],
 ): Promise<EditOutcome[]> {
   const node = encodeHlcStampAuthor({ node: services.node.name, user, isArrivalTime: true });
@@ -105,7 +111,10 @@ export async function insertDeviceRevisions(
     };
   };
   const stamped = revisions.map(withOrigin).filter((each) => !wasPurgedSince(database, each));
-  const failed = await database.insert(stamped, writeOptions);
+  const unruled = await findDocumentsWithUnruledMerges(database, stamped, { knowsFields, tenant });
+  const taken = stamped.filter(({ id }) => !unruled.has(id));
+  const failed = await database.insert(taken, writeOptions);
+  for (const id of unruled) failed.push({ kind: 'failed', id, error: failure('forbidden', unruledMerge) });
   if (!usesLogReplication(services.databases.replication(database.name))) return failed;
   // The log names one parent of a revision. The other sides end only once their merge has been taken.
   const refused = new Set(failed.map(({ id }) => id));

@@ -1,0 +1,93 @@
+/** The devices of earlier releases, compiled from git's history, cause no wrong value in a database with `fields`. */
+
+import { pathToFileURL } from 'node:url';
+import { describe, expect, it, type TestContext } from 'vitest';
+import type { openDevice } from '../../src/device/device.ts';
+import { fields, noNetwork, RuledWorld, shownBy, soon, strategies, vote } from '../device/ruled-world.ts';
+import { releasedDevice } from './build.ts';
+
+const world = new RuledWorld();
+
+describe.each(['0.3.0', '0.4.0'])('a device of %s', (version) => {
+  const settings = { strategy: 'multi-leader', fields } as const;
+
+  async function earlierPerson(context: TestContext, name: string, options: { resolver?: 'merge' } = {}) {
+    const path = releasedDevice(version);
+    if (path === undefined)
+      return context.skip('git has no history back to that release here: "git fetch --unshallow" brings it');
+    const open: typeof openDevice = (await import(pathToFileURL(path).href)).openDevice;
+    return world.person(name, { ...options, open });
+  }
+
+  it.for(strategies)('counts its votes in a %s database', async (strategy, context) => {
+    const { name, shows } = await world.board({ strategy, fields }, { votes: 0 });
+    const [old, ann] = [await earlierPerson(context, name), await world.person(name)];
+    for (const round of [1, 2]) {
+      for (const person of round === 1 ? [old, ann] : [old, old, ann]) await person.edit(vote);
+      for (const person of [ann, old, ann]) expect(await person.sync()).toEqual([]);
+    }
+    await shows({ votes: 5 });
+  });
+
+  it('does not merge by the rule that it has stored before there were `fields`', async (context) => {
+    const { name, shows } = await world.board({ strategy: 'multi-leader', resolver: 'merge' }, { votes: 0 });
+    const old = await earlierPerson(context, name);
+    await world.configure(name, { fields });
+    const ann = await world.person(name);
+    for (const person of [old, ann]) await person.edit(vote);
+    for (const person of [ann, old]) expect(await person.sync()).toEqual([]);
+    await shows({ votes: 2 });
+  });
+
+  /** The app has the option `resolver`, so the device merges. */
+  async function meet(context: TestContext, ofOld: object, ofAnn: object) {
+    const board = await world.board(settings, { votes: 0 });
+    const old = await earlierPerson(context, board.name, { resolver: 'merge' });
+    const ann = await world.person(board.name);
+    await old.edit(() => ofOld);
+    await ann.edit(() => ofAnn);
+    await ann.sync();
+    return { ...board, refused: await old.sync() };
+  }
+
+  // To 0.3.0, equal edits are one edit, as they are to PouchDB.
+  it.for(version === '0.3.0' ? [{ title: 'Tea' }] : [{}, { title: 'Tea' }])(
+    'is told to update when it merges two votes into one, beside %o',
+    async (more, context) => {
+      const { refused, shows } = await meet(context, { votes: 1, ...more }, { votes: 1 });
+      expect(refused).toMatchObject([{ error: 'forbidden', reason: expect.stringContaining('Update the app') }]);
+      await shows({ votes: 1 });
+    },
+  );
+
+  it.for([
+    [{ title: 'Tea' }, { votes: 1 }, { votes: 1, title: 'Tea' }],
+    [{ votes: 1 }, { title: 'Tea' }, { votes: 1, title: 'Tea' }],
+    [{ title: 'Tea' }, { title: 'Tea' }, { votes: 0, title: 'Tea' }],
+    [{ votes: 2 }, { votes: 1 }, { votes: 3 }],
+  ] as const)('merges %o with %o', async ([ofOld, ofAnn, merged], context) => {
+    const { refused, shows } = await meet(context, ofOld, ofAnn);
+    expect(refused).toEqual([]);
+    await shows(merged);
+  });
+
+  it('hides no vote behind a conflict about another field', async (context) => {
+    const { refused, remote } = await meet(context, { votes: 1, title: 'Tea' }, { votes: 1, title: 'Milk' });
+    if (refused.length === 0) await expect.poll(() => shownBy(remote), soon).toMatchObject({ votes: 2 });
+  });
+
+  it('keeps its words under the resolver `text`', async (context) => {
+    const { name, remote } = await world.board({ ...settings, resolver: 'text' }, { votes: 0, text: 'one two' });
+    const [old, ann] = [await earlierPerson(context, name), await world.person(name)];
+    await old.tab(noNetwork, async (cards) => {
+      const draft = cards.draft('a');
+      await draft.ready;
+      draft.change({ text: 'zero one two', votes: 1 });
+      await draft.close();
+    });
+    await ann.edit(() => ({ text: 'one two three', votes: 1 }));
+    for (const person of [ann, old]) expect(await person.sync()).toEqual([]);
+    const merged = { text: 'zero one two three', votes: 2, yjs: expect.any(String) };
+    await expect.poll(() => shownBy(remote), soon).toEqual(merged);
+  });
+});
