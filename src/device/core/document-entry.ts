@@ -14,6 +14,7 @@ import { branchCutoffForRevisionLimit, forgetOldMergedBranches } from '../../doc
 import { type DigestFunction, formatRevisionId, generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import type { RevisionGraph, RevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { descendantLeavesOf, revisionPathOf } from '../../document/graph/revision-path.ts';
+import { wasMadeUnderFieldRules } from '../../document/merge/field-rule-flags.ts';
 import type { FieldRules } from '../../document/merge/field-rules.ts';
 import {
   conflictAncestorOf,
@@ -46,6 +47,10 @@ export interface RefusedDocumentVersion extends DeviceDocumentVersion {
   readonly isContinued?: boolean;
   /** Only of a version that the nodes have lost: its path, with which it can return as the same revision. */
   readonly history?: string;
+  /** Only of a version that was made under `fields`: it and its first parents after `base`, from which a retry goes on. */
+  readonly path?: readonly RevisionId[] | undefined;
+  /** Those of the revision, if the device has since replaced some that nobody has. */
+  readonly formerAttachments?: SyncedRevision['attachments'];
 }
 
 export interface DeviceDocumentEntry extends SyncedDocument {
@@ -56,6 +61,8 @@ export interface DeviceDocumentEntry extends SyncedDocument {
   readonly isParty?: boolean | undefined;
   /** The device has to ask a node for the full history. */
   readonly isStale?: boolean | undefined;
+  /** A node's answer by id since its last purge: whether it lacks the document, which otherwise is deleted or outside the selector. */
+  readonly isGoneAtNode?: boolean | undefined;
   /** The comparison in which a node has confirmed it; see lost-revisions.ts. */
   readonly comparison?: number | undefined;
   /** The latest drafts, each with the number of its last save. */
@@ -145,8 +152,11 @@ export function unsentRevisionsToPush(
 ): RevisionGraphNode[] {
   const own = new Set(unsent);
   const needed = new Set(leaves.map(({ revision }) => revision));
-  for (const { parents, revision } of nodes)
+  for (const { parents, revision } of nodes) {
     if (parents.length > 1) for (const each of [revision, ...parents]) needed.add(each);
+    // A node counts an edit without the flag by its difference, and an edit with the flag only by its own field versions.
+    if (!wasMadeUnderFieldRules(revision) && parents.some(wasMadeUnderFieldRules)) needed.add(parents[0]!);
+  }
   return nodes.filter(({ revision }) => own.has(revision) && needed.has(revision)).reverse();
 }
 

@@ -31,6 +31,7 @@ import {
   parentRevisionsForEdit,
   toResolvableLeaf,
 } from './edits.ts';
+import { reinstateRefusedEdit } from './pulled-documents.ts';
 
 export interface DraftSave {
   readonly id: string;
@@ -61,7 +62,7 @@ export function applyDraftSaveToDeviceEntry(
   const { saves = [] } = before;
   const isRepeat = step && saves.some(([draft, number]) => draft === step[0] && number >= step[1]);
   if (isRepeat) return { entry: before, rev: saving.rev };
-  const { entry, rev } = applyToSide(before, saving, context);
+  const { entry, rev } = applyAfterRefusal(before, saving, context) ?? applyToSide(before, saving, context);
   const isMerged = plainBody(findRevisionInDeviceEntry(entry, rev)?.body) !== plainBody(saving.wanted);
   const others = saves.filter(([draft]) => draft !== step?.[0]);
   return {
@@ -69,6 +70,15 @@ export function applyDraftSaveToDeviceEntry(
     rev,
     isMerged,
   };
+}
+
+/** Under `fields`, the save of a refused edit follows that edit, and not its base. */
+function applyAfterRefusal(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext) {
+  const refused = entry.refused?.find(({ rev }) => rev === saving.rev);
+  if (!refused?.path || !entry.history.includes(refused.base ?? '')) return undefined;
+  const saved = applyToSide({ ...reinstateRefusedEdit(entry, refused), refused: [] }, saving, context);
+  const flagged = entry.refused!.map((each) => (each === refused ? { ...each, isContinued: true } : each));
+  return { ...saved, entry: { ...saved.entry, refused: flagged } };
 }
 
 function plainBody(body = '{}'): string {

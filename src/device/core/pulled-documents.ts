@@ -13,7 +13,12 @@ import {
   type RevisionGraph,
   unionRevisionGraphs,
 } from '../../document/graph/revision-graph.ts';
-import { liveLeafRevisionsOf, parseRevisionHistory, type SyncedDocument } from '../../document/synced-document.ts';
+import {
+  liveLeafRevisionsOf,
+  parseRevisionHistory,
+  type SyncedDocument,
+  type SyncedRevision,
+} from '../../document/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import {
   clearDeviceEntryRevisions,
@@ -22,6 +27,7 @@ import {
   type DeviceWriteContext,
   findRevisionInDeviceEntry,
   hasUnsentRevisions,
+  type RefusedDocumentVersion,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
 
@@ -48,7 +54,7 @@ export function applyPulledDocument(
     !findRevisionGraphNode(joined, revision)?.parents.some((parent) => isLeafRevision(theirs, parent));
   const next = {
     ...entry,
-    versions: joinedVersions(entry, pulled, theirs),
+    versions: joinedVersions(entry, pulled, theirs, context),
     unsent: entry.unsent?.filter((revision) => !isThere(revision)),
     refused: entry.refused?.filter(({ rev }) => !findRevisionGraphNode(theirs, rev)),
     isStale: cut ? entry.isStale : undefined,
@@ -68,17 +74,37 @@ function joinedVersions(
   entry: DeviceDocumentEntry,
   { versions }: SyncedDocument,
   theirs: RevisionGraph,
+  { rules }: DeviceWriteContext,
 ): DeviceDocumentVersion[] {
   // A node knows an attachment by a digest that it computes itself. With this digest the content need not be sent again.
   const stubs = versions.flatMap(({ attachments = [] }) => attachments);
+  // Under rules, a node completes the field versions of an edit that was made without them.
+  const completed = (own: SyncedRevision) => {
+    const { madeMs, marks } = (rules && versions.find(({ rev }) => rev === own.rev)) ?? own;
+    return { madeMs, marks: marks ?? own.marks };
+  };
   const held = entry.versions.map((version) => ({
     ...version,
+    ...completed(version),
     draft: findRevisionGraphNode(theirs, version.rev) ? undefined : version.draft,
     attachments: version.attachments?.map(
       (own) => stubs.find(({ blob, name }) => blob === own.blob && name === own.name) ?? own,
     ),
   }));
   return [...held, ...versions.filter(({ rev }) => !findRevisionInDeviceEntry(entry, rev))];
+}
+
+/**
+ * Makes a refused edit under `fields` unsent again, so that another edit can follow it. Its content may have other people's counts
+ * from a merge, or some that a node has already. An edit of its base would count them twice.
+ */
+export function reinstateRefusedEdit(
+  entry: DeviceDocumentEntry,
+  { attachments, base, body, formerAttachments = attachments, marks, path, rev }: RefusedDocumentVersion,
+): DeviceDocumentEntry {
+  const versions = [{ rev, body, marks, attachments: formerAttachments }];
+  const other = { id: entry.id, history: `${path!.join(' ')}<${base ?? ''}`, sides: 0, versions, unsent: path };
+  return { ...mergeDeviceDocumentEntries({ ...entry, refused: [] }, other), refused: entry.refused, cut: entry.cut };
 }
 
 /** Joins an entry of another replica on this device. Its unsent revisions stay unsent, unless they are known here. */

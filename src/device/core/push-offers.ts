@@ -13,6 +13,7 @@ import {
 } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
+import { wasMadeUnderFieldRules } from '../../document/merge/field-rule-flags.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
 import {
   type DeviceDocumentEntry,
@@ -81,13 +82,15 @@ export function applyPushRefusal(
     const version = findRevisionInDeviceEntry(entry, revision);
     if (!version || !own.has(revision) || looksLikeDerivedTombstone(revision)) continue;
     let base: RevisionId | undefined = revision;
-    while (base && own.has(base)) base = findRevisionGraphNode(graph, base)?.parents[0];
+    const path: RevisionId[] = [];
+    for (; base && own.has(base); base = findRevisionGraphNode(graph, base)?.parents[0]) path.push(base);
     refused.push({
       ...version,
       deleted,
       base,
       error,
       reason,
+      path: !deleted && path.some(wasMadeUnderFieldRules) ? path : undefined,
       ...(version.isLost && { history: encodeLeafHistory(graph, leaf) }),
     });
   }

@@ -6,7 +6,7 @@ import { parseRevisionHistory } from '../../document/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from './edits.ts';
-import { mergeDeviceDocumentEntries } from './pulled-documents.ts';
+import { mergeDeviceDocumentEntries, reinstateRefusedEdit } from './pulled-documents.ts';
 import { dismissRefusedEdit } from './push-offers.ts';
 
 export function retryRefusedEdit(
@@ -17,18 +17,19 @@ export function retryRefusedEdit(
   const refused = entry.refused?.find((each) => each.rev === rev);
   if (!refused) return entry;
   const rest = dismissRefusedEdit(entry, rev);
-  const { base, history, ...version } = refused;
+  const { base, history, path, ...version } = refused;
   // A lost revision keeps its id, so several devices can bring it back without a conflict.
-  const again = history
-    ? mergeDeviceDocumentEntries(rest, {
-        id: entry.id,
-        history,
-        sides: 0,
-        versions: [{ ...version, isOwn: true, isLost: true }],
-        unsent: [rev],
-      })
-    : applyDeviceEdit(rest, { ...refused, parents: parentsOfRetry(rest, base) }, context).entry;
-  return resolveDeviceConflict(again, context);
+  if (history) {
+    const versions = [{ ...version, isOwn: true, isLost: true }];
+    const lost = { id: entry.id, history, sides: 0, versions, unsent: [rev] };
+    return resolveDeviceConflict(mergeDeviceDocumentEntries(rest, lost), context);
+  }
+  const parents = parentsOfRetry(rest, base);
+  const again =
+    path && parents[0] === base
+      ? applyDeviceEdit(reinstateRefusedEdit(rest, refused), { ...refused, parents: [rev] }, context)
+      : applyDeviceEdit(rest, { ...refused, parents }, context);
+  return resolveDeviceConflict(again.entry, context);
 }
 
 /** A node refuses an edit from before the history that it keeps of a deleted document, so such an edit follows the deletion. */

@@ -51,7 +51,7 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
         attachments.push([stub.name, { content_type: stub.contentType, data }]);
       }
       const [written] = await storeCopy(() =>
-        writeDeviceDocuments(replica, [{ id, base: copied, body, deleted: false, attachments }]),
+        writeDeviceDocuments(replica, [{ id, base: copied, body, deleted: false, attachments, isCopy: true }]),
       );
       if ('failure' in written!) throw updateConflictError(`The target has another "${id}".`);
       copied = written!.rev as RevisionId;

@@ -19,6 +19,8 @@ export interface IncomingDocumentWrite {
   readonly attachments: readonly (readonly [name: string, given: GivenAttachment<Blob>])[];
   /** The id was made here, so no deleted document has had it. */
   readonly isNew?: boolean;
+  /** The document comes from another database, so its counters are not this person's edits. */
+  readonly isCopy?: boolean;
   /** Of a write that resolves a conflict: its parents. Undefined when the entry has other sides than the person saw. */
   readonly seenSidesOf?: typeof parentRevisionsForEdit;
 }
@@ -58,7 +60,10 @@ export async function writeDeviceDocuments(
     const changed = new Map<string, DeviceDocumentEntry>();
     outcomes = documents.map((document, at) => {
       const { base, deleted, id, seenSidesOf } = document;
-      const before = changed.get(id) ?? (document.isNew ? removedSyncedDocument(id) : pages.entry(id));
+      let before = changed.get(id) ?? (document.isNew ? removedSyncedDocument(id) : pages.entry(id));
+      // The counters of two first revisions add up. Those of two revisions that follow a deletion conflict.
+      if (document.isCopy && context.rules && !before.history)
+        before = applyDeviceEdit(before, { parents: [], body: '{}', deleted: true }, context).entry;
       const parents = (seenSidesOf ?? parentRevisionsForEdit)(before, base);
       if (!parents || (deleted && !base)) return { id, failure: updateConflictError() };
       const inherited = parents.flatMap((parent) => findRevisionInDeviceEntry(before, parent)?.attachments ?? []);

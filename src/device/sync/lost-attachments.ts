@@ -47,7 +47,9 @@ export async function recoverFromLostAttachments(
     const entry = applyPushRefusal(before, offer, refusal);
     const offered = offeredIn(entry);
     const refused = entry.refused?.map((version) =>
-      offered.includes(version) ? { ...version, attachments: version.attachments?.flatMap(replace) } : version,
+      offered.includes(version)
+        ? { formerAttachments: version.attachments, ...version, attachments: version.attachments?.flatMap(replace) }
+        : version,
     );
     let next: DeviceDocumentEntry = { ...entry, refused };
     // The edit keeps its time. Otherwise it would win against all that others have written since.

@@ -82,12 +82,15 @@ export class UnsentEditPusher {
         Date.now(),
       );
     let chosen: DeviceDocumentEntry[][] = choose();
+    const isFrozen = (entry: DeviceDocumentEntry) => freezeDraftRevisions(entry) === entry;
+    const freeze = () => {
+      chosen = choose().map((entries) => entries.map(freezeDraftRevisions));
+      return { entries: chosen.flat() };
+    };
     // On a full device the offer leaves unfrozen. At worst the draft's next save then stands beside it, and not after it.
-    if (chosen.flat().some((entry) => freezeDraftRevisions(entry) !== entry))
-      await this.#store(() => {
-        chosen = choose().map((entries) => entries.map(freezeDraftRevisions));
-        return { entries: chosen.flat() };
-      });
+    // Under `fields` both would count, so the draft waits.
+    const isHeldBack = !chosen.flat().every(isFrozen) && !(await this.#store(freeze)) && replica.pages.facts.fields;
+    if (isHeldBack) chosen = choose().map((entries) => entries.filter(isFrozen));
     const [foreground = [], background = []] = chosen.map((entries) =>
       entries.map(buildDocumentPushOffer).map((offer) => (hasMoved ? receipts.shortened(offer) : offer)),
     );
@@ -97,7 +100,7 @@ export class UnsentEditPusher {
       void this.#deliver(url, background, ids);
     }
     if (foreground.length > 0) await this.#deliver(url, foreground);
-    else if (unstored.size > 0 || !hasMoved) throw new StorageFullError();
+    else if (unstored.size > 0 || !hasMoved || isHeldBack) throw new StorageFullError();
   }
 
   /** False when the storage is full. */
