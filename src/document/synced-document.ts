@@ -65,6 +65,8 @@ export interface SyncResponseFirstLine {
   readonly nowMs?: number | undefined;
   /** The later edit wins. So an edit needs a revision of its own, also if somebody else has made the same one earlier. */
   readonly isTimed?: boolean | undefined;
+  /** Changes with each purge. */
+  readonly purges?: number | undefined;
   /** Tells the database from an earlier one of the same name. */
   readonly instance: string;
   /** The node begins with the first document. The device forgets those that have not come by the end. */

@@ -55,7 +55,7 @@ export function replicaChangeFromPull(
   pulled: PulledDocumentBatch,
   context: DeviceWriteContext,
 ): DeviceReplicaChange | undefined {
-  const { anew, asked, clockOffsetMs, documents, end, fields, instance, isTimed, lag, position, rule } = pulled;
+  const { anew, asked, clockOffsetMs, documents, end, fields, instance, isTimed, lag, position, purges, rule } = pulled;
   const { facts } = pages;
   const isPartial = facts.isPartial ?? pulled.isPartial;
   const isAnother = (facts.instance ?? instance) !== instance;
@@ -72,6 +72,9 @@ export function replicaChangeFromPull(
   // A node may know these unsent revisions as the past of a deletion, which would then never come.
   for (const [id, entry] of isPartial === facts.isPartial ? [] : pages.pending)
     changed.set(id, { cut: 1, ...(changed.get(id) ?? entry), isStale: true });
+  // No feed tells of the purge of a document that is deleted or outside the selector. A draft that cares asks again.
+  for (const [id, entry] of purges === facts.purges ? [] : pages.entries)
+    if (entry.isGoneAtNode === false) changed.set(id, { ...(changed.get(id) ?? entry), isGoneAtNode: undefined });
   for (const [at, document] of documents.entries()) {
     const before = changed.get(document.id) ?? pages.entry(document.id);
     // A node that lags cannot tell that a version is lost, so the entry stays stale.
@@ -98,7 +101,7 @@ export function replicaChangeFromPull(
         changed.set(id, hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearDeviceEntryRevisions(entry));
     }
   const selectors = end === 'all' ? pulled.selectors : facts.selectors;
-  const told = { clockOffsetMs, fields, isTimed, position, rule, selectors };
+  const told = { clockOffsetMs, fields, isTimed, position, purges, rule, selectors };
   const isSame = JSON.stringify({ ...facts, ...told, takenFrom: undefined }) === JSON.stringify(facts);
   if (changed.size === 0 && isSame) return undefined;
   const progress = end === 'all' ? { isFilled: true, refillsFrom: undefined, takenFrom: undefined } : { refillsFrom };
@@ -142,5 +145,6 @@ function applyRequestedDocument(
   return {
     ...applyPulledDocument(mayLack ? reconcileLostRevisions(entry, answer) : entry, document, context),
     comparison,
+    isGoneAtNode: document.sides > 0 ? undefined : known === '',
   };
 }

@@ -8,7 +8,7 @@ import type { Id } from '../../client/client-types.ts';
 import { randomHex } from '../../client/random-ids.ts';
 import { onAbort } from '../../client/waiting.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
-import { findDescendantLeaf } from '../core/document-entry.ts';
+import { type DeviceDocumentEntry, findDescendantLeaf } from '../core/document-entry.ts';
 import type { DraftSave } from '../core/draft-saves.ts';
 import { onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
@@ -37,6 +37,8 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   /** `value` as it was at the last save, and the revision from which it comes. */
   #seen: this['value'] | undefined;
   #rev: RevisionId | undefined;
+  /** The latest `#rev`, also after the document was deleted or has left the selector. */
+  #lastRev: RevisionId | undefined;
   #number = 0;
   #lastSave: Promise<unknown>;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -153,16 +155,29 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
     journalDraftSaves(this.#replica, this.#name, this.#saves);
   }
 
+  /** An entry without a sequence is gone only here, after `forget`. So is a document that has left the selector. */
+  #isErased({ history, isGoneAtNode, isStale, sequence, sides }: DeviceDocumentEntry, rev: RevisionId): boolean {
+    if (!sequence) return false;
+    if (!history.includes(rev) && (history || isGoneAtNode || !this.#database.link.selector)) return true;
+    // Only an answer by id tells whether a document that the device does not show was purged.
+    if (sides === 0 && isGoneAtNode === undefined && !isStale)
+      this.#replica
+        .changeEntry(this.#id, (entry) => ({ entry: { ...entry, isStale: true } }))
+        .catch(this.#replica.options.onFault);
+    return false;
+  }
+
   #follow(): void {
     if (!this.isSaved) return;
     this.#replica = this.#database.link.replica;
     const entry = this.#replica.pages.entry(this.#id);
     const side = entry.refused?.find(({ rev }) => rev === this.#rev) ?? findDescendantLeaf(entry, this.#rev);
     const document = side && this.#database.documentOf(this.#id, side);
-    // A document that has left the selector is gone only here, and so is an entry without a sequence, after `forget`.
-    this.isErased = !(this.#database.link.selector || !entry.sequence || entry.history.includes(this.#rev ?? ''));
+    const last = this.#rev ?? this.#lastRev;
+    this.isErased = last !== undefined && this.#isErased(entry, last);
+    this.#lastRev = this.isErased ? undefined : last;
     this.#rev = side?.rev;
-    if (JSON.stringify(document) === JSON.stringify(this.value)) return;
+    if (JSON.stringify(document) === JSON.stringify(this.value) && (document || !this.isErased)) return;
     this.value = document;
     this.#seen = this.value;
     this.notify();

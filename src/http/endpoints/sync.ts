@@ -87,6 +87,7 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
       ? { ...rules, nowMs: Math.floor(exchange.services.clock.now()) }
       : mergeRulesForEarlierDevice(rules)),
     instance: databaseInstanceStartTime(exchange, database),
+    purges: database.counters.purgeSequence || undefined,
     ...header,
     isPartial: omitsDeletions || (mayBePartial && hasGraves && (header.anew || header.rewound)) || undefined,
   });
