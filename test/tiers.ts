@@ -113,7 +113,12 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'test/console/laboratory.',
     'test/device/browser.',
   ],
-  TERCET_MERGE_SEEDS: ['1000', 'src/document/merge/merge-law.', 'test/apps/series-law.'],
+  TERCET_MERGE_SEEDS: [
+    '1000',
+    'src/document/merge/merge-law.',
+    'src/document/merge/field-rule-laws.',
+    'test/apps/series-law.',
+  ],
   TERCET_ROUNDS: [
     '10',
     'test/end-to-end/leaderless-failures.',
