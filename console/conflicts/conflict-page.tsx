@@ -20,7 +20,7 @@ interface Outcome {
 }
 
 export function ConflictPage({ db, id }: Address) {
-  const answer = useAnswer(() => readConflict({ db, id }), []);
+  const answer = useAnswer((signal) => readConflict({ db, id }, signal), []);
   const [outcome, setOutcome] = useState<Outcome | undefined>(undefined);
   const action = useAction();
   const conflict = answer.value;

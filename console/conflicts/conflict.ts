@@ -2,11 +2,13 @@
 
 import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
 import { diffDocumentFields, type FieldDifference } from '../../src/document/merge/field-differences.ts';
+import { documentRuleScope } from '../../src/document/merge/field-rules.ts';
 import { documentPath, pathOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
+import { readInfo } from '../databases/infos.ts';
 import type { Authored } from '../documents/revision-name.tsx';
 import { type Address, attachmentPath, contentOf, documentText, readStored, type Stored } from '../documents/stored.ts';
-import { applyChanges, isClash } from './proposal.ts';
+import { applyChanges, equallyChangedTallies, isClash, isTallied } from './proposal.ts';
 
 interface Explanation {
   readonly ancestor?: { readonly rev: string; readonly available: boolean };
@@ -21,25 +23,31 @@ export interface Conflict extends Address {
   /** Of all sides. */
   readonly revisions: readonly string[];
   readonly differences: readonly (FieldDifference & { readonly isClash: boolean })[];
+  /** A counter or a set is among the differences. */
+  readonly hasTallies: boolean;
 }
 
 /** An explanation leaves out long values, so the differences come from the documents. */
-export async function readConflict({ db, id }: Address): Promise<Conflict> {
+export async function readConflict({ db, id }: Address, signal: AbortSignal): Promise<Conflict> {
   const told = await ask<Explanation>(documentPath(db, id), { query: { explain_conflicts: true } });
   const read = (rev: string) => readStored({ db, id }, rev);
-  const [base, ...sides] = await Promise.all([
+  const [{ replication }, base, ...sides] = await Promise.all([
+    readInfo(db, signal),
     told.ancestor?.available ? read(told.ancestor.rev) : undefined,
     ...told.sides.filter((side) => !side.too_long).map(async (side) => ({ ...side, ...(await read(side.rev)) })),
   ]);
   const unnamed = told.side_count === undefined ? [] : sides[0]!.conflicts;
-  const found = diffDocumentFields(contentOf(base), sides.map(contentOf));
+  const scope = documentRuleScope(replication?.fields);
+  const [before, contents] = [contentOf(base), sides.map(contentOf)];
+  const found = [...diffDocumentFields(before, contents), ...equallyChangedTallies(before, contents, scope)];
   return {
     db,
     id,
     base,
     sides,
     revisions: [...new Set([...told.sides.map(({ rev }) => rev), ...unnamed])],
-    differences: Array.from(found, (each) => ({ ...each, isClash: isClash(each) })),
+    differences: found.map((each) => ({ ...each, isClash: isClash(each) })),
+    hasTallies: found.some(({ path }) => isTallied(path.reduce((outer, name) => outer.inside(name), scope))),
   };
 }
 

@@ -12,11 +12,13 @@ interface SidesProps {
   readonly onKeep: (rev: string) => void;
 }
 
-export function Sides({ conflict: { base, sides, differences, revisions }, current, onKeep }: SidesProps) {
+export function Sides({ conflict, current, onKeep }: SidesProps) {
+  const { base, sides, differences, hasTallies, revisions } = conflict;
   return (
     <>
       {base === undefined && <p class="note">{words().noBase}</p>}
       {revisions.length > sides.length && <p class="note warn">{words().hidden(revisions.length - sides.length)}</p>}
+      {hasTallies && <p class="note warn">{words().tallies}</p>}
       <div class="sides">
         {base && (
           <section class="card base" aria-label={words().base}>

@@ -12,6 +12,8 @@ export const words = dictionary({
     base: 'Base',
     baseIs: 'The revision from which the sides come',
     noBase: 'The sides have no common revision whose content this node has.',
+    tallies:
+      'Check the counters and sets. If the nodes could not combine their changes, each side has only its own, even where the values are equal. Your decision sets the value, so merge by hand to correct it.',
     side: (number: number) => `Side ${number}`,
     keep: (number: number) => `Keep side ${number}`,
     wins: 'readers see this',
@@ -41,6 +43,8 @@ export const words = dictionary({
     base: '공통 조상',
     baseIs: '버전이 갈라지기 전의 리비전',
     noBase: '이 노드에는 공통 조상의 내용이 없습니다.',
+    tallies:
+      '카운터와 집합을 확인하세요. 노드가 변경을 합치지 못했다면, 값이 같아 보여도 각 버전에는 자신의 변경만 들어 있습니다. 여기서 정한 값이 그대로 저장되므로, 고치려면 직접 병합하세요.',
     side: (number) => `버전 ${number}`,
     keep: (number) => `버전 ${number} 남기기`,
     wins: '지금 보이는 버전',

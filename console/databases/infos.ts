@@ -1,5 +1,6 @@
 /** The figures of databases. */
 
+import type { FieldRules } from '../../src/document/merge/field-rules.ts';
 import { pathOf, type Query } from '../api/paths.ts';
 import { ask, Refusal } from '../api/requests.ts';
 import { overview } from '../cluster/watch.ts';
@@ -8,6 +9,7 @@ export interface Replication {
   readonly strategy: 'single-leader' | 'multi-leader' | 'leaderless';
   readonly ack?: string;
   readonly resolver?: string;
+  readonly fields?: FieldRules;
   readonly n?: number;
   readonly r?: number;
   readonly w?: number;

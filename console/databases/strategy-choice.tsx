@@ -94,6 +94,17 @@ function choicesOf(strategy: Strategy): readonly Choice[] {
   return (Object.keys(choices) as Choice[]).filter((choice) => choices[choice].strategy === strategy);
 }
 
+/** Rules of fields work only with these resolvers. */
+export function mergesByField(resolver: unknown): boolean {
+  return resolver === 'merge' || resolver === 'text';
+}
+
+/** The choice itself, unless it would not merge the fields that have rules. */
+export function fittingChoice(choice: Choice, hasFieldRules: boolean): Choice {
+  const { resolver = 'merge' }: Replication = choices[choice];
+  return hasFieldRules && !mergesByField(resolver) ? 'merge' : choice;
+}
+
 /** For a database with leaders. */
 export function riskOf({ strategy, ack, resolver }: Replication): string {
   const isChosen = (choice: Replication) => (ack === undefined ? choice.resolver === resolver : choice.ack === ack);
@@ -118,11 +129,13 @@ export function Risk({ resolver, children }: RiskProps) {
 
 interface StrategyChoiceProps {
   readonly choice: Choice;
+  readonly hasFieldRules: boolean;
   readonly onChoose: (choice: Choice) => void;
 }
 
-export function StrategyChoice({ choice, onChoose: choose }: StrategyChoiceProps) {
+export function StrategyChoice({ choice, hasFieldRules, onChoose: choose }: StrategyChoiceProps) {
   const chosen = choices[choice];
+  const offered = choicesOf(chosen.strategy).filter((each) => fittingChoice(each, hasFieldRules) === each);
   return (
     <>
       <fieldset class="options">
@@ -143,7 +156,7 @@ export function StrategyChoice({ choice, onChoose: choose }: StrategyChoiceProps
       <label>
         {'resolver' in chosen ? words().competing : words().waits}
         <select value={choice} onChange={(event) => choose(event.currentTarget.value as Choice)}>
-          {choicesOf(chosen.strategy).map((each) => (
+          {offered.map((each) => (
             <option key={each} value={each}>
               {words().choices[each][0]}
             </option>

@@ -5,8 +5,9 @@ import type { LeaderlessPreset, LeaderlessSettings } from '../../src/leaderless/
 import { doReadWriteQuorumsOverlap, leaderlessPresets } from '../../src/leaderless/core/presets.ts';
 import { pathOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
+import { type FieldRuleRow, FieldRuleRows, fieldRulesOfRows } from '../databases/field-rules.tsx';
 import type { Replication } from '../databases/infos.ts';
-import { Risk, riskOf } from '../databases/strategy-choice.tsx';
+import { mergesByField, Risk, riskOf } from '../databases/strategy-choice.tsx';
 import { useAction } from '../parts/answers.ts';
 import { Field } from '../parts/field.tsx';
 import { Problem } from '../parts/problem.tsx';
@@ -16,12 +17,24 @@ import { words } from './words.ts';
 type Name = keyof ReturnType<typeof words>['titles'];
 type Value = string | number | boolean;
 type Values = { readonly [name in Name]?: Value | undefined };
+type Typed = Values & { readonly rows?: readonly FieldRuleRow[] };
 export type Settings = Replication & Values;
 
 /** The values to choose from, or the kind of what a person types. */
 type Offer = readonly Value[] | 'count' | 'time' | 'followers';
 
-function offersFor({ strategy, ack, n = 1 }: Settings): { readonly [name in Name]?: Offer } {
+const resolvers = {
+  'single-leader': ['keep', 'last-write-wins'],
+  'multi-leader': ['keep', 'merge', 'text', 'last-write-wins'],
+  leaderless: ['siblings', 'merge', 'last-write-wins'],
+};
+
+/** A single-leader database merges only when it has rules of fields. */
+function resolversFor({ strategy }: Settings, hasFieldRules: boolean): readonly string[] {
+  return hasFieldRules ? [...new Set(['merge', ...resolvers[strategy].filter(mergesByField)])] : resolvers[strategy];
+}
+
+function offersFor({ strategy, ack, n = 1 }: Settings, resolver: Offer): { readonly [name in Name]?: Offer } {
   const upToN = (first: number) => Array.from({ length: n + 1 - first }, (_, at) => first + at);
   switch (strategy) {
     case 'single-leader':
@@ -30,10 +43,10 @@ function offersFor({ strategy, ack, n = 1 }: Settings): { readonly [name in Name
         ...(ack === 'semi-sync' && { followers: 'followers' }),
         on_timeout: ['fail', 'degrade', 'block'],
         ack_timeout_ms: 'time',
-        resolver: ['keep', 'last-write-wins'],
+        resolver,
       };
     case 'multi-leader':
-      return { resolver: ['keep', 'merge', 'text', 'last-write-wins'] };
+      return { resolver };
     case 'leaderless':
       return {
         w: upToN(1),
@@ -41,7 +54,7 @@ function offersFor({ strategy, ack, n = 1 }: Settings): { readonly [name in Name
         pw: upToN(0),
         pr: upToN(0),
         preset: Object.keys(leaderlessPresets),
-        resolver: ['siblings', 'merge', 'last-write-wins'],
+        resolver,
         quorum: ['sloppy', 'strict'],
         read_repair: ['async', 'blocking', 'off'],
         hints: [true, false],
@@ -69,21 +82,29 @@ interface SettingsFormProps {
 }
 
 export function SettingsForm({ db, stored, mayChange, onSaved }: SettingsFormProps) {
-  const [typed, setTyped] = useState<Values>({});
-  const [saved, setSaved] = useState<{ over: Settings; values: Values; warning: string | undefined }>();
+  const [typed, setTyped] = useState<Typed>({});
+  const [saved, setSaved] = useState<{ over: Settings; values: Typed; warning: string | undefined }>();
   const action = useAction();
   // The saved values stand until the page has read the settings again.
-  const shown = {
+  const { rows = Object.entries(stored.fields ?? {}), ...values } = {
     followers: 'majority',
     resolver: 'keep',
     ...stored,
     ...(saved?.over === stored && saved.values),
     ...typed,
-  } as Settings;
-  const offers = { ...offersFor(shown), _revs_limit: 'count' } as const;
+  } as Settings & Typed;
+  const offeredResolvers = resolversFor(stored, rows.length > 0);
+  const resolver = offeredResolvers.find((each) => each === values.resolver) ?? offeredResolvers[0]!;
+  const shown = { ...values, resolver };
+  const offers = { ...offersFor(shown, offeredResolvers), _revs_limit: 'count' } as const;
+  const isResolverSent = typed.resolver !== undefined || (typed.rows !== undefined && resolver !== values.resolver);
   const save = async () => {
     const { _revs_limit: limit, ...touched } = typed;
-    const body = Object.fromEntries(Object.entries(touched).filter(([name]) => name in offers));
+    const body = {
+      ...Object.fromEntries(Object.entries(touched).filter(([name]) => name in offers)),
+      ...(isResolverSent && { resolver }),
+      ...(typed.rows && { fields: fieldRulesOfRows(typed.rows) }),
+    };
     if (Object.keys(body).length > 0) await ask(pathOf(db, '_replication'), { method: 'PUT', body });
     const told =
       limit === undefined
@@ -96,10 +117,7 @@ export function SettingsForm({ db, stored, mayChange, onSaved }: SettingsFormPro
     event.preventDefault();
     void action.run(() => save().finally(onSaved));
   };
-  const isNewRule =
-    typed.resolver !== undefined &&
-    typed.resolver !== stored.resolver &&
-    !['keep', 'siblings'].includes(String(typed.resolver));
+  const isNewRule = isResolverSent && resolver !== stored.resolver && !['keep', 'siblings'].includes(resolver);
   return (
     <form class="card" onSubmit={submit}>
       <h2>{words().title}</h2>
@@ -114,6 +132,7 @@ export function SettingsForm({ db, stored, mayChange, onSaved }: SettingsFormPro
           />
         ))}
       </fieldset>
+      <FieldRuleRows rows={rows} onChange={mayChange ? (rows) => setTyped({ ...typed, rows }) : undefined} />
       <Risk resolver={shown.resolver}>{shown.n === undefined ? riskOf(shown) : replicasRisk(shown)}</Risk>
       {isNewRule && (
         <p class="note warn" role="alert">

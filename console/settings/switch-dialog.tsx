@@ -5,7 +5,7 @@ import { pathOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
 import { Strategy } from '../databases/database-table.tsx';
 import type { Replication } from '../databases/infos.ts';
-import { type Choice, choices, StrategyChoice } from '../databases/strategy-choice.tsx';
+import { type Choice, choices, fittingChoice, StrategyChoice } from '../databases/strategy-choice.tsx';
 import { useAnswer } from '../parts/answers.ts';
 import { Field } from '../parts/field.tsx';
 import { shownBytes, shownCount } from '../parts/figures.ts';
@@ -39,7 +39,9 @@ interface SwitchDialogProps {
 }
 
 export function SwitchDialog({ db, present, onBegun, onClose }: SwitchDialogProps) {
-  const [choice, choose] = useState<Choice>(present.strategy === 'single-leader' ? 'keep' : 'majority');
+  const [picked, choose] = useState<Choice>(present.strategy === 'single-leader' ? 'keep' : 'majority');
+  const hasFieldRules = present.fields !== undefined;
+  const choice = fittingChoice(picked, hasFieldRules);
   const [typed, setTyped] = useState(String(present.n ?? ''));
   const { strategy } = choices[choice];
   const n = strategy === 'leaderless' && typed !== '' ? Number(typed) : undefined;
@@ -64,7 +66,7 @@ export function SwitchDialog({ db, present, onBegun, onClose }: SwitchDialogProp
     <FormDialog title={words().change} verb={words().begin} isWide onSubmit={begin} onClose={onClose}>
       <div class="switch-form">
         <div>
-          <StrategyChoice choice={choice} onChoose={choose} />
+          <StrategyChoice choice={choice} hasFieldRules={hasFieldRules} onChoose={choose} />
           {strategy === 'leaderless' && (
             <Field
               label={words().replicas}

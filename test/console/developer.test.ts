@@ -274,6 +274,65 @@ test('settings change, and those that the person has not touched stay as others 
   await press('English');
 });
 
+test('rules of fields are set, changed and removed, and outlast other settings and a switch', async () => {
+  const { page, type, press, choose, follow, see } = await open('databases');
+  const settings = () => expect.poll(() => read('/board/_replication'));
+  await press('New database');
+  await type('Name', 'board');
+  await press('Add a rule');
+  await page.keyboard.insertText('votes');
+  await press('Add a rule');
+  await page.keyboard.insertText('votes');
+  await press('Create');
+  await see('The field votes has two rules.');
+  await type('Field 2', 'a..b');
+  await press('Create');
+  await page.getByRole('alert').getByText('a..b').waitFor();
+  await type('Field 2', '*');
+  await choose('Rule 2', 'latest');
+  await inspect(page, 'console/field-rules-en', ['desktop']);
+  await press('Create');
+  const fields = { votes: 'counter', '*': 'latest' };
+  await follow('Settings');
+  await choose('A write waits for', 'sync');
+  await press('Save');
+  await settings().toMatchObject({ strategy: 'single-leader', ack: 'sync', fields });
+
+  await press('Change the strategy');
+  await see('Transactions are refused.');
+  await press('Switch');
+  await see('Switched: Single-leader → Multi-leader.');
+  await settings().toMatchObject({ strategy: 'multi-leader', resolver: 'merge', fields });
+
+  // These ids have the flag of edits under rules, and their tallies are missing, as after a relay through CouchDB.
+  const [base, ...sides] = ['0', 'a', 'b'].map((letter) => `${letter.repeat(18)}000003${letter.repeat(8)}`);
+  const docs = [[base], ...sides.map((side) => [side, base])].map((ids) => ({
+    _id: 'milk',
+    _revisions: { start: ids.length, ids },
+    votes: 2 + ids.length,
+  }));
+  for (const doc of docs) await site.call('POST', '/board/_bulk_docs', { new_edits: false, docs: [doc] }, 2);
+  await follow('Conflicts');
+  await follow('milk');
+  await see('even where the values are equal');
+  await textsOf(page, '.sides ins').toEqual(['4', '4']);
+
+  await follow('Settings');
+  await press('Remove rule 2');
+  await choose('Rule 1', 'set');
+  await press('Save');
+  await expect.poll(async () => (await read('/board/_replication')).fields).toEqual({ votes: 'set' });
+  await press('한국어');
+  await page.getByLabel('필드 1').focus();
+  await inspect(page, 'console/field-rules-ko', ['phone']);
+  await press('English');
+  await press('Remove rule 1');
+  await choose('Competing edits', 'keep');
+  await press('Save');
+  await settings().toEqual(expect.not.objectContaining({ fields: expect.anything() }));
+  await settings().toMatchObject({ resolver: 'keep' });
+});
+
 test('a switch shows its dry run, its progress, and its outcome', async () => {
   await createOrders(site, 'notes');
   const { page, press, type, see } = await open('settings?db=notes');

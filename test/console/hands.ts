@@ -32,7 +32,7 @@ export function handsOn(page: Page, by: 'mouse' | 'keyboard'): Hands {
       await page.keyboard.insertText(text);
     },
     async choose(label, value) {
-      const list = page.getByLabel(label);
+      const list = page.getByLabel(label).and(page.getByRole('combobox'));
       if (by === 'mouse') return void (await list.selectOption(value));
       await list.locator(`[value="${value}"]`).waitFor({ state: 'attached' });
       await tabTo(list);
