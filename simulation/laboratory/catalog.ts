@@ -192,6 +192,17 @@ export const catalog: readonly Entry[] = [
     load: () => import('./scenarios/multi-leader/wiki-for-two.ts'),
   },
   {
+    id: 'lost-vote',
+    group: 'multi-leader',
+    topic: { en: 'Automatic conflict resolution', ko: '자동 충돌 해소' },
+    title: { en: 'The lost vote', ko: '사라진 한 표' },
+    summary: {
+      en: 'Two people add 1 to 3. Is that 5?',
+      ko: '두 사람이 3에 1씩 더하면 5가 될까요?',
+    },
+    load: () => import('./scenarios/multi-leader/lost-vote.ts'),
+  },
+  {
     id: 'add-never-change',
     group: 'multi-leader',
     topic: { en: 'Convergence', ko: '수렴' },

@@ -18,6 +18,7 @@ const words = new Map<string, BilingualText>([
   ['photo', { en: 'photo', ko: '사진' }],
   ['cart', { en: 'cart', ko: '장바구니' }],
   ['wiki', { en: 'wiki', ko: '위키' }],
+  ['votes', { en: 'votes', ko: '득표수' }],
   ['monday', { en: 'Monday', ko: '월요일' }],
   ['saturday', { en: 'Saturday', ko: '토요일' }],
   ['sunday', { en: 'Sunday', ko: '일요일' }],

@@ -107,12 +107,13 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'])('random actions o
   );
 });
 
-/** One scenario for each kind of cluster: elected, appointed, with a phone, with a resolver, with hints, with five replicas, with a switch, with a new node, with a ring, with graphs. */
+/** One scenario for each kind of cluster: elected, appointed, with a phone, with a resolver, with a counter, with hints, with five replicas, with a switch, with a new node, with a ring, with graphs. */
 const kinds = [
   'leader-cut-off',
   'appointed-leader',
   'calendar-on-a-plane',
   'wiki-for-two',
+  'lost-vote',
   'no-failover',
   'n-r-w',
   'second-thoughts',

@@ -60,7 +60,7 @@ function expectTruePolicies(run: LabRun): void {
 }
 
 /** Names and units that Korean writes in Latin letters. */
-const latinInKorean = /\b([env]\d|[NRW]|Tercet|CAP|ID)\b|(?<=\d)ms/g;
+const latinInKorean = /\b([env]\d|[NRW]|Tercet|CAP|CRDT|ID)\b|(?<=\d)ms/g;
 
 function expectBothLanguages(texts: readonly BilingualText[]): void {
   expect(JSON.stringify(texts)).not.toMatch(/undefined|NaN|\[object/);
@@ -151,6 +151,21 @@ describe('what a text says would have happened', () => {
     ];
     const run = await playScenario('wiki-for-two', 0, edit('minsu', 'n1', 'a'), edit('emma', 'n2', 'b'));
     expect(new Set(valuesOnRunningNodes(run))).toEqual(new Set(['a\nTwo nights+b\nTwo nights']));
+  });
+
+  it.each([
+    ['7', '3', '5'],
+    ['9', '6', '10'],
+    ['6', 'many', '6+many'],
+  ])('happens to a counter at 5 that becomes %s and %s', async (first, second, result) => {
+    const at = Math.ceil((await playScenario('lost-vote', 1)).endsAt / 1_000);
+    const run = await playScenario(
+      'lost-vote',
+      1,
+      [at, { kind: 'write', client: 'minsu', node: 'n1', value: first }],
+      [at, { kind: 'write', client: 'emma', node: 'n2', value: second }],
+    );
+    expect(new Set(valuesOnRunningNodes(run))).toEqual(new Set([result]));
   });
 });
 

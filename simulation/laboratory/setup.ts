@@ -1,5 +1,7 @@
 /** The cluster with which a run begins, and the actions that change it. */
 
+import type { FieldRules } from '../../src/document/merge/field-rules.ts';
+
 export interface LabSetup {
   readonly strategy: 'single-leader' | 'multi-leader' | 'leaderless';
   readonly places: readonly LabParticipant[];
@@ -25,6 +27,8 @@ export interface LabStrategySettings {
   /** By default every node copies from all others. */
   readonly topology?: 'all' | 'ring' | `star:${string}`;
   readonly resolver?: 'keep' | 'merge' | 'last-write-wins';
+  /** Multi-leader only, with the resolver `merge`. The name of a field is the number of its line. */
+  readonly fields?: FieldRules;
   readonly quorum?: LabQuorum;
   readonly preset?: 'dynamo' | 'voldemort';
   readonly hasHints?: boolean;

@@ -4,15 +4,24 @@ import type { RevisionId } from '../../src/document/graph/revision.ts';
 import { addRevision, findRevisionGraphNode, isInConflict } from '../../src/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../src/document/graph/tree-projection.ts';
 import type { ConflictResolverName, ResolvableLeaf } from '../../src/document/merge/conflict-resolution.ts';
+import type { FieldWriteIdAllocator } from '../../src/document/merge/edit-field-versions.ts';
+import type { FieldRules } from '../../src/document/merge/field-rules.ts';
 import { resolveByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
 import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
+import { fieldVersionsForLocalEdit } from '../../src/document/merge/recorded-field-versions.ts';
 import type { DocumentHistoryReader } from '../../src/document/merge/traced-field-versions.ts';
 import { mergeRuleOfResolver } from '../../src/document/text/text-merge-rule.ts';
 import { digest128 } from '../digest.ts';
 import type { RegionsCanary } from './canaries.ts';
-import { type HeldDocument, madeRevision, type SimulatedReplicaContent, type ToldRevision } from './content.ts';
+import { type HeldDocument, join, madeRevision, type SimulatedReplicaContent, type ToldRevision } from './content.ts';
 
 export type ResolverSetting = ConflictResolverName | 'keep';
+
+export interface ResolverOptions {
+  readonly rule: ResolverSetting;
+  readonly fields?: FieldRules | undefined;
+  readonly canary: RegionsCanary;
+}
 
 const emptyBody = new TextEncoder().encode('{}');
 
@@ -41,7 +50,7 @@ export function knownSides({ documents }: SimulatedReplicaContent, id: string, r
 export function resolvingRevisions(
   content: SimulatedReplicaContent,
   id: string,
-  { canary, rule }: { readonly canary: RegionsCanary; readonly rule: ResolverSetting },
+  { canary, fields, rule }: ResolverOptions,
 ): readonly ToldRevision[] {
   const document = content.documents.get(id);
   if (document === undefined || rule === 'keep') return [];
@@ -52,7 +61,7 @@ export function resolvingRevisions(
   const resolution =
     rule === 'last-write-wins'
       ? resolveByLastWriteWins(told, digest128)
-      : mergeConflictingLeaves({ rule: mergeRuleOfResolver(rule), leaves: told, history: historyOf(document) });
+      : mergeConflictingLeaves({ rule: mergeRuleOfResolver(rule), leaves: told, history: historyOf(document, fields) });
   const { graph } = document;
   if (resolution.kind === 'ended')
     return resolution.revisions.map((parent) => {
@@ -61,11 +70,24 @@ export function resolvingRevisions(
     });
   if (resolution.kind !== 'merged') return [];
   let grown = graph;
-  return [resolution.revision, ...(resolution.further ?? [])].map(({ body, deleted, parents, revision, stamp }) => {
-    const made = madeRevision(grown, { id, revision, parents, deleted, body, stamp });
-    grown = addRevision(grown, { revision, parents, deleted, stored: true }).graph;
-    return made;
-  });
+  return [resolution.revision, ...(resolution.further ?? [])].map(
+    ({ body, deleted, marks, parents, revision, stamp }) => {
+      const made = madeRevision(grown, { id, revision, parents, deleted, body, stamp, ...(fields && { marks }) });
+      grown = addRevision(grown, { revision, parents, deleted, stored: true }).graph;
+      return made;
+    },
+  );
+}
+
+/** Gives a new edit its field versions, which say what it has added to each counter and set. */
+export function withFieldVersions(
+  content: SimulatedReplicaContent,
+  edit: ToldRevision,
+  fields: FieldRules,
+  runs: FieldWriteIdAllocator,
+): ToldRevision {
+  const history = historyOf(join(content, edit).documents.get(edit.id)!, fields);
+  return { ...edit, marks: fieldVersionsForLocalEdit(history, edit.revision, { digest: digest128, runs }) };
 }
 
 function leafOf({ bodies, graph }: HeldDocument, revision: RevisionId): ResolvableLeaf {
@@ -73,13 +95,13 @@ function leafOf({ bodies, graph }: HeldDocument, revision: RevisionId): Resolvab
   return { revision, deleted: findRevisionGraphNode(graph, revision)!.deleted, attachments: [], body, stamp };
 }
 
-/** These regions keep no marks, like nodes that hear of each other only through CouchDB. */
-function historyOf({ bodies, graph }: HeldDocument): DocumentHistoryReader {
+/** Without rules, these regions keep no marks, like nodes that hear of each other only through CouchDB. */
+function historyOf({ bodies, graph }: HeldDocument, rules: FieldRules | undefined): DocumentHistoryReader {
   const contentOf = (revision: RevisionId) => {
     const held = bodies.get(revision);
     return held && { body: held.body, attachments: [] };
   };
-  return { graph, contentOf, fieldVersionsOf: () => undefined, digest: digest128 };
+  return { graph, contentOf, fieldVersionsOf: (revision) => bodies.get(revision)?.marks, digest: digest128, rules };
 }
 
 /** A planted bug: the side that arrived first gets the latest time. */

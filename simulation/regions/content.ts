@@ -33,6 +33,8 @@ import {
   laterHlcTime,
   mergeHlcStamps,
 } from '../../src/document/hlc-stamp.ts';
+import { revisionDigestUnderRules } from '../../src/document/merge/field-rule-flags.ts';
+import type { FieldRules } from '../../src/document/merge/field-rules.ts';
 import type { ReplicationCheckpoint } from '../../src/replicator/core/checkpoint.ts';
 import { digest128 } from '../digest.ts';
 
@@ -46,6 +48,8 @@ export interface ToldRevision {
   readonly deleted: boolean;
   readonly body: Uint8Array;
   readonly stamp?: HlcStamp | undefined;
+  /** The field versions. Only regions with rules of fields keep them. */
+  readonly marks?: string | undefined;
 }
 
 /** A replication by the names of its ends: regions and phones. */
@@ -67,8 +71,7 @@ export interface RegionLogCommand {
   readonly checkpoints: readonly SavedCheckpoint[];
 }
 
-interface Body {
-  readonly body: Uint8Array;
+interface Body extends Pick<ToldRevision, 'body' | 'marks'> {
   readonly stamp: HlcStamp | undefined;
 }
 
@@ -135,7 +138,9 @@ export function join(content: SimulatedReplicaContent, told: ToldRevision): Simu
   const time = held === undefined ? stamp : mergeHlcStamps(held.stamp, stamp);
   const isNews = graph !== document.graph;
   if (!isNews && (!isStored || held?.stamp === time)) return content;
-  const bodies = isStored ? new Map(document.bodies).set(revision, { body, stamp: time }) : document.bodies;
+  const marks = held?.marks ?? told.marks;
+  const stored = { body, stamp: time, ...(marks && { marks }) };
+  const bodies = isStored ? new Map(document.bodies).set(revision, stored) : document.bodies;
   const sequence = isNews ? content.sequence + 1 : document.sequence;
   return {
     ...content,
@@ -224,6 +229,7 @@ export function editedRevision(
   content: SimulatedReplicaContent,
   { base, body, deleted, id, sides }: SimulatedEdit,
   stamp: HlcStamp | undefined,
+  fields?: FieldRules,
 ): ToldRevision | undefined {
   const { graph } = content.documents.get(id) ?? nothing;
   const winner = winningLeafOf(graph);
@@ -233,7 +239,10 @@ export function editedRevision(
   if (!isAllowed || !knowsAll) return undefined;
   const parent = base ?? winner?.revision;
   const parents = parent === undefined ? [] : [parent, ...(sides ?? []).filter((side) => side !== parent)];
-  const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests: [] }, digest128);
+  // Under rules of fields, equal edits of two people must stay two revisions.
+  const idempotencyKey = fields && JSON.stringify(stamp);
+  const digest = revisionDigestUnderRules(digest128, fields);
+  const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests: [], idempotencyKey }, digest);
   if (findRevisionGraphNode(graph, revision) !== undefined) return undefined;
   return madeRevision(graph, { id, revision, parents, deleted, body, stamp });
 }

@@ -8,13 +8,19 @@
  */
 
 import { type HlcStamp, nextHlcTime } from '../../src/document/hlc-stamp.ts';
+import { FieldWriteIdAllocator } from '../../src/document/merge/edit-field-versions.ts';
 import { nodeNameOfNodeId } from '../../src/log/group/node-id.ts';
 import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
 import type { NodeId } from '../../src/replication/replication-core.ts';
 import { absent } from '../history.ts';
 import type { NodeProcess, SimulatedNode } from '../simulated-node.ts';
-import type { RegionsCanary } from './canaries.ts';
-import { conflictsIn, knownSides, type ResolverSetting, resolvingRevisions } from './conflict-resolution.ts';
+import {
+  conflictsIn,
+  knownSides,
+  type ResolverOptions,
+  resolvingRevisions,
+  withFieldVersions,
+} from './conflict-resolution.ts';
 import {
   applyCommand,
   editedRevision,
@@ -33,14 +39,12 @@ import {
 } from './requests.ts';
 import type { RegionsTruth } from './truth.ts';
 
-export interface RegionNodeOptions {
+export interface RegionNodeOptions extends ResolverOptions {
   readonly node: SimulatedNode;
   /** The region whose log it has. */
   readonly region: string;
   readonly ledger: RegionCommandLedger;
   readonly truth: RegionsTruth;
-  readonly rule: ResolverSetting;
-  readonly canary: RegionsCanary;
   readonly note: (what: string, detail: unknown) => void;
   /** Called while the node leads its region, again and again. Returns the end of the pulling that it began. */
   readonly pull: (process: NodeProcess, target: SendRegionRequest) => () => void;
@@ -106,6 +110,7 @@ class Life {
   readonly process: NodeProcess;
   readonly #region: RegionNode;
   readonly #options: RegionNodeOptions;
+  readonly #runs: FieldWriteIdAllocator;
   #waiting: Waiting[] = [];
   #isWriting = false;
   /** The last command that this leader wrote in its term. It may not be applied here yet. */
@@ -115,6 +120,7 @@ class Life {
   constructor(region: RegionNode, options: RegionNodeOptions, process: NodeProcess) {
     this.process = process;
     this.#region = region;
+    this.#runs = new FieldWriteIdAllocator(`${region.name} ${process.life}`);
     this.#options = options;
   }
 
@@ -153,9 +159,9 @@ class Life {
   }
 
   #resolveConflict(id: string): void {
-    const { canary, region, rule, truth } = this.#options;
+    const { region, rule, truth } = this.#options;
     const decide = (content: SimulatedReplicaContent): Decision => {
-      const revisions = resolvingRevisions(content, id, { canary, rule });
+      const revisions = resolvingRevisions(content, id, this.#options);
       if (revisions.length > 0) truth.seeResolution(region, knownSides(content, id, rule), revisions);
       return { command: { ...nothing, revisions }, answer: { kind: 'done' } };
     };
@@ -172,8 +178,10 @@ class Life {
   #decide(content: SimulatedReplicaContent, request: RegionWriteRequest): Decision {
     switch (request.kind) {
       case 'edit': {
-        const made = editedRevision(content, request.edit, this.#newStamp(content, ''));
-        if (made === undefined) return { command: nothing, answer: { kind: 'conflict' } };
+        const { fields } = this.#options;
+        const edited = editedRevision(content, request.edit, this.#newStamp(content, ''), fields);
+        if (edited === undefined) return { command: nothing, answer: { kind: 'conflict' } };
+        const made = fields ? withFieldVersions(content, edited, fields, this.#runs) : edited;
         const answer = { kind: 'written', revision: made.revision, durableOn: [] } as const;
         return { command: { ...nothing, revisions: [made] }, answer };
       }

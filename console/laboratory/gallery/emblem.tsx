@@ -82,6 +82,7 @@ const emblems: Readonly<Record<string, readonly [form: keyof typeof forms, place
   'two-datacenters': ['pair', 'A2 B3', 'x'],
   'calendar-on-a-plane': ['row', '✈\uFE0E2 ★0 ✎3', 'x>'],
   'wiki-for-two': ['merge', '¶1 A2 B3 AB4', '----'],
+  'lost-vote': ['merge', '31 +12 +13 ?4', '----'],
   'add-never-change': ['fan', '11 2a2 2b3', '--'],
   topologies: ['merge', '●1 ●1 ●1 ●1', '>>>>'],
   'versions-6-and-7': ['ring', '72 72 61', '->-'],

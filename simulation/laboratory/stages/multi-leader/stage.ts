@@ -122,6 +122,7 @@ export class MultiLeaderStage implements StrategyStage {
       ledger: new RegionCommandLedger(),
       truth: new RegionsTruth(() => []),
       rule: setup.settings.resolver ?? 'keep',
+      fields: setup.settings.fields,
       canary: {},
       note: (what, detail) => world.note(name, what, detail),
       pull: (process, target) => {

@@ -6,6 +6,7 @@ import type { LabMessage, ShownDocument, ShownRevision } from '../../happening.t
 import { shownGraph } from '../shown-graph.ts';
 import type { multiLeaderWords } from './words.ts';
 
+const wholeNumber = /^(0|-?[1-9]\d{0,8})$/;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 /** Contents never change, and the recorder looks at one after every tick. */
@@ -13,7 +14,10 @@ const shown = new WeakMap<SimulatedReplicaContent['documents'], readonly ShownDo
 
 export function bodyOf({ line, value }: { readonly line?: number; readonly value: string }, before = ''): Uint8Array {
   const lines = line === undefined ? { ...value.split('\n') } : { ...before.split('\n'), [line]: value };
-  return encoder.encode(JSON.stringify(lines));
+  // A counter needs a number.
+  const typed = (_: string, each: unknown) =>
+    typeof each === 'string' && wholeNumber.test(each) ? Number(each) : each;
+  return encoder.encode(JSON.stringify(lines, typed));
 }
 
 function textOf(body: Uint8Array): string {
