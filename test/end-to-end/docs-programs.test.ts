@@ -1,4 +1,4 @@
-/** The programs of the README and of docs/apps/client.md, type-checked too, and the commands of docs/apps/http.md, as a reader types them. */
+/** The programs of the README, docs/apps/client.md and modelling.md, type-checked too, and the commands of docs/apps/http.md, as a reader types them. */
 
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -14,9 +14,12 @@ const runFile = promisify(execFile);
 const programsIn = (path: string) =>
   [...readFileSync(join(root, path), 'utf8').matchAll(/^```ts\n([\s\S]*?)^```/gm)].map(([, program = '']) => program);
 /** The programs of a released manual have to keep working. */
-const programs = ['test/fixtures/client-programs-of-35f39a2.txt', 'docs/apps/client.md', 'README.md'].flatMap(
-  programsIn,
-);
+const programs = [
+  'test/fixtures/client-programs-of-35f39a2.txt',
+  'docs/apps/client.md',
+  'docs/apps/modelling.md',
+  'README.md',
+].flatMap(programsIn);
 
 const harness = openHarness();
 let directory: string;
