@@ -129,7 +129,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'test/end-to-end/single-leader.',
   ],
   TERCET_SCREENS: ['all', 'test/console/'],
-  TERCET_SEED: ['new', 'src/', 'examples/', 'test/scenarios/'],
+  TERCET_SEED: ['new', 'src/', 'examples/', 'test/device/own-edits.', 'test/scenarios/'],
   TERCET_SITE: ['yes', 'test/site.'],
   TERCET_TEXT_RUNS: [
     '200',

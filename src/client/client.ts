@@ -106,6 +106,7 @@ export class TercetClient {
       watcher: new DatabaseChangeWatcher(calls, tabs),
       writeQueue: new DocumentWriteQueue(),
       previousWrites: new PreviousWrites(calls.session),
+      sideReads: new Map(),
       batcher: new ClientCallBatcher(calls),
     };
   }

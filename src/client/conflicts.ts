@@ -4,6 +4,7 @@ import { undefinedIfNotFound } from './client-errors.ts';
 import type { Call, Conflict, Doc, Side } from './client-types.ts';
 import type { DatabaseNameAndCallExecutor } from './document-lists.ts';
 import { checkCallOptions } from './options.ts';
+import type { SideReads } from './removal.ts';
 import { documentUrlPath } from './url-paths.ts';
 
 interface Explanation extends Pick<Conflict<unknown>, 'differences'> {
@@ -14,6 +15,7 @@ interface Explanation extends Pick<Conflict<unknown>, 'differences'> {
 
 export async function* listRemoteConflicts<Body>(
   target: DatabaseNameAndCallExecutor,
+  sideReads: SideReads,
   call: Call,
 ): AsyncIterable<Conflict<Body>> {
   checkCallOptions(call);
@@ -28,6 +30,7 @@ export async function* listRemoteConflicts<Body>(
     });
     for (const { id } of page.rows) {
       const conflict = await readConflict<Body>(target, id, call);
+      for (const { document } of conflict?.sides ?? []) sideReads.note(document);
       if (conflict !== undefined) yield conflict;
     }
     after = page.next;

@@ -1,5 +1,7 @@
 /** The client library's API for one database, which apps call: reads, writes, queries, feeds and sharing over HTTP. */
 
+import { compareRevisions, type RevisionId } from '../document/graph/revision.ts';
+import { isJsonObject } from '../document/json/json-values.ts';
 import { prepareAttachmentUpload, readAttachmentDownload } from './attachment-transfers.ts';
 import type { ClientCallBatcher } from './client-call-batcher.ts';
 import {
@@ -43,6 +45,7 @@ import { checkCallOptions, writeCallOptionNames } from './options.ts';
 import type { PreviousWrites } from './previous-writes.ts';
 import { QuorumError } from './quorum-error.ts';
 import { generateAscendingId } from './random-ids.ts';
+import { SideReads } from './removal.ts';
 import { validateDocumentBySchema } from './schema.ts';
 import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery, WithTypeCheckedSelector } from './selector-types.ts';
 import { createJsonRequester } from './shared-databases-feed.ts';
@@ -66,6 +69,8 @@ export interface DatabaseClientDependencies {
   readonly writeQueue: DocumentWriteQueue;
   readonly batcher: ClientCallBatcher;
   readonly previousWrites: PreviousWrites;
+  /** By the name of the database. */
+  readonly sideReads: Map<string, SideReads>;
 }
 
 type Named = { readonly _id?: Id; readonly _rev?: unknown };
@@ -116,7 +121,9 @@ export class DatabaseClient<Body extends object> {
     const reading = this.#json<Doc<Body>>(request, (_, response) => {
       this.#readsLinearizably = isLinearizable(response);
     });
-    return undefinedIfNotFound(reading, calls.options.strict);
+    const document = await undefinedIfNotFound(reading, calls.options.strict);
+    if ('open_revs' in query) this.#sideReads().note({ _id: id, _rev: '' });
+    return query.rev ? this.#sideReads().note(document) : document;
   }
 
   /**
@@ -137,14 +144,28 @@ export class DatabaseClient<Body extends object> {
   }
 
   /**
-   * Deletes a document.
+   * Deletes a document, with all sides of its conflict. A losing side, or a side that the program has read by `conflicts` or `rev`,
+   * is deleted alone.
    * @throws ConflictError when it has a newer revision
    * @example await notes.remove(note);
    */
   async remove(document: Stored | Written, options: WriteOptions = {}): Promise<Written> {
     checkCallOptions(options, writeCallOptionNames);
     const { _id, _rev } = idAndRevisionOf(document);
-    return this.#write({ method: 'DELETE', path: `/${documentUrlPath(_id)}`, query: { rev: _rev } }, options);
+    const { calls, database, sideReads } = this.#target;
+    const left = calls.startDeadline(options);
+    const sides = (sideReads.get(database) ?? new SideReads()).sidesRemovedBy(_id, document);
+    const request = { method: 'DELETE', path: `/${documentUrlPath(_id)}`, query: { rev: _rev, sides } };
+    const { sides: done, ...written } = await this.#write<Written & { sides?: string }>(request, options);
+    if (done || sides === 'one') return written;
+    // The node has deleted one side only, as CouchDB and earlier releases do. A better revision has come later, or was to stay.
+    const rest = await this.get(_id, { ...left(), conflicts: true });
+    if (rest && compareRevisions(rest._rev as RevisionId, _rev as RevisionId) < 0) {
+      const deletions = [rest._rev, ...(rest._conflicts ?? [])].map((_rev) => ({ _id, _rev, _deleted: true as const }));
+      const failed = (await this.bulk(deletions, { ...options, ...left() })).find((outcome) => 'error' in outcome);
+      if (failed) throw new ConflictError(409, 'conflict', `A side of "${_id}" stays: ${failed.reason}`, 'unknown');
+    }
+    return written;
   }
 
   /**
@@ -176,7 +197,7 @@ export class DatabaseClient<Body extends object> {
 
   /**
    * Reads a document, changes it and writes it, and gives the result. After a conflict it begins again, so `change` may run
-   * several times. When `change` returns undefined, nothing is written. Attachments stay. An `idempotencyKey` makes the call
+   * several times. When `change` returns undefined or the same document, nothing is written. Attachments stay. An `idempotencyKey` makes the call
    * a transaction, whose repeat gives the present document.
    * @example await counters.update('visits', (now) => ({ count: (now?.count ?? 0) + 1 }));
    */
@@ -208,10 +229,19 @@ export class DatabaseClient<Body extends object> {
     return writeQueue.run(`${this.key} ${id}`, left(), async () => {
       for (let conflicts = 1; ; conflicts++) {
         const now = await this.get(id, left());
+        // `change` may alter the document that it gets.
+        const before = now && calls.stringify(now);
         const document = await changed(now);
         if (document === undefined) return now;
+        // The read may have been old, so the node decides that nothing changes. A write that waits for replicas is always made.
+        const isSame = before && !(ack || w) && isSameJson(before, calls.stringify(document)!);
+        const request = { method: 'PUT', path: `/${documentUrlPath(id)}`, query: { if_changed: true } };
         try {
-          return { ...document, _rev: (await this.put(document, { ...options, ...left() })).rev };
+          const call = { ...options, ...left() };
+          const writing = isSame
+            ? this.#write({ ...request, body: await this.#toCheckedJson(document) }, call)
+            : this.put(document, call);
+          return { ...document, _rev: (await writing).rev };
         } catch (error) {
           if (!(error instanceof ConflictError)) throw error;
         }
@@ -296,7 +326,7 @@ export class DatabaseClient<Body extends object> {
    * @example for await (const { id, sides } of notes.conflicts()) console.log(id, sides.length);
    */
   conflicts(options: Call = {}): AsyncIterable<Conflict<Body>> {
-    return listRemoteConflicts(this.#target, options);
+    return listRemoteConflicts(this.#target, this.#sideReads(), options);
   }
 
   /**
@@ -423,6 +453,11 @@ export class DatabaseClient<Body extends object> {
     await requestAccessRightChange(request, this.name, { person, right: 'none' }, left());
   }
 
+  #sideReads(): SideReads {
+    const { database, sideReads } = this.#target;
+    return sideReads.get(database) ?? sideReads.set(database, new SideReads()).get(database)!;
+  }
+
   #json<Answer>(
     request: ClientLibraryRequest,
     onAnswer?: (answer: Answer, response: Response) => void,
@@ -518,6 +553,15 @@ function requireQuorum(answer: unknown, { headers }: Response): void {
   const reached = names.replaceAll(' stands in', '').split(',');
   const { rev } = answer as Partial<Written>;
   throw new QuorumError({ outcome: 'partial', reached, needed: Number(needed), rev, errors: new Map() });
+}
+
+/** Whether two texts differ at most in the order of their fields. */
+function isSameJson(one: string, other: string): boolean {
+  const sorted = (text: string) =>
+    JSON.stringify(JSON.parse(text), (_, value) =>
+      isJsonObject(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value,
+    );
+  return one.length === other.length && sorted(one) === sorted(other);
 }
 
 function isLinearizable({ headers }: Response): boolean {

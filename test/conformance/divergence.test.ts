@@ -414,6 +414,15 @@ const access: Checks = {
     const replication = { source: 'a', target: 'b' };
     expect((await request('POST', '/_replicate', replication, { authorization })).status).toBe(401);
   },
+  'undone-deletions': async () => {
+    const path = `${await newDatabase()}/d`;
+    await request('PUT', path, { _attachments: { a: { data: 'YQ==' } } });
+    const { _attachments, _rev } = (await request('GET', path)).json;
+    await request('DELETE', `${path}?rev=${_rev}`);
+    expect((await request('PUT', path, { _attachments: { a: { stub: true } } })).status).toBe(412);
+    expect((await request('PUT', path, { _attachments })).status).toBe(201);
+    expect((await request('GET', `${path}/a`)).text).toBe('a');
+  },
   'form-uploads': async () => {
     const path = await newDatabase();
     const body = new FormData();

@@ -249,7 +249,10 @@ describe('a first sync without old deletions', () => {
       await notes.attach(await notes.put({ _id: 'same', title: 'one', text: 'words' }), 'file', new Blob(['content']));
       const seen = (await notes.get('same'))!;
       await notes.save(seen, { title: 'two' });
-      await notes.save(seen, { title: 'three' });
+      const _revisions = { start: 3, ids: ['three', seen._rev.slice(2)] };
+      const _attachments = { file: { content_type: 'text/plain', data: btoa('content') } };
+      const other = { ...seen, _rev: '3-three', _revisions, _attachments, title: 'three' };
+      await notes.adopt([other]);
     });
     await notes.synced();
     const { _conflicts, _rev } = await read(`${name}/same`);

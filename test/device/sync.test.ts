@@ -92,9 +92,14 @@ describe('merges on a device', () => {
     const seen = (await notes.get('a'))!;
     await notes.save(seen, { title: 'milk' });
     expect(await notes.save(seen, { n: 1 })).toMatchObject({ title: 'milk', n: 1 });
+    await notes.sent();
+    const { _rev } = (await notes.get('a'))!;
+    const body = `{"_rev":"${_rev}","long":12345678901234567890,"n":1,"title":"juice"}`;
+    await device.request(`/${name}/a`, { method: 'PUT', body });
+    await expect.poll(() => notes.get('a')).toMatchObject({ title: 'juice' });
     await notes.save(seen, { title: 'coffee' });
     const { sides } = (await collect(notes.conflicts()))[0]!;
-    expect(sides.map(({ document }) => document.title)).toEqual(['milk', 'coffee']);
+    expect(sides.map(({ document }) => document.title).sort()).toEqual(['coffee', 'juice']);
     await notes.sent();
     for (const { rev } of sides)
       expect(await (await device.request(`/${name}/a?rev=${rev}`)).text()).toContain('12345678901234567890');

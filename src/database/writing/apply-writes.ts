@@ -54,6 +54,7 @@ import {
 } from './edited-revision.ts';
 import { isCoveredByPurge } from './purge-fence.ts';
 import { deleteRemovedRevisionBodies, storeNewRevision, storeWinnerInDocumentHead } from './store-revision.ts';
+import { findRepeatedRecord } from './unchanged-edits.ts';
 import { retryAfterValidationOutcome } from './validation-pending.ts';
 import type { WriteBatch } from './write-batch.ts';
 import { writeCostOfDocument, writeCostWeights } from './write-batch-cost.ts';
@@ -119,13 +120,21 @@ export function applyDocumentEdit(batch: WriteBatch, edit: DocumentEdit, setting
     spendPass(batch, head, writeCostWeights.comparedRevision);
     return failed(edit.id, tooLong);
   }
-  const stamp = batch.newStamp(edit.deleted ? deleterOf(batch, edit, grown.graph, settings) : edit);
+  const mayRepeat = head !== undefined && parents.length === 1 && !edit.deleted && isTimed(batch, settings);
+  const repeated = mayRepeat ? findRepeatedRecord(batch, head, parents[0]!, { attachments: stubs, body }) : undefined;
+  const stamp = repeated
+    ? repeated.stamp
+    : batch.newStamp(edit.deleted ? deleterOf(batch, edit, grown.graph, settings) : edit);
   const record = { attachments: stubs, body, stamp };
   const author = { digest: settings.digest, isRepeatable: isRepeatableEdit(batch, edit), follows: edit.follows };
   const fieldVersions = fieldVersionsForNewEdit(batch, { head, graph: grown.graph, revision, record }, author);
   storeNewRevision(batch, edit.id, head, grown.graph, { revision, record, fieldVersions }, settings);
   resolveSiblingsInBatch(batch, edit.id, settings);
   return { kind: 'written', id: edit.id, revision };
+}
+
+function isTimed(batch: WriteBatch, settings: RevisionWriteSettings): boolean {
+  return (batch.leaderless ?? settings).resolver === 'last-write-wins';
 }
 
 /** A deletion that is made under another rule says nothing of its meaning. So a later change of the rule deletes no document. */
@@ -135,7 +144,7 @@ function deleterOf(
   { leaves }: RevisionGraph,
   settings: RevisionWriteSettings,
 ) {
-  if ((batch.leaderless ?? settings).resolver !== 'last-write-wins') return { user };
+  if (!isTimed(batch, settings)) return { user };
   return { user, deletes: leaves[0]!.deleted ? 'document' : 'side' } as const;
 }
 
@@ -186,10 +195,13 @@ export function applyReplicatedRevision(
   // Replicas that have not forgotten the document yet show merged branches with derived tombstones. A grave does not
   // need them.
   if (isBuried && looksLikeDerivedTombstone(revision)) return written;
-  const stamp =
-    hlcStampOfDeviceMerge(batch, head, arrival, settings.digest) ??
-    originStamp(batch, head, arrival) ??
-    arrivalStamp(batch, arrival);
+  const content = { attachments: attachments.stubs, body: arrival.body };
+  const repeated = head && isTimed(batch, settings) ? recordRepeatedByDevice(batch, head, arrival, content) : undefined;
+  const stamp = repeated
+    ? repeated.stamp
+    : (hlcStampOfDeviceMerge(batch, head, arrival, settings.digest) ??
+      originStamp(batch, head, arrival) ??
+      arrivalStamp(batch, arrival));
   const record = { attachments: attachments.stubs, body: arrival.body, stamp };
   if (isBuried && decideRevisionQuarantine(arrival, leavesOf(head)) === 'quarantine') {
     return failed(id, quarantine(batch, { ...arrival, ...record }));
@@ -215,6 +227,20 @@ function spendPass(
   each: number = writeCostWeights.passedRevision,
 ): void {
   batch.spend((head?.graph.nodes.length ?? 0) * each);
+}
+
+/** Edits in between may have changed the document and changed it back, unless the device dates the last one before the ancestor. */
+function recordRepeatedByDevice(
+  batch: WriteBatch,
+  head: DocumentHead,
+  { ageMs, deleted, from, parents = [], path }: ReplicatedRevision,
+  content: RevisionBodyRecord,
+): RevisionBodyRecord | undefined {
+  if (ageMs === undefined || deleted || parents.length > 1) return undefined;
+  const [nearest] = storedAncestors(head, path);
+  const record = nearest!.isOfAncestor ? findRepeatedRecord(batch, head, nearest!.revision, content) : undefined;
+  const isParent = generationOf(nearest!.revision) === path.start - 1;
+  return isParent || (from?.madeMs ?? 0) < (record?.stamp?.ms ?? 0) ? record : undefined;
 }
 
 /** An edit of a device counts as later than its parents. The nearest ancestor that is stored here stands for a parent that is not. */
@@ -524,7 +550,9 @@ export function createAncestorAttachmentFinder(
       const candidates = read.get(name) ?? [];
       for (; tried < candidates.length; tried++) {
         const { isOfAncestor, stub } = candidates[tried]!;
-        if (digest === undefined || stub.digest === digest || (stub.revpos === revpos && isOfAncestor)) return stub;
+        if (digest === undefined || stub.digest === digest || (stub.revpos === revpos && isOfAncestor))
+          // A replicator leaves out a content that is older than a revision which its target has, even if that is a tombstone.
+          return revpos === undefined && head.deleted ? { ...stub, revpos: path.start } : stub;
       }
       const next = unread.next();
       if (next.done === true) return undefined;

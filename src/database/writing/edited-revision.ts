@@ -93,7 +93,9 @@ export function buildRevisionFromEdit(
   const { fieldRules } = batch;
   // Equal edits count twice, but equal resolutions of a conflict count once. The time is for a node that has lost its earlier edit.
   const ownKey = fieldRules && parents.length < 2 ? `\t${batch.node} ${batch.latestTimeMs}` : undefined;
-  const content = { parents, deleted, body, attachmentDigests, idempotencyKey: idempotencyKey ?? ownKey };
+  // The repetition of a deletion finds no sides any more, and must still find its revision.
+  const named = deleted && edit.idempotencyKey !== undefined ? parents.slice(0, 1) : parents;
+  const content = { parents: named, deleted, body, attachmentDigests, idempotencyKey: idempotencyKey ?? ownKey };
   const revision = deriveRevisionId(content, revisionDigestUnderRules(digest, fieldRules));
   return { kind: 'made', revision, parents, stubs, body };
 }

@@ -8,6 +8,7 @@
  */
 
 import type { RevisionId } from '../../document/graph/revision.ts';
+import { isLeafRevision } from '../../document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import type { MultiParentRevision } from '../../document/merge/conflict-resolution.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
@@ -22,9 +23,14 @@ import { addUnsentRevision, decodeUtf8, deviceHistoryReaderOf, toResolvableLeaf 
 export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
   const { digest, merger, rule } = context;
   const sides = deviceEntryLiveLeaves(entry);
-  const isConcerned = entry.isParty || sides.some(({ isOwn }) => isOwn);
-  if (!rule || !merger || sides.length < 2 || !isConcerned) return entry;
+  // Where nodes merge nothing, only this device can end a late merge of the sides that it has deleted.
+  const deletions = entry.versions.filter(({ endsAll, isOwn }) => endsAll && isOwn && sides.length > 0);
+  const isConcerned = entry.isParty || [...sides, ...deletions].some(({ isOwn }) => isOwn);
+  if (!rule || !merger || sides.length + deletions.length < 2 || !isConcerned) return entry;
   const history = deviceHistoryReaderOf(entry, parseRevisionHistory(entry.history), context);
+  const tombstones = deletions
+    .filter(({ rev }) => isLeafRevision(history.graph, rev))
+    .map((deletion) => ({ ...toResolvableLeaf(deletion), deleted: true }));
   const end = (before: DeviceDocumentEntry, side: RevisionId) => {
     const tombstone = { parents: [side], deleted: true, body: '{}' };
     return addUnsentRevision(before, derivedTombstoneIdOf(side, digest), tombstone, context, {});
@@ -35,8 +41,8 @@ export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: Devic
     const more = { marks: fieldVersions, ms, node, user, isOwn: parents.some(({ isOwn }) => isOwn) };
     return addUnsentRevision(before, merge.revision, { ...merge, body: decodeUtf8(body) }, context, more);
   };
-  for (const some of rule === 'merge' ? [sides] : rule.candidateSideSetsToMerge(sides)) {
-    const resolution = merger.mergeLeaves({ rule, history, leaves: some.map(toResolvableLeaf) });
+  for (const some of rule === 'merge' || sides.length < 2 ? [sides] : rule.candidateSideSetsToMerge(sides)) {
+    const resolution = merger.mergeLeaves({ rule, history, leaves: [...some.map(toResolvableLeaf), ...tombstones] });
     let next = resolution.kind === 'ended' ? resolution.revisions.reduce(end, entry) : entry;
     if (resolution.kind === 'merged') next = [resolution.revision, ...(resolution.further ?? [])].reduce(add, entry);
     if (next !== entry) return resolveDeviceConflict(next, context);

@@ -8,6 +8,7 @@
  * 3. The versions from which unsent revisions come are kept: they are the base of a merge, and readers see them after a refusal.
  */
 
+import type { AttachmentStub } from '../../document/document.ts';
 import { revisionWithAncestors } from '../../document/graph/ancestors.ts';
 import { purgeLeafRevisions, stemRevisionGraph } from '../../document/graph/graph-trimming.ts';
 import { branchCutoffForRevisionLimit, forgetOldMergedBranches } from '../../document/graph/old-branches.ts';
@@ -31,6 +32,10 @@ export interface DeviceDocumentVersion extends SyncedRevision {
   readonly isOwn?: boolean | undefined;
   /** A deletion that left no side here: it was meant for the document, and not for one side of a conflict. */
   readonly endsAll?: boolean | undefined;
+  /** The other sides of a conflict that the person's edit or deletion has taken along. */
+  readonly ends?: readonly RevisionId[];
+  /** Under `last-write-wins`: it repeats a revision that a node has, and must not count as later than that one. */
+  readonly isUnchanged?: boolean | undefined;
   /** The draft whose next save may replace it, because no node can know it yet. */
   readonly draft?: string | undefined;
   /** The nodes had it once. Others may have it too, so it returns as the same revision or not at all. */
@@ -53,6 +58,16 @@ export interface RefusedDocumentVersion extends DeviceDocumentVersion {
   readonly formerAttachments?: SyncedRevision['attachments'];
 }
 
+/** This device's latest writes of one field in a row. The values are hashes. */
+interface OwnWrite {
+  /** The generation and the value that the first of them replaced. */
+  readonly since: number;
+  readonly before: string;
+  /** The revision and the value of the last one. */
+  readonly rev: RevisionId;
+  readonly after: string;
+}
+
 export interface DeviceDocumentEntry extends SyncedDocument {
   readonly versions: readonly DeviceDocumentVersion[];
   readonly unsent?: readonly RevisionId[] | undefined;
@@ -67,6 +82,10 @@ export interface DeviceDocumentEntry extends SyncedDocument {
   readonly comparison?: number | undefined;
   /** The latest drafts, each with the number of its last save. */
   readonly saves?: readonly (readonly [draft: string, number: number])[] | undefined;
+  /** By the path of the field; see own-edits.ts. */
+  readonly ownWrites?: readonly (readonly [path: string, OwnWrite])[] | undefined;
+  /** The attachments that a deleted document had, until a node has taken it back. */
+  readonly beforeDeletion?: { readonly rev: RevisionId; readonly attachments: readonly AttachmentStub[] } | undefined;
   /** The local sequence of its last change. */
   readonly sequence?: number;
 }
@@ -184,8 +203,13 @@ export function replaceDeviceEntryGraph(entry: DeviceDocumentEntry, grown: Revis
     ...unsent.flatMap(({ parents }) => parents.filter((parent) => !own.has(parent))),
     ...[...unsentRevisionsToPush(graph, entry), ...recent.slice(0, recentVersions)].map(({ revision }) => revision),
   ]);
+  const [former] = entry.sides > 0 && sides.length === 0 && graph.leaves.length > 0 ? entry.versions : [];
+  const removed = former
+    ? former.attachments?.[0] && { rev: former.rev, attachments: former.attachments }
+    : entry.beforeDeletion;
   return {
     ...entry,
+    beforeDeletion: sides.length === 0 || unsent.length > 0 ? removed : undefined,
     history: formatRevisionHistory(graph.nodes),
     sides: sides.length,
     refused: entry.refused?.filter(({ isContinued }) => !isContinued || unsent.length > 0),

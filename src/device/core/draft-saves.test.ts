@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { portableDigest128 as digest } from '../../client/sha256.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves } from './document-entry.ts';
 import { applyDraftSaveToDeviceEntry } from './draft-saves.ts';
 import { createTextMerger } from './text-merger.ts';
@@ -28,4 +29,13 @@ it.each([
     ).entry;
   const sides = deviceEntryLiveLeaves(write(write(first.entry, arrived), typed));
   expect(sides.map(({ body }) => JSON.parse(body).text)).toEqual([both]);
+});
+
+it('a draft that is typed back before any node has its saves leaves no revision', () => {
+  const context = { digest, merger: undefined, rule: undefined, ms: 0, user: 'ann', writer: 'ann' };
+  const [rev, seen, wanted] = ['1-a' as RevisionId, '{"n":0}', '{"n":1}'];
+  const before: DeviceDocumentEntry = { id: 'a', history: rev, sides: 1, versions: [{ rev, body: seen }] };
+  const typed = applyDraftSaveToDeviceEntry(before, { id: 'a', rev, seen, wanted, step: ['draft', 1] }, context);
+  const back = { id: 'a', rev: typed.rev, seen: wanted, wanted: seen, step: ['draft', 2] as const };
+  expect(applyDraftSaveToDeviceEntry(typed.entry, back, context).entry).toMatchObject({ ...before, unsent: undefined });
 });

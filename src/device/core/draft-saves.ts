@@ -7,6 +7,9 @@
  *
  * A draft saves several times a second. Each save replaces the one before it until that is offered to a node, so an hour of
  * typing without a network makes one revision.
+ *
+ * Counters and sets take the difference between the seen and the wanted value. A save that changes nothing writes nothing, unless it
+ * undoes a deletion: it names no field, or the deletion is the person's own.
  */
 
 import type { RevisionId } from '../../document/graph/revision.ts';
@@ -17,20 +20,14 @@ import { parseRevisionHistory, type SyncedRevision } from '../../document/synced
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import {
   type DeviceDocumentEntry,
+  type DeviceDocumentVersion,
   type DeviceWriteContext,
   findDescendantLeaf,
   findRevisionInDeviceEntry,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
-import {
-  applyDeviceEdit,
-  canonicalDocumentBodyOf,
-  type DeviceEdit,
-  decodeUtf8,
-  deviceHistoryReaderOf,
-  parentRevisionsForEdit,
-  toResolvableLeaf,
-} from './edits.ts';
+import { canonicalDocumentBodyOf, type DeviceEdit, parentRevisionsForEdit } from './edits.ts';
+import { applyOwnEdit, changesNothing } from './own-edits.ts';
 import { reinstateRefusedEdit } from './pulled-documents.ts';
 
 export interface DraftSave {
@@ -41,6 +38,17 @@ export interface DraftSave {
   readonly wanted: string;
   /** A save of a draft counts once, although another tab may repeat it. */
   readonly step?: readonly [draft: string, number: number];
+  /** The fields that a call of `save` has given. */
+  readonly named?: readonly string[];
+  readonly earlier?: EarlierSave | undefined;
+}
+
+/** The last save since the person saw `rev`. The `seen` of the next one has its changes. */
+export interface EarlierSave {
+  /** The body of `rev`. */
+  readonly first: string;
+  /** It may also have changes of others, which the person has not seen. */
+  readonly version: DeviceDocumentVersion;
 }
 
 interface Saved {
@@ -49,6 +57,7 @@ interface Saved {
   readonly rev: RevisionId | undefined;
   /** Whether it also has changes that the person has not seen. */
   readonly isMerged?: boolean;
+  readonly version?: DeviceDocumentVersion | undefined;
 }
 
 const draftsMax = 8;
@@ -63,12 +72,14 @@ export function applyDraftSaveToDeviceEntry(
   const isRepeat = step && saves.some(([draft, number]) => draft === step[0] && number >= step[1]);
   if (isRepeat) return { entry: before, rev: saving.rev };
   const { entry, rev } = applyAfterRefusal(before, saving, context) ?? applyToSide(before, saving, context);
-  const isMerged = plainBody(findRevisionInDeviceEntry(entry, rev)?.body) !== plainBody(saving.wanted);
+  const version = findRevisionInDeviceEntry(entry, rev);
+  const isMerged = plainBody(version?.body) !== plainBody(saving.wanted);
   const others = saves.filter(([draft]) => draft !== step?.[0]);
   return {
     entry: resolveDeviceConflict(step ? { ...entry, saves: [step, ...others].slice(0, draftsMax) } : entry, context),
     rev,
     isMerged,
+    version,
   };
 }
 
@@ -86,23 +97,45 @@ function plainBody(body = '{}'): string {
 }
 
 function applyToSide(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
-  const draft = saving.step?.[0];
-  const refused = entry.refused?.find(({ rev }) => rev === saving.rev);
-  const side = findDescendantLeaf(entry, saving.rev);
-  const body = side && !refused ? mergedInto(upgraded(entry.id, side, context), saving, context) : undefined;
-  if (side && body !== undefined) {
-    if (body === side.body) return { entry, rev: side.rev };
-    const next = { parents: [side.rev], body, attachments: side.attachments, draft };
-    return draft && side.draft === draft ? replace(entry, next, side, context) : applyDeviceEdit(entry, next, context);
+  const { earlier, named, seen, step, wanted } = saving;
+  const { merger, rule } = context;
+  const draft = step?.[0];
+  const last = entry.history && !entry.history.includes(earlier?.version.rev ?? '') ? undefined : earlier?.version;
+  const refused = last ? undefined : entry.refused?.find(({ rev }) => rev === saving.rev);
+  const side = findDescendantLeaf(entry, last?.rev ?? saving.rev);
+  const editOf = (parent: SyncedRevision): DeviceEdit | undefined => {
+    const present = upgraded(entry.id, parent, context);
+    const known = (present.body !== seen && merger?.seenWithOwnValues(entry, present.body, saving, context)) || seen;
+    const body = mergedInto(present.body, { ...saving, seen: known }, context);
+    return body === undefined ? body : { parents: [parent.rev], body, attachments: parent.attachments, draft };
+  };
+  const next = side && !refused && editOf(side);
+  if (next) {
+    if (next.body === side.body) return { entry, rev: side.rev };
+    return draft && side.draft === draft ? replace(entry, next, side, context) : applyOwnEdit(entry, next, context);
   }
-  const base = refused ? refused.base : saving.rev;
-  const { attachments, body: stored = '{}' } = refused ?? findRevisionInDeviceEntry(entry, base) ?? side ?? {};
   // An edit of a deleted document brings it back.
-  const parents = (entry.history && parentRevisionsForEdit(entry, undefined)) || (base ? [base] : []);
+  const deletion = entry.history ? parentRevisionsForEdit(entry, undefined) : undefined;
+  const isUndo = deletion && named && (named.length === 0 || findRevisionInDeviceEntry(entry, deletion[0])?.isOwn);
+  if (seen === wanted && saving.rev && !refused && !isUndo) return { entry, rev: saving.rev };
+  const branch = last && !deletion && editOf(last);
+  if (branch) return applyOwnEdit({ ...entry, versions: [...entry.versions, last] }, branch, context);
+  const base = refused ? refused.base : saving.rev;
+  const source = refused ?? findRevisionInDeviceEntry(entry, base) ?? side;
+  const attachments = deletion && base && !refused ? entry.beforeDeletion?.attachments : source?.attachments;
+  // A merge adds up the changes of counters, sets and texts. So the branch leaves out those that the earlier saves have.
+  const first = last && rule && !deletion && earlier?.first;
+  const rest =
+    first && merger && mergedInto(first, { ...saving, seen: merger.withValuesOf(seen, first, context) }, context);
   const flagged = entry.refused?.map((each) => (each === refused ? { ...each, isContinued: true } : each));
-  return applyDeviceEdit(
+  return applyOwnEdit(
     { ...entry, refused: flagged },
-    { parents, body: unrounded(saving.wanted, stored), attachments, draft },
+    {
+      parents: deletion ?? (base ? [base] : []),
+      body: unrounded(rest || wanted, source?.body ?? '{}'),
+      attachments,
+      draft,
+    },
     context,
   );
 }
@@ -119,16 +152,12 @@ function unrounded(body: string, stored: string): string {
   return canonicalDocumentBodyOf(given);
 }
 
-/** The side's body with the person's changes. Undefined when they clash. */
-function mergedInto(
-  side: SyncedRevision,
-  saving: DraftSave,
-  { digest, merger, rule = 'merge' }: DeviceWriteContext,
-): string | undefined {
-  if (side.body === saving.seen) return saving.wanted;
+/** A stored body with the person's changes. Undefined when they clash. */
+function mergedInto(stored: string, saving: DraftSave, context: DeviceWriteContext): string | undefined {
+  if (stored === saving.seen) return saving.wanted;
   const seen = parseStoredJson(saving.seen);
   const wanted = parseStoredJson(saving.wanted);
-  const present = parseStoredJson(side.body);
+  const present = parseStoredJson(stored);
   // Only the changed fields take part. So a text that was typed without a state of Yjs is merged as a plain one.
   const names = Object.keys({ ...seen, ...wanted }).filter(
     (name) =>
@@ -138,21 +167,11 @@ function mergedInto(
   const changedOf = (body: JsonObject) => Object.fromEntries(names.map((name) => [name, body[name]]));
   if (canonicalDocumentBodyOf(changedOf(seen)) === canonicalDocumentBodyOf(changedOf(present)))
     return canonicalDocumentBodyOf({ ...present, ...changedOf(wanted) });
-  // The three bodies as a document of their own, with two sides.
-  const graph = parseRevisionHistory('2-b<1-a 2-a 1-a');
-  const versions = [wanted, present, seen].map((body, at) => ({
-    rev: graph.nodes[at]!.revision,
-    body: canonicalDocumentBodyOf(changedOf(body)),
-  }));
-  const history = deviceHistoryReaderOf({ id: saving.id, history: '', sides: 2, versions }, graph, { digest });
-  const merge = merger?.mergeLeaves({
-    rule,
-    history: { ...history, isSynthetic: true },
-    leaves: versions.slice(0, 2).map(toResolvableLeaf),
-    joinsAllSides: true,
-  });
-  if (merge?.kind !== 'merged' || merge.revision.parents.length < 2) return undefined;
-  return canonicalDocumentBodyOf({ ...present, ...changedOf(parseStoredJson(decodeUtf8(merge.revision.body))) });
+  const merged = context.merger?.mergeSave(
+    [wanted, present, seen].map((body) => canonicalDocumentBodyOf(changedOf(body))),
+    context,
+  );
+  return merged && canonicalDocumentBodyOf({ ...present, ...changedOf(parseStoredJson(merged)) });
 }
 
 function replace(
@@ -164,7 +183,7 @@ function replace(
   const graph = parseRevisionHistory(entry.history);
   const { parents } = findRevisionGraphNode(graph, side.rev)!;
   const parent = findRevisionInDeviceEntry(entry, parents[0]);
-  if (parents.length > 0 && parent === undefined) return applyDeviceEdit(entry, next, context);
+  if (parents.length > 0 && parent === undefined) return applyOwnEdit(entry, next, context);
   const fields = parseStoredJson(next.body);
   // The state of a plain text starts again from the parent's, or it would keep a trace of each replaced save.
   const isPlain =
@@ -178,5 +197,7 @@ function replace(
     entry,
     buildRevisionGraph(graph.nodes.filter(({ revision }) => revision !== side.rev)),
   );
-  return applyDeviceEdit(without, { ...next, body, parents, replaces: side.rev }, context);
+  const edit = { ...next, body, parents, replaces: side.rev };
+  if (changesNothing(without, edit)) return { entry: without, rev: parents[0] };
+  return applyOwnEdit(without, edit, context);
 }

@@ -2,10 +2,14 @@
 
 import type { DocumentPushOfferRevision } from './push-offers.ts';
 
+/** The node gives such an edit the time of its parent. A node that has compacted the parent also has a later edit, which must win. */
+const unchangedAgeMs = 1e12;
+
 /** Undefined for a revision of somebody else, whose time is that of a node's clock, and for the end of a side, which must not win. */
 export function editAgeMsOf(
-  { deleted, endsAll, isOwn, ms }: DocumentPushOfferRevision,
+  { deleted, endsAll, isOwn, isUnchanged, ms }: DocumentPushOfferRevision,
   nowMs: number,
 ): number | undefined {
+  if (isUnchanged) return unchangedAgeMs;
   return isOwn && (endsAll || !deleted) ? nowMs - ms! : undefined;
 }

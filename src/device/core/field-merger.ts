@@ -1,10 +1,22 @@
 /** Bundles the field-by-field merge code, which the browser replica (`DeviceReplica`) loads only when it needs it. */
 
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { FieldWriteIdAllocator } from '../../document/merge/edit-field-versions.ts';
 import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
 import { fieldVersionsForLocalEdit } from '../../document/merge/recorded-field-versions.ts';
+import { parseRevisionHistory } from '../../document/synced-document.ts';
+import type { DeviceWriteContext } from './document-entry.ts';
+import { decodeUtf8, deviceHistoryReaderOf, toResolvableLeaf } from './edits.ts';
+import { findOverwrittenSides, seenWithOwnValues, withValuesOf } from './own-values.ts';
+import { continueEarlierSave, rememberSave } from './repeated-saves.ts';
 
 export interface FieldMerger {
+  readonly overwrittenSides: typeof findOverwrittenSides;
+  readonly seenWithOwnValues: typeof seenWithOwnValues;
+  readonly withValuesOf: typeof withValuesOf;
+  readonly continueSave: typeof continueEarlierSave;
+  readonly rememberSave: typeof rememberSave;
+  readonly mergeSave: typeof mergeSave;
   readonly mergeLeaves: typeof mergeConflictingLeaves;
   readonly fieldVersionsOf: typeof fieldVersionsForLocalEdit;
 }
@@ -13,7 +25,34 @@ export interface FieldMerger {
 export function createFieldMerger(writer?: string): FieldMerger {
   const runs = writer === undefined ? undefined : new FieldWriteIdAllocator(writer);
   return {
+    overwrittenSides: findOverwrittenSides,
+    seenWithOwnValues,
+    withValuesOf,
+    continueSave: continueEarlierSave,
+    rememberSave,
+    mergeSave,
     mergeLeaves: mergeConflictingLeaves,
     fieldVersionsOf: (history, revision, author) => fieldVersionsForLocalEdit(history, revision, { ...author, runs }),
   };
+}
+
+/**
+ * Merges a save as a document of its own with two sides, of which the save is the later one. Undefined when they clash.
+ * @param bodies the wanted one, the present one, and the seen one
+ */
+function mergeSave(
+  bodies: readonly string[],
+  { digest, rule = 'merge', rules }: DeviceWriteContext,
+): string | undefined {
+  const graph = parseRevisionHistory('2-b<1-a 2-a 1-a');
+  const versions = bodies.map((body, at) => ({ rev: graph.nodes[at]!.revision, body }));
+  const history = deviceHistoryReaderOf({ id: '', history: '', sides: 2, versions }, graph, { digest, rules });
+  const timeOf = (revision: RevisionId) => versions.length - versions.findIndex(({ rev }) => rev === revision);
+  const merge = mergeConflictingLeaves({
+    rule,
+    history: { ...history, isSynthetic: true, timeOf },
+    leaves: versions.slice(0, 2).map(toResolvableLeaf),
+    joinsAllSides: true,
+  });
+  return merge.kind === 'merged' && merge.revision.parents.length > 1 ? decodeUtf8(merge.revision.body) : undefined;
 }

@@ -42,7 +42,7 @@ function conflictOf<Body>(database: OpenedDeviceDatabase<Body>, entry: DeviceDoc
     sides: sides.map((side) => {
       const { ms, node, rev, user } = side;
       const origin = { ...(node && { node }), ...(user && { user }), ...(ms && { time: new Date(ms).toISOString() }) };
-      return { rev, document: database.documentOf(id, side), ...origin };
+      return { rev, document: database.sideReads.note(database.documentOf(id, side)), ...origin };
     }),
     ancestor: base && database.documentOf(id, base),
     differences: [...diffDocumentFields(base ? toComparable(base) : {}, sides.map(toComparable))].map(

@@ -14,7 +14,13 @@ import type { DeviceSyncContext } from '../sync/sync-link.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import { createDeviceDocumentCalls, deviceDeadlineMsDefault } from './document-calls.ts';
 import { DocumentDraft } from './draft.ts';
-import { checkDeviceDocumentId, checkRefusedEditArgument, validateAndSerializeDocument } from './input-checks.ts';
+import {
+  checkDeviceDocumentId,
+  checkRefusedEditArgument,
+  documentNotFoundError,
+  missingAttachmentError,
+  validateAndSerializeDocument,
+} from './input-checks.ts';
 import { type OpenedDeviceDatabase, signedOutError } from './open-device-database.ts';
 import type { DatabaseSharingCalls } from './sharing.ts';
 
@@ -27,6 +33,7 @@ export function createDeviceDatabase<Body extends object>(
 ): DeviceDatabase<Body> {
   let status = database.status();
   let hasRequestedPersistence = false;
+  let lastCheck: unknown;
   database.subscribe(() => {
     const next = database.status();
     if (!isSame(next, status)) status = next;
@@ -134,11 +141,23 @@ export function createDeviceDatabase<Body extends object>(
         rev: seen._rev as RevisionId,
         seen: validateAndSerializeDocument(seen),
         wanted: validateAndSerializeDocument({ ...seen, ...fields }),
+        named: Object.keys({ ...fields }),
       };
       const store = database.writer();
-      await checkBodyInView(view, saving.wanted);
-      const { entry, rev } = await store((replica) => replica.save(saving));
-      return database.documentOf(id, findDescendantLeaf(entry, rev)!);
+      const checking = checkBodyInView(view, saving.wanted);
+      // An asynchronous schema must not change the order of the saves.
+      if (checking) lastCheck = Promise.allSettled([lastCheck, checking]).then(() => checking);
+      await (checking && lastCheck);
+      const files = Object.keys({ ...seen._attachments });
+      const { entry, rev } = await store((replica) =>
+        replica.save(saving, ({ history, sides }, made) => {
+          if (!made && !history && saving.named.length === 0) throw documentNotFoundError(id);
+          const lost = files.find((name) => !made?.attachments?.some((stub) => stub.name === name));
+          if (made && history && sides === 0 && lost) throw missingAttachmentError(lost);
+        }),
+      );
+      const side = findDescendantLeaf(entry, rev);
+      return side ? database.documentOf(id, side) : seen;
     },
 
     async dismiss(refused) {

@@ -47,9 +47,14 @@ export function createDeviceDocumentCalls<Body extends object>(
     return outcome;
   }
 
-  async function put(document: New<object>, options?: WriteOptions, store?: DeviceWriteRunner): Promise<Written> {
+  async function put(
+    document: New<object>,
+    options?: WriteOptions,
+    manner?: Pick<IncomingDocumentWrite, 'ifChanged' | 'sides'>,
+    store?: DeviceWriteRunner,
+  ): Promise<Written> {
     checkDeviceDocumentId(document._id!);
-    return write(parseDocumentWrite(document), options, store);
+    return write({ ...parseDocumentWrite(document), ...manner }, options, store);
   }
 
   const get: Calls<Body>['get'] = async (id, options = {}) => {
@@ -59,7 +64,8 @@ export function createDeviceDocumentCalls<Body extends object>(
     const [winner, ...others] = deviceEntryLiveLeaves(entry);
     const version = options.rev ? findRevisionInDeviceEntry(entry, options.rev) : winner;
     const conflicts = options.conflicts && others.length > 0 && { _conflicts: others.map(({ rev }) => rev) };
-    return version && { ...database.documentOf(id, version), ...conflicts };
+    const document = version && { ...database.documentOf(id, version), ...conflicts };
+    return options.rev ? database.sideReads.note(document) : document;
   };
 
   return {
@@ -67,7 +73,12 @@ export function createDeviceDocumentCalls<Body extends object>(
     get,
     put: (document, options) => put(document, options),
     add: async (document, options) => write(parseDocumentWrite(document), options),
-    remove: (document, options) => put({ ...idAndRevisionOf(document), _deleted: true }, options),
+    async remove(document, options) {
+      const named = idAndRevisionOf(document);
+      return put({ ...named, _deleted: true }, options, {
+        sides: database.sideReads.sidesRemovedBy(named._id, document),
+      });
+    },
 
     async bulk(documents, options = {}) {
       checkDeviceCallOptions(options);
@@ -102,7 +113,7 @@ export function createDeviceDocumentCalls<Body extends object>(
           if (next === undefined) return now;
           try {
             const document = { _attachments: now?._attachments, ...next, _id: id, _rev: now?._rev };
-            const { rev } = await put(document, options, store);
+            const { rev } = await put(document, options, { ifChanged: true }, store);
             // `get` would reject if the database was closed during the write.
             const version = findRevisionInDeviceEntry(database.link.replica.pages.entry(id), rev);
             return version && database.documentOf(id, version);

@@ -9,7 +9,7 @@ import { randomHex } from '../../client/random-ids.ts';
 import { onAbort } from '../../client/waiting.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { type DeviceDocumentEntry, findDescendantLeaf } from '../core/document-entry.ts';
-import type { DraftSave } from '../core/draft-saves.ts';
+import type { DraftSave, EarlierSave } from '../core/draft-saves.ts';
 import { onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import type { Draft } from '../ports/device-types.ts';
@@ -39,6 +39,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   #rev: RevisionId | undefined;
   /** The latest `#rev`, also after the document was deleted or has left the selector. */
   #lastRev: RevisionId | undefined;
+  #earlier: EarlierSave | undefined;
   #number = 0;
   #lastSave: Promise<unknown>;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -131,11 +132,14 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   }
 
   async #saveFirst(): Promise<void> {
-    const saving = { ...this.#saves[0]!, rev: this.#rev };
+    const saving = { ...this.#saves[0]!, rev: this.#rev, earlier: this.#earlier };
     const saved = await this.#replica.save(saving);
     this.#saves.shift();
     // After a merge the person has not seen that revision yet. A clash of the next save must not replace it.
-    if (!saved.isMerged || this.isSaved) this.#rev = saved.rev;
+    const isSeen = !saved.isMerged || this.isSaved;
+    if (isSeen) this.#rev = saved.rev;
+    const { version } = saved;
+    this.#earlier = isSeen ? undefined : version && { first: this.#earlier?.first ?? saving.seen, version };
   }
 
   /** Turns the changes into a save, unless the schema refuses them. That happens at once, unless the schema is asynchronous. */
@@ -177,6 +181,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
     this.isErased = last !== undefined && this.#isErased(entry, last);
     this.#lastRev = this.isErased ? undefined : last;
     this.#rev = side?.rev;
+    this.#earlier = undefined;
     if (JSON.stringify(document) === JSON.stringify(this.value) && (document || !this.isErased)) return;
     this.value = document;
     this.#seen = this.value;

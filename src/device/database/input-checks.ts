@@ -51,6 +51,14 @@ export function updateConflictError(reason = 'Document update conflict.'): Reque
   return new ConflictError(409, 'conflict', reason, 'did_not_happen');
 }
 
+export function documentNotFoundError(id: string): RequestError {
+  return new RequestError(404, 'not_found', `There is no "${id}".`, 'did_not_happen');
+}
+
+export function missingAttachmentError(name: string): RequestError {
+  return new RequestError(412, 'missing_stub', `There is no attachment "${name}".`, 'did_not_happen');
+}
+
 /** The cores throw the errors of a node. A program expects those of the client. */
 export function rethrowAsRequestError<Result>(work: () => Result): Result {
   try {

@@ -10,7 +10,7 @@ import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { canonicalDocumentBodyOf } from '../core/edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import { checkBodyInView } from './database-views.ts';
-import { checkDeviceDocumentId, updateConflictError } from './input-checks.ts';
+import { checkDeviceDocumentId, documentNotFoundError, updateConflictError } from './input-checks.ts';
 import type { DeviceComponents, OpenedDeviceDatabase } from './open-device-database.ts';
 import { type IncomingDocumentWrite, writeDeviceDocuments } from './writes.ts';
 
@@ -37,7 +37,7 @@ export async function moveDocumentToDatabase({ from, id, opened, target }: Move,
   for (let copied: RevisionId | undefined; ; ) {
     await Promise.all([...from.flushes].map((flush) => flush()));
     const [original, ...others] = deviceEntryLiveLeaves(source.pages.entry(id));
-    if (!original) throw new RequestError(404, 'not_found', `There is no "${id}".`, 'did_not_happen');
+    if (!original) throw documentNotFoundError(id);
     if (others.length > 0) throw updateConflictError(`Resolve the conflict of "${id}" first.`);
     const [present] = deviceEntryLiveLeaves(replica.pages.entry(id));
     // An equal document is the copy of a move that broke off.

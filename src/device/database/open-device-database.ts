@@ -2,6 +2,7 @@
 
 import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import type { Doc } from '../../client/client-types.ts';
+import { SideReads } from '../../client/removal.ts';
 import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
 import { clientDatabaseUrlPath } from '../../client/url-paths.ts';
 import { onAbort } from '../../client/waiting.ts';
@@ -64,6 +65,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   /** These functions save the open drafts, and wait for the writes that are being stored. */
   readonly flushes = new Set<() => Promise<unknown>>();
   readonly views: DeviceDatabaseView[] = [];
+  readonly sideReads = new SideReads();
   readonly onDemand: DeviceComponents['onDemand'];
   readonly sharing: DeviceComponents['sharing'];
   /** As the program gave it. */

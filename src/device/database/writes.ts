@@ -1,15 +1,22 @@
 /** Parses and stores the documents of an app's `put`, `bulk` and similar calls in the browser's offline replica. */
 
-import { RequestError } from '../../client/client-errors.ts';
+import type { RequestError } from '../../client/client-errors.ts';
 import type { New, Written } from '../../client/client-types.ts';
 import { generateAscendingId } from '../../client/random-ids.ts';
+import type { RemovedSides } from '../../client/removal.ts';
 import { attachmentUrlPath } from '../../client/url-paths.ts';
 import type { AttachmentStub } from '../../document/document.ts';
 import { removedSyncedDocument } from '../../document/synced-document.ts';
-import { type DeviceDocumentEntry, findRevisionInDeviceEntry } from '../core/document-entry.ts';
+import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
+import { applyOwnEdit, changesNothing } from '../core/own-edits.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
-import { checkDeviceDocumentId, updateConflictError, validateAndSerializeDocument } from './input-checks.ts';
+import {
+  checkDeviceDocumentId,
+  missingAttachmentError,
+  updateConflictError,
+  validateAndSerializeDocument,
+} from './input-checks.ts';
 
 export interface IncomingDocumentWrite {
   readonly id: string;
@@ -23,6 +30,10 @@ export interface IncomingDocumentWrite {
   readonly isCopy?: boolean;
   /** Of a write that resolves a conflict: its parents. Undefined when the entry has other sides than the person saw. */
   readonly seenSidesOf?: typeof parentRevisionsForEdit;
+  /** Of a call of `remove`. */
+  readonly sides?: RemovedSides;
+  /** A write that changes nothing makes no revision. */
+  readonly ifChanged?: boolean;
 }
 
 interface GivenAttachment<Data> {
@@ -59,27 +70,34 @@ export async function writeDeviceDocuments(
   await replica.change((pages, context) => {
     const changed = new Map<string, DeviceDocumentEntry>();
     outcomes = documents.map((document, at) => {
-      const { base, deleted, id, seenSidesOf } = document;
-      let before = changed.get(id) ?? (document.isNew ? removedSyncedDocument(id) : pages.entry(id));
+      const { base, deleted, id, seenSidesOf, sides = 'one' } = document;
+      let before: DeviceDocumentEntry =
+        changed.get(id) ?? (document.isNew ? removedSyncedDocument(id) : pages.entry(id));
       // The counters of two first revisions add up. Those of two revisions that follow a deletion conflict.
       if (document.isCopy && context.rules && !before.history)
         before = applyDeviceEdit(before, { parents: [], body: '{}', deleted: true }, context).entry;
-      const parents = (seenSidesOf ?? parentRevisionsForEdit)(before, base);
+      const live = deviceEntryLiveLeaves(before).map(({ rev }) => rev);
+      // A program that deletes sides one by one may come to a side that its earlier write has taken along.
+      const ender = deleted && before.versions.find(({ ends }) => ends?.some((rev) => rev === base));
+      if (ender && (sides !== 'all' || live.length === 0)) return { id, rev: ender.rev };
+      const isWinner = base === live[0];
+      if (sides === 'all' && live.length > 0 && !isWinner) return { id, failure: updateConflictError() };
+      const parents = sides !== 'one' && isWinner ? live : (seenSidesOf ?? parentRevisionsForEdit)(before, base);
       if (!parents || (deleted && !base)) return { id, failure: updateConflictError() };
       const inherited = parents.flatMap((parent) => findRevisionInDeviceEntry(before, parent)?.attachments ?? []);
       const attachments: AttachmentStub[] = [];
       for (const [name, { digest }] of document.attachments) {
         const named = [...added[at]!, ...inherited].filter((stub) => stub.name === name);
+        const isMeant = (each: AttachmentStub) =>
+          each.name === name && (each.digest === digest || digest?.endsWith(each.blob));
         const stub =
-          (seenSidesOf && named.find((each) => each.digest === digest || digest?.endsWith(each.blob))) ?? named[0];
-        if (!stub)
-          return {
-            id,
-            failure: new RequestError(412, 'missing_stub', `There is no attachment "${name}".`, 'did_not_happen'),
-          };
+          (seenSidesOf && named.find(isMeant)) ?? named[0] ?? before.beforeDeletion?.attachments.find(isMeant);
+        if (!stub) return { id, failure: missingAttachmentError(name) };
         attachments.push(stub);
       }
-      const { entry, rev } = applyDeviceEdit(before, { ...document, parents, attachments }, context);
+      const edit = { ...document, parents, attachments };
+      if (document.ifChanged && changesNothing(before, edit)) return { id, rev: base! };
+      const { entry, rev } = applyOwnEdit(before, edit, context);
       changed.set(id, entry);
       return { id, rev };
     });

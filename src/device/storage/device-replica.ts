@@ -7,7 +7,12 @@
 import { randomHex } from '../../client/random-ids.ts';
 import { portableDigest128 } from '../../client/sha256.ts';
 import type { TextMergeFunctions } from '../../document/text/text-merge-rule.ts';
-import { type DeviceDocumentEntry, type DeviceWriteContext, hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
+import {
+  type DeviceDocumentEntry,
+  type DeviceDocumentVersion,
+  type DeviceWriteContext,
+  hasUnsentOrRefusedEdits,
+} from '../core/document-entry.ts';
 import { applyDraftSaveToDeviceEntry, type DraftSave } from '../core/draft-saves.ts';
 import type { FieldMerger } from '../core/field-merger.ts';
 import {
@@ -18,6 +23,7 @@ import {
   type DeviceSyncMetadata,
 } from '../core/pages.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
+import type { RememberedSave } from '../core/repeated-saves.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import {
   type DevicePageScanOptions,
@@ -58,6 +64,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   #nextCatchUp: Promise<void> | undefined;
   #merger: FieldMerger | undefined;
   #hasSaves = false;
+  readonly #saves = new Map<string, readonly RememberedSave[]>();
   #textRule: TextMergeFunctions | undefined;
   #changed: string[] = [];
   /** Edits that only the memory has, because the browser has deleted the storage. */
@@ -122,9 +129,23 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   }
 
   /** A save merges fields also where the database has no rule. */
-  save(saving: DraftSave): Promise<ReturnType<typeof applyDraftSaveToDeviceEntry>> {
+  async save(
+    saving: DraftSave,
+    check?: (before: DeviceDocumentEntry, version: DeviceDocumentVersion | undefined) => void,
+  ): Promise<ReturnType<typeof applyDraftSaveToDeviceEntry>> {
+    const { id, named } = saving;
+    const remembered = () => this.#saves.get(id) ?? [];
     this.#hasSaves = true;
-    return this.changeEntry(saving.id, (entry, context) => applyDraftSaveToDeviceEntry(entry, saving, context));
+    const { version, ...saved } = await this.changeEntry(id, (entry, context) => {
+      const continued = (named && this.#merger?.continueSave(entry, saving, remembered())) || saving;
+      const result = applyDraftSaveToDeviceEntry(entry, continued, context);
+      check?.(entry, result.version);
+      return { ...result, wanted: continued.wanted };
+    });
+    // The next change waits for the storage before it decides, so it finds this.
+    if (named && version && this.#merger)
+      this.#saves.set(id, this.#merger.rememberSave(remembered(), saving, { ...saved, version }));
+    return { ...saved, version };
   }
 
   /** Stores the saves of one draft in one step, and writes nothing if the replica has them all. */
@@ -218,5 +239,6 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   #forget(): void {
     this.#changed = [...this.#changed, ...this.pages.entries.keys()];
     this.pages = new DeviceReplicaPageIndex();
+    this.#saves.clear();
   }
 }

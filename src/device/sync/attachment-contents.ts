@@ -22,9 +22,10 @@ export async function loadAttachmentContent(
     transfer.onProgress?.(kept.size, kept.size);
     return kept;
   }
-  const holders = replica.pages
-    .entry(id)
-    .versions.filter(({ attachments }) => attachments?.some((stub) => stub.blob === blob));
+  const { beforeDeletion = [], versions } = replica.pages.entry(id);
+  const holders = [versions, beforeDeletion]
+    .flat()
+    .filter(({ attachments }) => attachments?.some((stub) => stub.blob === blob));
   const request = { signal: transfer.signal ?? link.signal, silenceMs: transfer.deadlineMs };
   // The node may lack these revisions or have compacted them. Its winner then often has the same content.
   for (const query of [...holders.map(({ rev }) => `?rev=${rev}`), '']) {

@@ -2,7 +2,7 @@
  * Recovers a browser replica's push that a node has refused with `missing_stub`, for pushing.ts. The edit keeps an
  * attachment that the device never fetched, and that the node has since replaced and swept. Nobody has that content, so
  * the edit goes on with its successor, or without it. A version that the nodes have lost keeps all attachments, because
- * its author may still have the content.
+ * its author may still have the content. The undo of a deletion stays refused, because it was meant to bring the attachment back.
  */
 
 import { readAttachmentDownload } from '../../client/attachment-transfers.ts';
@@ -39,7 +39,9 @@ export async function recoverFromLostAttachments(
   const bases = offeredIn(applyPushRefusal(replica.pages.entry(id), offer, refusal)).flatMap(({ base }) => base ?? []);
   const body = { [id]: bases };
   // A node that lacks the edit's base lags behind, and another node may have the content. Then the person decides.
+  const isUndo = replica.pages.entry(id).beforeDeletion?.attachments.some((stub) => lost.has(keyOf(stub)));
   const isGone =
+    !isUndo &&
     lost.size > 0 &&
     bases.length > 0 &&
     !Object.hasOwn(await nodes.json(`${path}/_revs_diff`, { body, url, signal }), id);

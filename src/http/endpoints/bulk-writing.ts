@@ -31,6 +31,7 @@ import {
 import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
 import { type CanonicalJsonBodyOrError, canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { readPostedDocuments } from '../documents/posted-documents.ts';
+import { storeAttachmentsOfEdit } from '../documents/undone-deletions.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { incrementLimitRefusals } from '../exchange/http-counters.ts';
 import { tooManyDocumentsError } from '../exchange/request-body.ts';
@@ -228,7 +229,11 @@ async function prepare(exchange: HttpExchange, database: Database, row: Row, new
       await validateDesignDocument(exchange, incoming);
       await refuseStaleEditEarly(exchange, database, incoming, incoming.parsed.revision);
     }
-    const attachments = await storeIncomingAttachments(exchange, database, incoming);
+    const attachments = await (newEdits ? storeAttachmentsOfEdit : storeIncomingAttachments)(
+      exchange,
+      database,
+      incoming,
+    );
     return { kind: 'ready', incoming, attachments };
   } catch (error) {
     // An error from 500 up is the node's fault, not the document's, and so ends the whole request. A full database is neither.

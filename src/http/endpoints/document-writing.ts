@@ -8,6 +8,7 @@ import type { RevisionId } from '../../document/graph/revision.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
+import { deleteSides } from '../documents/deleting-sides.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
   buildDocumentEdit,
@@ -33,10 +34,11 @@ import { readDocumentOrThrow, requireDocumentReadAccess } from '../documents/doc
 import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
 import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { readPostedDocuments } from '../documents/posted-documents.ts';
+import { storeAttachmentsOfEdit } from '../documents/undone-deletions.ts';
 import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import { decodeHeaderValue, type HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { decodeFormUrlEncoding, parseQueryString } from '../input/query-parameters.ts';
+import { booleanQueryParameter, decodeFormUrlEncoding, parseQueryString } from '../input/query-parameters.ts';
 import { requireJsonObject } from '../input/request-json.ts';
 import { authorizeReplicatedWrite } from '../request/access-control.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
@@ -150,8 +152,13 @@ async function write(
   contents?: MultipartAttachmentBlobs,
 ): Promise<void> {
   const { id, parsed } = incoming;
-  const attachments =
-    parsed.attachments.length === 0 ? [] : await storeIncomingAttachments(exchange, database, incoming, contents);
+  if (!isReplicated && base !== undefined && booleanQueryParameter(exchange.query, 'if_changed')) {
+    await database.readable(id);
+    if (isUnchanged(exchange, database, incoming))
+      return sendDocumentWriteResponse(exchange, database, { id, revision: base });
+  }
+  const store = isReplicated ? storeIncomingAttachments : storeAttachmentsOfEdit;
+  const attachments = parsed.attachments.length === 0 ? [] : await store(exchange, database, incoming, contents);
   if (!isReplicated) {
     const edit = buildDocumentEdit(exchange, incoming, base, attachments);
     const [outcome] = await writeEditsIdempotently(exchange, database, [edit]);
@@ -164,6 +171,20 @@ async function write(
   const [failed] = await database.insert([replicated], exchange.writeOptions);
   if (failed?.kind === 'failed') throw toSkippableDocumentError(failed.error);
   sendDocumentWriteResponse(exchange, database, { id, revision: replicated.revision, deleted: parsed.deleted });
+}
+
+/** Whether the write names the winner and repeats it. */
+function isUnchanged(exchange: HttpExchange, database: Database, { id, parsed }: IncomingDocument): boolean {
+  const found = database.read(id);
+  if (found.kind !== 'found' || found.document.revision !== parsed.revision || parsed.deleted) return false;
+  requireDocumentReadAccess(exchange, database, found.document);
+  const { attachments, body } = found.document;
+  const names = new Set(attachments.map(({ name }) => name));
+  return (
+    Buffer.compare(body, parsed.body) === 0 &&
+    parsed.attachments.length === names.size &&
+    parsed.attachments.every(({ kind, name }) => kind === 'stub' && names.has(name))
+  );
 }
 
 /** A client that coordinates gets the new revision's time, which it sends to the other replicas with the revision. */
@@ -201,9 +222,14 @@ export async function handleDeleteDocument(
   await requireAlive(exchange, database, id, base);
   const deletion = buildImplicitIncomingDocument(id, { revision: base, deleted: true });
   const admitted = await checkDocumentWrite(exchange, database, deletion, {});
-  const [outcome] = await writeEditsIdempotently(exchange, database, [buildDocumentEdit(exchange, admitted, base, [])]);
+  const [edit, sides] = [buildDocumentEdit(exchange, admitted, base, []), exchange.query.get('sides')];
+  const { isComplete, outcome } =
+    sides === undefined
+      ? { isComplete: false, outcome: (await writeEditsIdempotently(exchange, database, [edit]))[0] }
+      : await deleteSides(exchange, database, { ...edit, base }, sides);
   const revision = await deletedRevision(database, id, outcome);
-  sendJsonResponse(exchange, 200, { ok: true, id, rev: revision }, ['ETag', `"${revision}"`]);
+  const answer = { ok: true, id, rev: revision, ...(isComplete && { sides }) };
+  sendJsonResponse(exchange, 200, answer, ['ETag', `"${revision}"`]);
 }
 
 /**

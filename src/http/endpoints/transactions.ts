@@ -17,10 +17,10 @@ import {
   parseIncomingDocument,
   parseRevisionParameter,
   refuseLoneSurrogates,
-  storeIncomingAttachments,
 } from '../documents/document-input.ts';
 import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { checkTransactionRevisionCount } from '../documents/touched-revisions.ts';
+import { storeAttachmentsOfEdit } from '../documents/undone-deletions.ts';
 import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
@@ -61,7 +61,7 @@ async function transactionOf(
   const reads = parseReads(ownJsonField(body, 'reads') ?? {});
   const edits: DocumentEdit[] = [];
   for (const incoming of await admitAll(exchange, database, ownJsonField(body, 'docs') ?? [])) {
-    const attachments = await storeIncomingAttachments(exchange, database, incoming);
+    const attachments = await storeAttachmentsOfEdit(exchange, database, incoming);
     edits.push(buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments));
   }
   return idempotencyKeyOf(exchange) === undefined ? { reads, edits } : withCommonKey({ reads, edits });

@@ -1,4 +1,4 @@
-/** Somebody deletes a document. */
+/** Somebody deletes a document. `remove` would also delete the other sides, which the model does not count as seen. */
 
 import { ids, readAndWrite } from '../edits.ts';
 import type { Step } from '../steps.ts';
@@ -12,7 +12,7 @@ export const step: Step = {
       kind: 'deletion',
     } as const;
     await readAndWrite(world, random, target, (calls, { _id, _rev }) =>
-      _rev === undefined ? undefined : calls.remove({ _id, _rev }),
+      _rev === undefined ? undefined : calls.put({ _id, _rev, _deleted: true }),
     );
   },
 };

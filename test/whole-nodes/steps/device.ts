@@ -59,7 +59,7 @@ export const step: Step = {
     const deletes = _rev !== undefined && random.chance(0.25);
     const write = database.documents.begin(deletes ? 'deletion' : 'edit', read);
     write.isOfDevice = true;
-    const result = await orError(deletes ? replica.remove({ _id, _rev }) : replica.put(editOf(random, read, write)));
+    const result = await orError(replica.put(deletes ? { _id, _rev, _deleted: true } : editOf(random, read, write)));
     if (result instanceof Error) database.documents.end(write, 'refused');
     else writes.push(write);
     world.say(

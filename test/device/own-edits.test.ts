@@ -1,0 +1,566 @@
+/**
+ * The laws of a person's own edits, by seeded stories of real devices and the client at one node:
+ *
+ * 1. A person's saves never conflict with each other, and each field has what he last gave it.
+ * 2. A newer write of a contested field replaces its writer's older value, and no other value.
+ * 3. A save that changes nothing changes the result of no other write.
+ * 4. After `remove`, no side that the caller's replica knew is left, or comes back.
+ * 5. The undo of a deletion has its attachments, or fails visibly.
+ */
+
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { SeededRandom } from '../../simulation/random.ts';
+import { connect, type Database } from '../../src/client/client.ts';
+import type { DatabaseOptions, DeviceDatabase, Settings } from '../../src/device/device.ts';
+import { openNode } from '../../src/node.ts';
+import { collect } from '../client/scene.ts';
+import { LoneNode } from './lone-node.ts';
+
+interface Card {
+  title?: string;
+  text?: string;
+  meta?: { mine?: string; theirs?: number };
+  votes?: number;
+  labels?: string[];
+  at?: string;
+  place?: string;
+  a?: number;
+  b?: number;
+}
+
+type Cards = Pick<Database<Card>, 'attachment' | 'bulk' | 'conflicts' | 'get' | 'put' | 'remove' | 'update'>;
+
+const lone = new LoneNode();
+beforeAll(async () => {
+  lone.node = await openNode({ memory: true, listen: false, logLevel: 'error' });
+});
+afterAll(() => lone.node.close());
+
+const fields = { votes: 'counter', labels: 'set', place: 'latest' } as const;
+const ways = {
+  keep: { strategy: 'single-leader' },
+  siblings: { strategy: 'leaderless' },
+  merge: { strategy: 'multi-leader', resolver: 'merge' },
+  text: { strategy: 'multi-leader', resolver: 'text' },
+  'leaderless merge': { strategy: 'leaderless', resolver: 'merge' },
+  'last-write-wins': { strategy: 'multi-leader', resolver: 'last-write-wins' },
+  'single-leader last-write-wins': { strategy: 'single-leader', resolver: 'last-write-wins' },
+  'leaderless last-write-wins': { strategy: 'leaderless', resolver: 'last-write-wins' },
+  fields: { strategy: 'multi-leader', fields },
+  'single-leader fields': { strategy: 'single-leader', fields },
+} satisfies Record<string, Settings>;
+type Way = keyof typeof ways;
+const allWays = Object.keys(ways) as Way[];
+const mergingWays = allWays.filter((way) => /merge|text|fields/.test(way));
+const isLong = process.env.TERCET_SEED === 'new';
+const seeds = isLong ? Array.from({ length: 5 }, () => Math.floor(Math.random() * 1e9)) : [1];
+/** The long run takes all of the ways that a law holds for. */
+const chosen = (all: readonly Way[], ...daily: Way[]) => (isLong ? all : daily);
+const soon = <Value>(read: () => Value, message = '') => expect.poll(read, { interval: 5, message });
+let databases = 0;
+
+/** The card `a` at the node and on the phones of Ann and Ben. Requests of a phone wait until it syncs. */
+async function scene(way: Way, first: Card, options?: DatabaseOptions<Card>) {
+  const name = `cards${++databases}`;
+  await lone.client.createDatabase(name, ways[way]);
+  const remote = lone.client.database<Card>(name);
+  await remote.put({ _id: 'a', ...first });
+  const phone = () => {
+    const { line, notes } = lone.phone(name, options as never);
+    const cards = notes as DeviceDatabase<Card>;
+    let [gate, open] = [Promise.resolve(), () => {}];
+    line.fetch = (url, init) =>
+      (/_sync|_bulk_docs/.test(url) ? gate : Promise.resolve()).then(() => lone.fetch(url, init));
+    async function sync() {
+      open();
+      await soon(async () => {
+        const [here, there] = [await cards.get('a', { conflicts: true }), await remote.get('a', { conflicts: true })];
+        return (
+          cards.sync.state === 'synced' && `${here?._rev} ${here?._conflicts}` === `${there?._rev} ${there?._conflicts}`
+        );
+      }).toBe(true);
+      gate = new Promise((resolve) => {
+        open = resolve;
+      });
+    }
+    return { cards, sync };
+  };
+  const [ann, ben] = [phone(), phone()];
+  async function meet() {
+    for (const { sync } of [ann, ben, ann]) await sync();
+  }
+  /** Reads as another program, because `remove` minds what its own program has read. */
+  async function sides(): Promise<Card[]> {
+    const other = connect('http://localhost', { fetch: lone.fetch }).database<Card>(name);
+    const winner = await other.get('a', { conflicts: true });
+    const revisions = winner ? [winner._rev, ...(winner._conflicts ?? [])] : [];
+    return Promise.all(revisions.map(async (rev) => (await other.get('a', { rev }))!));
+  }
+  await meet();
+  return { ann, ben, meet, name, remote, sides };
+}
+
+const set = (cards: Cards, changed: Card) => cards.update('a', (now) => ({ ...now, ...changed }));
+const read = async (cards: Cards) => (await cards.get('a'))!;
+const refuseDeletions = {
+  _id: '_design/rules',
+  validate_doc_update: 'function (doc) { if (doc._deleted) throw { forbidden: "Cards stay." }; }',
+};
+
+describe('saves of one person', () => {
+  it.for(chosen(allWays, 'keep', 'text', 'fields'))(
+    'leave what he last gave each field, and all that others did, under %s',
+    async (way) => {
+      const [isMerged, isCounted] = [mergingWays.includes(way), way.includes('fields')];
+      for (const seed of seeds) {
+        const random = new SeededRandom(seed + allWays.indexOf(way));
+        const model = { title: 'Buy', text: 'tea\n', meta: { mine: '', theirs: 0 }, votes: 0, labels: ['old'] };
+        const { ann, ben, meet, sides } = await scene(way, model);
+        const seen = await read(ann.cards);
+        const saving: Promise<unknown>[] = [];
+        let [own, theirs, typed] = [0, 0, 'tea\n'];
+        for (let step = 0; step < 24; step++) {
+          const word = 'Buy milk'.slice(0, random.between(2, 5));
+          const save = (changed: Card) => saving.push(ann.cards.save(seen, changed));
+          const action = random.pick(['title', 'title', 'meta', 'text', 'vote', 'update', 'sync', 'ben', 'ben']);
+          if (action === 'title') save({ title: word });
+          if (action === 'meta') save({ meta: { ...seen.meta, mine: word } });
+          if (action === 'text') typed = `tea\n${word}`;
+          if (action === 'text') save({ text: typed });
+          if (action === 'vote') own = random.pick([0, 1, 1]);
+          if (action === 'vote') save({ votes: seen.votes! + own, labels: own ? ['old', 'ann'] : ['old'] });
+          if (action === 'title') model.title = word;
+          if (action === 'meta') model.meta.mine = word;
+          if (!['update', 'sync', 'ben'].includes(action)) continue;
+          await Promise.all(saving);
+          if (action === 'update') {
+            await set(ann.cards, { title: `draft ${step}` });
+            save({ title: `final ${step}` });
+            model.title = `final ${step}`;
+          } else if (action === 'sync' || !isMerged) await meet();
+          if (action !== 'ben') continue;
+          theirs += 1;
+          await ben.cards.update('a', (now) => ({
+            ...now,
+            meta: { ...now!.meta, theirs },
+            ...(isCounted && { votes: now!.votes! + 1, labels: [...now!.labels!, `ben ${theirs}`] }),
+          }));
+          await ben.sync();
+          if (!isMerged || random.chance(0.5)) await ann.sync();
+        }
+        await Promise.all(saving);
+        await meet();
+        const votes = own + (isCounted ? theirs : 0);
+        await soon(sides, `seed ${seed}`).toMatchObject([
+          { title: model.title, text: typed, meta: { ...model.meta, theirs }, votes },
+        ]);
+        expect((await sides())[0]!.labels).toHaveLength(1 + votes);
+      }
+    },
+  );
+
+  it.for(chosen(['keep', ...mergingWays], 'fields'))(
+    'stay one side against a real edit of the field, under %s',
+    async (way) => {
+      const { ann, ben, meet, sides } = await scene(way, { title: '', votes: 0 });
+      const seen = await read(ann.cards);
+      await set(ben.cards, { b: 1 });
+      await meet();
+      await ann.cards.save(seen, { title: 'B', votes: 1 });
+      await meet();
+      for (const title of ['T', 'Te', 'Tea']) await set(ben.cards, { title });
+      await meet();
+      for (const title of ['Bu', 'Buy', 'Buy milk']) {
+        await ann.cards.save(seen, { title, votes: 1 });
+        await meet();
+      }
+      expect((await sides()).map(({ b, title, votes }) => `${title} ${votes} ${b}`).sort()).toEqual([
+        'Buy milk 1 1',
+        'Tea 1 1',
+      ]);
+    },
+  );
+
+  it('do not replace a value that has the change of somebody else in it', async () => {
+    const { ann, ben, meet, sides } = await scene('merge', { labels: [] });
+    const seen = await read(ann.cards);
+    await set(ben.cards, { labels: ['ben'] });
+    await meet();
+    await set(ann.cards, { labels: ['ben', 'ann'] });
+    await ann.cards.save(seen, { labels: ['late'] });
+    await meet();
+    expect((await sides()).map(({ labels }) => String(labels)).sort()).toEqual(['ben,ann', 'late']);
+  });
+
+  it('count a vote once when a later field clashes', async () => {
+    const { ann, ben, meet, sides } = await scene('fields', { title: '', votes: 0 });
+    const seen = await read(ann.cards);
+    await set(ben.cards, { title: 'Ben', votes: 1 });
+    await meet();
+    await ann.cards.save(seen, { votes: 1 });
+    await ann.cards.save(seen, { title: 'Ann', votes: 1 });
+    await meet();
+    expect((await sides()).map(({ title, votes }) => `${title} ${votes}`).sort()).toEqual(['Ann 2', 'Ben 2']);
+  });
+
+  it('are the later write of a field with the rule `latest`', async () => {
+    const { ann, ben, meet, sides } = await scene('fields', { place: 'todo' });
+    const seen = await read(ann.cards);
+    await set(ben.cards, { place: 'doing' });
+    await meet();
+    await ann.cards.save(seen, { place: 'done' });
+    expect(await ann.cards.get('a', { conflicts: true })).toEqual({
+      _id: 'a',
+      _rev: expect.any(String),
+      place: 'done',
+    });
+    await meet();
+    expect(await sides()).toMatchObject([{ place: 'done' }]);
+  });
+
+  it('add the differences of a draft to the votes of others', async () => {
+    const { ann, ben, meet, sides } = await scene('fields', { votes: 0 });
+    const draft = ann.cards.draft('a');
+    await draft.ready;
+    for (let round = 0; round < 3; round++) {
+      await ben.cards.update('a', (now) => ({ votes: now!.votes! + 10 }));
+      await ben.sync();
+      for (let vote = 0; vote < 3; vote++) {
+        draft.change({ votes: draft.value!.votes! + 1 });
+        await (vote === 1 ? ann.sync() : draft.flush());
+      }
+    }
+    await draft.close();
+    await meet();
+    expect(await sides()).toMatchObject([{ votes: 39 }]);
+  });
+
+  it('keep their order under an asynchronous schema, and leave a refused one behind', async () => {
+    let release = () => {};
+    const slow = new Promise<void>((resolve) => {
+      release = resolve;
+    });
+    const schema = {
+      '~standard': {
+        version: 1,
+        vendor: 'test',
+        validate: async (value: Card) => {
+          if (value.title === 'B') await slow;
+          else queueMicrotask(release);
+          return { value };
+        },
+      },
+    };
+    const { ann, name, sides } = await scene('keep', { title: '' }, { schema } as never);
+    const refuse = 'function (doc) { if (doc.at) throw { forbidden: "No." }; }';
+    await lone.post(`/${name}`, { _id: '_design/rules', validate_doc_update: refuse });
+    const seen = await read(ann.cards);
+    await Promise.all(['B', 'Bu'].map((title) => ann.cards.save(seen, { title })));
+    for (const changed of [{}, { at: 'now' }, { a: 1 }]) {
+      await ann.cards.save(seen, changed);
+      await ann.sync();
+    }
+    expect(await sides()).toEqual([{ _id: 'a', _rev: expect.any(String), title: 'Bu', a: 1 }]);
+  });
+});
+
+describe('a field that two people write at every meeting', () => {
+  it.for(chosen(mergingWays, 'merge'))('leaves two sides under %s', async (way) => {
+    const { ann, ben, meet, name, sides } = await scene(way, { a: 0, b: 0, at: '', votes: 0 });
+    if (way === 'merge') await lone.post(`/${name}`, refuseDeletions);
+    for (let round = 1; round <= (isLong ? 10 : 4); round++) {
+      for (const [{ cards }, own] of [
+        [ann, 'a'],
+        [ben, 'b'],
+      ] as const) {
+        const now = await read(cards);
+        const changed = {
+          [own]: round,
+          at: `${own}${round}`,
+          ...(way.includes('fields') && { votes: now.votes! + 1 }),
+        };
+        await (round % 2 ? cards.put({ ...now, ...changed }) : cards.save(now, changed));
+      }
+      await meet();
+      const both = `${round} ${round} ${way.includes('fields') ? 2 * round : 0}`;
+      await soon(async () => (await sides()).map(({ a, at, b, votes }) => `${at} ${a} ${b} ${votes}`).sort()).toEqual([
+        `a${round} ${both}`,
+        `b${round} ${both}`,
+      ]);
+      await meet();
+    }
+    expect([ann.cards.sync.refused, ben.cards.sync.refused]).toEqual([[], []]);
+  });
+
+  it('loses no value but by a write of its author, or of somebody who was shown it', async () => {
+    for (const seed of seeds) {
+      const random = new SeededRandom(seed);
+      const { ann, ben, meet, sides } = await scene('merge', { at: 'at', title: 'title' });
+      const standing = new Set(['at', 'title']);
+      for (let round = 0; round < (isLong ? 20 : 6); round++) {
+        for (const [at, { cards }] of [ann, ben].entries()) {
+          const shown = await read(cards);
+          for (const field of (['at', 'title'] as const).filter(() => random.chance(0.6))) {
+            for (const value of standing)
+              if (value === shown[field] || value.startsWith(`${field} ${at}`)) standing.delete(value);
+            shown[field] = `${field} ${at} ${round}`;
+            standing.add(shown[field]);
+          }
+          await set(cards, shown);
+        }
+        await meet();
+        expect(
+          (await sides()).flatMap(({ at, title }) => [at, title]),
+          `seed ${seed}`,
+        ).toEqual(expect.arrayContaining([...standing]));
+      }
+    }
+  });
+
+  it("can be resolved in CouchDB's way by the person whose side has lost", async () => {
+    const { ann, ben, meet, sides } = await scene('merge', { at: '' });
+    await Promise.all([set(ann.cards, { at: 'ann' }), set(ben.cards, { at: 'ben' })]);
+    await meet();
+    const { _conflicts, ...winner } = (await ann.cards.get('a', { conflicts: true }))!;
+    const { cards } = winner.at === 'ann' ? ben : ann;
+    await cards.put({ ...winner, at: 'both' });
+    await cards.remove({ _id: 'a', _rev: _conflicts![0]! });
+    await meet();
+    expect(await sides()).toMatchObject([{ at: 'both' }]);
+  });
+});
+
+describe('a save that changes nothing', () => {
+  const saves: Record<string, (cards: DeviceDatabase<Card>) => Promise<unknown>> = {
+    update: (cards) => set(cards, {}),
+    save: async (cards) => cards.save(await read(cards), { a: (await read(cards)).a! }),
+    async draft(cards) {
+      const draft = cards.draft('a');
+      await draft.ready;
+      draft.change({ a: draft.value!.a! });
+      await draft.close();
+    },
+    put: async (cards) => cards.put(await read(cards)),
+    bulk: async (cards) => cards.bulk([await read(cards)]),
+  };
+
+  it.for(chosen(allWays, 'keep', 'last-write-wins'))(
+    'of a device wins against no edit and no deletion under %s',
+    async (way) => {
+      const { ben, name, remote, sides } = await scene(way, { a: 0 });
+      // Without a rule, the new revision that `put` promises is a side like any other.
+      const calls = Object.values(saves).slice(0, /keep|siblings/.test(way) ? 3 : undefined);
+      for (const [at, save] of calls.entries()) {
+        await set(remote, { a: at + 1 });
+        if (at === 4 && way.includes('wins')) await lone.post(`/${name}/_compact`);
+        await save(ben.cards);
+        await save(ben.cards);
+        await ben.sync();
+        await soon(sides).toMatchObject([{ a: at + 1 }]);
+        await ben.sync();
+      }
+      await remote.remove(await read(remote));
+      for (const save of calls) await save(ben.cards);
+      await ben.sync();
+      await soon(sides).toEqual([]);
+    },
+  );
+
+  it.for(
+    chosen(
+      allWays.filter((way) => way.includes('wins')),
+      'leaderless last-write-wins',
+    ),
+  )('at a node keeps the time of its parent under %s', async (way) => {
+    const { ben, remote, sides } = await scene(way, { a: 0 });
+    const before = await read(remote);
+    // The edit has to be later than the document by more than a request takes.
+    const begunMs = Date.now();
+    await soon(() => Date.now() - begunMs).toBeGreaterThan(2);
+    await set(ben.cards, { a: 1 });
+    await soon(() => Date.now() - begunMs).toBeGreaterThan(40);
+    expect((await remote.put(before)).rev).not.toBe(before._rev);
+    await ben.sync();
+    await soon(sides).toMatchObject([{ a: 1 }]);
+  });
+
+  it('writes no revision through `update` of the client, which still sees a change in place', async () => {
+    const { remote } = await scene('keep', { a: 0, b: 0 });
+    const { _rev } = await read(remote);
+    expect(await remote.update('a', () => ({ b: 0, a: 0 }))).toMatchObject({ _rev });
+    await remote.update('a', (now) => Object.assign(now!, { a: 1 }));
+    expect(await read(remote)).toMatchObject({ a: 1 });
+  });
+
+  it("leaves a document deleted when the device knows of somebody else's deletion", async () => {
+    const { ben, remote, sides } = await scene('merge', { a: 0 });
+    const seen = await read(ben.cards);
+    await remote.remove(seen);
+    await ben.sync();
+    await ben.cards.save(seen, { a: 0 });
+    await ben.sync();
+    expect(await sides()).toEqual([]);
+  });
+});
+
+describe('`remove`', () => {
+  /** Under `last-write-wins`, only revisions without a time stay in conflict. */
+  async function contested(way: Way) {
+    const made = await scene(way, { title: '', text: 'tea' });
+    const ids = (digest: string, first: string) => [digest.repeat(32), first.slice(2)];
+    const { _rev } = await read(made.remote);
+    const docs = [...'123'].map((title) => ({
+      _id: 'a',
+      _revisions: { start: 2, ids: ids(title, _rev) },
+      title,
+      text: 'tea',
+    }));
+    await lone.post(`/${made.name}/_bulk_docs`, { new_edits: false, docs });
+    await made.meet();
+    expect(await made.sides()).toHaveLength(3);
+    return made;
+  }
+
+  describe.each(['device', 'client'] as const)('of the %s', (caller) => {
+    it.for(chosen(allWays, 'siblings', 'single-leader last-write-wins'))(
+      'deletes a loser alone, and else all sides, under %s',
+      async (way) => {
+        const { ann, meet, remote, sides } = await contested(way);
+        const cards = caller === 'device' ? ann.cards : remote;
+        const losers = async () => (await cards.get('a', { conflicts: true }))!._conflicts!;
+        await cards.remove({ _id: 'a', _rev: (await losers())[0]! });
+        await meet();
+        expect(await sides()).toHaveLength(2);
+        const [loser] = await losers();
+        await expect(cards.remove({ _id: 'a', _rev: loser!, title: 'an old winner' } as never)).rejects.toMatchObject({
+          status: 409,
+        });
+        await cards.remove(await read(cards));
+        expect(await cards.get('a')).toBeUndefined();
+        await cards.remove({ _id: 'a', _rev: loser! });
+        await meet();
+        expect(await sides()).toEqual([]);
+      },
+    );
+
+    it('deletes only the winner for a program that has read the sides and prefers another', async () => {
+      const { ann, meet, remote, sides } = await contested('keep');
+      const cards = caller === 'device' ? ann.cards : remote;
+      const [first, second] = (await collect(cards.conflicts()))[0]!.sides;
+      await cards.remove(first!.document);
+      await cards.remove({ _id: 'a', _rev: second!.rev });
+      await meet();
+      expect(await sides()).toMatchObject([{ title: '1' }]);
+    });
+
+    it('deletes no side when a validation function refuses', async () => {
+      const { ann, meet, name, remote, sides } = await contested('keep');
+      await lone.post(`/${name}`, refuseDeletions);
+      if (caller === 'device') await ann.cards.remove(await read(ann.cards));
+      else await expect(remote.remove(await read(remote))).rejects.toMatchObject({ status: 403 });
+      await meet();
+      expect(await sides()).toHaveLength(3);
+    });
+  });
+
+  it.for(chosen(mergingWays, 'merge'))('stays when others have merged the sides meanwhile, under %s', async (way) => {
+    const { ann, ben, meet, name, sides } = await scene(way, { at: '', text: 'tea\n\nham' });
+    // Nodes then merge nothing.
+    if (way === 'merge') await lone.post(`/${name}`, { _id: '_design/rules', validate_doc_update: 'function () {}' });
+    await set(ben.cards, { b: 1, at: 'ben', text: 'tea\n\nham roll' });
+    await ben.sync();
+    await set(ann.cards, { a: 1, at: 'ann', text: 'hot tea\n\nham' });
+    await meet();
+    await ann.cards.remove(await read(ann.cards));
+    const [conflict] = await collect(ben.cards.conflicts());
+    await ben.cards.put(conflict!.sides[1]!.document);
+    await ben.sync();
+    await ann.sync();
+    await soon(sides).toEqual([]);
+  });
+
+  it.for(chosen(allWays, 'keep'))('needs one request, and finds its result again, under %s', async (way) => {
+    const { name, sides } = await contested(way);
+    const methods: unknown[] = [];
+    const counted: typeof fetch = (url, init) => {
+      methods.push(init?.method);
+      return lone.fetch(url, init);
+    };
+    const cards = connect('http://localhost', { fetch: counted }).database<Card>(name);
+    const [winner] = await sides();
+    const remove = () => cards.remove(winner as never, { idempotencyKey: 'once' });
+    expect(await remove()).toEqual(await remove());
+    expect([methods, await sides()]).toEqual([['DELETE', 'DELETE'], []]);
+  });
+
+  it('deletes all sides at a node of an earlier release, where a plain DELETE takes one', async () => {
+    const { name, remote, sides } = await contested('keep');
+    await lone.fetch(`/${name}/a?rev=${(await read(remote))._rev}`, { method: 'DELETE' });
+    expect(await sides()).toHaveLength(2);
+    const old: typeof fetch = (url, init) => lone.fetch(String(url).replace('sides=', 'unknown='), init);
+    await connect('http://localhost', { fetch: old })
+      .database(name)
+      .remove(await read(remote));
+    expect(await sides()).toEqual([]);
+  });
+});
+
+describe('the undo of a deletion', () => {
+  const image = { _attachments: { image: { content_type: 'image/png', data: btoa('pixels') } } } as Card;
+  const imageOf = async (cards: Cards) => (await cards.attachment('a', 'image'))?.text();
+
+  it.for(chosen(allWays, 'single-leader fields'))(
+    'brings back an attachment that the device never fetched, under %s',
+    async (way) => {
+      const { ann, remote, sides } = await scene(way, { votes: 3, ...image });
+      const undos = [
+        (seen: Card) => ann.cards.save(seen as never, {}),
+        (seen: Card) => ann.cards.put({ ...seen, _id: 'a', _rev: undefined }),
+        (seen: Card) => remote.put({ ...seen, _id: 'a', _rev: undefined }),
+        (seen: Card) => remote.bulk([{ ...seen, _rev: undefined }]),
+        (seen: Card) => remote.update('a', () => seen),
+      ];
+      for (const [at, undo] of undos.entries()) {
+        const seen = await read(ann.cards);
+        const { rev } = await (at % 2 ? remote : ann.cards).remove(seen);
+        await ann.sync();
+        await undo(seen);
+        await ann.sync();
+        // A replicator sends only contents that are newer than the tombstone.
+        const _attachments = { image: { revpos: Number.parseInt(rev, 10) + 1 } };
+        expect([await imageOf(remote), await sides()]).toMatchObject(['pixels', [{ votes: 3, _attachments }]]);
+      }
+      expect(await imageOf(ann.cards)).toBe('pixels');
+    },
+  );
+
+  it('counts the votes once when two people make it', async () => {
+    const { ann, ben, meet, remote, sides } = await scene('fields', { votes: 3 });
+    const seen = await read(remote);
+    await remote.remove(seen);
+    await meet();
+    for (const { cards } of [ann, ann, ben]) await cards.save(seen, {});
+    await meet();
+    expect(new Set((await sides()).map(({ votes }) => votes))).toEqual(new Set([3]));
+  });
+
+  it('fails visibly after a compaction and after a purge, and takes no content of another document', async () => {
+    const { ann, name, remote, sides } = await scene('keep', image);
+    const seen = await read(ann.cards);
+    const { rev } = await remote.remove(seen);
+    const putAs = (_id: string) => remote.put({ ...seen, _id, _rev: undefined });
+    await expect(putAs('b')).rejects.toMatchObject({ error: 'missing_stub' });
+    await lone.post(`/${name}/_compact`);
+    await soon(() => lone.fetch(`/${name}/a?rev=${seen._rev}`).then(({ status }) => status)).toBe(404);
+    await expect(putAs('a')).rejects.toMatchObject({ error: 'missing_stub' });
+    await ann.sync();
+    await ann.cards.save(seen, {});
+    await ann.sync();
+    expect([ann.cards.sync.refused, await sides()]).toMatchObject([[{ error: 'missing_stub' }], []]);
+    await lone.post(`/${name}/_purge`, { a: [rev] });
+    await expect(putAs('a')).rejects.toMatchObject({ error: 'missing_stub' });
+    const other = lone.phone(name).notes;
+    await other.synced();
+    await expect(other.save(seen, {})).rejects.toMatchObject({ error: 'not_found' });
+  });
+});
