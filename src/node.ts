@@ -308,7 +308,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
     bytesMax: (database) => sharing.bytesMax(database) ?? userDatabases.bytesMax(database),
     indexBytes: (database, options) => indexes.bytesOf(database, options),
   });
-  databases.inherit((database) => sharing.inheritedBy(database));
+  databases.inherit((database) => sharing.inheritedBy(database), access.findUser);
   const copying = addStrategySwitchCopier(parts, { ...base, indexes });
   const freeBytes = async () => (isInMemory ? undefined : (await readDiskSpace(dataDirectory))?.freeBytes);
   const switches = parts.add(

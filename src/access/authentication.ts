@@ -147,6 +147,7 @@ export async function createAccessControl(context: AccessControlContext): Promis
       if (!mayBeNew || context.catchUp === undefined) return authenticateClient(credentials, cookieLogin);
       return context.catchUp().then(() => authenticateClient(credentials, cookieLoginOf(credentials)));
     },
+    findUser: accounts.find,
     refreshPrincipal: (principal) => refreshPrincipal(principal, accounts.find),
     async openSession(name, password, remoteAddress) {
       const principal = await authenticator.check({ name, password }, remoteAddress, 'cookie');

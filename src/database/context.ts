@@ -11,12 +11,16 @@ import type { KeyValueStore, StoreKeyRange } from '../store/store.ts';
 import type { StorageQuotaRules } from './admission/storage-quota.ts';
 import type { DatabaseTemplateValidationFunction, ValidationFunctionRunner } from './admission/write-validator.ts';
 import type { Database } from './database.ts';
+import type { WriteUserContext } from './model.ts';
 import type { CompactionHolds } from './storage/compaction-holds.ts';
 import type { RangeReclaimer } from './storage/range-reclaimer.ts';
 import type { UnnamedContents } from './storage/unnamed-contents.ts';
 import type { DatabaseWritePath } from './writing/write-path.ts';
 
 export type DatabaseStoreAndKeyBuilder = Pick<ServerDatabaseContext, 'keys' | 'store'>;
+
+/** Finds the account of a user or a server admin. */
+export type UserFinder = (name: string) => WriteUserContext | undefined;
 
 export interface ServerDatabaseContext {
   readonly name: string;
@@ -39,6 +43,8 @@ export interface ServerDatabaseContext {
   readonly runValidation?: ValidationFunctionRunner | undefined;
   /** The function of the database's template. Must return the same object until the template changes. */
   readonly inherited?: ((database: string) => DatabaseTemplateValidationFunction) | undefined;
+  /** For the validation of merges. Gives nothing while the node starts. */
+  readonly userFinder?: (() => UserFinder | undefined) | undefined;
   /** Whether the replica is getting the documents of the others, so that it may lack a design document that they all have. */
   readonly isBootstrapping?: (database: string) => boolean;
   /** Absent: the database may have any size. */

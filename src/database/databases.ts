@@ -27,7 +27,7 @@ import type { StoreOperation } from '../store/store.ts';
 import type { StorageQuotaRules } from './admission/storage-quota.ts';
 import type { DatabaseTemplateValidationFunction } from './admission/write-validator.ts';
 import { DatabaseCensus } from './census.ts';
-import type { ServerDatabaseContext } from './context.ts';
+import type { ServerDatabaseContext, UserFinder } from './context.ts';
 import type { Database } from './database.ts';
 import type { DatabaseReplicationConfig } from './model.ts';
 import { openDatabase } from './open-database.ts';
@@ -128,6 +128,8 @@ export class Databases {
     indexBytes: async (database, options) => this.#sizeRules?.indexBytes(database, options) ?? 0,
   };
   #inheritedBy: ((name: string) => DatabaseTemplateValidationFunction) | undefined;
+  #users: UserFinder | undefined;
+  readonly #userFinder = () => this.#users;
   readonly #inherited = (name: string): DatabaseTemplateValidationFunction => this.#inheritedBy?.(name);
   #bootstraps: ((name: string) => boolean) | undefined;
   readonly #isBootstrapping = (name: string): boolean => this.#bootstraps?.(name) === true;
@@ -165,8 +167,9 @@ export class Databases {
     this.#sizeRules = rules;
   }
 
-  /** Gives databases the functions of their templates. The node calls this once, after {@link open}. */
-  inherit(inheritedBy: (name: string) => DatabaseTemplateValidationFunction): void {
+  /** Gives databases the functions of their templates, and the roles of users. The node calls this once, after {@link open}. */
+  inherit(inheritedBy: (name: string) => DatabaseTemplateValidationFunction, users?: UserFinder): void {
+    this.#users = users;
     this.#inheritedBy = inheritedBy;
     this.resolveConflicts();
     this.onUpdate(({ name }) => name === templatesDatabaseName && this.resolveConflicts());
@@ -437,6 +440,7 @@ export class Databases {
       random,
       runValidation,
       inherited: this.#inherited,
+      userFinder: this.#userFinder,
       isBootstrapping: this.#isBootstrapping,
       sizes: this.#sizes,
       node,

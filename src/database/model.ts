@@ -4,7 +4,7 @@
  */
 
 import type { ReplicationStrategyName } from '../config/strategies.ts';
-import type { AttachmentStub, RevisionPath } from '../document/document.ts';
+import type { AttachmentStub, RenderableDocument, RevisionPath } from '../document/document.ts';
 import type { RevisionId } from '../document/graph/revision.ts';
 import type { HlcStamp } from '../document/hlc-stamp.ts';
 import type { FieldRules } from '../document/merge/field-rules.ts';
@@ -151,7 +151,7 @@ export interface DocumentEdit extends ValidatableWrite {
 
 export type EditOutcome =
   | { readonly kind: 'written'; readonly id: string; readonly revision: RevisionId }
-  | { readonly kind: 'failed'; readonly id: string; readonly error: TercetError };
+  | { readonly kind: 'failed'; readonly id: string; readonly error: TercetError; readonly revision?: RevisionId };
 
 /** A revision that was made elsewhere (`new_edits: false`). It joins the graph unchanged, and is never a conflict. */
 export interface ReplicatedRevision extends ValidatableWrite {
@@ -175,6 +175,8 @@ export interface ReplicatedRevision extends ValidatableWrite {
   readonly from?: { readonly user: string | undefined; readonly madeMs?: number | undefined } | undefined;
   /** How long before its arrival a device has made the revision. `stamp` then has the time of the arrival. */
   readonly ageMs?: number | undefined;
+  /** The document with which validation functions compare it; see admission/replicated-write-reviewer.ts. */
+  readonly former?: RenderableDocument | undefined;
 }
 
 export interface DatabaseInfo {

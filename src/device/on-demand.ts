@@ -1,5 +1,6 @@
 /** The lazy chunk of the browser replica: open-device.ts imports it when a call needs it or a node has answered. */
 
+import { withdrawRefusedMerges } from './core/refused-merges.ts';
 import { retryRefusedEdit } from './core/retry-refused.ts';
 import { followDeviceChanges } from './database/changes.ts';
 import { compileDeviceQuery } from './database/compiled-query.ts';
@@ -23,5 +24,6 @@ export const lazyDeviceFunctions: LazyLoadedDeviceFunctions = {
   settle: resolvingWriteOf,
   Sharing: DeviceSharingManager,
   not_found: createMissingDatabase,
+  forbidden: withdrawRefusedMerges,
   missing_stub: recoverFromLostAttachments,
 };

@@ -81,6 +81,8 @@ export interface AccessControl {
    * @throws TercetError `unauthorized` when the account is gone or has a new password
    */
   readonly refreshPrincipal: (principal: Principal) => Principal;
+  /** The roles of an account. @throws TercetError `service_unavailable` when users cannot be read */
+  readonly findUser: (name: string) => Pick<Principal, 'isAdmin' | 'name' | 'roles'> | undefined;
   /** Checks a name and password for POST /_session, and returns the Set-Cookie value. */
   openSession(
     name: string,

@@ -1,4 +1,4 @@
-/** No node stores a merge while a validation function decides on writes, whatever the strategy and the rule are. */
+/** Without `fields`, no node makes a merge while a validation function decides on writes, whatever the strategy and the rule are. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';

@@ -4,7 +4,7 @@
  *
  *     PUT {"_rev": 2-b, "n": 3}          {"_id": …, "_rev": 2-b, "_revisions": {"start": 2, "ids": [b]}, "n": 3}  and 2-b
  *     PUT {"n": 1}                       {"_id": …, "n": 1}                                                       and null
- *     3-c with new_edits=false           3-c with the path that came with it                   and its newest ancestor here
+ *     3-c with new_edits=false           3-c with the path that came with it                   and its base, or its newest ancestor here
  */
 
 import type { RenderableDocument } from '../../document/document.ts';
@@ -62,7 +62,7 @@ export function validationInputForReplicatedWrite(
   if (resolved.kind === 'missing') return undefined;
   return {
     document: { id, revision, path, deleted, body, attachments: resolved.stubs },
-    former: head && newestAncestor(batch, head, arrival),
+    former: arrival.former ?? (head && newestAncestor(batch, head, arrival)),
   };
 }
 

@@ -15,6 +15,7 @@ import type { MultiDocumentTransaction } from '../writing/transaction.ts';
 import { isRetryAfterValidation } from '../writing/validation-pending.ts';
 import type { WriteBatch } from '../writing/write-batch.ts';
 import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from '../writing/write-path.ts';
+import { ReplicatedWriteReviewer } from './replicated-write-reviewer.ts';
 import { StorageQuota, type StorageQuotaReservation } from './storage-quota.ts';
 import { validationInputForEdit, validationInputForReplicatedWrite } from './validation-input.ts';
 import { WriteValidator } from './write-validator.ts';
@@ -83,6 +84,17 @@ export class WriteAdmissionControl {
   }
 
   insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
+    const database = this.#database;
+    const needsReview =
+      database.hasValidation && database.resolver() !== 'last-write-wins' && revisions.some(({ author }) => author);
+    if (!needsReview) return this.#insertValidated(revisions, options);
+    return new ReplicatedWriteReviewer(database, {
+      write: (reviewed) => this.#insertValidated(reviewed, options),
+      whenCommitted: (ids) => this.#writePath.whenCommitted?.(ids),
+    }).write(revisions);
+  }
+
+  #insertValidated(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     return this.validator.write(revisions, {
       buildInput: validationInputForReplicatedWrite,
       write: (validated) =>

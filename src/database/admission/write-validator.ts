@@ -16,7 +16,7 @@
  * 2. Functions validate the step from one revision to the next. An edit names the revision that it replaces, and is a
  *    conflict when another edit came first. So no edit replaces a state that its functions did not see.
  * 3. A revision is validated once, where it enters the system. The log, other replicas and recovery bring it without an
- *    author, and it is not validated again.
+ *    author, and it is not validated again. A merge passes by the rules of merge-validation.ts.
  *
  * Replicas of multi-leader and leaderless databases validate by the design documents that they know. A design document
  * that was written on another node a moment ago may be missing.
@@ -109,6 +109,11 @@ export class WriteValidator {
     return this.#functions;
   }
 
+  /** Whether the database may have a function from its template, which this node cannot read. */
+  get isTemplateMissing(): boolean {
+    return this.functions !== undefined && this.#inherited === 'missing';
+  }
+
   /** The design documents of the database itself that have a function. */
   get designIds(): readonly string[] {
     return [...this.#designs.keys()];
@@ -181,6 +186,26 @@ export class WriteValidator {
     return { validated, refusal: outcomes.find((outcome) => outcome?.kind === 'failed')?.error };
   }
 
+  /**
+   * The refusal of a write that is not made; see merge-validation.ts.
+   * @param sender the user whose request has to wait for the answer
+   */
+  async ask(
+    functions: ValidationFunctions,
+    input: WriteValidationInput,
+    author: WriteUserContext,
+    sender: WriteUserContext | undefined,
+  ): Promise<TercetError | undefined> {
+    const [refusal] = await this.#runFunctions(functions, [this.#argumentsOf(input, author)], sender);
+    return refusal;
+  }
+
+  /** The user with his present roles. One without an account here has none. */
+  userNamed(name: string): WriteUserContext {
+    const { isAdmin = false, roles = [] } = this.#context.userFinder?.()?.(name) ?? {};
+    return { name, roles, isAdmin };
+  }
+
   /** Returns the writes that pass, with the functions that passed them. The others get an error as their outcome. */
   async #validate<Write extends AnyWrite>(
     writes: readonly WriteWithIndex<Write>[],
@@ -201,9 +226,10 @@ export class WriteValidator {
         for (; next < writes.length && hasCapacity(); next++) {
           const one = writes[next]!;
           const { author } = one.write;
-          const input = author === undefined || isOfDesign(one) ? undefined : buildInput(batch, one.write);
+          const isExempt = author === undefined || isOfDesign(one) || one.write.passed === functions;
+          const input = isExempt ? undefined : buildInput(batch, one.write);
           if (author === undefined || input === undefined) {
-            // No function has passed this write. If it is written after all, it is validated then.
+            // If no function has passed this write and it is written after all, it is validated then.
             passed.push(one);
             continue;
           }

@@ -5,7 +5,7 @@
  * write (`rework` and `decidesHere` in writing/write-path.ts).
  *
  * Every replica does this without asking the others. document/merge/conflict-resolution.ts explains why all reach the same result, and why that
- * ends. A conflict that the rule cannot resolve stays until the document changes. A document that changes during its resolution is
+ * ends. A conflict that the rule cannot resolve, or whose merge a validation function refuses, stays until the document changes. A document that changes during its resolution is
  * dropped here, because the write that changed it resolves it or brings it here again.
  */
 
@@ -23,6 +23,7 @@ import { BackgroundTask, type NextTaskRun } from '../../runtime/background-task.
 import { runInTimeSlices, type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, sequenceOrBucketOfStoreKey, successorKey } from '../../store/keys.ts';
+import { refusalOfResolution } from '../admission/merge-validation.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import { type DocumentHead, decodeChangesFeedRecord } from '../storage/records.ts';
@@ -32,19 +33,9 @@ import type { DatabaseWritePath } from '../writing/write-path.ts';
 import { documentHistoryInWriteBatch } from './batch-field-versions.ts';
 import type { ConflictPolicyChooser, ConflictResolutionPolicy } from './conflict-policy.ts';
 import { readAllConflictSides, readLeafSetsToTryMerging, withLazyLeafRevisionBody } from './conflict-sides.ts';
-import {
-  isMergeBudgetError,
-  mainThreadMergeJobWeightMax,
-  mergeBudgetError,
-  scheduleMergeJob,
-  textMergeWeightPerByte,
-} from './merge-queue.ts';
-import {
-  buildConflictMergeInput,
-  type ConflictMergeInput,
-  type ConflictMergeRequest,
-  mergeConflictSides,
-} from './merge-sides.ts';
+import { scheduleHistoryJob, weightOfMergeInput } from './history-jobs.ts';
+import { isMergeBudgetError, mainThreadMergeJobWeightMax } from './merge-queue.ts';
+import { buildConflictMergeInput, type ConflictMergeRequest, mergeConflictSides } from './merge-sides.ts';
 import { isStaleMergeWorthStoring, storeConflictResolution } from './store-resolution.ts';
 
 /** Revisions that belong together may need several batches. A revision that joins all sides should see all of them. */
@@ -150,6 +141,8 @@ export class BackgroundConflictResolver extends BackgroundTask {
     const pass = this.#pass;
     if (pass === undefined || !(this.#deferred.size > 0 || this.#mustReadLists(pass))) return undefined;
     if (pass.policy.joinsAllSides) await this.pause(arrivalMs);
+    // The design document that has begun this pass may still hold its lock, which forbids merges.
+    await this.#writePath.whenCommitted?.([]);
     if (!this.#mayContinue(pass)) return undefined;
     for (const id of [...this.#deferred]) if (!(await this.#visit(id, pass))) return undefined;
     if (this.#mustReadLists(pass)) await this.#visitListed(pass);
@@ -196,7 +189,7 @@ export class BackgroundConflictResolver extends BackgroundTask {
     try {
       const left = pass.policy.joinsAllSides
         ? await this.#readInSlices(head, pass.policy.rule)
-        : await this.#write(id, pass, (batch, now) => this.#tryInBatch(batch, now, pass.policy.rule));
+        : await this.#write(id, pass, (batch, now) => this.#tryInBatch(batch, now, pass.policy));
       if (left !== undefined) await this.#tryOutsideBatch(left, pass);
     } catch (error) {
       if (!isMergeBudgetError(error)) throw error;
@@ -214,11 +207,16 @@ export class BackgroundConflictResolver extends BackgroundTask {
   }
 
   /** A tiny merge is made within a batch, where no write can overtake it. */
-  #tryInBatch(batch: WriteBatch, head: DocumentHead, rule: ConflictResolverName): Choices | undefined {
+  #tryInBatch(
+    batch: WriteBatch,
+    head: DocumentHead,
+    { functions, rule }: ConflictResolutionPolicy,
+  ): Choices | undefined {
     const [begunMs, settings] = [performance.now(), this.#database.applySettings()];
     const choices = readLeafSetsToTryMerging(batch, head, rule);
     const [leaves] = choices;
     if (leaves === undefined) return undefined;
+    if (functions !== undefined) return { head, choices };
     const result =
       rule === 'last-write-wins'
         ? resolveByLastWriteWins(leaves, settings.digest)
@@ -230,11 +228,18 @@ export class BackgroundConflictResolver extends BackgroundTask {
 
   /** Tries one choice after the other, until the document has changed. */
   async #tryOutsideBatch({ choices, head }: Choices, pass: Pass): Promise<void> {
-    const { joinsAllSides, rule } = pass.policy;
+    const { functions, joinsAllSides, rule } = pass.policy;
     for (const leaves of choices) {
       if (!this.#mayContinue(pass)) return;
       const merge =
         rule === 'last-write-wins' ? undefined : await this.#merge(head, { leaves, rule, joinsAllSides, needed: [] });
+      const { validator } = this.#database.admission;
+      if (
+        merge &&
+        functions &&
+        (await refusalOfResolution(validator, merge, { id: head.id, functions, sides: leaves }))
+      )
+        continue;
       if (!this.#mayContinue(pass)) return;
       const isUnchanged = await this.#write(head.id, pass, (batch, now) => {
         const isSame = leavesOf(now) === leavesOf(head);
@@ -250,24 +255,12 @@ export class BackgroundConflictResolver extends BackgroundTask {
 
   /** Merges in a thread, unless the job is tiny. @throws TercetError for which `isMergeBudgetError` holds */
   async #merge(head: DocumentHead, request: ConflictMergeRequest): Promise<ConflictResolution> {
-    const { digest } = this.#context;
-    const input = this.#database.preview((batch) =>
-      buildConflictMergeInput(documentHistoryInWriteBatch(batch, head, digest), request),
-    );
-    if (input === undefined) throw mergeBudgetError('mergeHeapMegabytesMax');
     let begunMs = 0;
-    const read = () => {
+    const onBegin = () => {
       begunMs = performance.now();
-      return { input, weight: weightOf(input) };
     };
-    const result = await scheduleMergeJob({
-      tenant: this.#tenant,
-      name: 'mergeConflictSides',
-      signal: this.signal,
-      read,
-    });
-    if (result.kind === 'needs')
-      return this.#merge(head, { ...request, needed: [...request.needed, ...result.revisions] });
+    const options = { signal: this.signal, onBegin };
+    const result = await scheduleHistoryJob(this.#database, head, 'mergeConflictSides', request, options);
     if (request.rule === 'text') this.#oweRest(begunMs);
     return result;
   }
@@ -310,14 +303,10 @@ function isGivenUp({ givenUp }: Pass, head: DocumentHead): boolean {
 
 function mergeIfTiny(history: DocumentHistoryReader, request: ConflictMergeRequest): ConflictResolution | undefined {
   const sides = buildConflictMergeInput(history, request);
-  if (sides === undefined || weightOf(sides) > mainThreadMergeJobWeightMax) return undefined;
+  if (sides === undefined || weightOfMergeInput(sides) > mainThreadMergeJobWeightMax) return undefined;
   const result = mergeConflictSides(sides);
   if (result.kind !== 'needs') return result;
   return mergeIfTiny(history, { ...request, needed: [...request.needed, ...result.revisions] });
-}
-
-function weightOf({ bytes, rule, steps }: ConflictMergeInput): number {
-  return bytes * (rule === 'text' ? textMergeWeightPerByte : 1) + steps;
 }
 
 function leavesOf({ graph }: DocumentHead): string {

@@ -11,6 +11,7 @@ import { wasMadeUnderFieldRules } from '../../document/merge/field-rule-flags.ts
 import type { FieldRules } from '../../document/merge/field-rules.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
+import type { ValidationFunctions } from '../model.ts';
 import type { DocumentHead } from '../storage/records.ts';
 
 export interface ConflictResolutionPolicy {
@@ -29,6 +30,8 @@ export interface ConflictResolutionPolicy {
   readonly forgetsBranches: boolean;
   /** The setting `fields`. Other rules make another policy, so that the stored conflicts are tried again. */
   readonly fieldRules?: FieldRules;
+  /** The validation functions that each merge has to pass. Other functions make another policy, too. */
+  readonly functions?: ValidationFunctions;
 }
 
 /** Conflicts stay under a rule that has no row. A single-leader database may name such a rule after a switch. */
@@ -55,6 +58,8 @@ export class ConflictPolicyChooser {
   readonly #isSingleLeader: boolean;
   readonly #policies: readonly ConflictResolutionPolicy[];
   #withFieldRules: ConflictResolutionPolicy | undefined;
+  /** A merge that was refused before the node knew its users is tried again, too. */
+  #validated: { readonly madeOf: readonly unknown[]; readonly policy: ConflictResolutionPolicy } | undefined;
 
   constructor(context: ServerDatabaseContext, database: Database) {
     this.#context = context;
@@ -105,16 +110,24 @@ export class ConflictPolicyChooser {
   /**
    * The policy that applies now. Undefined: conflicts stay.
    *
-   * A merge makes a content that no side had, and has no author whom a validation function could check. `{a:1, b:0}`
-   * and `{a:0, b:1}` may each pass a function that forbids `{a:1, b:1}`. So the conflict stays wherever a function
-   * decides on writes, or may do so: a replica that bootstraps may still lack it. Last-write-wins only chooses a side,
-   * and that side has passed.
+   * A merge makes a content that no side had: `{a:1, b:0}` and `{a:0, b:1}` may each pass a validation function that forbids
+   * `{a:1, b:1}`. With `fields`, the background asks the functions (admission/merge-validation.ts). Without, the conflict is left to
+   * devices. It also stays where the functions are not known: a replica that bootstraps may still lack one. Last-write-wins only
+   * chooses a side, and that side has passed.
    * @param areFunctionsKnown false while a design document is on its way to the disk
    */
   inForce(areFunctionsKnown = true): ConflictResolutionPolicy | undefined {
     const { chosen } = this;
     if (chosen === undefined || chosen.rule === 'last-write-wins') return chosen;
     const { isBootstrapping, name } = this.#context;
-    return !areFunctionsKnown || this.#database.hasValidation || isBootstrapping?.(name) ? undefined : chosen;
+    if (!areFunctionsKnown || isBootstrapping?.(name)) return undefined;
+    const { functions, isTemplateMissing } = this.#database.admission.validator;
+    if (functions === undefined) return chosen;
+    if (chosen.fieldRules === undefined || isTemplateMissing) return undefined;
+    const madeOf = [chosen, functions, this.#context.userFinder?.()];
+    // Functions run in a thread, for which no batch can wait.
+    if (!this.#validated?.madeOf.every((each, at) => each === madeOf[at]))
+      this.#validated = { madeOf, policy: { ...chosen, inWrite: 'none', functions } };
+    return this.#validated.policy;
   }
 }

@@ -3,6 +3,12 @@
  * job takes and returns plain data, so merge-queue.ts can run it on the main thread or in a worker (merge-thread.ts).
  */
 
+import type { RevisionId } from '../../document/graph/revision.ts';
+import {
+  areLeavesSuperseded,
+  type PushedRevision,
+  reviewPushedRevision,
+} from '../../document/merge/pushed-revision.ts';
 import { attachCrdtState } from '../../document/text/shared-text.ts';
 import { fragmentYjsUpdates } from '../../document/text/split-updates.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
@@ -15,7 +21,7 @@ import {
 } from '../text/live-document-jobs.ts';
 import { renderTextHistory } from '../text/text-history.ts';
 import { formatConflictDifferences } from './conflict-differences.ts';
-import { mergeConflictSides } from './merge-sides.ts';
+import { type ConflictMergeInput, mergeConflictSides, withUnpackedHistory } from './merge-sides.ts';
 
 /** An edit of a text, and the body that it replaces. */
 export interface AttachCrdtStateInput {
@@ -34,6 +40,10 @@ const jobs = {
   computeEditsFromStorage: computeYjsEditsFromStoredLeaves,
   renderTextHistory,
   mergeConflictSides,
+  reviewPushedRevision: (input: ConflictMergeInput & { readonly pushed: PushedRevision }) =>
+    withUnpackedHistory(input, (context) => reviewPushedRevision(input.pushed, context)),
+  areLeavesSuperseded: (input: ConflictMergeInput & { readonly ended: readonly RevisionId[] }) =>
+    withUnpackedHistory(input, (context) => areLeavesSuperseded(input.ended, context)),
   formatConflictDifferences,
   attachCrdtState: ({ always, before, edited, writer }: AttachCrdtStateInput) =>
     attachCrdtState(edited, before, { always, writer, digest: sha256Digest128 }),

@@ -9,7 +9,7 @@ import type { RevisionId } from '../../document/graph/revision.ts';
 import type { ConflictResolution, ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
 import type { FieldRules } from '../../document/merge/field-rules.ts';
 import type { RevisionBodyAndAttachments } from '../../document/merge/field-versions.ts';
-import { planLeafMerge } from '../../document/merge/merge-leaves.ts';
+import { type LeafMergeInput, planLeafMerge } from '../../document/merge/merge-leaves.ts';
 import {
   type DocumentHistoryReader,
   pathToAncestorWithFieldVersions,
@@ -92,16 +92,18 @@ export function revisionContentBytes({ attachments, body }: RevisionBodyAndAttac
   return attachments.reduce((sum, { blob, name }) => sum + blob.length + name.length, body.length);
 }
 
-export function mergeConflictSides({
-  ancestors,
-  graph,
-  fieldVersions,
-  rule,
-  rules,
-  times,
-  ...sides
-}: ConflictMergeInput): ConflictResolution | MergeNeedsAncestorsResult {
-  const contents = new Map([...ancestors, ...sides.leaves.map((leaf) => [leaf.revision, leaf] as const)]);
+export function mergeConflictSides(input: ConflictMergeInput): ConflictResolution | MergeNeedsAncestorsResult {
+  const { joinsAllSides = false } = input;
+  const merge = withUnpackedHistory(input, (context) => planLeafMerge({ ...context, joinsAllSides }));
+  return typeof merge === 'function' ? merge() : merge;
+}
+
+/** The result of `work` counts only if it has found every ancestor that it asked for. */
+export function withUnpackedHistory<Result>(
+  { ancestors, fieldVersions, graph, leaves, rule, rules, times }: ConflictMergeInput,
+  work: (context: LeafMergeInput) => Result,
+): Result | MergeNeedsAncestorsResult {
+  const contents = new Map([...ancestors, ...leaves.map((leaf) => [leaf.revision, leaf] as const)]);
   const missing = new Set<RevisionId>();
   const history: DocumentHistoryReader = {
     graph: decodeRevisionGraph(graph),
@@ -114,6 +116,6 @@ export function mergeConflictSides({
       return contents.get(revision);
     },
   };
-  const merge = planLeafMerge({ ...sides, rule: mergeRuleOfResolver(rule), history });
-  return missing.size > 0 ? { kind: 'needs', revisions: [...missing] } : merge();
+  const result = work({ leaves, rule: mergeRuleOfResolver(rule), history });
+  return missing.size > 0 ? { kind: 'needs', revisions: [...missing] } : result;
 }

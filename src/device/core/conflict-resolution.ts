@@ -17,6 +17,7 @@ import {
   type DeviceWriteContext,
   deviceEntryLiveLeaves,
   findRevisionInDeviceEntry,
+  liveLeavesKeyOf,
 } from './document-entry.ts';
 import { addUnsentRevision, decodeUtf8, deviceHistoryReaderOf, toResolvableLeaf } from './edits.ts';
 
@@ -27,6 +28,7 @@ export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: Devic
   const deletions = entry.versions.filter(({ endsAll, isOwn }) => endsAll && isOwn && sides.length > 0);
   const isConcerned = entry.isParty || [...sides, ...deletions].some(({ isOwn }) => isOwn);
   if (!rule || !merger || sides.length + deletions.length < 2 || !isConcerned) return entry;
+  if (entry.keptApart === liveLeavesKeyOf(entry)) return entry;
   const history = deviceHistoryReaderOf(entry, parseRevisionHistory(entry.history), context);
   const tombstones = deletions
     .filter(({ rev }) => isLeafRevision(history.graph, rev))

@@ -30,6 +30,8 @@ import type { FieldMerger } from './field-merger.ts';
 
 export interface DeviceDocumentVersion extends SyncedRevision {
   readonly isOwn?: boolean | undefined;
+  /** The rule made it, and no person. */
+  readonly isMerge?: boolean | undefined;
   /** A deletion that left no side here: it was meant for the document, and not for one side of a conflict. */
   readonly endsAll?: boolean | undefined;
   /** The other sides of a conflict that the person's edit or deletion has taken along. */
@@ -74,6 +76,8 @@ export interface DeviceDocumentEntry extends SyncedDocument {
   readonly refused?: readonly RefusedDocumentVersion[] | undefined;
   /** An edit of this device may be part of a conflict: no node has shown it in a document with a single side yet. */
   readonly isParty?: boolean | undefined;
+  /** The sides whose merge a node has refused; see refused-merges.ts. */
+  readonly keptApart?: string | undefined;
   /** The device has to ask a node for the full history. */
   readonly isStale?: boolean | undefined;
   /** A node's answer by id since its last purge: whether it lacks the document, which otherwise is deleted or outside the selector. */
@@ -132,6 +136,10 @@ export function deviceEntryLiveLeaves({ sides, versions }: DeviceDocumentEntry):
   return versions.slice(0, sides);
 }
 
+export function liveLeavesKeyOf(entry: DeviceDocumentEntry): string {
+  return String(deviceEntryLiveLeaves(entry).map(({ rev }) => rev));
+}
+
 /** The leaf on which a person who saw this revision goes on: a descendant of it, and the own one among several. */
 export function findDescendantLeaf(
   entry: DeviceDocumentEntry,
@@ -167,14 +175,18 @@ export function encodeLeafHistory(graph: RevisionGraph, { deleted, revision }: R
 /** The unsent revisions that a node needs with their content, oldest first. The others are only names in their paths. */
 export function unsentRevisionsToPush(
   { leaves, nodes }: RevisionGraph,
-  { unsent }: DeviceDocumentEntry,
+  entry: DeviceDocumentEntry,
 ): RevisionGraphNode[] {
-  const own = new Set(unsent);
+  const own = new Set(entry.unsent);
   const needed = new Set(leaves.map(({ revision }) => revision));
+  const isMerge = (revision?: RevisionId) => findRevisionInDeviceEntry(entry, revision)?.isMerge;
   for (const { parents, revision } of nodes) {
     if (parents.length > 1) for (const each of [revision, ...parents]) needed.add(each);
     // A node counts an edit without the flag by its difference, and an edit with the flag only by its own field versions.
     if (!wasMadeUnderFieldRules(revision) && parents.some(wasMadeUnderFieldRules)) needed.add(parents[0]!);
+    // A validation function has to see a person's edit without the changes that a merge has added to it.
+    const isMergeOfEdit = own.has(revision) && isMerge(revision) && !isMerge(parents[0]);
+    if (isMergeOfEdit && findRevisionInDeviceEntry(entry, parents[0])) needed.add(parents[0]!);
   }
   return nodes.filter(({ revision }) => own.has(revision) && needed.has(revision)).reverse();
 }

@@ -102,7 +102,7 @@ export function addUnsentRevision(
   // Only an edit with several parents has an id that another device may make, too.
   const author = { ...context, replaces: made.replaces, isRepeatable: parents.length > 1 };
   const added = ofMerge ?? { marks: rule && context.merger?.fieldVersionsOf(history, rev, author) };
-  const versions = [...entry.versions, { ...version, ...added }];
+  const versions = [...entry.versions, { ...version, ...added, isMerge: ofMerge && true }];
   return replaceDeviceEntryGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);
 }
 

@@ -23,7 +23,7 @@ import { StorageFullError } from '../ports/storage.ts';
 import { buildPushRequestBody } from './push-body.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
 
-type Failed = PushRefusal & { readonly id: string };
+type Failed = PushRefusal & { readonly id: string; readonly rev?: string };
 type Decide = (pages: DeviceReplicaPageIndex, context: DeviceWriteContext) => DeviceReplicaChange;
 
 /** Errors that the same edit would get again. */
@@ -149,12 +149,17 @@ export class UnsentEditPusher {
       const row = failed.get(offer.id);
       outbox.delays.delete(offer.id);
       // Without this code the edit counts as refused, and the person decides.
-      const code = row?.error === 'missing_stub' && (await lazyDeviceFunctions().catch(replica.options.onFault));
+      const isLost = row?.error === 'missing_stub';
+      const hasMerge = row && offer.revisions.some(({ isMerge }) => isMerge);
+      const code = ((isLost || hasMerge) && (await lazyDeviceFunctions().catch(replica.options.onFault))) || undefined;
       if (!row) steps.set(offer, (entry) => applyPushAcknowledgement(entry, offer));
       else if (!permanentErrors.test(row.error)) outbox.failed([offer], row, false);
-      else if (code) steps.set(offer, await code.missing_stub(this.#link, url, offer, row));
+      else if (code && isLost) steps.set(offer, await code.missing_stub(this.#link, url, offer, row));
       else if (!anonymousRefusal || row.error !== 'unauthorized')
-        steps.set(offer, (entry) => applyPushRefusal(entry, offer, row));
+        steps.set(
+          offer,
+          (entry, context) => code?.forbidden(entry, offer, rows, context) ?? applyPushRefusal(entry, offer, row),
+        );
     }
     const acknowledged = offers.filter(({ id }) => !failed.has(id));
     receipts.add(acknowledged, Date.now());

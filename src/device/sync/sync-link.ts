@@ -1,5 +1,6 @@
 /** The context that a browser device's pull and push code gets: one local replica, its HTTP client and its path. */
 
+import type { withdrawRefusedMerges } from '../core/refused-merges.ts';
 import type { DatabaseOptions } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import type { DeviceHttpClient } from './device-http-client.ts';
@@ -22,5 +23,6 @@ export interface DeviceSyncContext extends Pick<DatabaseOptions<unknown>, 'attac
 /** The key is the error of a node that calls for the code. */
 export interface LazyLoadedSyncFunctions {
   readonly not_found: typeof createMissingDatabase;
+  readonly forbidden: typeof withdrawRefusedMerges;
   readonly missing_stub: typeof recoverFromLostAttachments;
 }

@@ -324,7 +324,7 @@ function latestStamp(sides: readonly Side[]): ResolvableLeaf['stamp'] {
     .at(-1);
 }
 
-function hasSameContent(a: ResolvableLeaf, b: Pick<ResolvableLeaf, 'attachments' | 'body'>): boolean {
+export function hasSameContent(a: ResolvableLeaf, b: Pick<ResolvableLeaf, 'attachments' | 'body'>): boolean {
   const isEqual = a.body.length === b.body.length && a.body.every((byte, at) => byte === b.body[at]);
   const filesOf = ({ attachments }: typeof b) =>
     String(attachments.map(({ blob, contentType, name }) => canonicalStoredJson([name, blob, contentType])).sort());

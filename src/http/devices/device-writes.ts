@@ -117,8 +117,9 @@ export async function insertDeviceRevisions(
   for (const id of unruled) failed.push({ kind: 'failed', id, error: failure('forbidden', unruledMerge) });
   if (!usesLogReplication(services.databases.replication(database.name))) return failed;
   // The log names one parent of a revision. The other sides end only once their merge has been taken.
-  const refused = new Set(failed.map(({ id }) => id));
-  const tombstones = stamped.filter(({ id }) => !refused.has(id)).flatMap(tombstonesForMergedSides);
+  const refused = new Set(failed.map(({ id, revision = '' }) => `${revision} ${id}`));
+  const written = stamped.filter(({ id, revision }) => !refused.has(` ${id}`) && !refused.has(`${revision} ${id}`));
+  const tombstones = written.flatMap(tombstonesForMergedSides);
   return tombstones.length === 0 ? failed : [...failed, ...(await database.insert(tombstones, writeOptions))];
 }
 

@@ -68,7 +68,7 @@ interface FinishedRow {
 
 type RowResult =
   | { readonly kind: 'written'; readonly id: string; readonly revision: string }
-  | { readonly kind: 'failed'; readonly id: string; readonly error: TercetError };
+  | { readonly kind: 'failed'; readonly id: string; readonly error: TercetError; readonly revision?: string };
 
 /** The fields that a device, or the replicator of another cluster, sends beside its revisions. */
 interface ReplicationMetadata {
@@ -298,5 +298,5 @@ function revisionsNamed(documents: readonly JsonObject[]): ReadonlyMap<unknown, 
 
 function resultRow(result: RowResult, rev?: unknown): object {
   if (result.kind === 'written') return { ok: true, id: result.id, rev: result.revision };
-  return { id: result.id, rev, ...toErrorJson(result.error) };
+  return { id: result.id, rev: result.revision ?? rev, ...toErrorJson(result.error) };
 }

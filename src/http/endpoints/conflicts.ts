@@ -10,6 +10,7 @@
  */
 
 import { limits } from '../../config/config.ts';
+import { explainRefusedMerge } from '../../database/admission/merge-validation.ts';
 import type { ConflictSummary } from '../../database/conflicts/conflict-explanation.ts';
 import type { ConflictListRow } from '../../database/conflicts/conflict-list.ts';
 import type { Database } from '../../database/database.ts';
@@ -72,11 +73,13 @@ export async function handleExplainConflict(exchange: HttpExchange, database: Da
   const found = await database.showConflict(id, exchange.tenant);
   if (found === undefined) throw failure('not_found', database.read(id).kind === 'deleted' ? 'deleted' : 'missing');
   const { ancestor, mergedFrom, sides, winner } = found;
+  const refusal = found.count > 1 ? await explainRefusedMerge(database, id) : undefined;
   const outline = {
     id,
     rev: winner,
     in_conflict: found.count > 1,
     ...(found.count > 1 && { rule: ruleOf(found) }),
+    ...(refusal !== undefined && { merge_refused: refusal }),
     ...(mergedFrom.length > 0 && { merged_from: mergedFrom }),
     ...(ancestor && { ancestor: { rev: ancestor.revision, available: ancestor.isKept } }),
     sides: sides.map(({ isCompared, revision, stamp }) => ({

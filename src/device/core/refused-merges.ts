@@ -1,0 +1,102 @@
+/**
+ * Takes back the merges of the browser's offline replica that a validation function has refused, for sync/pushing.ts. A merge is
+ * nobody's edit, so it does not go to `refused`. The sides come back as a conflict, and stay apart until one of them changes.
+ *
+ *     O ── A ── M ── E        M is refused        O ── A
+ *      └── B ──┘                                   └── B ── E'        E' makes the changes of E on the person's own side
+ */
+
+import type { RevisionId } from '../../document/graph/revision.ts';
+import {
+  buildRevisionGraph,
+  findRevisionGraphNode,
+  type RevisionGraph,
+  type RevisionGraphNode,
+} from '../../document/graph/revision-graph.ts';
+import { parseStoredJson } from '../../document/json/stored-json.ts';
+import { parseRevisionHistory } from '../../document/synced-document.ts';
+import {
+  type DeviceDocumentEntry,
+  type DeviceDocumentVersion,
+  type DeviceWriteContext,
+  deviceEntryLiveLeaves,
+  findRevisionInDeviceEntry,
+  liveLeavesKeyOf,
+  replaceDeviceEntryGraph,
+} from './document-entry.ts';
+import { applyDeviceEdit, canonicalDocumentBodyOf } from './edits.ts';
+import type { DocumentPushOffer } from './push-offers.ts';
+
+/**
+ * The edits stay unsent, so that the next push gets an answer about each of them alone. Undefined when no merge was refused, or
+ * when an edit depends on it: the person then has to decide.
+ * @param rows the failures of the push. Nodes of 0.4.0 do not name their revisions
+ */
+export function withdrawRefusedMerges(
+  entry: DeviceDocumentEntry,
+  offer: DocumentPushOffer,
+  rows: readonly { readonly id: string; readonly rev?: string }[],
+  context: DeviceWriteContext,
+): DeviceDocumentEntry | undefined {
+  const refused = new Set(rows.flatMap(({ id, rev }) => (id === offer.id ? rev : [])));
+  const accepted = new Set(offer.revisions.flatMap(({ rev }) => (refused.has(rev) ? [] : rev)));
+  const [graph, unsent] = [parseRevisionHistory(entry.history), new Set(entry.unsent)];
+  const versionOf = (revision: RevisionId | undefined) => findRevisionInDeviceEntry(entry, revision);
+  const dependent = new Set<RevisionId>();
+  for (const { parents, revision } of graph.nodes.toReversed()) {
+    const isRefusedMerge = refused.has(revision) && versionOf(revision)?.isMerge;
+    if (isRefusedMerge || (!accepted.has(revision) && parents.some((each) => dependent.has(each))))
+      dependent.add(revision);
+  }
+  const needed = new Set<RevisionId>();
+  for (const { parents, revision } of graph.nodes) {
+    const version = versionOf(revision);
+    const isFreeEdit = version && !version.isMerge && !dependent.has(revision);
+    if (!unsent.has(revision) || accepted.has(revision) || isFreeEdit) needed.add(revision);
+    if (needed.has(revision)) for (const parent of parents) needed.add(parent);
+  }
+  const [kept, withdrawn] = [true, false].map((is) =>
+    graph.nodes.filter(({ revision }) => needed.has(revision) === is),
+  );
+  if (!withdrawn!.some(({ revision }) => refused.has(revision))) return undefined;
+  let next: DeviceDocumentEntry | undefined = replaceDeviceEntryGraph(entry, buildRevisionGraph(kept!));
+  for (const node of withdrawn!.toReversed()) {
+    const version = versionOf(node.revision);
+    if (next && version && !version.isMerge)
+      next = redoEdit(next, [node, version, seenBy(entry, graph, node)], context);
+  }
+  return next && { ...next, keptApart: liveLeavesKeyOf(next) };
+}
+
+/** The nearest ancestor that has its version. Only edits lie in between. */
+function seenBy(
+  entry: DeviceDocumentEntry,
+  graph: RevisionGraph,
+  node: RevisionGraphNode,
+): DeviceDocumentVersion | undefined {
+  for (let [parent] = node.parents; parent; [parent] = findRevisionGraphNode(graph, parent)?.parents ?? []) {
+    const version = findRevisionInDeviceEntry(entry, parent);
+    if (version) return version;
+  }
+  return undefined;
+}
+
+/** Undefined when the edit has changed a field that the own side has with another value, or anything but fields. */
+function redoEdit(
+  entry: DeviceDocumentEntry,
+  [node, edit, seen]: readonly [RevisionGraphNode, DeviceDocumentVersion, DeviceDocumentVersion | undefined],
+  context: DeviceWriteContext,
+): DeviceDocumentEntry | undefined {
+  const side = deviceEntryLiveLeaves(entry).find(({ isOwn }) => isOwn);
+  const filesOf = ({ attachments = [] }: DeviceDocumentVersion) =>
+    String(attachments.map(({ blob, name }) => blob + name));
+  if (!side || !seen || node.deleted || node.parents.length > 1 || filesOf(edit) !== filesOf(seen)) return undefined;
+  const [before, after, own] = [parseStoredJson(seen.body), parseStoredJson(edit.body), parseStoredJson(side.body)];
+  const differ = (name: string, a: typeof own, b: typeof own) =>
+    canonicalDocumentBodyOf({ value: a[name] }) !== canonicalDocumentBodyOf({ value: b[name] });
+  const changed = Object.keys({ ...before, ...after }).filter((name) => differ(name, before, after));
+  if (changed.some((name) => differ(name, before, own))) return undefined;
+  const body = canonicalDocumentBodyOf({ ...own, ...Object.fromEntries(changed.map((name) => [name, after[name]])) });
+  const again = { parents: [side.rev], body, attachments: side.attachments };
+  return applyDeviceEdit(entry, again, { ...context, ms: edit.ms ?? context.ms }).entry;
+}

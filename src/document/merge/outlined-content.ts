@@ -1,0 +1,64 @@
+/**
+ * Rebuilds the content of a compacted revision from its outline (traced-field-versions.ts), so that a validation function can
+ * compare a late edit with its real parent. pushed-revision.ts calls it. The outline has a hash of each value, and the values
+ * themselves are mostly still in the edit or in a leaf.
+ */
+
+import type { RevisionId } from '../graph/revision.ts';
+import { canonicalStoredJson } from '../json/canonical-json.ts';
+import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
+import { fieldValueComparisonKey } from './field-merge.ts';
+import {
+  type FieldVersionVector,
+  mergeableFieldsOf,
+  mergedFieldsToDocument,
+  type RevisionBodyAndAttachments,
+} from './field-versions.ts';
+import { counterValueOf, isCounterTally } from './tallies.ts';
+import { type DocumentHistoryReader, outlineOf, readStoredFieldVersions } from './traced-field-versions.ts';
+
+/** A value that nobody has any more was changed by the edit. The value of a leaf takes its place, or null if that would hide the change. */
+export function contentOfOutline(
+  history: DocumentHistoryReader,
+  revision: RevisionId,
+  edit: RevisionBodyAndAttachments,
+  leaves: readonly RevisionBodyAndAttachments[],
+): RevisionBodyAndAttachments {
+  const rebuild = (outline: unknown, vector: FieldVersionVector | undefined, known: readonly unknown[]): unknown => {
+    if (isJsonObject(outline)) {
+      const fields = Object.entries(outline).map(([name, inner]) => {
+        const values = known.map((each) => ownFieldIfJsonObject(each, name));
+        return [name, rebuild(inner, ownFieldIfJsonObject(vector?.members, name) as FieldVersionVector, values)];
+      });
+      return Object.fromEntries(fields);
+    }
+    const [edited, ...present] = known;
+    const counted = isCounterTally(vector?.tally) ? counterValueOf(vector.tally) : undefined;
+    const candidates = [...known, counted, commonItemsOf(edited, present[0])].filter((value) => value !== undefined);
+    const differs = (value: unknown) => fieldValueComparisonKey(value) !== fieldValueComparisonKey(edited);
+    const proven = candidates.filter((value) => outlineOf({ value }, history.digest).value === outline);
+    return [
+      ...proven,
+      ...present.filter((value) => value !== undefined && differs(value)),
+      edited === null ? false : null,
+    ][0];
+  };
+  const contents = [edit, ...leaves];
+  const stored = readStoredFieldVersions(history, revision);
+  const rebuilt = rebuild(stored?.outline ?? {}, stored, contents.map(mergeableFieldsOf)) as JsonObject;
+  const { _attachments, ...fields } = mergedFieldsToDocument(rebuilt);
+  const stubs = contents.flatMap(({ attachments }) => attachments);
+  const attachments = Object.entries(isJsonObject(_attachments) ? _attachments : {}).map(
+    ([name, blob]) => stubs.find((stub) => stub.name === name && stub.blob === blob) ?? { ...lostAttachment, name },
+  );
+  return { attachments, body: new TextEncoder().encode(canonicalStoredJson(fields)) };
+}
+
+const lostAttachment = { contentType: 'application/octet-stream', blob: '', digest: '', length: 0, revpos: 1 };
+
+/** The array to which two people have both added items. */
+function commonItemsOf(one: unknown, other: unknown): unknown[] | undefined {
+  if (!Array.isArray(one) || !Array.isArray(other)) return undefined;
+  const keys = new Set(other.map(canonicalStoredJson));
+  return one.filter((item) => keys.has(canonicalStoredJson(item)));
+}

@@ -1,0 +1,193 @@
+/**
+ * Finds out what the sender of a revision has changed himself, so that a validation function can judge just that.
+ * database/admission/replicated-write-reviewer.ts runs it as a merge job for the revisions that devices push.
+ *
+ * The *base* of a revision is what the rule makes of the accepted revisions that it builds on: its parents, and those whose writes
+ * its field versions name. A revision that equals its base is a merge. Any other one is an edit of its base.
+ *
+ *     O ── A            Ann renames           M equals the merge of A and B, so it is a merge
+ *      └── B ── M       Ben moves             E has the writes of A, so it is an edit of that merge, even if M never arrives
+ *                └── E
+ *
+ * The sender chooses only among accepted revisions. The base is computed here, so a false claim shows as a change of his own.
+ */
+
+import type { RevisionPath } from '../document.ts';
+import { formatRevisionId, generationOf, type RevisionId } from '../graph/revision.ts';
+import { isLeafRevision } from '../graph/revision-graph.ts';
+import { isJsonObject } from '../json/json-values.ts';
+import { checkPushedFieldVersions } from './checked-field-versions.ts';
+import type { MultiParentRevision, ResolvableLeaf } from './conflict-resolution.ts';
+import { fieldValueComparisonKey } from './field-merge.ts';
+import {
+  decodeFieldVersions,
+  emptyVersionVector,
+  type FieldVersions,
+  mergeableFieldsOf,
+  type RevisionBodyAndAttachments,
+  splitFieldWriteId,
+  type VersionedField,
+  versionedFieldNamesOf,
+  versionedSubfieldOf,
+  writeIdOfRevision,
+} from './field-versions.ts';
+import { hasSameContent, type LeafMergeInput, mergeConflictingLeaves } from './merge-leaves.ts';
+import { contentOfOutline } from './outlined-content.ts';
+import { asRuledParent } from './ruled-revisions.ts';
+import {
+  type DocumentHistoryReader,
+  deriveFieldVersionsFromAncestors,
+  readStoredFieldVersions,
+  withInitialFieldVersions,
+} from './traced-field-versions.ts';
+
+export interface PushedRevision extends RevisionBodyAndAttachments {
+  readonly path: RevisionPath;
+  readonly deleted: boolean;
+  readonly fieldVersions: string | undefined;
+  /** The nearest ancestor on its path whose content or outline is here. */
+  readonly parent: RevisionId;
+  /** Its further parents whose contents are here. */
+  readonly named: readonly RevisionId[];
+  /** See {@link findBorrowedRevisions}. */
+  readonly borrowed: readonly RevisionId[];
+}
+
+export interface PushedRevisionReview {
+  /** The revisions that it merges. Empty for an edit. */
+  readonly merged: readonly RevisionId[];
+  readonly base: RevisionBodyAndAttachments;
+  /** The field versions as far as they agree with the change from `base`. */
+  readonly fieldVersions: string | undefined;
+}
+
+type Side = ResolvableLeaf | MultiParentRevision;
+
+const borrowedMax = 16;
+const writeIdsOf = (fieldVersions = '') => new Set(fieldVersions.match(/\d+-\w{10}/g));
+
+/**
+ * The revisions of other branches whose writes some field versions name, and those of `parent` do not. The oldest stored descendant
+ * stands for a revision without a content, as it does for the edits that its device never pushed.
+ */
+export function findBorrowedRevisions(
+  { digest, fieldVersionsOf, graph }: DocumentHistoryReader,
+  parent: RevisionId,
+  fieldVersions: string | undefined,
+): readonly RevisionId[] {
+  const inherited = writeIdsOf(fieldVersionsOf(parent));
+  const added = new Set([...writeIdsOf(fieldVersions)].filter((writeId) => !inherited.has(writeId)));
+  const generations = new Set([...added].map((writeId) => Number.parseInt(writeId, 10)));
+  const storedFor = new Map<RevisionId | undefined, RevisionId | undefined>();
+  const found = new Set<RevisionId>();
+  // The parent and each revision that is found stand for their ancestors.
+  const covered = new Set([parent]);
+  for (const { deleted, parents, revision, stored } of graph.nodes) {
+    const standIn = deleted ? undefined : stored ? revision : storedFor.get(revision);
+    if (standIn !== undefined) storedFor.set(parents[0], standIn);
+    const mayBeNamed = !covered.has(revision) && generations.has(generationOf(revision)) && found.size < borrowedMax;
+    const isFound = standIn !== undefined && mayBeNamed && added.has(writeIdOfRevision(revision, digest));
+    if (isFound) found.add(standIn);
+    if (isFound || covered.has(revision)) for (const each of parents) covered.add(each);
+  }
+  return [...found];
+}
+
+/** @param context its `leaves` are the live leaves, and the stored revisions that the pushed one builds on */
+export function reviewPushedRevision(pushed: PushedRevision, context: LeafMergeInput): PushedRevisionReview {
+  const { history, leaves } = context;
+  const { borrowed, named, parent } = pushed;
+  const own = versionedPushedRevision(pushed, history);
+  const stored = leaves.find(({ revision }) => revision === parent);
+  let merged = stored === undefined || stored.deleted ? [] : [...new Set([parent, ...named, ...borrowed])];
+  let sides = sidesAfterMerge(merged, pushed, context);
+  // A stand-in may be newer than the revision that the sender had.
+  if (merged.length > named.length + 1 && hasUnclaimedChange(own, mergeableFieldsOf(sides[0]!))) {
+    merged = [parent, ...named];
+    sides = sidesAfterMerge(merged, pushed, context);
+  }
+  const live = leaves.filter(({ deleted, revision }) => !deleted && isLeafRevision(history.graph, revision));
+  const base = sides[0] ?? stored ?? contentOfOutline(history, parent, pushed, live);
+  if (sides.length === 1 && 'parents' in sides[0]! && !pushed.deleted && hasSameContent(sides[0], pushed))
+    return { merged, base, fieldVersions: sides[0].marks };
+  const bases = (sides.length > 0 ? sides : [{ ...base, revision: parent }]).flatMap(
+    (side) => versionedSide(history, side, own.vector) ?? [],
+  );
+  const others = live.flatMap((leaf) => versionedSide(history, leaf) ?? []);
+  const canCheck = own.vector !== emptyVersionVector && bases[0] && bases[0].vector.origin === own.vector.origin;
+  return { merged: [], base, fieldVersions: canCheck ? checkPushedFieldVersions(own, bases, others) : undefined };
+}
+
+/** Whether the rule ends each of these leaves, because a better one has all its writes. */
+export function areLeavesSuperseded(ended: readonly RevisionId[], { history, leaves, rule }: LeafMergeInput): boolean {
+  return ended.every((revision) => {
+    const leaf = leaves.find((each) => each.revision === revision);
+    return leaves.some((other) => {
+      const result = leaf && other !== leaf && mergeConflictingLeaves({ rule, history, leaves: [leaf, other] });
+      return result && result.kind === 'ended' && result.revisions.includes(revision);
+    });
+  });
+}
+
+/** Its `descendsFrom` knows only the revisions after `parent`, which are the sender's own. */
+function versionedPushedRevision(
+  pushed: PushedRevision,
+  { digest }: DocumentHistoryReader,
+): VersionedField<FieldVersions> {
+  const { deleted, fieldVersions, parent, path } = pushed;
+  const descendsFrom = (writeId: string) => {
+    const generation = Number.parseInt(writeId, 10);
+    const id = generation > generationOf(parent) ? path.ids[path.start - generation] : undefined;
+    return (
+      id !== undefined && writeIdOfRevision(formatRevisionId(generation, id), digest) === splitFieldWriteId(writeId)[0]
+    );
+  };
+  const vector = (fieldVersions && decodeFieldVersions(fieldVersions)) || emptyVersionVector;
+  return { vector, descendsFrom, value: deleted ? { _attachments: {} } : mergeableFieldsOf(pushed) };
+}
+
+/** What a merge of these revisions makes of the parents of the pushed one. The side of its tree parent comes first. */
+function sidesAfterMerge(
+  merged: readonly RevisionId[],
+  { named, parent }: PushedRevision,
+  { history, leaves: all, rule }: LeafMergeInput,
+): readonly Side[] {
+  if (merged.length < 2) return [];
+  const leaves = all.filter(({ revision }) => merged.includes(revision));
+  const result = mergeConflictingLeaves({ rule, history, leaves, joinsAllSides: true });
+  const made = result.kind === 'merged' ? [result.revision, ...(result.further ?? [])] : [];
+  const follow = (side: Side, next: MultiParentRevision) =>
+    !next.deleted && next.parents.includes(side.revision) ? next : side;
+  const sideOf = (start: RevisionId) => made.reduce(follow, leaves.find(({ revision }) => revision === start)!);
+  return [...new Set([parent, ...named].map(sideOf))];
+}
+
+/** Whether a field differs from `base` although the sender does not claim to have written it. */
+function hasUnclaimedChange(field: VersionedField, base: unknown): boolean {
+  const { descendsFrom, value, vector } = field;
+  if (!isJsonObject(value) || !isJsonObject(base))
+    return fieldValueComparisonKey(value) !== fieldValueComparisonKey(base) && !vector.heads.some(descendsFrom);
+  const before = { ...field, value: base };
+  return [...versionedFieldNamesOf([field, before])].some((name) =>
+    hasUnclaimedChange(versionedSubfieldOf(field, name), versionedSubfieldOf(before, name).value),
+  );
+}
+
+/** @param child A device begins a new origin at a parent without field versions, for which a node may trace some. */
+function versionedSide(
+  history: DocumentHistoryReader,
+  side: RevisionBodyAndAttachments & Pick<Side, 'revision'> & Partial<MultiParentRevision>,
+  child?: FieldVersions,
+): VersionedField<FieldVersions> | undefined {
+  const { marks: fieldVersions, parents, revision } = side;
+  const value = mergeableFieldsOf(side);
+  if (parents !== undefined) {
+    const vector = fieldVersions === undefined ? undefined : decodeFieldVersions(fieldVersions);
+    return vector && { value, vector, descendsFrom: () => false };
+  }
+  const traced = deriveFieldVersionsFromAncestors(history, revision);
+  const isNewOrigin = child && traced?.vector.origin !== child.origin && !readStoredFieldVersions(history, revision);
+  const found = isNewOrigin ? withInitialFieldVersions(history, revision) : traced;
+  const own = found?.isOutline ? { ...found, value, isOutline: false } : found;
+  return own && history.rules ? asRuledParent(history, revision, own) : own;
+}

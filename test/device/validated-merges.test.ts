@@ -1,0 +1,432 @@
+/**
+ * Validation and merging together. The phones here are the device's pure core with requests of their own, so that a test decides
+ * when each one pulls and pushes, and what a dishonest one sends.
+ */
+
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import type { Settings } from '../../src/client/client.ts';
+import type { DeviceDocumentEntry, DeviceWriteContext } from '../../src/device/core/document-entry.ts';
+import { applyDeviceEdit, canonicalDocumentBodyOf } from '../../src/device/core/edits.ts';
+import { createFieldMerger } from '../../src/device/core/field-merger.ts';
+import { applyPulledDocument } from '../../src/device/core/pulled-documents.ts';
+import {
+  applyPushAcknowledgement,
+  applyPushRefusal,
+  buildDocumentPushOffer,
+  type DocumentPushOfferRevision,
+} from '../../src/device/core/push-offers.ts';
+import { withdrawRefusedMerges } from '../../src/device/core/refused-merges.ts';
+import { derivedTombstoneIdOf } from '../../src/document/graph/tree-projection.ts';
+import type { FieldRules } from '../../src/document/merge/field-rules.ts';
+import { sha256Digest128 } from '../../src/runtime/digest.ts';
+import { admin, collect } from '../client/scene.ts';
+import { DeviceWorld, password } from './world.ts';
+
+// biome-ignore lint/suspicious/noExplicitAny: documents and answers of many shapes
+type Json = any;
+type Strategy = 'single-leader' | 'multi-leader' | 'leaderless';
+
+const world = new DeviceWorld(1);
+const strategies: readonly Strategy[] = ['single-leader', 'multi-leader', 'leaderless'];
+const fields: FieldRules = { votes: 'counter', stock: 'counter', labels: 'set', at: 'latest', by: 'latest' };
+const card = { author: 'ann', title: 'tea', col: 'todo', note: '', a: 0, b: 0, votes: 0, stock: 1, labels: ['x'] };
+const boardRules = `
+  if (user.roles.indexOf('_admin') >= 0) return;
+  if (!user.name) throw { unauthorized: 'Sign in.' };
+  if (!old) { if (doc.author !== user.name) throw { forbidden: 'Not yours.' }; return; }
+  if (doc._deleted) { if (old.author !== user.name) throw { forbidden: 'Only the author deletes.' }; return; }
+  if (doc.title !== old.title && old.author !== user.name) throw { forbidden: 'Only the author renames.' };
+  if (doc.col !== old.col && user.name !== 'ben') throw { forbidden: 'Only Ben moves.' };
+  if (Math.abs(doc.votes - old.votes) > 1) throw { forbidden: 'One vote.' };
+  if (doc.a + doc.b > 1 || doc.stock < 0) throw { forbidden: 'Too much.' };`;
+
+async function ask(user: string, method: string, path: string, body?: object): Promise<string> {
+  const authorization = `Basic ${btoa(`${user}:${user === admin.name ? admin.password : password}`)}`;
+  const headers = { authorization, 'content-type': 'application/json' };
+  const answer = await fetch(`${world.cluster.urls[0]}/${path}`, {
+    method,
+    headers,
+    body: body ? JSON.stringify(body) : null,
+  });
+  return answer.text();
+}
+
+const json = async (...request: Parameters<typeof ask>): Promise<Json> => JSON.parse(await ask(...request));
+let count = 0;
+
+class Phone {
+  entry: DeviceDocumentEntry;
+  readonly #merger = createFieldMerger(String(count++));
+  readonly #board: Board;
+  readonly #user: string;
+  /** A device of 0.4.0 does not know which of its revisions are merges. */
+  readonly #isOld: boolean;
+
+  constructor(board: Board, id: string, user: string, isOld = false) {
+    this.entry = { id, history: '', sides: 0, versions: [] };
+    [this.#board, this.#user, this.#isOld] = [board, user, isOld];
+  }
+
+  get #context(): DeviceWriteContext {
+    const [ms, user, merger] = [Date.now(), this.#user, this.#merger];
+    const timeOf = (version: { readonly ms?: number | undefined }) => version.ms;
+    return {
+      digest: sha256Digest128,
+      rule: 'merge',
+      rules: this.#board.fields,
+      merger,
+      ms,
+      user,
+      timeOf,
+      writer: String(count++),
+    };
+  }
+
+  get sides(): Json[] {
+    return this.entry.versions.slice(0, this.entry.sides).map(({ body }) => JSON.parse(body));
+  }
+
+  get refusals(): string[] {
+    return (this.entry.refused ?? []).map(({ reason }) => reason);
+  }
+
+  edit(change: object | ((now: Json) => object), parents = [this.entry.versions[0]!.rev]): this {
+    const now = JSON.parse(this.entry.versions.find(({ rev }) => rev === parents[0])!.body);
+    const body = canonicalDocumentBodyOf({ ...now, ...(typeof change === 'function' ? change(now) : change) });
+    this.entry = applyDeviceEdit(this.entry, { parents, body }, this.#context).entry;
+    return this;
+  }
+
+  async pull(): Promise<this> {
+    const { id } = this.entry;
+    const request = { user: this.#user, ids: [id], selector: { _id: id }, fields: true };
+    const lines = await ask(this.#user, 'POST', `${this.#board.name}/_sync`, request);
+    const entry = applyPulledDocument(this.entry, JSON.parse(lines.split('\n')[1]!), this.#context);
+    this.entry = this.#isOld ? { ...entry, versions: entry.versions.map(({ isMerge, ...rest }) => rest) } : entry;
+    return this;
+  }
+
+  /** @param forge changes each revision on its way */
+  async push(forge = (revision: DocumentPushOfferRevision) => revision): Promise<this> {
+    while (this.entry.unsent) {
+      const offer = buildDocumentPushOffer(this.entry);
+      const [{ id }, revisions] = [offer, offer.revisions.map(forge)];
+      const docs = revisions.map(({ body, deleted, path }) => ({
+        ...JSON.parse(body),
+        _id: id,
+        _revisions: path,
+        _deleted: deleted,
+      }));
+      const device = {
+        user: this.#user,
+        fields: true,
+        ages: Object.fromEntries(revisions.map(({ rev }) => [`${rev} ${id}`, 0])),
+        marks: Object.fromEntries(revisions.map(({ marks, rev }) => [`${rev} ${id}`, marks])),
+        merges: Object.fromEntries(
+          revisions.flatMap(({ parents, rev }) => (parents.length > 1 ? [[rev, { parents }]] : [])),
+        ),
+      };
+      const rows = await json(this.#user, 'POST', `${this.#board.name}/_bulk_docs`, { new_edits: false, device, docs });
+      this.entry =
+        rows.length === 0
+          ? applyPushAcknowledgement(this.entry, offer)
+          : (withdrawRefusedMerges(this.entry, offer, rows, this.#context) ??
+            applyPushRefusal(this.entry, offer, rows.at(-1)));
+    }
+    await this.#board.idle();
+    return this;
+  }
+
+  async sync(): Promise<this> {
+    return (await (await this.pull()).push()).pull();
+  }
+}
+
+class Board {
+  name = '';
+  fields: FieldRules | undefined;
+
+  /** In a single-leader database without `fields`, phones merge by a rule of their own. */
+  static async open(strategy: Strategy, rules: FieldRules | undefined, source = boardRules): Promise<Board> {
+    const merging = rules ? { fields: rules } : strategy === 'single-leader' ? {} : { resolver: 'merge' as const };
+    const { name } = await world.database({ strategy, ...merging } as Settings);
+    const board = Object.assign(new Board(), { name, fields: rules });
+    await board.validateBy(source);
+    return board;
+  }
+
+  async validateBy(source: string): Promise<void> {
+    const { _rev } = await json(admin.name, 'GET', `${this.name}/_design/rules`);
+    await world.scene.post(`/${this.name}`, {
+      _id: '_design/rules',
+      _rev,
+      validate_doc_update: `function (doc, old, user) { ${source} }`,
+    });
+    await this.idle();
+  }
+
+  async idle(): Promise<void> {
+    await ask(admin.name, 'POST', `${this.name}/_ensure_full_commit`, {});
+    await world.cluster.nodes[0]!.databases.get(this.name).conflictsSettled();
+  }
+
+  /** A new card, and the phones of Ann and Ben that have it. */
+  async card(first: object = card, isOld = false) {
+    const id = `card-${count++}`;
+    expect(await json('ann', 'PUT', `${this.name}/${id}`, first)).toMatchObject({ ok: true });
+    const [ann, ben] = await Promise.all(['ann', 'ben'].map((user) => new Phone(this, id, user, isOld).pull()));
+    const sides = async () => (await new Phone(this, id, 'ann').pull()).sides;
+    const explained = () => json('ann', 'GET', `${this.name}/${id}?explain_conflicts=true`);
+    return { ann: ann!, ben: ben!, sides, explained };
+  }
+
+  async compact(): Promise<void> {
+    await ask(admin.name, 'POST', `${this.name}/_compact`, {});
+    await expect
+      .poll(async () => (await json(admin.name, 'GET', this.name)).compact_running, { interval: 5 })
+      .toBe(false);
+  }
+}
+
+const vote = ({ votes }: Json) => ({ votes: votes + 1 });
+const sell = ({ stock }: Json) => ({ stock: stock - 1 });
+const valuesOf = (sides: Json[], ...names: string[]) =>
+  sides.map((side) => names.map((name) => side[name]).join()).sort();
+const layouts = strategies.flatMap((strategy) => [
+  { strategy, rules: undefined, setting: 'without' },
+  { strategy, rules: fields, setting: 'with' },
+]);
+
+describe.each(layouts)('a $strategy database $setting fields', ({ rules, strategy }) => {
+  const action = fc.record({
+    who: fc.constantFrom('ann', 'ben'),
+    does: fc.constantFrom('own', 'own', 'note', 'raise', 'pull', 'pull', 'push'),
+  });
+
+  it('keeps every lawful edit, blames nobody, and never shows a merge that breaks a rule', async () => {
+    const board = await Board.open(strategy, rules);
+    const story = async (actions: readonly { who: 'ann' | 'ben'; does: string }[]) => {
+      const { sides, ...phones } = await board.card();
+      const last = { title: 'tea', col: 'todo' };
+      const raised = new Set<string>();
+      for (const [at, { does, who }] of actions.entries()) {
+        const [phone, field, part] = [phones[who], who === 'ann' ? 'title' : 'col', who === 'ann' ? 'a' : 'b'] as const;
+        // A person goes on with the side that has his last edit.
+        const index = phone.sides.findIndex(
+          (side) => side[field] === last[field] && side[part] === Number(raised.has(who)),
+        );
+        const parents = [phone.entry.versions[index]!.rev];
+        if (does === 'pull' || does === 'push') await phone[does]();
+        else if (does === 'own') phone.edit(Object.assign({}, { [field]: `${at}` }), parents);
+        else if (does === 'note' && !actions.some((each) => each.does === 'raise'))
+          phone.edit({ note: `${who} ${at}` }, parents);
+        else if (does === 'raise' && phone.sides[index].a + phone.sides[index].b === 0) {
+          phone.edit({ [part]: 1 }, parents);
+          raised.add(who);
+        }
+        if (does === 'own') last[field] = `${at}`;
+        if (does === 'push') expect(valuesOf(await sides(), 'a', 'b')).not.toContain('1,1');
+      }
+      for (const phone of [phones.ann, phones.ben, phones.ann, phones.ben]) await phone.sync();
+      const shown = await sides();
+      expect([...phones.ann.refusals, ...phones.ben.refusals]).toEqual([]);
+      if (raised.size === 2) {
+        expect(new Set(valuesOf(shown, 'a', 'b'))).toEqual(new Set(['0,1', '1,0']));
+        expect(shown).toContainEqual(expect.objectContaining({ a: 1, title: last.title }));
+        expect(shown).toContainEqual(expect.objectContaining({ b: 1, col: last.col }));
+      } else
+        for (const side of shown)
+          expect(side).toMatchObject({ ...last, a: Number(raised.has('ann')), b: Number(raised.has('ben')) });
+      expect(phones.ben.sides).toEqual(shown);
+    };
+    const numRuns = process.env.TERCET_CASES === 'all' ? 60 : 2;
+    await fc.assert(fc.asyncProperty(fc.array(action, { minLength: 5, maxLength: 14, size: 'max' }), story), {
+      numRuns,
+    });
+  });
+
+  it('keeps a merge that breaks a rule as a conflict, moves a later edit to its own side, and merges once it can', async () => {
+    const board = await Board.open(strategy, rules);
+    const { ann, ben, explained, sides } = await board.card();
+    await ann.edit({ a: 1 }).push();
+    await (await ben.edit({ b: 1 }).pull()).edit({ col: 'done' }).sync();
+    await ben.sync();
+    for (const shown of [ben.sides, await sides()])
+      expect(valuesOf(shown, 'a', 'b', 'col')).toEqual(['0,1,done', '1,0,todo']);
+    expect(ben.entry).toMatchObject({ refused: undefined, unsent: undefined });
+    if (rules || strategy !== 'single-leader') expect(await explained()).toMatchObject({ merge_refused: 'Too much.' });
+    await ann.edit({ a: 0 }).push();
+    await ben.sync();
+    expect(valuesOf(await sides(), 'a', 'b', 'col')).toEqual(['0,1,done']);
+  });
+});
+
+describe.each(strategies)('a %s database', (strategy) => {
+  it('takes the merges of a device of 0.4.0, whichever side is longer', async () => {
+    const board = await Board.open(strategy, undefined);
+    for (const [note, edits] of [
+      ['', 1],
+      ['', 3],
+      ['contested', 1],
+      ['contested', 3],
+    ] as const) {
+      const { ann, ben, sides } = await board.card(card, true);
+      await ann
+        .edit({ title: 'milk', note: note && 'ann' })
+        .edit({ a: 1 })
+        .push();
+      for (let n = 0; n < edits; n++) ben.edit({ col: `${n}`, note });
+      await ben.sync();
+      expect(ben.refusals).toEqual([]);
+      expect(valuesOf(await sides(), 'title', 'col')).toEqual((note ? [0, 1] : [0]).map(() => `milk,${edits - 1}`));
+    }
+  });
+
+  it('merges on the node with fields, counts the votes on an unmerged side, and tries again under another function', async () => {
+    const board = await Board.open(strategy, fields);
+    const { ann, ben, sides } = await board.card();
+    await ann.edit({ title: 'milk' }).edit(vote).edit(sell).push();
+    await ben.edit({ col: 'done' }).edit(vote).edit(sell).push();
+    await ben.edit(vote).push();
+    expect(valuesOf(await sides(), 'stock', 'votes')).toEqual(['0,1', '0,2']);
+    await board.validateBy('');
+    expect(await sides()).toMatchObject([{ title: 'milk', col: 'done', votes: 3, stock: -1 }]);
+  });
+
+  it('shows real devices the conflict, and no refusal', async () => {
+    const board = await Board.open(strategy, undefined);
+    const { ann } = await board.card();
+    const { id } = ann.entry;
+    const pushes: string[] = [];
+    const { notes } = world.phone('ben', board.name, {
+      resolver: 'merge',
+      async fetch(url, init) {
+        if (!String(url).includes('/_bulk_docs')) return fetch(url, init);
+        if (pushes.length === 0) await ann.edit({ a: 1 }).push();
+        pushes.push(await new Response(init?.body).text());
+        return fetch(url, init);
+      },
+    });
+    await notes.synced();
+    await notes.update(id, (now) => ({ ...now, b: 1 }) as object);
+    const merges = () => pushes.filter((body) => body.includes('"parents"'));
+    await expect.poll(merges, { interval: 5 }).toHaveLength(1);
+    await notes.synced();
+    expect(await collect(notes.conflicts())).toHaveLength(1);
+    expect(notes.sync).toMatchObject({ refused: [], unsent: 0 });
+    expect(merges()).toHaveLength(1);
+  });
+});
+
+describe('a merge under a function', () => {
+  const limit = `if (doc.a + doc.b > 1) throw { forbidden: 'Too much.' };`;
+  const refuse = (condition: string) => `if (${condition}) throw { forbidden: 'No.' };`;
+
+  it.each([
+    ['skips admins', `if (user.roles.indexOf('_admin') >= 0) return;`],
+    ['skips a moderator', `if (user.name === 'ann') return;`],
+    ['needs a role', refuse(`user.roles.indexOf('staff') < 0`)],
+    ['has a list of editors', refuse(`['ann', 'ben'].indexOf(user.name) < 0`)],
+    ['fails for anonymous users', 'user.name.toLowerCase();'],
+    ['wants the name of the writer', refuse('doc.by !== user.name')],
+    ['wants a later time', refuse('old && doc.at <= old.at')],
+    ['wants a change', refuse('old && doc.a === old.a && doc.b === old.b && doc.note === old.note')],
+  ])('that %s is made unless it breaks a rule', async (_, start) => {
+    for (const name of start.includes('staff') ? ['ann', 'ben'] : []) {
+      const path = `_users/org.couchdb.user:${name}`;
+      await ask(admin.name, 'PUT', path, { ...(await json(admin.name, 'GET', path)), roles: ['staff'] });
+    }
+    const board = await Board.open('multi-leader', fields, `${start} ${limit}`);
+    for (const [change, sideCount] of [
+      [{ note: 'hot' }, 1],
+      [{ b: 1 }, 2],
+    ] as const) {
+      const { ann, ben, sides } = await board.card({ ...card, by: 'ann', at: 0 });
+      await ann.edit({ a: 1, by: 'ann', at: 1 }).push();
+      await ben.edit({ ...change, by: 'ben', at: 2 }).push();
+      expect([ann.refusals, ben.refusals, (await sides()).length]).toEqual([[], [], sideCount]);
+    }
+  });
+});
+
+it('judges an edit against a parent that the node has compacted', async () => {
+  const board = await Board.open('multi-leader', fields);
+  const [lawful, unlawful] = [await board.card(), await board.card()];
+  for (const { ann } of [lawful, unlawful])
+    await (await ann.edit({ title: 'milk' }).edit(vote).push()).edit(vote).push();
+  await board.compact();
+  await lawful.ben.edit({ col: 'done' }).edit(vote).push();
+  await unlawful.ben.edit({ title: 'mine' }).push();
+  expect(await lawful.sides()).toMatchObject([{ title: 'milk', col: 'done', votes: 3 }]);
+  expect([lawful.ben.refusals, unlawful.ben.refusals]).toEqual([[], ['Only the author renames.']]);
+});
+
+describe.each(['single-leader', 'multi-leader'] as const)('a dishonest device of a %s database', (strategy) => {
+  const forging = (change: (fieldVersions: Json) => void) => (revision: DocumentPushOfferRevision) => {
+    const fieldVersions = JSON.parse(revision.marks!);
+    change(fieldVersions);
+    return { ...revision, marks: JSON.stringify(fieldVersions) };
+  };
+
+  it('cannot undo a protected change by a merge, a deletion of its side, or a refused parent', async () => {
+    const board = await Board.open(strategy, fields);
+    const { ann, ben, sides } = await board.card();
+    await ann.edit({ title: 'milk', a: 1 }).push();
+    const own = (await ben.edit({ col: 'done' }).edit({ b: 1 }).push()).entry.versions[0]!.rev;
+    const other = ann.entry.versions[0]!.rev;
+    const fresh = async () => new Phone(board, ann.entry.id, 'ben').pull();
+    const posing = (await fresh()).edit({}, [own, other]);
+    expect((await posing.push()).refusals).toEqual(['Only the author renames.']);
+    const [renaming, hiding] = [await fresh(), await fresh()];
+    renaming.edit({ title: 'mine', b: 0 }, [own]);
+    await renaming.edit({}, [renaming.entry.unsent![0]!, other]).push();
+    // The child is taken as an edit of the own side. Its known parent must not end Ann's side afterwards.
+    hiding.edit({}, [own, other]).edit({ note: 'hidden' });
+    await hiding.push((revision) => ({ ...revision, marks: undefined }));
+    const _rev = derivedTombstoneIdOf(other, sha256Digest128);
+    const docs = [
+      { _id: ann.entry.id, _deleted: true, _revisions: { start: 3, ids: [_rev.slice(2), other.slice(2)] } },
+    ];
+    expect(await json('ben', 'POST', `${board.name}/_bulk_docs`, { docs, new_edits: false })).toMatchObject([
+      { error: 'forbidden' },
+    ]);
+    expect(valuesOf(await sides(), 'title')).toContain('milk');
+    expect(valuesOf(await sides(), 'title')).not.toContain('mine');
+  });
+
+  it('cannot claim a write of a field that it has not changed', async () => {
+    const board = await Board.open(strategy, { '*': 'latest' });
+    const { ann, ben, sides } = await board.card();
+    ann.edit({ title: 'milk' });
+    const { heads } = JSON.parse(ann.entry.versions[0]!.marks!).members.title;
+    await ben
+      .edit({ col: 'done' })
+      .push(forging(({ members }) => Object.assign(members, { title: { ...members.col, past: heads } })));
+    await ann.push();
+    expect(await sides()).toMatchObject([{ title: 'milk', col: 'done' }]);
+  });
+
+  it.each<[string, (runs: Json, others: Json, earlier: string) => object]>([
+    ['a tally beyond its value', (runs) => ({ [Object.keys(runs)[0]!]: 1000 })],
+    ['parts that cancel each other out', (runs, _, earlier) => ({ [Object.keys(runs)[0]!]: 1000, [earlier]: -999 })],
+    [
+      "another person's run",
+      (runs, others) => ({ [`${Object.keys(runs)[0]}~${Object.keys(others)[0]!.slice(-10)}`]: 1 }),
+    ],
+  ])('cannot change a count by %s', async (_, forge) => {
+    const board = await Board.open(strategy, fields);
+    const { ann, ben, sides } = await board.card();
+    await ann.edit(vote).push();
+    const others = JSON.parse(ann.entry.versions[0]!.marks!).members.votes.tally.runs;
+    await ben
+      .edit({ col: 'done' })
+      .edit(vote)
+      .push(
+        forging(({ members: { col, votes } }) => {
+          votes.tally.runs = forge(votes.tally.runs, others, col.heads[0].split('~')[0]);
+        }),
+      );
+    expect(valuesOf(await sides(), 'votes')).toEqual(['1', '1']);
+  });
+});
