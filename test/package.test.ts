@@ -52,6 +52,10 @@ async function makeRepository(directory: string, manifest: PackageManifest): Pro
   await changeJson(join(directory, 'package-lock.json'), (lock) =>
     keepBuildPackages((lock.packages as Readonly<Record<string, Json>>)['']!),
   );
+  // npm builds twice when it installs from git, and `npm run check` has checked the types.
+  await changeJson(join(directory, 'tsconfig.build.json'), ({ compilerOptions }) =>
+    Object.assign(compilerOptions as Json, { noCheck: true, incremental: true }),
+  );
   const git = (...words: string[]) => execute('git', ['-C', directory, ...words]);
   await git('init', '--quiet');
   await git('add', '--force', '.');
