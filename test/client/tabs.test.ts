@@ -21,7 +21,10 @@ const program = `
   (async () => { for await (const all of db.live({})) seen[0] = all.length; })();
   (async () => { for await (const _ of db.changes({ live: true })) seen[1]++; })();`;
 
-it('lets twenty tabs wait on one connection, also when its holder closes or stands still', async () => {
+// A browser opens six connections to a host.
+const tabCount = process.env.TERCET_LARGE === 'yes' ? 20 : 8;
+
+it(`lets ${tabCount} tabs wait on one connection, also when its holder closes or stands still`, async () => {
   const node = await openNode({ memory: true, listen: false, logLevel: 'error' });
   onTestFinished(() => node.close());
   const names = ['even', 'odd'];
@@ -44,7 +47,7 @@ it('lets twenty tabs wait on one connection, also when its holder closes or stan
   // A page without TLS has no locks.
   await context.addInitScript('delete Navigator.prototype.locks');
   const tabs: Page[] = [];
-  for (const at of upTo(20)) {
+  for (const at of upTo(tabCount)) {
     tabs.push(await context.newPage());
     await tabs[at]!.goto(`${site.url}/app#${names[at % 2]}`);
   }

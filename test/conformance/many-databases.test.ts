@@ -12,6 +12,7 @@ import { openNode, type TercetNode } from '../../src/node.ts';
 import { peerMessageRegistry } from '../../src/peers/messages.ts';
 import { PeerLink } from '../../src/peers/peer-link.ts';
 import { forEachConcurrently } from '../../src/runtime/bounded-concurrency.ts';
+import { casesOfRun } from '../cases.ts';
 import { freePorts } from '../ports.ts';
 
 const waitOptions = { timeout: 40_000, interval: 20 };
@@ -87,12 +88,11 @@ async function idleWork() {
   return work;
 }
 
-const layouts = [
-  ['without regions', [{}, {}, {}]],
-  ['in two regions', [{ region: 'seoul' }, { region: 'seoul' }, { region: 'oregon' }]],
-] as const;
+type Layout = readonly [name: string, nodes: readonly Partial<NodeOptions>[]];
+const withoutRegions: Layout = ['without regions', [{}, {}, {}]];
+const inRegions: Layout = ['in two regions', [{ region: 'seoul' }, { region: 'seoul' }, { region: 'oregon' }]];
 
-test.each(layouts)(
+test.each(casesOfRun([inRegions], [withoutRegions]))(
   'unused databases with a view and a validation cost no timer, connection or request, %s',
   async (_, options) => {
     await start(options);
@@ -145,7 +145,7 @@ async function countEqualRounds(at: number): Promise<number> {
   return Number(/^tercet_anti_entropy_rounds_total\{outcome="equal"\} (\d+)/m.exec(metrics)?.[1]);
 }
 
-test.each(layouts)(
+test.each(casesOfRun([withoutRegions], [inRegions]))(
   'under steady writes, a returning node asks only about changed databases and an emptied one is ready with all, %s',
   async (layout, options) => {
     const startAgain = await start(options);

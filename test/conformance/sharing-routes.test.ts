@@ -33,6 +33,11 @@ const kinds = {
   'a server admin': 'server',
 } as const satisfies Record<string, Need>;
 type Kind = keyof typeof kinds;
+/** Rights are decided alike under all strategies, which differ in the way of a request. So a usual run tries all kinds in one. */
+const fewerKinds = casesOfRun<Kind>(
+  ['somebody who is not signed in', 'a removed manager', 'a reader', 'a manager', 'a server admin'],
+  ['a stranger', 'a writer', 'an admin of the database'],
+);
 
 /** With four nodes, one has no replica of a leaderless database. Regions change only the way of multi-leader writes. */
 const layouts = [
@@ -157,7 +162,8 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
   }
 
   describe.each(strategies)('in a %s database', (strategy) => {
-    test.each(Object.keys(kinds) as Kind[])('%s gets what the right allows, and no more', async (kind) => {
+    const tried = strategy === 'single-leader' ? (Object.keys(kinds) as Kind[]) : fewerKinds;
+    test.each(tried)('%s gets what the right allows, and no more', async (kind) => {
       const { db, hidden, send } = await stage(strategy, kind);
       const has = (need: Need) => needs.indexOf(kinds[kind]) >= needs.indexOf(need);
       const secret = [...(has('read') ? [] : hidden), ...(has('manage') ? [] : [sha256(secrets.open)])];

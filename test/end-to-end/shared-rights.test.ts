@@ -11,7 +11,7 @@ import { openHarness, type TestNode } from './harness.ts';
 import { type Change, isExplained, type Right, type Rights, rights, type Step } from './rights-history.ts';
 import { agreedLeader, ask, type LeaderView, type Reply } from './single-leader-cluster.ts';
 
-const rounds = Number(process.env.TERCET_ROUNDS ?? 4);
+const rounds = Number(process.env.TERCET_ROUNDS ?? 2);
 const regionOf: Readonly<Record<string, string>> = { n1: 'a', n2: 'a', n3: 'b', n4: 'c', n5: 'c' };
 const { providers, tokenFor } = testProvider('auth');
 const harness = openHarness();

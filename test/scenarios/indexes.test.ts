@@ -21,6 +21,7 @@ import { IndexManager } from '../../src/indexes/index-manager.ts';
 import { compareCollatedWithTieBreak } from '../../src/query/collation.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import type { IndexDefinition } from '../../src/services/indexes.ts';
+import { casesOfRun } from '../cases.ts';
 import { databaseName, type IndexWorld, openFollowingWorld, openWritingWorld } from './index-worlds.ts';
 
 const stepsInOne = 60;
@@ -135,7 +136,7 @@ const worlds: Readonly<Record<string, Open>> = {
 };
 
 describe.each(Object.entries(worlds))('the indexes of %s', (_, open) => {
-  it.each([1, 11])(
+  it.each(casesOfRun([1], [11]))(
     'equal a plain scan in ten seeds from %i on',
     async (first) => {
       for (let seed = first; seed < first + 10; seed += 1) expect(await differenceIn(seed, open)).toBeUndefined();

@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { skipUnlessLong } from '../../../test/cases.ts';
 import {
   documentEdit,
   openLeaderlessDatabase,
@@ -126,7 +127,8 @@ describe('The graph of a document', () => {
     expect(await write('1000-b1x1000')).toEqual(['written']);
   });
 
-  it('takes conflicting edits of 9,000 devices', async () => {
+  it('takes conflicting edits of 9,000 devices', async (context) => {
+    skipUnlessLong(context);
     const database = await openTestDatabase();
     await database.insert([branch('x', 'a', 999, user)]);
     const sides = times(9_000, (at) => ({ ...replicatedRevision('x', 1_000, [`side${at}`, 'ax999']), author: user }));
