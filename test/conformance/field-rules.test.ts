@@ -79,7 +79,10 @@ describe.each([
   });
 
   law('a request that two nodes take counts once, also when both sides go on from it', async () => {
-    const name = await create({ votes: 10 });
+    const name = await create({ votes: 9 });
+    // The first node now has an entry that it could continue, and the other one has none.
+    await nodes.ok(alone, `PUT /${name}/card`, vote(await nodes.ok(alone, `GET /${name}/card`)));
+    await nodes.untilCard(name, { votes: 10 });
     const { heal, revisions } = await meet(name, { votes: 11 }, { votes: 11 }, 'one vote');
     expect(revisions[1]).toBe(revisions[0]);
     const sides = isSingleLeader ? [other] : [alone, other];
