@@ -17,7 +17,6 @@ import { buildRevisionGraph, findRevisionGraphNode } from '../../document/graph/
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { parseStoredJson } from '../../document/json/stored-json.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
-import { resolveDeviceConflict } from './conflict-resolution.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
@@ -75,8 +74,9 @@ export function applyDraftSaveToDeviceEntry(
   const version = findRevisionInDeviceEntry(entry, rev);
   const isMerged = plainBody(version?.body) !== plainBody(saving.wanted);
   const others = saves.filter(([draft]) => draft !== step?.[0]);
+  const counted = step ? { ...entry, saves: [step, ...others].slice(0, draftsMax) } : entry;
   return {
-    entry: resolveDeviceConflict(step ? { ...entry, saves: [step, ...others].slice(0, draftsMax) } : entry, context),
+    entry: context.merger?.resolveConflict(counted, context) ?? counted,
     rev,
     isMerged,
     version,

@@ -5,6 +5,7 @@ import { FieldWriteIdAllocator } from '../../document/merge/edit-field-versions.
 import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
 import { fieldVersionsForLocalEdit } from '../../document/merge/recorded-field-versions.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { resolveDeviceConflict } from './conflict-resolution.ts';
 import type { DeviceWriteContext } from './document-entry.ts';
 import { decodeUtf8, deviceHistoryReaderOf, toResolvableLeaf } from './edits.ts';
 import { findOverwrittenSides, seenWithOwnValues, withValuesOf } from './own-values.ts';
@@ -17,6 +18,7 @@ export interface FieldMerger {
   readonly continueSave: typeof continueEarlierSave;
   readonly rememberSave: typeof rememberSave;
   readonly mergeSave: typeof mergeSave;
+  readonly resolveConflict: typeof resolveDeviceConflict;
   readonly mergeLeaves: typeof mergeConflictingLeaves;
   readonly fieldVersionsOf: typeof fieldVersionsForLocalEdit;
 }
@@ -31,6 +33,7 @@ export function createFieldMerger(writer?: string): FieldMerger {
     continueSave: continueEarlierSave,
     rememberSave,
     mergeSave,
+    resolveConflict: resolveDeviceConflict,
     mergeLeaves: mergeConflictingLeaves,
     fieldVersionsOf: (history, revision, author) => fieldVersionsForLocalEdit(history, revision, { ...author, runs }),
   };

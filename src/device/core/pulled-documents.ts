@@ -19,7 +19,6 @@ import {
   type SyncedDocument,
   type SyncedRevision,
 } from '../../document/synced-document.ts';
-import { resolveDeviceConflict } from './conflict-resolution.ts';
 import {
   clearDeviceEntryRevisions,
   type DeviceDocumentEntry,
@@ -61,7 +60,8 @@ export function applyPulledDocument(
   };
   const known = replaceDeviceEntryGraph(next, purgeLeafRevisions(joined, outOfReach));
   const isOver = known.sides < 2 && pulled.sides < 2 && unknownThere.length === 0 && !hasUnsentRevisions(known);
-  return resolveDeviceConflict(isOver ? { ...known, isParty: undefined } : known, context);
+  const joinedEntry = isOver ? { ...known, isParty: undefined } : known;
+  return context.merger?.resolveConflict(joinedEntry, context) ?? joinedEntry;
 }
 
 /** The generations that the node has forgotten. An old leaf that it does not name is among the winner's ancestors. */
