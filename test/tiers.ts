@@ -95,6 +95,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'test/device/roaming.',
     'test/device/sharing.',
     'test/device/validated-merges.',
+    'test/end-to-end/earlier-devices.',
     'test/end-to-end/live-replay.',
     'test/end-to-end/runtimes.',
     'test/end-to-end/switching-clients.',

@@ -309,6 +309,19 @@ describe('a vote counts once', () => {
     await shows({ votes: 3 });
   });
 
+  it('when the database has got another strategy meanwhile', async () => {
+    const { name, shows } = await world.board(settings, { votes: 0 });
+    const [ann, ben] = [await world.person(name), await world.person(name)];
+    for (const person of [ann, ben]) await person.edit(vote);
+    await ann.sync();
+    await world.client.switchDatabase(name, { strategy: 'single-leader' });
+    await ann.edit(vote);
+    await ann.sync();
+    await ben.tab(pullsOnly, (cards) => showing(cards, { votes: 3 }));
+    await ben.sync();
+    await shows({ votes: 3 });
+  });
+
   it('when it comes from the data of a PouchDB', async () => {
     const { name, remote, shows } = await world.board(settings, { votes: 0 });
     const ann = await world.person(name);

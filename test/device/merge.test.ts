@@ -150,3 +150,28 @@ it.each(['multi-leader', 'leaderless'] as const)(
     await pouch.destroy();
   },
 );
+
+it.each(['single-leader', 'multi-leader', 'leaderless'] as const)(
+  'counts a vote once whose answer is lost, and that goes to another node of a %s database',
+  async (strategy) => {
+    const { name, remote } = await world.database({ strategy, fields: { n: 'counter' } });
+    await remote.put({ _id: 'a', n: 0 });
+    const [first = ''] = world.cluster.urls;
+    let isCut = false;
+    const { notes } = world.phone('ann', name, {
+      async fetch(url, init) {
+        const isFirst = String(url).startsWith(first);
+        const response = isFirst && isCut ? undefined : await fetch(url, init);
+        isCut ||= String(url).endsWith('/_bulk_docs');
+        if (response === undefined || (isFirst && isCut)) throw new TypeError('no network');
+        return response;
+      },
+    });
+    const vote = (card: { n?: number } | undefined) => ({ n: card!.n! + 1 });
+    await expect.poll(() => notes.get('a')).toBeDefined();
+    await notes.update('a', vote);
+    await expect.poll(() => isCut).toBe(true);
+    await Promise.all([notes.update('a', vote), remote.update('a', vote)]);
+    for (const each of [remote, notes]) await expect.poll(() => shownBy(each)).toEqual({ n: 3 });
+  },
+);

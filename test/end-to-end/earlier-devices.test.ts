@@ -8,7 +8,7 @@ import { releasedDevice } from './build.ts';
 
 const world = new RuledWorld();
 
-describe.each(['0.3.0', '0.4.0'])('a device of %s', (version) => {
+describe.each(process.env.TERCET_CASES === 'all' ? ['0.3.0', '0.4.0'] : ['0.4.0'])('a device of %s', (version) => {
   const settings = { strategy: 'multi-leader', fields } as const;
 
   async function earlierPerson(context: TestContext, name: string, options: { resolver?: 'merge' } = {}) {
