@@ -9,6 +9,7 @@
  */
 
 import { usesLogReplication } from '../../config/strategies.ts';
+import { deviceMergeRulesOf } from '../../database/conflicts/device-merge-rules.ts';
 import type { Database } from '../../database/database.ts';
 import type { SyncResponseFirstLine } from '../../document/synced-document.ts';
 import { failure } from '../../errors/errors.ts';
@@ -22,7 +23,6 @@ import {
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
-import { deviceMergeRulesOf } from './merge-rules.ts';
 
 export interface DeviceSyncPosition {
   /** Stands for the events that remove documents without a row in the feed: a purge, a new database, another selector. */

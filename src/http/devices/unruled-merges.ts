@@ -84,8 +84,8 @@ function fieldVersionsBefore(
   for (const [back, digest] of path.ids.entries()) {
     const revision = formatRevisionId(path.start - back, digest);
     const stored = findRevisionGraphNode(graph, revision) && batch.fieldVersionsOf(id, revision);
-    const marks = stored ?? (back > 0 ? given.get(revision) : undefined);
-    if (marks !== undefined) return marks;
+    const text = stored ?? (back > 0 ? given.get(revision) : undefined);
+    if (text !== undefined) return text;
   }
   return undefined;
 }

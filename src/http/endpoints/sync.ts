@@ -11,6 +11,7 @@
  * what it needs of them (device/core/partial-entries.ts).
  */
 
+import { deviceMergeRulesOf, mergeRulesForEarlierDevice } from '../../database/conflicts/device-merge-rules.ts';
 import type { Database } from '../../database/database.ts';
 import {
   removedSyncedDocument,
@@ -22,7 +23,6 @@ import {
 import { failure } from '../../errors/errors.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
-import { deviceMergeRulesOf, mergeRulesForEarlierDevice } from '../devices/merge-rules.ts';
 import { createSyncRemovalInfoLookup } from '../devices/removed-documents.ts';
 import {
   type DeviceSyncPosition,

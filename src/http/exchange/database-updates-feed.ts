@@ -4,9 +4,9 @@
  * earlier process starts from the beginning.
  */
 
+import { watchDeviceMergeRules } from '../../database/conflicts/device-merge-rules.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { RandomSource } from '../../runtime/ports.ts';
-import { watchDeviceMergeRules } from '../devices/merge-rules.ts';
 
 /** Deleted databases stay in the log too, so they need a limit of their own. */
 const deletedMax = 100_000;

@@ -3,9 +3,9 @@
  * whose rules have changed, so that an idle device asks again.
  */
 
-import type { Database } from '../../database/database.ts';
-import type { Databases } from '../../database/databases.ts';
 import type { SyncResponseFirstLine } from '../../document/synced-document.ts';
+import type { Database } from '../database.ts';
+import type { Databases } from '../databases.ts';
 
 export type DeviceMergeRules = Pick<SyncResponseFirstLine, 'fields' | 'isTimed' | 'rule'>;
 
