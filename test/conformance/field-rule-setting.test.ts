@@ -91,6 +91,12 @@ test.each<[object, string]>([
   expect(await world.must('root', 'GET /plain/_replication')).toEqual(before);
 });
 
+test('rules in a body beside a strategy in the query are refused, and any other such body is ignored', async () => {
+  const create = (body: object) => world.as('root', 'PUT /mixed?strategy=multi-leader', body);
+  expect(await create({ replication: { fields } })).toMatchObject(refusal('`fields` in its body'));
+  expect(await create({ anything: 1 })).toMatchObject({ status: 201 });
+});
+
 test.each([
   ['single-leader', { ack_timeout_ms: 9_000 }, 'keep'],
   ['multi-leader', {}, 'merge'],

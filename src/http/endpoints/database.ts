@@ -12,7 +12,7 @@ import type { JsonObject } from '../../document/json/json-values.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
 import type { ReplicaOwnerReplacement } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { hasRequestBody } from '../exchange/request-body.ts';
+import { bufferRawBody, hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { requestParameterReaderOfJson, requestParameterReaderOfQuery } from '../input/parameter-source.ts';
 import type { QueryParameters } from '../input/query-parameters.ts';
@@ -120,6 +120,12 @@ async function readRequestedReplication(exchange: HttpExchange) {
   const inQuery = query.get('strategy');
   const defaultStrategy = services.cluster === undefined ? 'multi-leader' : defaultReplicationStrategy.strategy;
   if (inQuery !== undefined || services.cluster === undefined || !hasRequestBody(request)) {
+    // This form ignores a body, whatever it is. But a database without its rules would count wrongly.
+    if (hasRequestBody(request) && (await bufferRawBody(exchange, settingsBodyLimits.bytesMax)).includes('"fields"'))
+      throw failure(
+        'bad_request',
+        'The settings of this request are read from its query, so `fields` in its body would be lost.',
+      );
     const parameters = requestParameterReaderOfQuery(query);
     const wanted = parseReplicationSettings(parameters, { nodes: nodesOf(exchange), defaultStrategy });
     rejectOtherStrategySettings(query, wanted.choice);
