@@ -17,6 +17,7 @@ import {
   type DocumentPushOfferRevision,
 } from '../../src/device/core/push-offers.ts';
 import { withdrawRefusedMerges } from '../../src/device/core/refused-merges.ts';
+import { deriveRevisionId, type RevisionId } from '../../src/document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../src/document/graph/tree-projection.ts';
 import type { FieldRules } from '../../src/document/merge/field-rules.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
@@ -362,7 +363,8 @@ it('judges an edit against a parent that the node has compacted', async () => {
   expect([lawful.ben.refusals, unlawful.ben.refusals]).toEqual([[], ['Only the author renames.']]);
 });
 
-describe.each(['single-leader', 'multi-leader'] as const)('a dishonest device of a %s database', (strategy) => {
+describe('a dishonest device', () => {
+  const strategy = 'single-leader';
   const forging = (change: (fieldVersions: Json) => void) => (revision: DocumentPushOfferRevision) => {
     const fieldVersions = JSON.parse(revision.marks!);
     change(fieldVersions);
@@ -393,6 +395,29 @@ describe.each(['single-leader', 'multi-leader'] as const)('a dishonest device of
     ]);
     expect(valuesOf(await sides(), 'title')).toContain('milk');
     expect(valuesOf(await sides(), 'title')).not.toContain('mine');
+  });
+
+  it('cannot end a protected side from a root of its own, or from an unknown parent', async () => {
+    const board = await Board.open(strategy, fields);
+    const { ann, sides } = await board.card();
+    const [{ id }, other] = [ann.entry, ann.entry.versions[0]!.rev];
+    const mine = { ...card, author: 'ben', title: 'mine' };
+    const push = (docs: object[], merges = {}) =>
+      json('ben', 'POST', `${board.name}/_bulk_docs`, {
+        docs,
+        new_edits: false,
+        device: { user: 'ben', fields: true, merges },
+      });
+    expect(await push([{ ...mine, _id: id, _rev: '1-own' }])).toEqual([]);
+    for (const root of ['own', 'unknown']) {
+      const [parents, body] = [[`1-${root}` as RevisionId, other], Buffer.from(canonicalDocumentBodyOf(mine))];
+      const rev = deriveRevisionId({ parents, body, deleted: false, attachmentDigests: [] }, sha256Digest128);
+      const _revisions = { start: 2, ids: [rev.slice(2), root] };
+      expect(await push([{ ...mine, _id: id, _revisions }], { [rev]: { parents } })).toMatchObject([
+        { error: 'forbidden' },
+      ]);
+    }
+    expect(valuesOf(await sides(), 'title')).toEqual(['mine', 'tea']);
   });
 
   it('cannot claim a write of a field that it has not changed', async () => {

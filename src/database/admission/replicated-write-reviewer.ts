@@ -134,14 +134,16 @@ export class ReplicatedWriteReviewer {
   ): Promise<Reviewed> {
     const { author: sender, deleted, id, marks: fieldVersions, parents = [], path, revision } = arrival;
     const { graph } = head;
-    const parent = nearestComparableAncestor(batch, head, arrival);
-    if (parent === undefined) return withCheckedFieldVersions(arrival, undefined);
     const hasContent = (each: RevisionId) => findRevisionGraphNode(graph, each)?.stored === true;
+    const isLive = (each: RevisionId) => hasContent(each) && !findRevisionGraphNode(graph, each)!.deleted;
+    const ancestor = nearestComparableAncestor(batch, head, arrival);
+    // Beside a tombstone or an unknown tree parent, the function still has to see a side that the revision ends.
+    const parent = ancestor && isLive(ancestor) ? ancestor : (parents.find(isLive) ?? ancestor);
+    if (parent === undefined) return withCheckedFieldVersions(arrival, undefined);
     if (hasContent(parent) && !mayBeMerge(arrival)) return arrival;
     const content = validationInputForReplicatedWrite(batch, arrival)?.document;
     if (content === undefined) return withCheckedFieldVersions(arrival, undefined);
     const history = documentHistoryInWriteBatch(batch, head, this.#database.applySettings().digest);
-    const isLive = (each: RevisionId) => hasContent(each) && !findRevisionGraphNode(graph, each)!.deleted;
     const named = [...new Set(parents.slice(1))].filter((each) => each !== parent && isLive(each));
     const borrowed = parents.length > 1 ? [] : findBorrowedRevisions(history, parent, fieldVersions);
     const request = this.#requestOf(batch, head, [parent, ...named, ...borrowed]);
@@ -158,6 +160,17 @@ export class ReplicatedWriteReviewer {
     // Where conflicts stay, a person who resolves one may keep any side, as by `_conflicts`.
     if (review.merged.length === 0 && named.length > 0 && fieldVersions === undefined && !this.#mergesFields)
       return checked;
+    const { validator } = this.#database.admission;
+    for (const side of this.#mergesFields ? review.overruled : []) {
+      // The sender must be allowed to overwrite the side, or to delete it.
+      const former = { ...side, id };
+      const deletion = { ...content, deleted: true, attachments: [], body: Buffer.from('{}') };
+      const asked = [content, deletion].map((document) =>
+        validator.ask(functions, { document, former }, sender!, sender),
+      );
+      const [refusal, ofDeletion] = await Promise.all(asked);
+      if (refusal && ofDeletion) return refusal;
+    }
     if (review.merged.length === 0) {
       const { deleted: isDeleted } = findRevisionGraphNode(graph, parent)!;
       return {
@@ -167,11 +180,7 @@ export class ReplicatedWriteReviewer {
     }
     const sides = request.leaves.filter((leaf) => review.merged.includes(leaf.revision));
     const merge = { id, functions, sides, sender, isSendersChoice: !this.#mergesFields };
-    const refusal = await refusalOfMerge(
-      this.#database.admission.validator,
-      { attachments, body, deleted, revision },
-      merge,
-    );
+    const refusal = await refusalOfMerge(validator, { attachments, body, deleted, revision }, merge);
     // The function may have answered about another user, or have failed. Neither may make the device sign in or try again.
     return refusal ? failure('forbidden', refusal.reason) : { ...checked, passed: functions };
   }

@@ -45,7 +45,7 @@ export interface PushedRevision extends RevisionBodyAndAttachments {
   readonly path: RevisionPath;
   readonly deleted: boolean;
   readonly fieldVersions: string | undefined;
-  /** The nearest ancestor on its path whose content or outline is here. */
+  /** The nearest ancestor whose content or outline is here. */
   readonly parent: RevisionId;
   /** Its further parents whose contents are here. */
   readonly named: readonly RevisionId[];
@@ -57,6 +57,8 @@ export interface PushedRevisionReview {
   /** The revisions that it merges. Empty for an edit. */
   readonly merged: readonly RevisionId[];
   readonly base: RevisionBodyAndAttachments;
+  /** The sides that it ends although the rule would keep them, because they have contested values. */
+  readonly overruled: readonly ResolvableLeaf[];
   /** The field versions as far as they agree with the change from `base`. */
   readonly fieldVersions: string | undefined;
 }
@@ -109,13 +111,18 @@ export function reviewPushedRevision(pushed: PushedRevision, context: LeafMergeI
   const live = leaves.filter(({ deleted, revision }) => !deleted && isLeafRevision(history.graph, revision));
   const base = sides[0] ?? stored ?? contentOfOutline(history, parent, pushed, live);
   if (sides.length === 1 && 'parents' in sides[0]! && !pushed.deleted && hasSameContent(sides[0], pushed))
-    return { merged, base, fieldVersions: sides[0].marks };
+    return { merged, base, overruled: [], fieldVersions: sides[0].marks };
   const bases = (sides.length > 0 ? sides : [{ ...base, revision: parent }]).flatMap(
     (side) => versionedSide(history, side, own.vector) ?? [],
   );
   const others = live.flatMap((leaf) => versionedSide(history, leaf) ?? []);
   const canCheck = own.vector !== emptyVersionVector && bases[0] && bases[0].vector.origin === own.vector.origin;
-  return { merged: [], base, fieldVersions: canCheck ? checkPushedFieldVersions(own, bases, others) : undefined };
+  return {
+    merged: [],
+    base,
+    overruled: sides.slice(1),
+    fieldVersions: canCheck ? checkPushedFieldVersions(own, bases, others) : undefined,
+  };
 }
 
 /** Whether the rule ends each of these leaves, because a better one has all its writes. */
