@@ -238,6 +238,8 @@ it(
       next.send('admin', 'PUT /carts/_security', {}),
       next.send('admin', 'PUT /_node/_local/_config/admins/bela', 'hunter2'),
       next.send('admin', `DELETE /_users/org.couchdb.user:eve?rev=${_rev}`),
+      // It changes no account, and so gets no line.
+      next.send('admin', 'PUT /_users/_local/note', {}),
     ]);
     await time.wait(20);
     await next.leader.kill();

@@ -105,8 +105,10 @@ function describeSettingChange({ method, segments: [, , , ...key] }: HttpExchang
   return { action: `config.${verb}`, target: key.join('/') };
 }
 
-function describeUserWrite({ method, segments }: HttpExchange): AuditedChange {
+function describeUserWrite({ method, segments }: HttpExchange): AuditedChange | undefined {
   const [, id, attachment] = segments;
+  // A local document, such as the note of a restore, is no account.
+  if (id === '_local' || id?.startsWith('_local/')) return undefined;
   if (!id?.startsWith(userDocumentIdPrefix)) return { action: 'user.change', target: segments.join('/') };
   const isDeletion = method === 'DELETE' && attachment === undefined;
   return { action: isDeletion ? 'user.delete' : 'user.change', target: id.slice(userDocumentIdPrefix.length) };
