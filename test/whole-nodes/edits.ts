@@ -20,11 +20,14 @@ export function editOf(random: SeededRandom, read: Revision, { token }: Write): 
   return { a: 0, b: 0, ...kept, ...change, [token]: true };
 }
 
-/** The typed client of a person, who knows one node or all of them. */
-export function clientOf(world: World, random: SeededRandom, person: Person) {
+/**
+ * The typed client of a person, who knows one node or all of them.
+ * @param disturb gives the client a worse network
+ */
+export function clientOf(world: World, random: SeededRandom, person: Person, disturb = (send: typeof fetch) => send) {
   const { urls } = world.cluster;
   const known = random.sample(urls, random.chance(0.6) ? 1 : urls.length);
-  const options = { credentials: credentialsOf(person), fetch: world.fetchOf(person), strict: true };
+  const options = { credentials: credentialsOf(person), fetch: disturb(world.fetchOf(person)), strict: true };
   return {
     tercet: connect(known, { ...options, deadlineMs: 10_000 }),
     who: `${person} at ${known.map((url) => url.slice(7, 9))}`,

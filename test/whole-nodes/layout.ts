@@ -1,6 +1,7 @@
 /** The cluster and the databases that a seed stands for. */
 
 import { SeededRandom } from '../../simulation/random.ts';
+import { cardRules } from './model/card.ts';
 import type { Replication } from './model/documents.ts';
 
 export interface DatabaseLayout {
@@ -45,12 +46,20 @@ export function drawReplication(random: SeededRandom): Replication {
   }
 }
 
-export function layoutOf(seed: number): Layout {
+/** The same strategy with the rules of the card, which need a resolver that merges. */
+export function withFields(replication: Replication): Replication {
+  return { ...replication, resolver: replication.resolver === 'text' ? 'text' : 'merge', fields: cardRules };
+}
+
+/** @param hasFields the first database gets `fields` */
+export function layoutOf(seed: number, hasFields = false): Layout {
   const random = new SeededRandom(seed).fork('setup');
-  const databases = Array.from({ length: random.between(1, 3) }, () => {
+  const databases = Array.from({ length: random.between(1, 3) }, (_, place) => {
     const isShared = random.chance(0.35);
     const quotaBytes = isShared && random.chance(0.5) ? 200_000 : 0;
-    return { replication: drawReplication(random), hasValidation: random.chance(0.4), isShared, quotaBytes };
+    const drawn = drawReplication(random);
+    const replication = hasFields && place === 0 ? withFields(drawn) : drawn;
+    return { replication, hasValidation: random.chance(0.4), isShared, quotaBytes };
   });
   return { regions: random.pick(clusters), databases };
 }

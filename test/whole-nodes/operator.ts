@@ -2,6 +2,7 @@
 
 import type { SeededRandom } from '../../simulation/random.ts';
 import { runStatusCommand } from '../../src/cli/status.ts';
+import { OptionsError } from '../../src/config/config.ts';
 import { admin } from './machines/cluster.ts';
 import { replaceProperties } from './machines/held-process.ts';
 import type { Host } from './machines/host.ts';
@@ -71,7 +72,11 @@ export class Operator {
   async insist(command: Command, random: SeededRandom, ...words: readonly string[]): Promise<void> {
     const world = this.#world;
     await world.eventually('the cluster recovers', async () => {
-      const { code } = await this.run(command, random.pick(world.cluster.members), ...words);
+      const { code } = await this.run(command, random.pick(world.cluster.members), ...words).catch((error: unknown) => {
+        // `restore --replace` begins with a database that has `fields` only when all nodes answer.
+        if (error instanceof OptionsError && error.message.includes('no answer from')) return { code: 2 };
+        throw error;
+      });
       return code === 0 ? undefined : `tercet ${command.name} keeps exiting with ${code}`;
     });
   }

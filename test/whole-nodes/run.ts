@@ -55,7 +55,8 @@ export async function runPlan(plan: Plan, { onLine, prelude }: RunOptions = {}):
 }
 
 async function play(world: World, plan: Plan, met: Set<string>, prelude: RunOptions['prelude']): Promise<void> {
-  await setUp(world, layoutOf(plan.seed));
+  const hasFields = plan.steps.some(({ kind }) => steps.get(kind)!.needsFields);
+  await setUp(world, layoutOf(plan.seed, hasFields));
   await prelude?.(world);
   const going = new Map<Promise<void>, string>();
   for (const [place, { delayMs, kind, seed }] of plan.steps.entries()) {
@@ -76,7 +77,9 @@ async function play(world: World, plan: Plan, met: Set<string>, prelude: RunOpti
   for (const send of world.endings.send) await send();
   for (const database of world.databases) {
     await acceptQuarantine(world, database.name);
-    database.documents.judge(await agreedLeaves(world, database));
+    const leaves = await agreedLeaves(world, database);
+    database.documents.judge(leaves);
+    database.card.judge(leaves);
   }
   for (const check of world.endings.check) await check();
 }

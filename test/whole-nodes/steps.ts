@@ -7,6 +7,8 @@ import type { World } from './world.ts';
 export interface Step {
   /** How often the step is drawn, compared with the others. */
   readonly weight: number;
+  /** A run with this step gives its first database `fields`. */
+  readonly needsFields?: true;
   /** Runs beside other steps, so any request may fail. A fault ends with its step. */
   run(world: World, random: SeededRandom): Promise<void>;
 }

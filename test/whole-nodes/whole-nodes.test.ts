@@ -3,8 +3,8 @@ import { expectToHold } from './expect-to-hold.ts';
 import { findings } from './findings.ts';
 import { drawPlan, parsePlan } from './plan.ts';
 
-/** Together they have every kind of step and every strategy. A new kind of step changes the plans, so choose them anew then. */
-const seeds = [3, 10, 29, 56, 74, 389, 536];
+/** Together they have every kind of step, and every strategy with and without `fields`. A new kind of step changes the plans, so choose them anew then. */
+const seeds = [3, 10, 29, 56, 74, 389, 536, 1262, 1843];
 
 it.each(seeds)('keeps the promises of the manual with the seed %i', (seed) => expectToHold(drawPlan(seed)));
 

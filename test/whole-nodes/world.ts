@@ -8,6 +8,7 @@ import type { Host } from './machines/host.ts';
 import { Network } from './machines/network.ts';
 import { type AuditLine, AuditLog } from './model/audit-log.ts';
 import { BrokenPromise, type Excuse, type Law } from './model/broken-promise.ts';
+import { Card } from './model/card.ts';
 import { Documents, type Revision } from './model/documents.ts';
 import { Rights } from './model/rights.ts';
 
@@ -18,6 +19,7 @@ export type Person = (typeof people)[number];
 export interface Database extends DatabaseLayout {
   readonly name: string;
   readonly documents: Documents;
+  readonly card: Card;
   readonly rights: Rights;
 }
 
@@ -115,14 +117,16 @@ export class World {
     const count = (excuse: Excuse) => void this.excuses.push(excuse);
     const ledger = { count, nowMs: this.time.monotonic, newToken: () => `t${++this.#tokens}` };
     const documents = new Documents(name, layout.replication, ledger);
-    this.databases.push({ ...layout, name, documents, rights: new Rights(name, ['anna', 'ben'], count) });
+    const rights = new Rights(name, ['anna', 'ben'], count);
+    this.databases.push({ ...layout, name, documents, card: new Card(name, count), rights });
   }
 
   /** Checks a revision that a node has shown. */
-  see({ documents, hasValidation, name }: Database, revision: Revision): void {
+  see({ documents, hasValidation, name, replication }: Database, revision: Revision): void {
     documents.see(revision);
-    // No function has judged the merge of a node, so even a harmless one breaks the promise.
-    if (hasValidation && (Number(revision.a) + Number(revision.b) > 1 || documents.isMergedByNode(revision)))
+    // Without `fields`, no function judges the merge of a node, so even a harmless one breaks the promise.
+    const isUnjudged = () => replication.fields === undefined && documents.isMergedByNode(revision);
+    if (hasValidation && (Number(revision.a) + Number(revision.b) > 1 || isUnjudged()))
       throw new BrokenPromise('validation holds', `${name} shows ${JSON.stringify(revision)}`);
   }
 

@@ -24,7 +24,8 @@ export interface Revision {
 export interface Write {
   readonly token: string;
   readonly id: string;
-  readonly isDeletion: boolean;
+  /** A `change` leaves no token in its document, and card.ts judges it. */
+  readonly kind: 'edit' | 'deletion' | 'change';
   /** The tokens of the revision that the writer had read. */
   readonly seen: ReadonlySet<string>;
   /** `open`: the write may happen or not. */
@@ -32,6 +33,8 @@ export interface Write {
   readonly beganAtMs: number;
   /** When the outcome became known. */
   endedAtMs: number;
+  /** The latest time at which a device's edit may count as made. */
+  madeByMs?: number;
   /** A device merges the conflicts in which it has an edit. */
   isOfDevice?: boolean;
   /** Why the write may be lost, although it was acknowledged. */
@@ -43,6 +46,7 @@ export interface Replication {
   readonly strategy: 'single-leader' | 'multi-leader' | 'leaderless';
   readonly resolver: string;
   readonly ack?: string;
+  readonly fields?: Readonly<Record<string, string>>;
 }
 
 export interface Ledger {
@@ -81,14 +85,13 @@ export class Documents {
     return this.replications.some(({ ack, strategy }) => strategy === 'multi-leader' || ack === 'async');
   }
 
-  begin(kind: 'edit' | 'deletion', read: Revision): Write {
+  begin(kind: Write['kind'], read: Revision): Write {
     const token = this.#ledger.newToken();
     const seen = new Set(tokensOf(read));
-    const isDeletion = kind === 'deletion';
     const write: Write = {
       token,
       id: read._id,
-      isDeletion,
+      kind,
       seen,
       outcome: 'open',
       beganAtMs: this.#ledger.nowMs(),
@@ -147,12 +150,14 @@ export class Documents {
    */
   judge(leaves: readonly Revision[], sinceMs = Infinity, id?: string): void {
     for (const leaf of leaves) this.see(leaf);
-    const possible = [...this.#writes.values()].filter(({ outcome }) => outcome !== 'refused');
+    const possible = [...this.#writes.values()].filter(
+      ({ kind, outcome }) => kind !== 'change' && outcome !== 'refused',
+    );
     for (const write of possible) {
       if (write.outcome !== 'acknowledged' || write.endedAtMs >= sinceMs || write.id !== (id ?? write.id)) continue;
       const others = possible.filter((other) => other.id === write.id);
       const live = leaves.filter(({ _id }) => _id === write.id).map(tokensOf);
-      if (write.isDeletion) this.#judgeDeletion(write, others, live);
+      if (write.kind === 'deletion') this.#judgeDeletion(write, others, live);
       else this.#judgeEdit(write, others, live);
     }
   }
@@ -160,7 +165,7 @@ export class Documents {
   #judgeEdit(edit: Write, others: readonly Write[], live: readonly string[][]): void {
     const { id, token } = edit;
     if (live.some((tokens) => tokens.includes(token))) return;
-    if (others.some(({ isDeletion, seen }) => isDeletion && seen.has(token))) return;
+    if (others.some(({ kind, seen }) => kind === 'deletion' && seen.has(token))) return;
     const rivals = others.filter((other) => areConcurrent(other, edit));
     const hasLaterRival = rivals.some(({ endedAtMs }) => endedAtMs + clocksDifferMsMax >= edit.beganAtMs);
     const isOverruled = this.replications.some(

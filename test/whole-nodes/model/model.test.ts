@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Excuse } from './broken-promise.ts';
+import { Card, type CardChange } from './card.ts';
 import { Documents, type Replication, type Write } from './documents.ts';
 import { Rights } from './rights.ts';
 
@@ -78,6 +79,60 @@ describe('the model of documents', () => {
     expect(state.excuses).toHaveLength(1);
     write('edit', 'acknowledged');
     expect(() => documents.judge([])).toThrow(breaks('acknowledged writes stay'));
+  });
+});
+
+describe('the model of the card', () => {
+  function cardAfter(...changes: readonly (readonly [Write['outcome'], CardChange])[]) {
+    const { documents, state } = modelOf();
+    const card = new Card('notes', (excuse) => state.excuses.push(excuse));
+    for (const [outcome, change] of changes) {
+      state.nowMs += 10_000;
+      const write = documents.begin('change', { _id: 'card' });
+      card.begin(change, write);
+      documents.end(write, outcome);
+    }
+    const allows = (...sides: readonly object[]) => {
+      try {
+        card.judge(sides.map((side) => ({ _id: 'card', ...side })));
+        return true;
+      } catch (error) {
+        expect(error).toEqual(breaks('fields merge by their rules'));
+        return false;
+      }
+    };
+    return { allows, card };
+  }
+
+  it('counts each acknowledged difference, any of the open ones, and no refused one', () => {
+    const { allows, card } = cardAfter(
+      ['acknowledged', { kind: 'vote', difference: 1 }],
+      ['acknowledged', { kind: 'vote', difference: 1 }],
+      ['open', { kind: 'vote', difference: 10 }],
+      ['refused', { kind: 'vote', difference: 100 }],
+    );
+    expect([1, 2, 3, 12, 22, 102].filter((votes) => allows({ votes }))).toEqual([2, 12]);
+    expect([allows(), allows({ votes: 2 }, { votes: 12 })]).toEqual([false, false]);
+    card.hasRelay = true;
+    expect([allows({ votes: 1 }, { votes: 11 }), allows({ votes: 1 }, { votes: 3 })]).toEqual([true, false]);
+  });
+
+  it('notices a lost, a doubled and a removed item', () => {
+    const { allows } = cardAfter(
+      ['acknowledged', { kind: 'add', item: 'a' }],
+      ['acknowledged', { kind: 'add', item: 'b' }],
+      ['acknowledged', { kind: 'remove', item: 'b' }],
+    );
+    expect([[], ['a'], ['a', 'a'], ['a', 'b']].filter((labels) => allows({ labels }))).toEqual([['a']]);
+  });
+
+  it('notices an earlier status', () => {
+    const { allows } = cardAfter(
+      ['acknowledged', { kind: 'status', value: 'a', replaced: undefined }],
+      ['acknowledged', { kind: 'status', value: 'b', replaced: undefined }],
+      ['open', { kind: 'status', value: 'c', replaced: 'b' }],
+    );
+    expect([undefined, 'a', 'b', 'c', 'd'].filter((status) => allows({ status }))).toEqual(['b', 'c']);
   });
 });
 

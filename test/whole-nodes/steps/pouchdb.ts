@@ -16,6 +16,7 @@ let opened = 0;
 
 function openPouch(world: World, database: Database) {
   const local = new PouchDB(`whole-${++opened}`, { adapter: 'memory' });
+  database.card.hasRelay = true;
   const writes: Write[] = [];
   const denied = new Set<string>();
   const fetch = async (url: string, { body, headers, method }: RequestInit) => {

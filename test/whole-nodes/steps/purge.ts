@@ -26,7 +26,7 @@ async function purge(world: World, { documents, name }: Database, host: Host, id
   const tokens = leaves.flatMap(tokensOf);
   const endExcuse = documents.mayLose(
     'the document was purged (multi-leader.md)',
-    (write) => write.id === id && (write.isDeletion || tokens.includes(write.token)),
+    (write) => write.id === id && (write.kind === 'deletion' || tokens.includes(write.token)),
   );
   const answer = await world.ask('admin', host, `POST /${name}/_purge`, { [id]: leaves.map(({ _rev }) => _rev) });
   endExcuse();

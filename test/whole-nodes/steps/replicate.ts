@@ -1,4 +1,4 @@
-/** A lasting replication keeps a mirror of a database, which has a strategy of its own. */
+/** A lasting replication keeps a mirror of a database, which has a strategy of its own, and often the same `fields`. */
 
 import { drawReplication } from '../layout.ts';
 import { Operator } from '../operator.ts';
@@ -11,7 +11,14 @@ export const step: Step = {
     const database = random.pick(world.databases);
     const mirror = `mirror-${random.hex(4)}`;
     const { losses } = Operator.of(world);
-    await world.insist('admin', `PUT /${mirror}?strategy=${drawReplication(random).strategy}`, undefined, 412);
+    const { strategy } = drawReplication(random);
+    // The mirror has no validation function that could forbid a merge.
+    const fields = database.hasValidation ? undefined : database.replication.fields;
+    await world.insist('admin', `PUT /${mirror}?strategy=${strategy}`, undefined, 412);
+    if (fields !== undefined) {
+      await world.insist('admin', `PUT /${mirror}/_replication`, { fields });
+      await Operator.of(world).untilCalm();
+    }
     // The validation function would refuse the admin's replication.
     const selector = { _id: { $gt: 'a' } };
     const replication = { source: database.name, target: mirror, continuous: true, selector };
@@ -28,6 +35,7 @@ export const step: Step = {
         );
         return missing.length === 0 ? undefined : `${mirror} lacks ${missing} of ${database.name}`;
       });
+      if (fields !== undefined) database.card.judge(await agreedLeaves(world, database, mirror));
     });
   },
 };

@@ -1,6 +1,7 @@
 /** Somebody resolves a conflict with a document that has the edits of all sides. */
 
 import { clientOf, drawWriter, orError, outcomeOf } from '../edits.ts';
+import { cardId } from '../model/card.ts';
 import type { Revision } from '../model/documents.ts';
 import type { Step } from '../steps.ts';
 
@@ -11,7 +12,7 @@ export const step: Step = {
     const { tercet, who } = clientOf(world, random, drawWriter(random, database));
     const calls = tercet.database(database.name);
     const first = await orError(calls.conflicts()[Symbol.asyncIterator]().next());
-    if (first instanceof Error || first.done) return;
+    if (first instanceof Error || first.done || first.value.id === cardId) return;
     const sides = first.value.sides.map(({ document }) => document as Revision);
     if (sides.some(({ _attachments, text }) => _attachments ?? text)) return;
     const { _id, _rev, ...fields }: Revision = Object.assign({}, ...sides, { a: 0, b: 0 });

@@ -1,16 +1,18 @@
 /** The operator gives a database another strategy, and sometimes takes that back. */
 
 import { runSwitchStrategyCommand } from '../../../src/cli/switch.ts';
-import { drawReplication } from '../layout.ts';
+import { drawReplication, withFields } from '../layout.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
 
 export const step: Step = {
   weight: 3,
   async run(world, random) {
-    const { documents, name } = random.pick(world.databases);
-    const replication = drawReplication(random);
-    const { strategy, ...settings } = replication;
+    const { documents, name, replication: first } = random.pick(world.databases);
+    const drawn = drawReplication(random);
+    const replication = first.fields === undefined ? drawn : withFields(drawn);
+    // A switch keeps `fields` by itself.
+    const { fields: _fields, strategy, ...settings } = replication;
     const flags = Object.entries(settings).flatMap(([key, value]) => ['--set', `${key}=${value}`]);
     const run = (...words: string[]) =>
       Operator.of(world).run(runSwitchStrategyCommand, random.pick(world.cluster.members), name, ...words);

@@ -1,0 +1,61 @@
+/** The devices of a run, one for each person and database. They sync in the background, and must agree with the nodes in the end. */
+
+import type { SeededRandom } from '../../simulation/random.ts';
+import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import type { Revision, Write } from './model/documents.ts';
+import { difference } from './replicas.ts';
+import { credentialsOf, type Database, type Person, type World } from './world.ts';
+
+export function deviceOf(world: World, random: SeededRandom, person: Person, database: Database) {
+  const who = `device of ${person} for ${database.name}`;
+  return { who, ...world.keep(who, () => openReplica(world, random, person, database)) };
+}
+
+function openReplica(world: World, random: SeededRandom, person: Person, database: Database) {
+  let slowestPushMs = 0;
+  const timedFetch: typeof fetch = (url, init) => {
+    const sentAtMs = world.time.monotonic();
+    return world
+      .fetchOf(person)(url, init)
+      .finally(() => {
+        if (String(url).includes('/_bulk_docs'))
+          slowestPushMs = Math.max(slowestPushMs, world.time.monotonic() - sentAtMs);
+      });
+  };
+  const options = { credentials: credentialsOf(person), fetch: timedFetch, storage: memoryStorage() };
+  const device = openDevice(world.cluster.balancers(random), options);
+  const replica = device.database(database.name);
+  const writes: Write[] = [];
+  const client = `the device of ${person}`;
+  const untilSynced = () =>
+    world.eventually('synced clients agree', async () => {
+      const { reason, state, unsent } = replica.sync;
+      if (state !== 'synced' || unsent > 0) return `${client} is ${state}, with ${unsent} unsent: ${reason}`;
+      return undefined;
+    });
+  world.endings.close.push(() => device.close());
+  // A guest may have lost her right.
+  if (person !== 'cleo') {
+    world.endings.send.push(async () => {
+      await untilSynced();
+      for (const write of writes) {
+        if (replica.sync.refused.some(({ id }) => id === write.id))
+          write.excuse = 'the device shows the edit as refused (device.md)';
+        // The edits of a slow request count as later (conflicts.md).
+        write.madeByMs = write.beganAtMs + slowestPushMs;
+        database.documents.end(write, 'acknowledged');
+      }
+    });
+    world.endings.check.push(() =>
+      world.eventually('synced clients agree', async () => {
+        await untilSynced();
+        const all: Revision[] = [];
+        for await (const revision of replica.all()) all.push(revision as Revision);
+        return difference(world, database, client, all);
+      }),
+    );
+  }
+  /** The write counts as acknowledged once the device has synced at the end. */
+  const expectSynced = (write: Write) => void writes.push(write);
+  return { replica, expectSynced };
+}

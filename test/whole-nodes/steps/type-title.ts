@@ -1,0 +1,31 @@
+/** Somebody saves each letter of a title on a device, always with the revision that the form has read. That makes no conflict. */
+
+import { deviceOf } from '../devices.ts';
+import { BrokenPromise } from '../model/broken-promise.ts';
+import { agreedLeaves } from '../replicas.ts';
+import type { Step } from '../steps.ts';
+
+const title = 'Buy milk';
+
+export const step: Step = {
+  weight: 1,
+  async run(world, random) {
+    const database = random.pick(world.databases);
+    const { expectSynced, replica, who } = deviceOf(world, random, random.pick(['anna', 'ben']), database);
+    const _id = `title-${random.hex(4)}`;
+    const write = database.documents.begin('edit', { _id });
+    await replica.put({ _id, [write.token]: true });
+    expectSynced(write);
+    const seen = (await replica.get(_id))!;
+    for (let length = 1; length <= title.length; length += 1) {
+      await world.time.wait(random.pick([1, 10, 400]));
+      await replica.save(seen, { title: title.slice(0, length) });
+    }
+    world.say(`${who} has typed the title of ${_id}`);
+    world.endings.check.push(async () => {
+      const titles = (await agreedLeaves(world, database)).flatMap((leaf) => (leaf._id === _id ? [leaf.title] : []));
+      if (write.excuse === undefined && String(titles) !== title)
+        throw new BrokenPromise('nobody conflicts with their own edits', `${database.name}/${_id} has "${titles}"`);
+    });
+  },
+};
