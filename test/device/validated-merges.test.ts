@@ -398,7 +398,7 @@ describe('a dishonest device', () => {
   });
 
   it('cannot end a protected side from a root of its own, or from an unknown parent', async () => {
-    const board = await Board.open(strategy, fields);
+    const board = await Board.open('multi-leader', undefined);
     const { ann, sides } = await board.card();
     const [{ id }, other] = [ann.entry, ann.entry.versions[0]!.rev];
     const mine = { ...card, author: 'ben', title: 'mine' };
