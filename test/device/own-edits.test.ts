@@ -372,15 +372,12 @@ describe('a save that changes nothing', () => {
       'leaderless last-write-wins',
     ),
   )('at a node keeps the time of its parent under %s', async (way) => {
-    const { ben, remote, sides } = await scene(way, { a: 0 });
+    const { name, remote, sides } = await scene(way, { a: 0 });
     const before = await read(remote);
-    // The edit has to be later than the document by more than a request takes.
-    const begunMs = Date.now();
-    await soon(() => Date.now() - begunMs).toBeGreaterThan(2);
-    await set(ben.cards, { a: 1 });
-    await soon(() => Date.now() - begunMs).toBeGreaterThan(40);
     expect((await remote.put(before)).rev).not.toBe(before._rev);
-    await ben.sync();
+    // An edit that claims to be older than its parent counts as made just after it.
+    const docs = [{ _id: 'a', _revisions: { start: 2, ids: ['edit', before._rev.slice(2)] }, a: 1 }];
+    await lone.post(`/${name}/_bulk_docs`, { new_edits: false, device: { ages: { '2-edit a': 30_000 } }, docs });
     await soon(sides).toMatchObject([{ a: 1 }]);
   });
 
