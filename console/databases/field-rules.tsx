@@ -61,9 +61,9 @@ export function FieldRuleRows({ rows, onChange }: FieldRuleRowsProps) {
   const id = useId();
   const group = useRef<HTMLFieldSetElement>(null);
   /** The focus goes to the last such control when a row has come or gone. */
-  const nextFocus = useRef<'input' | 'button'>(undefined);
+  const nextFocus = useRef<'input' | 'button' | undefined>(undefined);
   useLayoutEffect(() => {
-    if (nextFocus.current) [...group.current!.querySelectorAll(nextFocus.current)].at(-1)?.focus();
+    if (nextFocus.current) [...group.current!.querySelectorAll<HTMLElement>(nextFocus.current)].at(-1)?.focus();
     nextFocus.current = undefined;
   });
   const change = (changed: readonly FieldRuleRow[], focus?: 'input' | 'button') => {
