@@ -167,7 +167,7 @@ export class Database {
     };
     this.#counters = counters;
     this.#adoptSettings(settings);
-    this.#stamping = { node, nowMs: () => clock.now() };
+    this.#stamping = { node, incarnation: context.incarnation, nowMs: () => clock.now() };
     this.#policySelector = new ConflictPolicyChooser(context, this);
     this.gate = new StrategySwitchWriteGate(clock);
     this.liveList = new LiveDocumentList(this.#context, this);

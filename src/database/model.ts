@@ -175,6 +175,8 @@ export interface ReplicatedRevision extends ValidatableWrite {
   readonly from?: { readonly user: string | undefined; readonly madeMs?: number | undefined } | undefined;
   /** How long before its arrival a device has made the revision. `stamp` then has the time of the arrival. */
   readonly ageMs?: number | undefined;
+  /** Whether another database with `fields` has recorded its field versions. Both must start from the same ones, so none completes them. */
+  readonly isRecorded?: true | undefined;
   /** The document with which validation functions compare it; see admission/replicated-write-reviewer.ts. */
   readonly former?: RenderableDocument | undefined;
 }

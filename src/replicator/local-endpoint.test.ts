@@ -188,3 +188,15 @@ test('contents outlast a batch that takes hours to arrive, and no longer', async
   await hoursPass();
   expect(await target.blobs.totalBytes()).toBe(0);
 });
+
+test('equal edits of two databases with `fields` are two revisions, also at one moment and on nodes of one name', async () => {
+  const edit = { id: 'card', base: undefined, deleted: false, body: Buffer.from('{"votes":1}'), attachments: [] };
+  const outcomes = [];
+  const frozen = await openTestDatabases(createMemoryStore(), { ...systemClock, now: () => 1_000 });
+  for (const database of [await frozen.create('one'), await frozen.create('other')]) {
+    await database.setResolver('merge', { votes: 'counter' });
+    outcomes.push(await database.edit([edit]));
+  }
+  await frozen.close();
+  expect(outcomes[0]).not.toEqual(outcomes[1]);
+});

@@ -84,12 +84,13 @@ export function fieldVersionsForNewEdit(
 export function fieldVersionsForIncomingRevision(
   batch: WriteBatch,
   grown: Grown,
-  brought: string | undefined,
+  { isRecorded, marks: brought }: Pick<ReplicatedRevision, 'isRecorded' | 'marks'>,
   { digest, isOfClient }: Pick<RevisionWriteSettings, 'digest' | 'isOfClient'>,
 ): string | undefined {
   if (brought !== undefined && !(isOfClient && batch.fieldRules)) return brought;
   if (looksLikeDerivedTombstone(grown.revision)) return brought;
   const given = brought && withoutFutureTimes(brought, batch.latestTimeMs + clockSkewMsMax);
+  if (isRecorded && given) return given;
   const complete = (history: DocumentHistoryReader) =>
     fieldVersionsForForeignRevision(history, grown.revision, writeIds, given);
   return withinBudget(batch, grown, digest, complete) ?? given;

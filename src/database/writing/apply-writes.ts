@@ -385,7 +385,10 @@ function hasSeenAllSides(head: DocumentHead | undefined, { sides }: DocumentEdit
 function joinIntoGraph(
   batch: WriteBatch,
   head: DocumentHead | undefined,
-  arrival: Pick<ReplicatedRevision, 'id' | 'revision' | 'path' | 'deleted' | 'parents' | 'author' | 'marks'>,
+  arrival: Pick<
+    ReplicatedRevision,
+    'id' | 'revision' | 'path' | 'deleted' | 'parents' | 'author' | 'marks' | 'isRecorded'
+  >,
   record: RevisionBodyRecord,
   settings: RevisionWriteSettings,
 ): TercetError | undefined {
@@ -403,12 +406,7 @@ function joinIntoGraph(
     compare();
     return tooLong;
   }
-  const fieldVersions = fieldVersionsForIncomingRevision(
-    batch,
-    { head, graph, revision, record },
-    arrival.marks,
-    settings,
-  );
+  const fieldVersions = fieldVersionsForIncomingRevision(batch, { head, graph, revision, record }, arrival, settings);
   storeNewRevision(batch, id, head, graph, { revision, record, fieldVersions }, settings);
   return undefined;
 }

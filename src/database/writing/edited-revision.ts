@@ -92,7 +92,8 @@ export function buildRevisionFromEdit(
   const attachmentDigests = stubs.map((stub) => [stub.name, stub.blob] as const);
   const { fieldRules } = batch;
   // Equal edits count twice, but equal resolutions of a conflict count once. The time is for a node that has lost its earlier edit.
-  const ownKey = fieldRules && parents.length < 2 ? `\t${batch.node} ${batch.latestTimeMs}` : undefined;
+  const ownKey =
+    fieldRules && parents.length < 2 ? `\t${batch.node} ${batch.incarnation} ${batch.latestTimeMs}` : undefined;
   // The repetition of a deletion finds no sides any more, and must still find its revision.
   const named = deleted && edit.idempotencyKey !== undefined ? parents.slice(0, 1) : parents;
   const content = { parents: named, deleted, body, attachmentDigests, idempotencyKey: idempotencyKey ?? ownKey };

@@ -54,6 +54,7 @@ export function withForeignOrigin(
     // The age of a tombstone counts from its arrival.
     ageMs: madeMs === undefined || revision.deleted ? undefined : stamp.ms - madeMs,
     parents: undefined,
+    isRecorded: true,
     marks: generationOf(revision.revision) > 1 ? origin.marks : undefined,
   };
 }

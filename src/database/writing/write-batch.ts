@@ -127,7 +127,7 @@ export interface WriteBatchContext extends Pick<ServerDatabaseContext, 'digest' 
   /** See AttachmentBlobStore.willBeNamed. */
   readonly willNameBlob: (blob: string) => boolean;
   readonly leaderless?: LeaderlessWriteBatch | undefined;
-  readonly writer: { readonly node: string; readonly nowMs: () => number };
+  readonly writer: { readonly node: string; readonly incarnation: string; readonly nowMs: () => number };
   /** The same, for new stamps. Absent in a database that makes none. */
   readonly stamping?: WriteBatchContext['writer'] | undefined;
   readonly keepsFieldVersions?: boolean;
@@ -259,6 +259,11 @@ export class WriteBatch {
   /** The name of this node, in a database that several nodes write. */
   get node(): string | undefined {
     return this.#context.stamping?.node;
+  }
+
+  /** Tells this replica from those of other databases and clusters, whose nodes may have the same names. */
+  get incarnation(): string {
+    return this.#context.writer.incarnation;
   }
 
   /** The name of this node, in any database. */
