@@ -7,8 +7,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Settings } from '../../src/client/client.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from '../../src/device/core/document-entry.ts';
-import { applyDeviceEdit, canonicalDocumentBodyOf } from '../../src/device/core/edits.ts';
+import { canonicalDocumentBodyOf } from '../../src/device/core/edits.ts';
 import { createFieldMerger } from '../../src/device/core/field-merger.ts';
+import { applyOwnEdit } from '../../src/device/core/own-edits.ts';
 import { applyPulledDocument } from '../../src/device/core/pulled-documents.ts';
 import {
   applyPushAcknowledgement,
@@ -29,6 +30,7 @@ type Json = any;
 type Strategy = 'single-leader' | 'multi-leader' | 'leaderless';
 
 const world = new DeviceWorld(1);
+const isLong = process.env.TERCET_CASES === 'all';
 const strategies: readonly Strategy[] = ['single-leader', 'multi-leader', 'leaderless'];
 const fields: FieldRules = { votes: 'counter', stock: 'counter', labels: 'set', at: 'latest', by: 'latest' };
 const card = { author: 'ann', title: 'tea', col: 'todo', note: '', a: 0, b: 0, votes: 0, stock: 1, labels: ['x'] };
@@ -58,7 +60,7 @@ let count = 0;
 
 class Phone {
   entry: DeviceDocumentEntry;
-  readonly #merger = createFieldMerger(String(count++));
+  #merger = createFieldMerger(String(count++));
   readonly #board: Board;
   readonly #user: string;
   /** A device of 0.4.0 does not know which of its revisions are merges. */
@@ -95,8 +97,33 @@ class Phone {
   edit(change: object | ((now: Json) => object), parents = [this.entry.versions[0]!.rev]): this {
     const now = JSON.parse(this.entry.versions.find(({ rev }) => rev === parents[0])!.body);
     const body = canonicalDocumentBodyOf({ ...now, ...(typeof change === 'function' ? change(now) : change) });
-    this.entry = applyDeviceEdit(this.entry, { parents, body }, this.#context).entry;
+    this.entry = applyOwnEdit(this.entry, { parents, body }, this.#context).entry;
     return this;
+  }
+
+  create(first: object): this {
+    const body = canonicalDocumentBodyOf({ ...first });
+    this.entry = applyOwnEdit(this.entry, { parents: [], body }, this.#context).entry;
+    return this;
+  }
+
+  remove(): this {
+    const parents = this.entry.versions.slice(0, this.entry.sides).map(({ rev }) => rev);
+    this.entry = applyOwnEdit(this.entry, { parents, body: '{}', deleted: true }, this.#context).entry;
+    return this;
+  }
+
+  /** The next edit begins another run. */
+  reload(): this {
+    this.#merger = createFieldMerger(String(count++));
+    return this;
+  }
+
+  /** A push whose answer is lost. */
+  async pushInVain(): Promise<void> {
+    const { entry } = this;
+    await this.push();
+    this.entry = entry;
   }
 
   async pull(): Promise<this> {
@@ -241,7 +268,7 @@ describe.each(layouts)('a $strategy database $setting fields', ({ rules, strateg
           expect(side).toMatchObject({ ...last, a: Number(raised.has('ann')), b: Number(raised.has('ben')) });
       expect(phones.ben.sides).toEqual(shown);
     };
-    const numRuns = process.env.TERCET_CASES === 'all' ? 60 : 2;
+    const numRuns = isLong ? 60 : 2;
     await fc.assert(fc.asyncProperty(fc.array(action, { minLength: 5, maxLength: 14, size: 'max' }), story), {
       numRuns,
     });
@@ -363,6 +390,107 @@ it('judges an edit against a parent that the node has compacted', async () => {
   expect([lawful.ben.refusals, unlawful.ben.refusals]).toEqual([[], ['Only the author renames.']]);
 });
 
+describe.each(isLong ? strategies : strategies.slice(1, 2))('under rules about people in a %s database', (strategy) => {
+  const ownVotes = `
+    if (!old || doc._deleted) return;
+    if (doc.title !== old.title && user.name !== 'ann') throw { forbidden: 'Only Ann renames.' };
+    Object.keys(Object.assign({}, doc.voted, old.voted)).forEach(function (name) {
+      if (name !== user.name && doc.voted[name] !== old.voted[name]) throw { forbidden: 'Only your own vote.' };
+    });`;
+  const action = fc.record({
+    who: fc.constantFrom('ann', 'ben'),
+    does: fc.constantFrom(...'up up down label label own reload reload pull pull push lost compact'.split(' ')),
+  });
+
+  it('counters and sets stay exact, and nobody is refused', async () => {
+    const board = await Board.open(strategy, fields, ownVotes);
+    const first = { title: '', votes: 0, labels: ['ann 0', 'ben 0'], voted: { ann: 0, ben: 0 } };
+    const story = async (actions: readonly { who: 'ann' | 'ben'; does: string }[]) => {
+      const { sides, ...phones } = await board.card(first);
+      const model = structuredClone(first);
+      for (const [at, { does, who }] of actions.entries()) {
+        const [phone, step, label] = [phones[who], does === 'up' ? 2 : -1, `${who} ${at % 2}`];
+        const changes: Record<string, (now: Json) => object> = {
+          up: ({ voted, votes }) => ({ votes: votes + step, voted: { ...voted, [who]: voted[who] + step } }),
+          down: (now) => changes.up!(now),
+          label: ({ labels }) => ({
+            labels: labels.includes(label) ? labels.filter((each: string) => each !== label) : [...labels, label],
+          }),
+          own: () => (who === 'ann' ? { title: `${at}` } : { col: `${at}` }),
+        };
+        if (does === 'pull' || does === 'push' || does === 'reload') await phone[does]();
+        else if (does === 'lost') await phone.pushInVain();
+        else if (does === 'compact') await board.compact();
+        else {
+          phone.edit(changes[does]!);
+          Object.assign(model, changes[does]!(model));
+        }
+      }
+      for (const phone of [phones.ann, phones.ben]) await phone.push();
+      // The node needs no device for this.
+      const shown = (await sides()).map((side) => ({ ...side, labels: side.labels.sort() }));
+      expect([...phones.ann.refusals, ...phones.ben.refusals]).toEqual([]);
+      expect(shown).toEqual([{ ...model, labels: model.labels.sort() }]);
+    };
+    const told = (text: string) =>
+      text.split(', ').map((each) => ({ who: each.slice(0, 3) as 'ann' | 'ben', does: each.slice(4) }));
+    const examples = [
+      'ann up, ann reload, ann down, ben up',
+      'ann label, ann up, ann label, ann label, ben label, ben up',
+      'ben label, ben push, ben compact, ann label',
+    ];
+    await fc.assert(fc.asyncProperty(fc.array(action, { minLength: 5, maxLength: 20, size: 'max' }), story), {
+      examples: examples.map((text) => [told(text)] as [ReturnType<typeof told>]),
+      numRuns: isLong ? 60 : 4,
+    });
+  });
+
+  it('two people who create and edit one document offline both count', async () => {
+    const board = await Board.open(strategy, fields, ownVotes);
+    const [ann, ben] = ['ann', 'ben'].map((user) => new Phone(board, 'twice', user).create({ votes: 1 }).edit(vote));
+    for (const phone of [ann!, ben!]) await phone.push();
+    expect((await ann!.pull()).entry).toMatchObject({ unsent: undefined });
+    expect(ann!.sides).toEqual([{ votes: 4 }]);
+  });
+
+  it('a person goes on with an unsent merge that the node refuses', async () => {
+    const board = await Board.open(strategy, fields, `${ownVotes} if (doc.a + doc.b > 1) throw { forbidden: 'No.' };`);
+    for (const isDeleted of [false, true]) {
+      const { ann, ben, sides } = await board.card({ ...card, voted: {} });
+      await ann.edit({ a: 1, title: 'milk', votes: 1, voted: { ann: 1 } }).push();
+      (await ben.edit({ b: 1 }).pull()).edit({ votes: 2, voted: { ann: 1, ben: 1 } });
+      await (isDeleted ? ben.remove() : ben).push();
+      expect(ben.refusals).toEqual([]);
+      if (!isDeleted) await ann.edit({ a: 0 }).push();
+      expect(await sides()).toMatchObject(isDeleted ? [] : [{ b: 1, votes: 2, voted: { ann: 1, ben: 1 } }]);
+    }
+  });
+});
+
+it('counts a vote from before a crowd of voters, whose revision the node has compacted', async () => {
+  const board = await Board.open('multi-leader', fields);
+  const { ann, ben, sides } = await board.card();
+  for (let n = 0; n < 18; n++) await ann.reload().edit(vote).push();
+  await ben.pull();
+  await (await ann.edit(vote).push()).edit(vote).edit({ title: 'milk' }).edit(sell).push();
+  await ann.edit(vote).push();
+  await board.compact();
+  expect((await ben.edit(vote).push()).refusals).toEqual([]);
+  expect(await sides()).toMatchObject([{ votes: 22 }]);
+});
+
+it.each([
+  ['', 1],
+  [`if (old && doc.title !== old.title && user.name !== 'ann') throw { forbidden: 'No.' };`, 2],
+])('merges an edit whose base is lost only if its sender may overwrite the sides', async (source, sideCount) => {
+  const board = await Board.open('multi-leader', fields, source);
+  const ann = new Phone(board, 'lost', 'ann').create(card);
+  const ben = Object.assign(new Phone(board, 'lost', 'ben'), { entry: ann.entry });
+  await ann.edit(vote).edit({ title: 'milk' }).push();
+  await ben.edit(vote).push();
+  expect(valuesOf((await ann.pull()).sides, 'votes')).toEqual(sideCount === 1 ? ['2'] : ['1', '1']);
+});
+
 describe('a dishonest device', () => {
   const strategy = 'single-leader';
   const forging = (change: (fieldVersions: Json) => void) => (revision: DocumentPushOfferRevision) => {
@@ -430,6 +558,18 @@ describe('a dishonest device', () => {
       .push(forging(({ members }) => Object.assign(members, { title: { ...members.col, past: heads } })));
     await ann.push();
     expect(await sides()).toMatchObject([{ title: 'milk', col: 'done' }]);
+  });
+
+  it('cannot keep an item from being removed by adding it again', async () => {
+    const guard = `if (old && String(doc.labels) !== String(old.labels) && user.name !== 'ann') throw { forbidden: 'No.' };`;
+    const board = await Board.open(strategy, fields, guard);
+    const { ann, ben, sides } = await board.card();
+    await ben
+      .edit({ labels: [] })
+      .edit({ labels: ['x'], col: 'done' })
+      .push();
+    await ann.edit({ labels: [] }).push();
+    expect(await sides()).toMatchObject([{ labels: [], col: 'done' }]);
   });
 
   it.each<[string, (runs: Json, others: Json, earlier: string) => object]>([

@@ -24,7 +24,7 @@ import { asBuffer, type DocumentHead } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
 import { isDesignDocId, type WriteBatch } from '../writing/write-batch.ts';
 import { refusalOfMerge } from './merge-validation.ts';
-import { validationInputForReplicatedWrite } from './validation-input.ts';
+import { validationInputForReplicatedWrite, type WriteValidationInput } from './validation-input.ts';
 
 type Reviewed = ReplicatedRevision | TercetError;
 
@@ -114,10 +114,13 @@ export class ReplicatedWriteReviewer {
     const ended = head.graph.leaves
       .filter((leaf) => !leaf.deleted && replaced.has(leaf.revision))
       .map(({ revision }) => revision);
+    const deletions = head.graph.leaves
+      .slice(0, leavesMax)
+      .flatMap(({ deleted, revision }) => (deleted && !looksLikeDerivedTombstone(revision) ? revision : []));
     const isSuperseded =
       ended.length === 0 ||
       (await scheduleHistoryJob(this.#database, head, 'areLeavesSuperseded', {
-        ...this.#requestOf(batch, head, []),
+        ...this.#requestOf(batch, head, deletions),
         ended,
       }));
     const unchecked = withCheckedFieldVersions(arrival, undefined);
@@ -139,21 +142,22 @@ export class ReplicatedWriteReviewer {
     const ancestor = nearestComparableAncestor(batch, head, arrival);
     // Beside a tombstone or an unknown tree parent, the function still has to see a side that the revision ends.
     const parent = ancestor && isLive(ancestor) ? ancestor : (parents.find(isLive) ?? ancestor);
-    if (parent === undefined) return withCheckedFieldVersions(arrival, undefined);
-    if (hasContent(parent) && !mayBeMerge(arrival)) return arrival;
+    if (!mayBeMerge(arrival) && (parent === undefined || hasContent(parent))) return arrival;
     const content = validationInputForReplicatedWrite(batch, arrival)?.document;
     if (content === undefined) return withCheckedFieldVersions(arrival, undefined);
     const history = documentHistoryInWriteBatch(batch, head, this.#database.applySettings().digest);
     const named = [...new Set(parents.slice(1))].filter((each) => each !== parent && isLive(each));
-    const borrowed = parents.length > 1 ? [] : findBorrowedRevisions(history, parent, fieldVersions);
-    const request = this.#requestOf(batch, head, [parent, ...named, ...borrowed]);
+    const borrowed = parent && parents.length < 2 ? findBorrowedRevisions(history, parent, fieldVersions) : [];
+    const needed = parent ? [parent] : [];
+    const request = this.#requestOf(batch, head, [...needed, ...named, ...borrowed]);
     const { attachments, body } = content;
-    const pushed = { attachments, body, deleted, path, fieldVersions, parent, named, borrowed };
+    const hasLostBase = !parent && ancestorsOf(arrival).some((each) => findRevisionGraphNode(graph, each));
+    const pushed = { attachments, body, deleted, path, fieldVersions, parent, hasLostBase, named, borrowed };
     const review = await scheduleHistoryJob(
       this.#database,
       head,
       'reviewPushedRevision',
-      { ...request, needed: [parent], pushed },
+      { ...request, needed, pushed },
       { extraWeight: body.length + (fieldVersions?.length ?? 0) },
     );
     const checked = withCheckedFieldVersions(arrival, review.fieldVersions);
@@ -172,11 +176,24 @@ export class ReplicatedWriteReviewer {
       if (refusal && ofDeletion) return refusal;
     }
     if (review.merged.length === 0) {
-      const { deleted: isDeleted } = findRevisionGraphNode(graph, parent)!;
-      return {
-        ...checked,
-        former: { ...review.base, id, revision: parent, deleted: isDeleted, path: revisionPathOf(graph, parent) },
+      const former = parent && {
+        ...review.base!,
+        id,
+        revision: parent,
+        deleted: findRevisionGraphNode(graph, parent)!.deleted,
+        path: revisionPathOf(graph, parent),
       };
+      if (sender!.isAdmin || review.fieldVersions === undefined) return { ...checked, former };
+      const accepts = async (steps: readonly WriteValidationInput[]) =>
+        !(await Promise.all(steps.map((step) => validator.ask(functions, step, sender!, sender)))).some(Boolean);
+      const overLeaves = request.leaves.map((leaf) => ({ document: content, former: { ...leaf, id } }));
+      if (hasLostBase && !(await accepts(overLeaves))) return withCheckedFieldVersions(arrival, undefined);
+      const { detour } = review;
+      const steps = detour && [
+        { document: { ...content, body: detour.to }, former },
+        { document: content, former: { ...(former ?? content), body: detour.from } },
+      ];
+      return { ...checked, former, marks: steps && (await accepts(steps)) ? detour.fieldVersions : checked.marks };
     }
     const sides = request.leaves.filter((leaf) => review.merged.includes(leaf.revision));
     const merge = { id, functions, sides, sender, isSendersChoice: !this.#mergesFields };

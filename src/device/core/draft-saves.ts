@@ -153,7 +153,11 @@ function unrounded(body: string, stored: string): string {
 }
 
 /** A stored body with the person's changes. Undefined when they clash. */
-function mergedInto(stored: string, saving: DraftSave, context: DeviceWriteContext): string | undefined {
+export function mergedInto(
+  stored: string,
+  saving: Pick<DraftSave, 'seen' | 'wanted'>,
+  context: DeviceWriteContext,
+): string | undefined {
   if (stored === saving.seen) return saving.wanted;
   const seen = parseStoredJson(saving.seen);
   const wanted = parseStoredJson(saving.wanted);

@@ -13,7 +13,6 @@ import {
   type RevisionGraph,
   type RevisionGraphNode,
 } from '../../document/graph/revision-graph.ts';
-import { parseStoredJson } from '../../document/json/stored-json.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
 import {
   type DeviceDocumentEntry,
@@ -24,7 +23,8 @@ import {
   liveLeavesKeyOf,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
-import { applyDeviceEdit, canonicalDocumentBodyOf } from './edits.ts';
+import { mergedInto } from './draft-saves.ts';
+import { applyDeviceEdit } from './edits.ts';
 import type { DocumentPushOffer } from './push-offers.ts';
 
 /**
@@ -81,7 +81,7 @@ function seenBy(
   return undefined;
 }
 
-/** Undefined when the edit has changed a field that the own side has with another value, or anything but fields. */
+/** Undefined when the edit clashes with the own side, or has changed anything but fields. */
 function redoEdit(
   entry: DeviceDocumentEntry,
   [node, edit, seen]: readonly [RevisionGraphNode, DeviceDocumentVersion, DeviceDocumentVersion | undefined],
@@ -91,12 +91,8 @@ function redoEdit(
   const filesOf = ({ attachments = [] }: DeviceDocumentVersion) =>
     String(attachments.map(({ blob, name }) => blob + name));
   if (!side || !seen || node.deleted || node.parents.length > 1 || filesOf(edit) !== filesOf(seen)) return undefined;
-  const [before, after, own] = [parseStoredJson(seen.body), parseStoredJson(edit.body), parseStoredJson(side.body)];
-  const differ = (name: string, a: typeof own, b: typeof own) =>
-    canonicalDocumentBodyOf({ value: a[name] }) !== canonicalDocumentBodyOf({ value: b[name] });
-  const changed = Object.keys({ ...before, ...after }).filter((name) => differ(name, before, after));
-  if (changed.some((name) => differ(name, before, own))) return undefined;
-  const body = canonicalDocumentBodyOf({ ...own, ...Object.fromEntries(changed.map((name) => [name, after[name]])) });
+  const body = mergedInto(side.body, { seen: seen.body, wanted: edit.body }, context);
+  if (body === undefined) return undefined;
   const again = { parents: [side.rev], body, attachments: side.attachments };
   return applyDeviceEdit(entry, again, { ...context, ms: edit.ms ?? context.ms }).entry;
 }

@@ -10,31 +10,46 @@ import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/jso
 import { fieldValueComparisonKey } from './field-merge.ts';
 import {
   type FieldVersionVector,
-  mergeableFieldsOf,
   mergedFieldsToDocument,
   type RevisionBodyAndAttachments,
+  type VersionedField,
+  versionedSubfieldOf,
 } from './field-versions.ts';
+import { valueWithoutNewEdits } from './pushed-tallies.ts';
 import { counterValueOf, isCounterTally } from './tallies.ts';
 import { type DocumentHistoryReader, outlineOf, readStoredFieldVersions } from './traced-field-versions.ts';
 
-/** A value that nobody has any more was changed by the edit. The value of a leaf takes its place, or null if that would hide the change. */
+/**
+ * A value that nobody has any more was changed by the edit. The value of a leaf takes its place, or null if that would hide the change.
+ * @param contents the edit, and then the live leaves
+ */
 export function contentOfOutline(
   history: DocumentHistoryReader,
   revision: RevisionId,
-  edit: RevisionBodyAndAttachments,
-  leaves: readonly RevisionBodyAndAttachments[],
+  contents: readonly (RevisionBodyAndAttachments & VersionedField)[],
 ): RevisionBodyAndAttachments {
-  const rebuild = (outline: unknown, vector: FieldVersionVector | undefined, known: readonly unknown[]): unknown => {
+  const rebuild = (
+    outline: unknown,
+    vector: FieldVersionVector | undefined,
+    known: readonly VersionedField[],
+  ): unknown => {
     if (isJsonObject(outline)) {
       const fields = Object.entries(outline).map(([name, inner]) => {
-        const values = known.map((each) => ownFieldIfJsonObject(each, name));
+        const values = known.map((each) => versionedSubfieldOf(each, name));
         return [name, rebuild(inner, ownFieldIfJsonObject(vector?.members, name) as FieldVersionVector, values)];
       });
       return Object.fromEntries(fields);
     }
-    const [edited, ...present] = known;
-    const counted = isCounterTally(vector?.tally) ? counterValueOf(vector.tally) : undefined;
-    const candidates = [...known, counted, commonItemsOf(edited, present[0])].filter((value) => value !== undefined);
+    const [edit, ...leaves] = known as [VersionedField, ...VersionedField[]];
+    const [edited, ...present] = known.map(({ value }) => value);
+    const candidates = [
+      edited,
+      ...present,
+      isCounterTally(vector?.tally) ? counterValueOf(vector.tally) : undefined,
+      valueWithoutNewEdits(edit, leaves),
+      leaves[0] && valueWithoutNewEdits(leaves[0], [edit]),
+      commonItemsOf(edited, present[0]),
+    ].filter((value) => value !== undefined);
     const differs = (value: unknown) => fieldValueComparisonKey(value) !== fieldValueComparisonKey(edited);
     const proven = candidates.filter((value) => outlineOf({ value }, history.digest).value === outline);
     return [
@@ -43,9 +58,8 @@ export function contentOfOutline(
       edited === null ? false : null,
     ][0];
   };
-  const contents = [edit, ...leaves];
   const stored = readStoredFieldVersions(history, revision);
-  const rebuilt = rebuild(stored?.outline ?? {}, stored, contents.map(mergeableFieldsOf)) as JsonObject;
+  const rebuilt = rebuild(stored?.outline ?? {}, stored, contents) as JsonObject;
   const { _attachments, ...fields } = mergedFieldsToDocument(rebuilt);
   const stubs = contents.flatMap(({ attachments }) => attachments);
   const attachments = Object.entries(isJsonObject(_attachments) ? _attachments : {}).map(

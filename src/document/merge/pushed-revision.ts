@@ -15,8 +15,9 @@
 import type { RevisionPath } from '../document.ts';
 import { formatRevisionId, generationOf, type RevisionId } from '../graph/revision.ts';
 import { isLeafRevision } from '../graph/revision-graph.ts';
-import { isJsonObject } from '../json/json-values.ts';
-import { checkPushedFieldVersions } from './checked-field-versions.ts';
+import { canonicalStoredJson } from '../json/canonical-json.ts';
+import { isJsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
+import { checkPushedFieldVersions, type DetourPredicate } from './checked-field-versions.ts';
 import type { MultiParentRevision, ResolvableLeaf } from './conflict-resolution.ts';
 import { fieldValueComparisonKey } from './field-merge.ts';
 import {
@@ -24,6 +25,7 @@ import {
   emptyVersionVector,
   type FieldVersions,
   mergeableFieldsOf,
+  parseRevisionBody,
   type RevisionBodyAndAttachments,
   splitFieldWriteId,
   type VersionedField,
@@ -46,7 +48,9 @@ export interface PushedRevision extends RevisionBodyAndAttachments {
   readonly deleted: boolean;
   readonly fieldVersions: string | undefined;
   /** The nearest ancestor whose content or outline is here. */
-  readonly parent: RevisionId;
+  readonly parent: RevisionId | undefined;
+  /** It has no `parent`, although it comes from a revision of this document. So it may replace any value of the leaves. */
+  readonly hasLostBase: boolean;
   /** Its further parents whose contents are here. */
   readonly named: readonly RevisionId[];
   /** See {@link findBorrowedRevisions}. */
@@ -56,14 +60,17 @@ export interface PushedRevision extends RevisionBodyAndAttachments {
 export interface PushedRevisionReview {
   /** The revisions that it merges. Empty for an edit. */
   readonly merged: readonly RevisionId[];
-  readonly base: RevisionBodyAndAttachments;
+  readonly base: RevisionBodyAndAttachments | undefined;
   /** The sides that it ends although the rule would keep them, because they have contested values. */
   readonly overruled: readonly ResolvableLeaf[];
   /** The field versions as far as they agree with the change from `base`. */
   readonly fieldVersions: string | undefined;
+  /** Fuller field versions, for a sender who may write the body `to` over the base, and the revision over `from` (pushed-tallies.ts). */
+  readonly detour?: { readonly to: Uint8Array; readonly from: Uint8Array; readonly fieldVersions: string | undefined };
 }
 
 type Side = ResolvableLeaf | MultiParentRevision;
+type VersionedDocument = VersionedField<FieldVersions>;
 
 const borrowedMax = 16;
 const writeIdsOf = (fieldVersions = '') => new Set(fieldVersions.match(/\d+-\w{10}/g));
@@ -100,51 +107,83 @@ export function reviewPushedRevision(pushed: PushedRevision, context: LeafMergeI
   const { history, leaves } = context;
   const { borrowed, named, parent } = pushed;
   const own = versionedPushedRevision(pushed, history);
-  const stored = leaves.find(({ revision }) => revision === parent);
-  let merged = stored === undefined || stored.deleted ? [] : [...new Set([parent, ...named, ...borrowed])];
-  let sides = sidesAfterMerge(merged, pushed, context);
-  // A stand-in may be newer than the revision that the sender had.
-  if (merged.length > named.length + 1 && hasUnclaimedChange(own, mergeableFieldsOf(sides[0]!))) {
-    merged = [parent, ...named];
-    sides = sidesAfterMerge(merged, pushed, context);
-  }
   const live = leaves.filter(({ deleted, revision }) => !deleted && isLeafRevision(history.graph, revision));
-  const base = sides[0] ?? stored ?? contentOfOutline(history, parent, pushed, live);
+  const versionedLeaves = () =>
+    live.map((leaf) => ({ ...leaf, ...(versionedSide(history, leaf) ?? unversioned(mergeableFieldsOf(leaf))) }));
+  if (parent === undefined) {
+    const others = versionedLeaves();
+    const bases = [unversioned(undefined), ...(pushed.hasLostBase ? others : [])];
+    const checked = checkEdit(own, bases, others, [pushed, pushed]);
+    return { merged: [], base: undefined, overruled: [], ...checked };
+  }
+  const stored = leaves.find(({ revision }) => revision === parent);
+  const parents = [...new Set([parent, ...named])];
+  let merged = stored === undefined || stored.deleted ? [] : [...new Set([...parents, ...borrowed])];
+  let sides = sidesAfterMerge(merged, parents, context);
+  // A stand-in may be newer than the revision that the sender had.
+  if (merged.length > parents.length && hasUnclaimedChange(own, mergeableFieldsOf(sides[0]!))) {
+    merged = parents;
+    sides = sidesAfterMerge(merged, parents, context);
+  }
   if (sides.length === 1 && 'parents' in sides[0]! && !pushed.deleted && hasSameContent(sides[0], pushed))
-    return { merged, base, overruled: [], fieldVersions: sides[0].marks };
+    return { merged, base: sides[0], overruled: [], fieldVersions: sides[0].marks };
+  const others = versionedLeaves();
+  const base = sides[0] ?? stored ?? contentOfOutline(history, parent, [{ ...pushed, ...own }, ...others]);
   const bases = (sides.length > 0 ? sides : [{ ...base, revision: parent }]).flatMap(
     (side) => versionedSide(history, side, own.vector) ?? [],
   );
-  const others = live.flatMap((leaf) => versionedSide(history, leaf) ?? []);
-  const canCheck = own.vector !== emptyVersionVector && bases[0] && bases[0].vector.origin === own.vector.origin;
-  return {
-    merged: [],
-    base,
-    overruled: sides.slice(1),
-    fieldVersions: canCheck ? checkPushedFieldVersions(own, bases, others) : undefined,
-  };
+  const comparable = bases[0]?.vector.origin === own.vector.origin ? bases : [];
+  return { merged: [], base, overruled: sides.slice(1), ...checkEdit(own, comparable, others, [pushed, base]) };
 }
 
-/** Whether the rule ends each of these leaves, because a better one has all its writes. */
+function checkEdit(
+  own: VersionedDocument,
+  bases: readonly VersionedDocument[],
+  leaves: readonly VersionedDocument[],
+  contents: readonly [edit: RevisionBodyAndAttachments, base: RevisionBodyAndAttachments],
+): Pick<PushedRevisionReview, 'detour' | 'fieldVersions'> {
+  if (own.vector === emptyVersionVector || bases.length === 0) return { fieldVersions: undefined };
+  const detours: Parameters<DetourPredicate>[] = [];
+  const fieldVersions = checkPushedFieldVersions(own, bases, leaves, (...detour) => detours.push(detour) > 0);
+  if (detours.length === 0) return { fieldVersions };
+  const [to, from] = contents.map((content) =>
+    new TextEncoder().encode(canonicalStoredJson(withValuesAt(parseRevisionBody(content), detours))),
+  );
+  const detour = { to: to!, from: from!, fieldVersions };
+  return { detour, fieldVersions: checkPushedFieldVersions(own, bases, leaves, () => false) };
+}
+
+function withValuesAt(object: unknown, values: readonly Parameters<DetourPredicate>[], depth = 0): unknown {
+  if (values[0]![0].length === depth) return values[0]![1];
+  const changed = [...new Set(values.map(([path]) => path[depth]!))].map((name) => {
+    const inner = values.filter(([path]) => path[depth] === name);
+    return [name, withValuesAt(ownFieldIfJsonObject(object, name), inner, depth + 1)];
+  });
+  return { ...(isJsonObject(object) && object), ...Object.fromEntries(changed) };
+}
+
+function unversioned(value: unknown): VersionedDocument {
+  return { value, vector: emptyVersionVector, descendsFrom: () => false };
+}
+
+/** Whether the rule ends each of these leaves, because a better one or a deletion of the document has all its writes. */
 export function areLeavesSuperseded(ended: readonly RevisionId[], { history, leaves, rule }: LeafMergeInput): boolean {
   return ended.every((revision) => {
     const leaf = leaves.find((each) => each.revision === revision);
     return leaves.some((other) => {
-      const result = leaf && other !== leaf && mergeConflictingLeaves({ rule, history, leaves: [leaf, other] });
-      return result && result.kind === 'ended' && result.revisions.includes(revision);
+      if (leaf === undefined || other === leaf) return false;
+      const result = mergeConflictingLeaves({ rule, history, leaves: [leaf, other] });
+      return result.kind === 'ended' ? result.revisions.includes(revision) : result.kind === 'merged' && other.deleted;
     });
   });
 }
 
 /** Its `descendsFrom` knows only the revisions after `parent`, which are the sender's own. */
-function versionedPushedRevision(
-  pushed: PushedRevision,
-  { digest }: DocumentHistoryReader,
-): VersionedField<FieldVersions> {
+function versionedPushedRevision(pushed: PushedRevision, { digest }: DocumentHistoryReader): VersionedDocument {
   const { deleted, fieldVersions, parent, path } = pushed;
   const descendsFrom = (writeId: string) => {
     const generation = Number.parseInt(writeId, 10);
-    const id = generation > generationOf(parent) ? path.ids[path.start - generation] : undefined;
+    const id = generation > (parent ? generationOf(parent) : 0) ? path.ids[path.start - generation] : undefined;
     return (
       id !== undefined && writeIdOfRevision(formatRevisionId(generation, id), digest) === splitFieldWriteId(writeId)[0]
     );
@@ -156,7 +195,7 @@ function versionedPushedRevision(
 /** What a merge of these revisions makes of the parents of the pushed one. The side of its tree parent comes first. */
 function sidesAfterMerge(
   merged: readonly RevisionId[],
-  { named, parent }: PushedRevision,
+  parents: readonly RevisionId[],
   { history, leaves: all, rule }: LeafMergeInput,
 ): readonly Side[] {
   if (merged.length < 2) return [];
@@ -166,7 +205,7 @@ function sidesAfterMerge(
   const follow = (side: Side, next: MultiParentRevision) =>
     !next.deleted && next.parents.includes(side.revision) ? next : side;
   const sideOf = (start: RevisionId) => made.reduce(follow, leaves.find(({ revision }) => revision === start)!);
-  return [...new Set([parent, ...named].map(sideOf))];
+  return [...new Set(parents.map(sideOf))];
 }
 
 /** Whether a field differs from `base` although the sender does not claim to have written it. */
@@ -185,7 +224,7 @@ function versionedSide(
   history: DocumentHistoryReader,
   side: RevisionBodyAndAttachments & Pick<Side, 'revision'> & Partial<MultiParentRevision>,
   child?: FieldVersions,
-): VersionedField<FieldVersions> | undefined {
+): VersionedDocument | undefined {
   const { marks: fieldVersions, parents, revision } = side;
   const value = mergeableFieldsOf(side);
   if (parents !== undefined) {
