@@ -89,7 +89,7 @@ export class MergingTestReplica implements DocumentHistoryReader {
   /** Writes a whole document, or deletes it. */
   put(
     document: JsonObject | undefined,
-    parents = this.graph.leaves.slice(0, 1).map((leaf) => leaf.revision),
+    parents: readonly RevisionId[] = this.graph.leaves.slice(0, 1).map((leaf) => leaf.revision),
     request?: KeyedRequest,
   ): RevisionId {
     const [content, deleted] = [contentOf(document ?? {}), document === undefined];

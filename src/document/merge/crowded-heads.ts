@@ -14,7 +14,7 @@ import { latestWriteTime } from './write-times.ts';
 
 const headsMax = 32;
 
-/** @param times gets the time of each such write */
+/** @param times gets the time of each new write, which is that of the latest head that it replaces */
 export function withFewHeads<Of extends FieldVersionVector>(
   vector: Of,
   times: Map<FieldWriteId, number>,

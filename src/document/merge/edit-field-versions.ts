@@ -84,7 +84,7 @@ export interface FieldWriteIdOptions {
   readonly replaces?: RevisionId | undefined;
   /** Another replica may make the same revision, for a repeated request. Both must then give it the same tallies. */
   readonly isRepeatable?: boolean | undefined;
-  /** The last edit of the document by the author of a repeatable one. He names each revision for one edit only. */
+  /** The last edit of the document by the author of a repeatable one. The author names each revision for one edit only. */
   readonly follows?: RevisionId | undefined;
 }
 

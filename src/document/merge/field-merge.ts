@@ -247,7 +247,9 @@ function choiceOf(fields: readonly VersionedField[], context: FieldMergeContext)
   const isCumulative = fields.some(({ value }) => isTallyable(scope.rule, value));
   const joined = isCumulative ? joinTalliedFields(fields, scope.rule) : fields;
   const surviving = survivingFieldValues(joined, dropped, isCumulative);
-  const groups = scope.rule === 'latest' && surviving.length > 1 ? latestFieldValues(surviving, times) : surviving;
+  // The removal of an object would discard concurrent changes of the counters and sets inside it.
+  const isTimed = scope.rule === 'latest' && !(scope.hasTallies && surviving.some(({ key }) => key === '{'));
+  const groups = isTimed && surviving.length > 1 ? latestFieldValues(surviving, times) : surviving;
   const choices = groups.map((group) => [group, choiceInGroup(group, context)] as const);
   if (choices.length === 1) return choices[0]![1];
   const own = new Map<RevisionKey, Choice>();

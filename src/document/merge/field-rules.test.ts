@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { MergingTestReplica } from '../../../test/support/merging-replicas.ts';
 import { ExactNumber } from '../json/exact-number.ts';
@@ -135,3 +136,92 @@ it('ignores a tally that does not add up to its value, and a time in the future'
   const { sides } = node.change({ n: 2 }).pull(forger).resolveConflicts();
   expect(sides.map(({ n }) => n).sort()).toEqual([1, 2]);
 });
+
+it('comes to rest when a hundred voters leave a side each', () => {
+  const node = created({ n: 0, note: 0 });
+  const voters = Array.from({ length: 100 }, (_, at) => copyOf(node).change({ n: 1, note: at + 1 }));
+  for (const voter of voters) node.pull(voter);
+  expect(node.resolveConflicts().sides).toHaveLength(100);
+  expect(node.sides[0]!.n).toBe(100);
+  node.put(node.sides[0], node.live);
+  expect(node.resolveConflicts().sides).toMatchObject([{ n: 100 }]);
+});
+
+it('lets no later removal of an object discard the votes inside it', () => {
+  const withVotes = (n: number) => ({ a: { b: { n } } });
+  expect(merged(withVotes(0), withVotes(1), {})).toHaveLength(2);
+  expect(merged({ place: { x: 0 } }, { place: { x: 1 } }, {})).toEqual([{}]);
+});
+
+it('does not count a request twice that one node took before it knew the rules', () => {
+  const node = created({ n: 0 });
+  const unaware = new MergingTestReplica().pull(node);
+  for (const each of [node, unaware]) each.put({ n: 1 }, undefined, { key: 'one vote' });
+  expect(node.change({ n: 2 }).pull(unaware).resolveConflicts().sides).toEqual([{ n: 2 }, { n: 1 }]);
+  node.put({ n: 2 }, node.live);
+  const other = copyOf(node).change({ n: 3 });
+  expect(node.change({ n: 3 }).pull(other).resolveConflicts().sides).toEqual([{ n: 4 }]);
+});
+
+it('counts a vote that meets the resolution of another field, however a person resolves it', () => {
+  const resolutions: readonly ((node: MergingTestReplica) => unknown)[] = [
+    (node) => node.put(node.sides[1], node.live),
+    (node) => node.put({ ...node.sides[0], note: 'both' }, node.live),
+    (node) => node.put(undefined, node.live.slice(0, 1)),
+    (node) => node.put(undefined, node.live.slice(1)),
+  ];
+  for (const resolve of resolutions) {
+    const node = created({ n: 0, note: '' });
+    const other = copyOf(node).change({ n: 1, note: 'b' });
+    node.change({ n: 1, note: 'a' }).pull(other).resolveConflicts();
+    const voter = copyOf(node).change({ n: 3 }).resolveConflicts();
+    resolve(node);
+    const { note } = node.sides[0]!;
+    expect(node.pull(voter).resolveConflicts().sides).toEqual([{ n: 3, note }]);
+  }
+});
+
+it('keeps a document alive by a vote that a deletion has not seen, and deletes the votes that it has seen', () => {
+  const node = created({ n: 0 });
+  const voter = copyOf(node).change({ n: 10 });
+  node.change({ n: 1 }).put(undefined);
+  const undone = copyOf(node);
+  undone.put({ n: 1 });
+  expect(node.pull(voter).resolveConflicts().sides).toEqual([{ n: 10 }]);
+  expect(undone.pull(voter).resolveConflicts().sides).toEqual([{ n: 1 }, { n: 10 }]);
+});
+
+it('throws for no field versions that a device may send', () => {
+  const unprintable = { toString: 1, valueOf: 1 };
+  const junk = [null, true, -1, 1e300, 0.5, '', '1e99', [], [[0]], [0, 0, unprintable], [1e15, 0], {}, unprintable];
+  const names = ['base', 'start', 'folded', 'runs', 'items', 'tally', 'times', 'outline', 'dropped', 'isDeletion'];
+  const objectsIn = (value: unknown): JsonObject[] =>
+    typeof value === 'object' && value ? [value as JsonObject, ...Object.values(value).flatMap(objectsIn)] : [];
+  const changes = fc.array(fc.tuple(fc.nat(), fc.nat(), fc.constantFrom<unknown>(...junk)), { maxLength: 3 });
+  const meet = (spoil: (versions: JsonObject) => void) => {
+    const node = created({ n: 1, tags: ['a'], title: '' });
+    const sender = copyOf(node).change({ n: 2, tags: ['a', 'b'], title: 'b' });
+    const versions = JSON.parse(fieldVersionsOf(sender));
+    spoil(versions);
+    const text = withoutFutureTimes(JSON.stringify(versions), 0);
+    Object.assign(sender, { fieldVersionsOf: () => text });
+    const editor = copyOf(sender).change({ n: 3, tags: ['b'] });
+    node.change({ n: 2, tags: [], title: 'a' }).pull(sender).resolveConflicts();
+    node.compact().pull(editor.compact()).resolveConflicts();
+  };
+  meet((versions) => Object.assign(versions, { times: { a: unprintable } }));
+  meet((versions) => {
+    for (const each of objectsIn(versions)) if (each.runs) Object.assign(each, { folded: [0, 0, unprintable] });
+  });
+  const property = fc.property(changes, (all) =>
+    meet((versions) => {
+      for (const [where, which, value] of all) {
+        const objects = objectsIn(versions);
+        const object = objects[where % objects.length]!;
+        const keys = [...Object.keys(object), ...names];
+        Object.assign(object, { [keys[which % keys.length]!]: structuredClone(value) });
+      }
+    }),
+  );
+  fc.assert(property, { numRuns: 5 * Number(process.env.TERCET_MERGE_SEEDS ?? 20) });
+}, 600_000);

@@ -265,7 +265,7 @@ export function encodeFieldVersions(fieldVersions: FieldVersions): string | unde
 export function withoutFutureTimes(text: string, latestMs: number): string {
   const fieldVersions = decodeFieldVersions(text);
   const all = Object.entries(fieldVersions?.times ?? {});
-  const kept = all.filter(([, ms]) => ms <= latestMs);
+  const kept = all.filter(([, ms]) => typeof ms === 'number' && ms <= latestMs);
   return kept.length < all.length ? JSON.stringify({ ...fieldVersions, times: Object.fromEntries(kept) }) : text;
 }
 

@@ -228,7 +228,9 @@ function goalsOf(
   // Field versions alone are worth a revision only if they are kept, or each revision would call for another. Those of texts are not.
   // Nor are field versions that the history has replaced under their own origin, as it does beside a leaf that cannot be compared.
   const isKept = ({ vector, stored }: Side) => stored && (stored === vector || stored.origin !== vector.origin);
-  const areVersionsWanted = sides.every(isKept) && new Set(ownTexts).size === 1;
+  // Under rules, the writes of sides that are not updated may be more than a vector keeps (crowded-heads.ts).
+  const isCrowd = rules !== undefined && joined.length > updatedSidesMax;
+  const areVersionsWanted = sides.every(isKept) && new Set(ownTexts).size === 1 && !isCrowd;
   // Traced field versions depend on the history that a replica knows, and the id of a merge must not.
   const areStored = sides.every(({ vector, stored }) => stored === vector);
   return joined.map((result, rank) => {

@@ -35,7 +35,7 @@ import {
 } from './field-versions.ts';
 import { hasSameContent, type LeafMergeInput, mergeConflictingLeaves } from './merge-leaves.ts';
 import { contentOfOutline } from './outlined-content.ts';
-import { asRuledParent } from './ruled-revisions.ts';
+import { withStoredTallies } from './ruled-revisions.ts';
 import {
   type DocumentHistoryReader,
   deriveFieldVersionsFromAncestors,
@@ -235,5 +235,5 @@ function versionedSide(
   const isNewOrigin = child && traced?.vector.origin !== child.origin && !readStoredFieldVersions(history, revision);
   const found = isNewOrigin ? withInitialFieldVersions(history, revision) : traced;
   const own = found?.isOutline ? { ...found, value, isOutline: false } : found;
-  return own && history.rules ? asRuledParent(history, revision, own) : own;
+  return own && history.rules ? withStoredTallies(history, revision, own) : own;
 }

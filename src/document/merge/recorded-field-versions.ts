@@ -14,7 +14,7 @@ import {
   type FieldVersionVector,
   writeIdOfRevision,
 } from './field-versions.ts';
-import { asRuledParent, ruledForeignRevision, ruledLocalEdit } from './ruled-revisions.ts';
+import { ruledForeignRevision, ruledLocalEdit, withStoredTallies } from './ruled-revisions.ts';
 import { isCounterTally } from './tallies.ts';
 import {
   type DocumentHistoryReader,
@@ -96,7 +96,7 @@ export function fieldVersionsAfterCompaction(history: DocumentHistoryReader, rev
   const own = withInitialFieldVersions(history, revision);
   if (own === undefined) return undefined;
   const stored = { ...own, vector: readStoredFieldVersions(history, revision) ?? own.vector };
-  const fieldVersions = (history.rules ? asRuledParent(history, revision, stored) : stored).vector;
+  const fieldVersions = (history.rules ? withStoredTallies(history, revision, stored) : stored).vector;
   return encodeFieldVersions({ ...withoutPast(fieldVersions), outline: outlineOf(own.value, history.digest) });
 }
 

@@ -6,11 +6,11 @@
  * its difference to an ancestor, provided that only plain edits lie in between.
  */
 
-import { findCommonAncestorRevision } from '../graph/ancestors.ts';
+import { findCommonAncestorRevision, revisionWithAncestors } from '../graph/ancestors.ts';
 import { generationOf, type RevisionId } from '../graph/revision.ts';
-import { findRevisionGraphNode, type RevisionGraphNode } from '../graph/revision-graph.ts';
+import { findRevisionGraphNode, type RevisionGraph, type RevisionGraphNode } from '../graph/revision-graph.ts';
 import type { FieldWriteIdOptions } from './edit-field-versions.ts';
-import { wasMadeUnderFieldRules } from './field-rule-flags.ts';
+import { differsOnlyInFieldRuleFlag, wasMadeUnderFieldRules } from './field-rule-flags.ts';
 import { documentRuleScope } from './field-rules.ts';
 import { type FieldVersions, writeIdOfRevision } from './field-versions.ts';
 import {
@@ -32,7 +32,7 @@ import { timesAfterEdit, withWriteTimes } from './write-times.ts';
 type Versioned = readonly [revision: RevisionId, own: RevisionWithFieldVersions];
 
 /** A revision with its stored tallies and times, and with new tallies where it has none. */
-export function asRuledParent(
+export function withStoredTallies(
   history: DocumentHistoryReader,
   revision: RevisionId,
   given: RevisionWithFieldVersions,
@@ -45,7 +45,10 @@ export function asRuledParent(
   return { ...own, vector: withWriteTimes(vector, timesAfterEdit([], writeId, timeOf?.(revision))) };
 }
 
-/** @param parents in the order of the graph; undefined where the content is not here */
+/**
+ * For an edit that this replica makes.
+ * @param parents in the order of the graph; undefined where the content is not here
+ */
 export function ruledLocalEdit(
   history: DocumentHistoryReader,
   [revision, own]: Versioned,
@@ -54,12 +57,10 @@ export function ruledLocalEdit(
 ): FieldVersions {
   const { digest, graph, rules, timeOf } = history;
   const ids = findRevisionGraphNode(graph, revision)!.parents;
-  const known = parents.flatMap((parent, at) => (parent ? [asRuledParent(history, ids[at]!, parent)] : []));
+  const known = parents.flatMap((parent, at) => (parent ? [withStoredTallies(history, ids[at]!, parent)] : []));
   const areUsable = known.length === ids.length && ids.every((id) => !findRevisionGraphNode(graph, id)?.deleted);
-  const [writeId, followed] = [revision, follows].map((each) => each && writeIdOfRevision(each, digest)) as [
-    string,
-    string?,
-  ];
+  const writeId = writeIdOfRevision(revision, digest);
+  const followed = follows && writeIdOfRevision(follows, digest);
   const continues = isRepeatable || !runs ? (last: string) => last === followed : runs.continuationFor(writeId);
   const vector = withTalliesAfterEdit(own, areUsable ? known : [], documentRuleScope(rules), { writeId, continues });
   const earlier = known.map((parent) => parent.vector);
@@ -69,13 +70,13 @@ export function ruledLocalEdit(
 interface ForeignRevisionOptions {
   /** Whether its version vectors come from its ancestors, and not from its author. */
   readonly isTraced: boolean;
-  /** Finds the ancestor to compare it with. */
+  /** Whether the revision can be compared with this ancestor. The nearest such ancestor is taken. */
   readonly isKnown: (ancestor: RevisionId) => boolean;
 }
 
 /**
- * For a revision whose author has recorded no tallies. Undefined when he has, and they were dropped on the way: its edits may
- * be counted elsewhere already, so it waits for a replica that has them, or for a person.
+ * For a revision that has come without tallies. Undefined when its author had recorded some, and they were dropped on the way. Its
+ * edits may be counted elsewhere already, so the revision waits for a replica that has its tallies, or for a person.
  */
 export function ruledForeignRevision(
   history: DocumentHistoryReader,
@@ -91,7 +92,7 @@ export function ruledForeignRevision(
   }
   const id = start?.revision;
   const ancestor = id && (deriveFieldVersionsFromAncestors(history, id) ?? withInitialFieldVersions(history, id));
-  const parents = ancestor ? [asRuledParent(history, id, ancestor)] : [];
+  const parents = ancestor ? [withStoredTallies(history, id, ancestor)] : [];
   const [writeId, ...skipped] = edits.map((edit) => writeIdOfRevision(edit.revision, digest)) as [string, ...string[]];
   const isFlagged = edits.some((edit) => wasMadeUnderFieldRules(edit.revision));
   const isPlain = !isFlagged && !start?.deleted && edits.every((edit) => !edit.deleted && edit.parents.length < 2);
@@ -114,21 +115,44 @@ export function ruledMergeSides(
   history: DocumentHistoryReader,
   sides: readonly (readonly [...Versioned, isTraced: boolean])[],
 ): (FieldVersions | undefined)[] {
-  const { digest, graph, rules } = history;
   const revisions = sides.map(([revision]) => revision);
+  const { digest, graph, rules } = history;
   let fork: string | undefined;
   const isKnown = (ancestor: RevisionId) => {
     fork ??= findCommonAncestorRevision(graph, revisions);
     return ancestor === fork;
   };
-  return sides.map(([revision, own, isTraced]) => {
+  const vectors = sides.map(([revision, own, isTraced]) => {
     const stored = readStoredFieldVersions(history, revision);
     const isFirst = generationOf(revision) === 1;
     if (!isFirst && !stored?.times) return ruledForeignRevision(history, [revision, own], { isKnown, isTraced });
-    const ruled = asRuledParent(history, revision, own);
+    const ruled = withStoredTallies(history, revision, own);
     if (isFirst || !isTraced) return ruled.vector;
     // Vectors that were traced from a new origin know only the difference to it, which hides all edits in between.
     if (isKnown(findRevisionGraphNode(graph, revision)!.parents[0]!)) return { ...ruled.vector, times: stored?.times };
     return withAllTalliesWritten(ruled, documentRuleScope(rules), { writeId: writeIdOfRevision(revision, digest) });
   });
+  const repeating = sidesThatRepeatRequest(graph, revisions);
+  return vectors.map((vector, at) => (vector && repeating.has(at) && formatTallies(vector) ? undefined : vector));
+}
+
+/**
+ * A repeated request makes two revisions, if only one of the nodes that take it knows the rules. A merge would count both.
+ * @returns the indexes of the sides that have only the revision without the flag, while another side has the flagged one
+ */
+function sidesThatRepeatRequest(graph: RevisionGraph, sides: readonly RevisionId[]): ReadonlySet<number> {
+  const repeating = new Set<number>();
+  let histories: readonly ReadonlySet<RevisionId>[] | undefined;
+  // The graph is sorted, so the two revisions are neighbours.
+  for (const [at, { revision: flagged }] of graph.nodes.entries()) {
+    if (!wasMadeUnderFieldRules(flagged)) continue;
+    const neighbours = [graph.nodes[at - 1]?.revision, graph.nodes[at + 1]?.revision];
+    const plain = neighbours.find((each) => each && differsOnlyInFieldRuleFlag(each, flagged));
+    if (plain === undefined) continue;
+    histories ??= sides.map((side) => revisionWithAncestors(graph, side));
+    if (!histories.some((history) => history.has(flagged))) continue;
+    for (const [side, history] of histories.entries())
+      if (history.has(plain) && !history.has(flagged)) repeating.add(side);
+  }
+  return repeating;
 }

@@ -103,7 +103,7 @@ function talliedValueBefore(
   const joined = joinTalliedFields(written, rule);
   const [{ tally }, before] = [joined[0]!.vector, joined[0]!.value];
   if (tally === undefined || joined.some(({ vector }) => vector.tally !== tally)) return undefined;
-  // A person who chooses between values sets the value. As a difference, the choice of two such people would count twice.
+  // A person who resolves different values sets the value. If that were a difference, the equal choices of two people would add up.
   const key = canonicalStoredJson(before);
   const isChoice =
     key !== canonicalStoredJson(value) && written.some((each) => canonicalStoredJson(each.value) !== key);
@@ -138,7 +138,7 @@ export function withCountersOfOutline(outline: JsonObject, { members }: FieldVer
   return Object.fromEntries(restored);
 }
 
-/** One text for the edits that the tallies of a document have counted. Empty when it has none. */
+/** A text that is equal for two revisions if their tallies have counted the same edits. Empty for a revision without tallies. */
 export function formatTallies({ members = {}, tally }: FieldVersionVector): string {
   const inner = Object.entries(members).flatMap(([name, vector]) => {
     const text = formatTallies(vector);

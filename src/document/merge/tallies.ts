@@ -2,7 +2,7 @@
  * Tallies: the state-based CRDTs behind the field rules `counter` and `set`. A tally stands in the version vector of its
  * field (field-versions.ts), so the document stays plain JSON. tallied-fields.ts records edits in it, and field-merge.ts joins it.
  *
- *     votes: 7            {start: 4, base: 3-c, runs: {6-f~d: 2, 4-e: 1}}      one writer made 4-d and 6-f, another one 4-e
+ *     votes: 7            {start: 4, base: 3-c, runs: {6-f~d: 2, 4-e: 1}}      3-c had 4; one writer made 4-d and 6-f, another one 4-e
  *     labels: [a, b, c]   {runs: {1-a: 0, 2-b: 0}, items: {1-a: [0, 1], 2-b: [2]}}      2-b added the item at index 2
  *
  * A run is a series of edits by one writer, each of which has seen the one before it. It is named after its first edit, and
@@ -28,7 +28,10 @@ export interface Tally {
   readonly start?: number | string | undefined;
   /** The runs that ended up to this generation have left the list, and only their checksum stays. */
   readonly folded?: readonly [generation: number, checksum: number] | undefined;
-  /** The last edit of each run, with the run's amount. An edit that is known only by its id has `@` and the edit that includes it. */
+  /**
+   * The last edit of each run, with the sum of the run's differences. A replication may skip edits of PouchDB. Such an edit has `@`
+   * and the later edit that includes its difference, in place of a sum.
+   */
   readonly runs: Readonly<Record<FieldWriteId, number | string>>;
   /** Only of a set: the edits that added its items, with their indexes in the array. */
   readonly items?: Readonly<Record<FieldWriteId, readonly number[]>> | undefined;
@@ -43,7 +46,7 @@ export interface TalliedEdit {
   readonly writeId: FieldWriteId;
   /** Earlier edits whose contents are unknown, so that this one includes their differences. */
   readonly skipped?: readonly FieldWriteId[];
-  /** Whether this edit may continue the run that ends with that one. */
+  /** Whether this edit may continue the run that ends with the edit `last`. */
   readonly continues?: (last: FieldWriteId) => boolean;
 }
 
@@ -86,7 +89,8 @@ export function isWellFormedTally(tally: unknown): tally is Tally {
   return (
     typeof base === 'string' &&
     Array.isArray(folded) &&
-    [folded[0], folded[1]].every(Number.isSafeInteger) &&
+    folded.length === 2 &&
+    folded.every(Number.isSafeInteger) &&
     [start, ...Object.values(runs)].every((stored) => typeof stored === 'number' || typeof stored === 'string') &&
     Object.keys(runs).every((entry) => entryPattern.test(entry))
   );
@@ -98,7 +102,7 @@ export function isCounterTally(tally: unknown): tally is Tally {
 
 /** Any device may send a tally. One that is malformed, or does not add up to its value, counts as none. */
 export function isTallyOfValue(tally: unknown, value: unknown): tally is Tally {
-  if (!Array.isArray(value)) return isCounterTally(tally) && shows(value, totalOf(tally));
+  if (!Array.isArray(value)) return isCounterTally(tally) && showsTotal(value, totalOf(tally));
   if (!isWellFormedTally(tally) || !isJsonObject(tally.items)) return false;
   const { items } = tally;
   const isListed = ([entry, list]: [string, unknown]) => entryPattern.test(entry) && Array.isArray(list);
@@ -106,7 +110,8 @@ export function isTallyOfValue(tally: unknown, value: unknown): tally is Tally {
   return Object.entries(items).every(isListed) && listed.size === indexes.length && indexes.every(listed.has, listed);
 }
 
-function shows(value: unknown, total: bigint): boolean {
+/** A value shows its total exactly, or rounded to a JavaScript number. */
+function showsTotal(value: unknown, total: bigint): boolean {
   return amountOfValue(value) === total || value === valueOfAmount(total);
 }
 
@@ -127,7 +132,7 @@ export function tallyAfterEdit(before: TalliedValue, value: unknown, edit: Talli
   );
   const own = last === undefined ? writeId : `${writeId}~${runOf(last)}`;
   const { amount = 0n, isChanged, items } = differenceOf(before, value, own);
-  // A run goes on also without a change, because its writer names only his very last edit.
+  // An edit of another field continues the run too, because the writer's next edit can continue only this one.
   if (last === undefined && !isChanged) return { ...tally, items };
   const runs = { ...tally.runs, [own]: formatAmount(amount + amountOf(last && tally.runs[last])) };
   if (last !== undefined) delete runs[last];
@@ -142,19 +147,19 @@ function differenceOf(
 ): Pick<Tally, 'items'> & { readonly isChanged: boolean; readonly amount?: bigint } {
   if (!Array.isArray(value)) {
     const total = totalOf(tally);
-    return shows(value, total) ? { isChanged: false } : { isChanged: true, amount: amountOfValue(value)! - total };
+    return showsTotal(value, total) ? { isChanged: false } : { isChanged: true, amount: amountOfValue(value)! - total };
   }
   const [keys, indexes] = [(before as readonly unknown[]).map(canonicalStoredJson), indexesOf(value)];
-  const had = new Set(keys);
+  const [had, moved] = [new Set(keys), keys.map((key) => indexes.get(key))];
   const kept = Object.entries(tally.items ?? {}).map(
-    ([entry, list]) => [entry, list.flatMap((index) => indexes.get(keys[index]!) ?? [])] as const,
+    ([entry, list]) => [entry, list.flatMap((index) => moved[index] ?? [])] as const,
   );
   const added = [...indexes].flatMap(([key, index]) => (had.has(key) ? [] : [index]));
   const items = Object.fromEntries([...kept, [own, added] as const].filter(([, list]) => list.length > 0));
   return { items, isChanged: canonicalStoredJson(before) !== canonicalStoredJson(value) };
 }
 
-/** Runs of one generation are folded together or not at all, so a crowd that began at one revision can still arrive. */
+/** Runs of one generation are folded together or not at all. So any number of concurrent edits of one revision can be joined. */
 function withOldRunsFolded(tally: Tally): Tally {
   const generations = Object.keys(tally.runs).map(generationOfEntry);
   return generations.length > runsMax ? foldedThrough(tally, generations.sort((a, b) => b - a)[runsKept]! - 1) : tally;
@@ -203,7 +208,7 @@ export function joinTallies(one: TalliedSide, other: TalliedSide): TalliedValue 
 
 /**
  * The entries of `side` with edits that `other` lacks. Undefined when the two disagree about an edit. That happens when two nodes got
- * edits of PouchDB in different portions, so that one of them took several edits for one.
+ * edits of PouchDB in different portions, so that one of them took several edits for one edit.
  */
 function newerRunsOf({ tally }: TalliedSide, other: TalliedSide): FieldWriteId[] | undefined {
   const known = entriesByRun(other.tally);
@@ -217,30 +222,40 @@ function newerRunsOf({ tally }: TalliedSide, other: TalliedSide): FieldWriteId[]
   return newer;
 }
 
+/** For each edit, the items that it has added, by their canonical JSON. */
+type Additions = ReadonlyMap<FieldWriteId, ReadonlyMap<string, unknown>>;
+
+function additionsOf({ tally, value }: TalliedValue): Additions {
+  const keyed = (value as readonly unknown[]).map((item) => [canonicalStoredJson(item), item] as const);
+  const entries = Object.entries(tally.items!);
+  return new Map(entries.map(([entry, indexes]) => [entry, new Map(indexes.map((index) => keyed[index]!))]));
+}
+
 /** An addition stays unless the other side has seen it and lacks it. Items stand in the order of the edits that added them. */
 function joinItems(a: TalliedValue, b: TalliedValue): Pick<Tally, 'items'> & { readonly value: unknown[] } {
-  const additions = new Map([...survivingAdditions(a, b), ...survivingAdditions(b, a)]);
-  const entries = [...additions.keys()].sort((x, y) => generationOfEntry(x) - generationOfEntry(y) || (x < y ? -1 : 1));
+  const [ofA, ofB] = [a, b].map((side) => ({ additions: additionsOf(side), runs: entriesByRun(side.tally) }));
+  const surviving = new Map([...survivingAdditions(ofA!, ofB!), ...survivingAdditions(ofB!, ofA!)]);
+  const entries = [...surviving.keys()].sort((x, y) => generationOfEntry(x) - generationOfEntry(y) || (x < y ? -1 : 1));
   const value: unknown[] = [];
   const indexes = new Map<string, number>();
-  const indexOf = (item: unknown) => {
-    const key = canonicalStoredJson(item);
+  const indexOf = ([key, item]: readonly [string, unknown]) => {
     if (!indexes.has(key)) indexes.set(key, value.push(item) - 1);
     return indexes.get(key)!;
   };
-  return { items: Object.fromEntries(entries.map((entry) => [entry, additions.get(entry)!.map(indexOf)])), value };
+  return { items: Object.fromEntries(entries.map((entry) => [entry, surviving.get(entry)!.map(indexOf)])), value };
 }
 
-function survivingAdditions(side: TalliedValue, other: TalliedValue): (readonly [FieldWriteId, unknown[]])[] {
-  const [ours, theirs] = [entriesByRun(side.tally), entriesByRun(other.tally)];
-  const itemsOf = ({ tally, value }: TalliedValue, entry: FieldWriteId) =>
-    (tally.items![entry] ?? []).map((index) => (value as readonly unknown[])[index]);
-  return Object.keys(side.tally.items!).flatMap((entry) => {
-    // The base and the folded runs are not listed, and both sides have them.
+interface SetSide {
+  readonly additions: Additions;
+  readonly runs: ReadonlyMap<string, FieldWriteId>;
+}
+
+function survivingAdditions(side: SetSide, other: SetSide) {
+  return [...side.additions].flatMap(([entry, added]) => {
     const run = runOf(entry);
-    const isSeen = !ours.has(run) || generationOfEntry(theirs.get(run) ?? '0') >= generationOfEntry(entry);
-    const kept = new Set(itemsOf(other, entry).map(canonicalStoredJson));
-    const items = itemsOf(side, entry).filter((item) => !isSeen || kept.has(canonicalStoredJson(item)));
+    // A tally does not list its base and its folded runs. Both sides have seen those.
+    const isSeen = !side.runs.has(run) || generationOfEntry(other.runs.get(run) ?? '0') >= generationOfEntry(entry);
+    const items = [...added].filter(([key]) => !isSeen || other.additions.get(entry)?.has(key));
     return items.length > 0 ? [[entry, items] as const] : [];
   });
 }
