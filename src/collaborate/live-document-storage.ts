@@ -19,6 +19,9 @@ import { findCommonAncestorRevision } from '../document/graph/ancestors.ts';
 import { encodeRevisionGraph } from '../document/graph/graph-codec.ts';
 import type { RevisionId } from '../document/graph/revision.ts';
 import { emptyRevisionGraph, findRevisionGraphNode, indexOfRevision } from '../document/graph/revision-graph.ts';
+import { documentRuleScope } from '../document/merge/field-rules.ts';
+import { decodeFieldVersions } from '../document/merge/field-versions.ts';
+import { formatTallies } from '../document/merge/tallied-fields.ts';
 import { yjsDocToBodyFields, yjsSnapshotHasAllEditsOf } from '../document/text/shared-text.ts';
 import { failure } from '../errors/errors.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
@@ -215,8 +218,16 @@ export class LiveDocumentStorage {
       deleted: false,
       body,
       attachments: (input.sides[0]?.attachments ?? []).map(({ digest, name }) => ({ kind: 'keep', name, digest })),
-      ...(areMergeable && { sides: visibleLeaves }),
+      ...(areMergeable && this.#haveSameTallies(visibleLeaves) && { sides: visibleLeaves }),
     };
+  }
+
+  /** Equal counters may have counted different edits. Only the resolver may join such sides, because it adds them up. */
+  #haveSameTallies(leaves: readonly RevisionId[]): boolean {
+    const { database, id } = this.#context;
+    if (!documentRuleScope(database().fieldRules()).hasTallies) return true;
+    const all = leaves.map((revision) => decodeFieldVersions(database().fieldVersionsOf({ id, revision }) ?? ''));
+    return all.some((each) => each?.times) && new Set(all.map((each) => (each ? formatTallies(each) : ''))).size === 1;
   }
 
   wrote(revision: RevisionId, state: Snapshot): void {

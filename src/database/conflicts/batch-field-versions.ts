@@ -37,7 +37,8 @@ import { writeBatchCostMax, writeCostWeights } from '../writing/write-batch-cost
 /** The latest revisions of a document that keep an outline through a compaction. */
 const outlinesMax = 200;
 const versioningCostMax = 3 * writeBatchCostMax;
-const colon = 58;
+const [quote, colon, arrayStart, backslash, arrayEnd] = [34, 58, 91, 92, 93];
+const shortStringBytesMax = 32;
 /** So many merges in a row are followed back to the edit that they continue. */
 const mergesInRowMax = 16;
 
@@ -178,7 +179,7 @@ function withinBudget(
   const contentOf = (each: RevisionId) => {
     if (cost > versioningCostMax) return undefined;
     const content = each === revision ? record : stored.contentOf(each);
-    cost += content === undefined ? 0 : costOfVersioning(content);
+    cost += content === undefined ? 0 : (stored.rules ? preciseCostOfVersioning : costOfVersioning)(content);
     return cost > versioningCostMax ? undefined : content;
   };
   // Tallies are long, and the rules ask for them several times. An edit that lost them would cause a conflict.
@@ -201,5 +202,26 @@ function costOfVersioning({ attachments, body }: RevisionBodyAndAttachments): nu
   let cost = body.length * writeCostWeights.versionedByte + attachments.length * writeCostWeights.versionedField;
   for (let at = body.indexOf(colon); at >= 0 && cost <= versioningCostMax; at = body.indexOf(colon, at + 1))
     cost += writeCostWeights.versionedField;
+  return cost;
+}
+
+/**
+ * Under `fields`, an edit without field versions stays in conflict. So it is worth a pass over the body to find out that
+ * a long text costs little, and that a colon in a string or in an array is no field.
+ */
+function preciseCostOfVersioning({ attachments, body }: RevisionBodyAndAttachments): number {
+  const { versionedByte, versionedField, versionedTextByte } = writeCostWeights;
+  let cost = attachments.length * versionedField;
+  let openArrays = 0;
+  for (let at = 0; at < body.length && cost <= versioningCostMax; at++) {
+    const byte = body[at];
+    cost += byte === colon && openArrays === 0 ? versionedField : versionedByte;
+    openArrays += Number(byte === arrayStart) - Number(byte === arrayEnd);
+    if (byte !== quote) continue;
+    const start = at++;
+    while (at < body.length && body[at] !== quote) at += body[at] === backslash ? 2 : 1;
+    const short = Math.min(at - start, shortStringBytesMax);
+    cost += short * versionedByte + (at - start - short) * versionedTextByte;
+  }
   return cost;
 }

@@ -1,6 +1,6 @@
 /** What one replica does under `fields`, in the cases that whole nodes reach only by chance. */
 
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import {
   documentEdit,
   leaderlessTestConfig,
@@ -11,13 +11,17 @@ import {
   writtenRevisionOf,
 } from '../../../test/support/memory-database.ts';
 import { TestClock } from '../../../test/support/test-clock.ts';
+import { liveEditingLimits } from '../../collaborate/limits.ts';
+import { LiveDocumentStorage } from '../../collaborate/live-document-storage.ts';
+import { TimeSlicedYjsDoc } from '../../collaborate/time-sliced-yjs-doc.ts';
 import { type RevisionId, revisionDigestOf } from '../../document/graph/revision.ts';
 import type { FieldRules } from '../../document/merge/field-rules.ts';
 import type { Database } from '../database.ts';
 import type { DatabaseReplicationConfig, ReplicatedRevision } from '../model.ts';
 import { toRevisionWithHistory } from '../reading/full-revisions.ts';
+import { ConflictPolicyChooser } from './conflict-policy.ts';
 
-const rules: FieldRules = { votes: 'counter', due: 'latest' };
+const rules: FieldRules = { votes: 'counter', voters: 'set', due: 'latest' };
 const multiLeader: DatabaseReplicationConfig = { strategy: 'multi-leader' };
 
 async function openReplica(node: string, fields?: FieldRules, replication = multiLeader, clock = new TestClock()) {
@@ -130,4 +134,44 @@ it('keeps a tally of the greatest size through a merge, a resolution of many sid
   ]);
   await replica.whenConflictsResolved();
   expect(readBodyValue(replica, 'card')).toEqual({ votes: 1_417 });
+});
+
+it.each([
+  { beside: 'a long text', large: { notes: 'key: "value"\n'.repeat(60_000) } },
+  { beside: 'a set of 5,000 times', large: { voters: Array.from({ length: 5_000 }, (_, at) => new Date(at)) } },
+])('counts the votes beside $beside', async ({ large }) => {
+  const card = (votes: number) => JSON.parse(JSON.stringify({ ...large, votes }));
+  const { root, sides } = await concurrentEdits(card(10), [card(11), card(11)]);
+  const replica = await openReplica('n9', rules);
+  await replica.insert([root, ...sides], { isCopy: true });
+  await replica.whenConflictsResolved();
+  expect(replica.openConflicts()).toBe(0);
+  expect(readBodyValue(replica, 'card')).toMatchObject({ votes: 12 });
+});
+
+it.each([
+  { votes: 10, joinsSides: true },
+  { votes: 11, joinsSides: false },
+])('lets a live text join its sides only if they have counted the same edits: %j', async ({ joinsSides, votes }) => {
+  const edits = ['Buy milk', 'milk today'].map((text) => ({ votes, text }));
+  const { root, sides } = await concurrentEdits({ votes: 10, text: 'milk' }, edits);
+  // The editors save before the resolver has come to the document.
+  const held = vi.spyOn(ConflictPolicyChooser.prototype, 'inForce').mockReturnValue(undefined);
+  onTestFinished(() => held.mockRestore());
+  const replica = await openReplica('n9', rules);
+  await replica.insert([root, ...sides], { isCopy: true });
+  const context = { database: () => replica, id: 'card', documentBytesMax: 1_000_000, limits: liveEditingLimits };
+  const storage = new LiveDocumentStorage(context, new TimeSlicedYjsDoc());
+  await storage.load({ checkCapacity() {}, onLoaded() {}, onErased() {} });
+  expect((await storage.edit())?.sides !== undefined).toBe(joinsSides);
+});
+
+it('leaves a conflict between votes in a document that is too large for field versions', async () => {
+  const large = Object.fromEntries(Array.from({ length: 2_500 }, (_, at) => [`field${at}`, 0]));
+  const card = (votes: number) => ({ ...large, votes });
+  const { root, sides } = await concurrentEdits(card(10), [card(11), card(11)]);
+  const replica = await openReplica('n9', rules);
+  await replica.insert([root, ...sides], { isCopy: true });
+  await replica.whenConflictsResolved();
+  expect(replica.openConflicts()).toBe(1);
 });

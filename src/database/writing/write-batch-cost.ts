@@ -25,6 +25,8 @@ export const writeCostWeights = {
   /** A byte and a field of a revision that is compared with another one for its field versions. */
   versionedByte: 1 / 16,
   versionedField: 12,
+  /** A byte of a long string in such a revision. */
+  versionedTextByte: 1 / 96,
   /** An id is a part of several keys. */
   idCharacter: 1 / 40,
   /** A revision of a graph that is read and stored, or of a path that arrives. */
