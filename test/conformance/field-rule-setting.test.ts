@@ -145,6 +145,18 @@ test('rules stand beside the resolver text, but not on its fields', async () => 
   await expectEverywhere('notes', 'text');
 });
 
+test('two changes at the same time both hold', async () => {
+  await create('raced', { strategy: 'multi-leader', fields });
+  for (const [resolver, rules] of [
+    ['text', other],
+    ['merge', fields],
+  ] as const) {
+    const answers = await Promise.all([change('raced', { fields: rules }), change('raced', { resolver })]);
+    expect(answers).toMatchObject([{ status: 200 }, { status: 200 }]);
+    await expectEverywhere('raced', resolver, rules);
+  }
+});
+
 test('rules hold through a switch in every direction, and end only on request', { timeout: 120_000 }, async () => {
   await create('moving', { strategy: 'multi-leader', resolver: 'text', fields });
   const dryRun = async (body: object) => (await change('moving', { ...body, dry_run: true })).json;

@@ -10,6 +10,7 @@ import { defaultReplicationStrategy } from '../../database/replication-default.t
 import { databaseSettingsFromResolver } from '../../database/settings.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
+import { Semaphore } from '../../runtime/semaphore.ts';
 import type { ReplicaOwnerReplacement } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { bufferRawBody, hasRequestBody } from '../exchange/request-body.ts';
@@ -31,6 +32,7 @@ import { forwardAdminRequestIfNotLeader, readForwardableBody } from './leader-re
 import { handleBeginStrategySwitch, strategySwitchStatusToJson } from './switching.ts';
 
 const settingsBodyLimits = { bytesMax: 65_536, depthMax: 8 };
+const turns = new WeakMap<Database, Semaphore>();
 
 export async function handleCreateDatabase(exchange: HttpExchange): Promise<void> {
   const { cluster, databases, sharing } = exchange.services;
@@ -228,16 +230,25 @@ export async function handleSetReplicationSettings(exchange: HttpExchange, datab
   const body = await readForwardableBody(exchange, settingsBodyLimits);
   const { databases } = exchange.services;
   for (;;) {
-    const [basis, fields] = [databases.replication(database.name), database.fieldRules()];
+    // A change of owners may take long, and writes no rule for conflicts.
+    const endTurn = ownJsonField(body, 'owners') === undefined ? await takeTurn(database) : undefined;
+    const basis = databases.replication(database.name);
     try {
       return await changeReplication(exchange, database, body);
     } catch (error) {
       // If another change came first, the request applies to its result.
       const isConflict = error instanceof TercetError && error.code === 'conflict';
-      if (!isConflict || (databases.replication(database.name) === basis && database.fieldRules() === fields))
-        throw error;
+      if (!isConflict || databases.replication(database.name) === basis) throw error;
+    } finally {
+      endTurn?.();
     }
   }
+}
+
+/** A change writes the resolver and `fields` together, so it must read them after the change before it. */
+function takeTurn(database: Database): Promise<() => void> {
+  if (!turns.has(database)) turns.set(database, new Semaphore(1));
+  return turns.get(database)!.acquire(1);
 }
 
 async function changeReplication(exchange: HttpExchange, database: Database, body: JsonObject): Promise<void> {
@@ -264,7 +275,7 @@ async function changeReplication(exchange: HttpExchange, database: Database, bod
   // An older node would miss the rules of a switch.
   if (isSwitch ? fields !== undefined : fields && fields !== presentFields) {
     await cluster?.requireFieldRuleSupport();
-    if (databases.replication(name) !== present || database.fieldRules() !== presentFields)
+    if (databases.replication(name) !== present)
       throw failure('conflict', 'The replication of the database was changed meanwhile: try again.');
   }
   if (isSwitch)
