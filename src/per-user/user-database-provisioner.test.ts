@@ -31,7 +31,7 @@ async function opened(settings: Record<string, string> = {}) {
         },
       },
       section: () => resolvePerUserConfig(new Map(Object.entries({ enable: 'true', ...settings })), undefined),
-      replicationOf: () => defaultReplicationStrategy,
+      replicationOf: () => ({ choice: defaultReplicationStrategy }),
       clock: { ...systemClock, after },
       log: createLogger('silent', 'n1'),
     });

@@ -26,7 +26,8 @@ import { limits } from '../config/config.ts';
 import type { PerUserConfigSection } from '../config/per-user-settings.ts';
 import type { Database } from '../database/database.ts';
 import type { ReplicationStrategyChoice } from '../database/model.ts';
-import { adminsOnlySecurity } from '../database/settings.ts';
+import { adminsOnlySecurity, databaseSettingsFromResolver } from '../database/settings.ts';
+import type { FieldRules } from '../document/merge/field-rules.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import { DocumentIdLocks } from '../log/writes/document-id-locks.ts';
 import { forEachConcurrently } from '../runtime/bounded-concurrency.ts';
@@ -62,8 +63,11 @@ export interface UserDatabaseProvisionerContext extends UsersFeedBackgroundTaskC
   readonly cluster: Pick<ClusterNode, 'createDatabase' | 'deleteDatabase' | 'log' | 'onLeaderChange'>;
   readonly changes: Pick<DatabaseSharingCommands, 'changeSecurity'>;
   readonly section: () => PerUserConfigSection;
-  /** The usual settings of a strategy for the present members. */
-  readonly replicationOf: (strategy: string) => ReplicationStrategyChoice;
+  /** The usual settings of a strategy for the present members, and the `fields` of the template `userdb`. */
+  readonly replicationOf: (strategy: string) => {
+    readonly choice: ReplicationStrategyChoice;
+    readonly fields?: FieldRules | null | undefined;
+  };
 }
 
 export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabaseProvisionerContext> {
@@ -204,11 +208,14 @@ export class UserDatabaseProvisioner extends UsersFeedBackgroundTask<UserDatabas
     const { changes, cluster, databases, replicationOf, section } = this.context;
     // The first right in a new database follows from a sign-up, which has no audit line either.
     const audit = databases.has(name) ? this.audit : undefined;
-    if (!databases.has(name))
-      await cluster.createDatabase(name, replicationOf(section().strategy)).catch((cause: unknown) => {
+    if (!databases.has(name)) {
+      const { choice, fields } = replicationOf(section().strategy);
+      const settings = fields ? databaseSettingsFromResolver('merge', fields) : undefined;
+      await cluster.createDatabase(name, choice, settings).catch((cause: unknown) => {
         // An admin has created the database at the same moment.
         if (!(cause instanceof TercetError) || cause.code !== 'file_exists') throw cause;
       });
+    }
     await changes.changeSecurity(databases.get(name), (latest) => addUserToSecurity(latest, user, right), audit);
   }
 

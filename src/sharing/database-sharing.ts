@@ -138,6 +138,11 @@ export class DatabaseSharing implements DatabaseSharingServices {
     return this.#readableTemplate(perUserDatabaseTemplateName)?.bytesMax;
   }
 
+  /** The settings that a template gives to new databases of users. @throws TercetError while the template cannot be read */
+  userReplication(): DatabaseTemplate['replication'] | undefined {
+    return this.#templates.get(perUserDatabaseTemplateName)?.replication;
+  }
+
   /** The function that a database has from its template. */
   inheritedBy(database: string): DatabaseTemplateValidationFunction {
     const name = this.templateOf(database);

@@ -18,8 +18,8 @@ import { isDatabaseTemplateName, perUserDatabaseTemplateName } from './shared-da
 export const databaseTemplateDefaults = { bytesMax: 50_000_000, databasesMax: 20 };
 
 const prefix = '_design/';
-const commonFields = ['bytes_max', 'validate_doc_update', 'language', 'lib'];
-const creationFields = ['replication', 'databases_max', 'creators'];
+const commonFields = ['bytes_max', 'replication', 'validate_doc_update', 'language', 'lib'];
+const creationFields = ['databases_max', 'creators'];
 
 export interface DatabaseTemplate {
   readonly replication: JsonObject;
@@ -69,6 +69,8 @@ function parseTemplate(document: JsonObject): Omit<DatabaseTemplate, 'design'> {
     throw failure('bad_request', formatUnknownNameMessage('field of this template', unknown, known));
   const { creators, replication = {} } = document;
   if (!isJsonObject(replication)) throw failure('bad_request', '`replication` must be a JSON object.');
+  if (name === perUserDatabaseTemplateName && Object.keys(replication).some((setting) => setting !== 'fields'))
+    throw failure('bad_request', 'The `replication` of this template has only `fields`. An option sets the strategy.');
   if (creators !== undefined && !(Array.isArray(creators) && creators.every((role) => typeof role === 'string')))
     throw failure('bad_request', '`creators` must be a list of roles.');
   const databasesMax = countIn(document, 'databases_max') ?? databaseTemplateDefaults.databasesMax;

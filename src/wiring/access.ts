@@ -105,7 +105,7 @@ export function createPerUserDatabases(
     signUpByOption,
     changes: sharing.changes,
     templateBytesMax: () => sharing.userBytesMax(),
-    replicationOf: (strategy) => parseDatabaseReplicationSettings({ strategy }, cluster).choice,
+    replicationOf: (strategy) => parseDatabaseReplicationSettings({ strategy, ...sharing.userReplication() }, cluster),
   });
   userDatabases.warnOfUnsafeSettings();
   databases.onCommit((name) => name === '_users' && userDatabases.warnOfUnsafeSettings());

@@ -79,6 +79,7 @@ describe('templates', () => {
     ['_design/list', { replication: { resolver: 'merge' } }, 'resolver'],
     ['_design/list', { validate_doc_update: 'function (' }, 'validate_doc_update'],
     ['_design/userdb', { databases_max: 1 }, 'databases_max'],
+    ['_design/userdb', { replication: { strategy: 'leaderless' } }, 'only `fields`'],
   ])('%s with %j is refused', async (id, body, cause) => {
     const answer = await world.as('root', `PUT /_templates/${id}`, body);
     expect(answer).toMatchObject({ status: 400, json: { reason: expect.stringContaining(cause) } });
@@ -126,15 +127,18 @@ describe('templates', () => {
     await expect.poll(read, waitOptions).toMatchObject({ a: 1, b: 1 });
   });
 
-  test('`userdb` gives its size and its function to the databases of users', async () => {
+  test('`userdb` gives its size, its function and its `fields` to the databases of users', async () => {
     const anna = world.person();
     const write = (id: string, body: object) => world.status(anna, `PUT /${userDatabase(anna)}/${id}`, body);
     const long = { text: 'x'.repeat(30_000) };
     await world.setTemplate('userdb', {
       bytes_max: 20_000,
+      replication: { fields: { votes: 'counter' } },
       validate_doc_update: 'function (doc) { if (!doc.text) throw { forbidden: "no" } }',
     });
     expect([await write('a', {}), await write('b', long), await write('c', { text: 1 })]).toEqual([403, 507, 201]);
+    const settings = await world.must(anna, `GET /${userDatabase(anna)}/_replication`);
+    expect(settings).toMatchObject({ resolver: 'merge', fields: { votes: 'counter' } });
     expect((await world.must(anna, 'GET /_shared')).templates).not.toContain('userdb');
     expect(await world.status(anna, `PUT /${databaseName('userdb', anna)}`)).toBe(401);
     await world.setTemplate('userdb', undefined);
