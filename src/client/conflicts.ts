@@ -30,7 +30,7 @@ export async function* listRemoteConflicts<Body>(
     });
     for (const { id } of page.rows) {
       const conflict = await readConflict<Body>(target, id, call);
-      for (const { document } of conflict?.sides ?? []) sideReads.note(document);
+      sideReads.noteSides(id);
       if (conflict !== undefined) yield conflict;
     }
     after = page.next;

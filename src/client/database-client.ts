@@ -105,10 +105,10 @@ export class DatabaseClient<Body extends object> {
     checkCallOptions(options, `rev conflicts consistency r ${couchReadOptions}`);
     const { deadlineMs, signal, ...query } = options;
     const path = `/${documentUrlPath(id)}`;
-    const { calls, database, batcher } = this.#target;
+    const { calls, database, batcher, sideReads } = this.#target;
     const { left, login, response, row } =
       this.#readsLinearizably && calls.mayBatch ? await batcher.read<Doc<Body>>(database, id, options) : {};
-    if (row?.doc && isLinearizable(response!)) return row.doc;
+    if (row?.doc && isLinearizable(response!)) return sideReads.get(database)?.noteWhole(row.doc) ?? row.doc;
     const requested = { r: query.r, linearizable: query.consistency === 'linearizable' || undefined };
     const { if_strategy, ...call } = await this.#requireStrategy(requested, left ?? options);
     const request = {
@@ -122,8 +122,10 @@ export class DatabaseClient<Body extends object> {
       this.#readsLinearizably = isLinearizable(response);
     });
     const document = await undefinedIfNotFound(reading, calls.options.strict);
-    if ('open_revs' in query) this.#sideReads().note({ _id: id, _rev: '' });
-    return query.rev ? this.#sideReads().note(document) : document;
+    const isFetched = query.rev || 'open_revs' in query;
+    if (isFetched || document?._conflicts) this.#sideReads().noteSides(id, isFetched);
+    else if (document) sideReads.get(database)?.noteWhole(document);
+    return document;
   }
 
   /**
@@ -144,8 +146,8 @@ export class DatabaseClient<Body extends object> {
   }
 
   /**
-   * Deletes a document, with all sides of its conflict. A losing side, or a side that the program has read by `conflicts` or `rev`,
-   * is deleted alone.
+   * Deletes a document, with all sides of its conflict. A losing side is deleted alone. So is the winner once the program has read
+   * of other sides, unless `document` is the very object of a later plain `get`, or of a device's query.
    * @throws ConflictError when it has a newer revision
    * @example await notes.remove(note);
    */
@@ -274,7 +276,7 @@ export class DatabaseClient<Body extends object> {
    * @example for await (const note of notes.all({ startKey: 'a', limit: 10 })) console.log(note.text);
    */
   all(options: ListOptions = {}): AsyncIterable<Doc<Body>> {
-    return listRemoteDocuments(this.#target, options);
+    return listRemoteDocuments(this.#targetOfList(options), options);
   }
 
   /**
@@ -285,7 +287,7 @@ export class DatabaseClient<Body extends object> {
     query: TypeCheckedQuery<Query<Body>, Body, Asked>,
     options: Call = {},
   ): Found<DocumentTypeNarrowedByQuery<Body, Asked>> {
-    return findRemoteDocuments(this.#target, query as Query<object>, options) as Found<never>;
+    return findRemoteDocuments(this.#targetOfList(query), query as Query<object>, options) as Found<never>;
   }
 
   /**
@@ -297,7 +299,7 @@ export class DatabaseClient<Body extends object> {
     query: TypeCheckedQuery<Query<Body>, Body, Asked>,
     options: Call = {},
   ): AsyncIterable<readonly Doc<DocumentTypeNarrowedByQuery<Body, Asked>>[]> {
-    const target = this.#target;
+    const target = this.#targetOfList(query);
     return followRemoteQuery(target, target.watcher, query as Query<object>, options) as AsyncIterable<never>;
   }
 
@@ -451,6 +453,12 @@ export class DatabaseClient<Body extends object> {
     const [request, left] = [createJsonRequester(this.#target.calls), this.#target.calls.startDeadline(options)];
     const person = await fetchOwnUserName(request, left());
     await requestAccessRightChange(request, this.name, { person, right: 'none' }, left());
+  }
+
+  /** With CouchDB's option `conflicts`, a list may show the sides of any document. */
+  #targetOfList(options: object | undefined) {
+    if ((options as ReadOptions | undefined)?.conflicts) this.#sideReads().noteSides();
+    return this.#target;
   }
 
   #sideReads(): SideReads {

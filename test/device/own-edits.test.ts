@@ -422,9 +422,14 @@ describe('`remove`', () => {
     it.for(chosen(allWays, 'siblings', 'single-leader last-write-wins'))(
       'deletes a loser alone, and else all sides, under %s',
       async (way) => {
-        const { ann, meet, remote, sides } = await contested(way);
-        const cards = caller === 'device' ? ann.cards : remote;
-        const losers = async () => (await cards.get('a', { conflicts: true }))!._conflicts!;
+        const { name, sides } = await contested(way);
+        // A program that has not read the sides.
+        const device = lone.phone(name).notes as DeviceDatabase<Card>;
+        const cards =
+          caller === 'device' ? device : connect('http://localhost', { fetch: lone.fetch }).database<Card>(name);
+        const meet = () => device.synced();
+        await meet();
+        const losers = async () => (await sides()).slice(1).map((side) => Reflect.get(side, '_rev') as string);
         await cards.remove({ _id: 'a', _rev: (await losers())[0]! });
         await meet();
         expect(await sides()).toHaveLength(2);
@@ -448,6 +453,37 @@ describe('`remove`', () => {
       await cards.remove({ _id: 'a', _rev: second!.rev });
       await meet();
       expect(await sides()).toMatchObject([{ title: '1' }]);
+    });
+
+    const withConflicts = async (cards: Cards) => (await cards.get('a', { conflicts: true }))!;
+    const resolvers: Record<string, (cards: Cards) => Promise<object>> = {
+      'it with `_conflicts`': withConflicts,
+      'its revision': async (cards) => ({ _id: 'a', _rev: (await withConflicts(cards))._rev }),
+      'a copy of it': async (cards) => ({ ...(await collect(cards.conflicts()))[0]!.sides[0]!.document }),
+      async 'a document from before the comparison'(cards) {
+        const winner = await read(cards);
+        await cards.get('a', { rev: (await withConflicts(cards))._conflicts![0]! });
+        return winner;
+      },
+      ...(caller === 'client' && {
+        async 'its revision from a list'(cards) {
+          const [winner] = await collect<{ _rev: string }>(
+            (cards as Database<Card>).find({ conflicts: true } as never),
+          );
+          return { _id: 'a', _rev: winner!._rev };
+        },
+      }),
+    };
+
+    it.for(Object.keys(resolvers))('deletes the winner alone for a resolver that names %s', async (naming) => {
+      const { ann, meet, remote, sides } = await contested('keep');
+      const cards = caller === 'device' ? ann.cards : remote;
+      await cards.remove((await resolvers[naming]!(cards)) as never);
+      if (caller === 'device') await meet();
+      expect(await sides()).toHaveLength(2);
+      await cards.remove(await read(cards));
+      await meet();
+      expect(await sides()).toEqual([]);
     });
 
     it('deletes no side when a validation function refuses', async () => {

@@ -34,6 +34,7 @@ export async function* followDeviceConflicts<Body>(
 
 function conflictOf<Body>(database: OpenedDeviceDatabase<Body>, entry: DeviceDocumentEntry): Conflict<Body> {
   const { id } = entry;
+  database.sideReads.noteSides(id);
   const sides = deviceEntryLiveLeaves(entry);
   const base = findRevisionInDeviceEntry(entry, conflictAncestorOf(parseRevisionHistory(entry.history))[0]);
   const toPublicValue = ({ kind, ...field }: FieldValueOrMissing) => field;
@@ -42,7 +43,7 @@ function conflictOf<Body>(database: OpenedDeviceDatabase<Body>, entry: DeviceDoc
     sides: sides.map((side) => {
       const { ms, node, rev, user } = side;
       const origin = { ...(node && { node }), ...(user && { user }), ...(ms && { time: new Date(ms).toISOString() }) };
-      return { rev, document: database.sideReads.note(database.documentOf(id, side)), ...origin };
+      return { rev, document: database.documentOf(id, side), ...origin };
     }),
     ancestor: base && database.documentOf(id, base),
     differences: [...diffDocumentFields(base ? toComparable(base) : {}, sides.map(toComparable))].map(

@@ -65,7 +65,9 @@ export function createDeviceDocumentCalls<Body extends object>(
     const version = options.rev ? findRevisionInDeviceEntry(entry, options.rev) : winner;
     const conflicts = options.conflicts && others.length > 0 && { _conflicts: others.map(({ rev }) => rev) };
     const document = version && { ...database.documentOf(id, version), ...conflicts };
-    return options.rev ? database.sideReads.note(document) : document;
+    if (options.rev || conflicts) database.sideReads.noteSides(id, options.rev);
+    else if (document) database.sideReads.noteWhole(document);
+    return document;
   };
 
   return {

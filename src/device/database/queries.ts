@@ -48,7 +48,7 @@ export async function* listDeviceDocuments<Body>(
     .slice(skip)
     .slice(0, limit)) {
     options.signal?.throwIfAborted();
-    yield database.documentOf(id, versions[0]!);
+    yield database.sideReads.noteWhole(database.documentOf(id, versions[0]!));
   }
 }
 
@@ -118,7 +118,7 @@ async function* matchingRows<Body>(
       const document = winner && database.documentOf(id, winner);
       const key = document && keyOf(document);
       if (key) {
-        added.push({ key, document });
+        added.push({ key, document: database.sideReads.noteWhole(document) });
         present.set(id, added.at(-1)!);
       }
       if (performance.now() < sliceEnd) continue;
