@@ -1,6 +1,8 @@
 /** A program calls a device's `database` several times with one name. */
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { z } from 'zod';
+import { z as z3 } from 'zod/v3';
 import { type Schema, SchemaError } from '../../src/client/client.ts';
 import { openNode } from '../../src/node.ts';
 import { collect } from '../client/scene.ts';
@@ -105,6 +107,29 @@ it('checks the writes of each view by its schema, and keeps a schema for calls w
   await expect(draft.flush()).rejects.toThrow('needs text');
   draft.change({ text: 'b' });
   await draft.close();
+});
+
+const recursive = (field: string) => {
+  const tree: z.ZodType = z.object({
+    [field]: z.any().refine(Boolean),
+    get children() {
+      return z.array(tree).optional();
+    },
+  });
+  return tree;
+};
+
+it.each([
+  ['Zod 3', (field: string) => z3.object({ [field]: z3.any().refine(Boolean) })],
+  ['a tree', recursive],
+])('tells the schemas of %s apart, and recognises one that is built again', async (_, schemaOf) => {
+  const { name } = await database();
+  const { device } = world.phone(name);
+  const open = (field: string) => device.database<Note>(name, { schema: schemaOf(field) as never });
+  const [numbers, texts] = [open('n'), open('text')];
+  await Promise.all([numbers.add({ n: 1 }), texts.add({ text: 'a' })]);
+  await expect(numbers.add({ text: 'a' })).rejects.toThrow(SchemaError);
+  expect(open('n')).toBe(numbers);
 });
 
 it('applies the options that only a later call gives', async () => {

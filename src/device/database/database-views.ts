@@ -41,13 +41,18 @@ export function viewForOptions<Body>(
   return view;
 }
 
-/** A function counts by its source. */
+/** A function counts by its source. Zod 3 shows the fields of an object only through its getter `shape`. */
 export function optionTextOf(option: unknown): string {
+  const seen = new Set();
   try {
-    return JSON.stringify(option, (_, value) => (/function|bigint/.test(typeof value) ? String(value) : value));
+    return JSON.stringify(option, (_, value) => {
+      if (/function|bigint/.test(typeof value)) return String(value);
+      if (!value?.['~standard']) return value;
+      return !seen.has(value) && seen.add(value) && { ...value, shape: value.shape };
+    });
   } catch {
-    // A recursive schema has no text, and the latest one counts.
-    return 'recursive';
+    // A schema that builds its parts without end has no text, and the latest one counts.
+    return 'endless';
   }
 }
 
