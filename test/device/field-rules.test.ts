@@ -143,6 +143,30 @@ describe.each(strategies)('in a %s database', (strategy) => {
     },
   );
 
+  it('counts the equal votes of devices that have never synced', async () => {
+    const { name, shows } = await world.board(settings, { votes: 10 });
+    const newcomer = () => world.person(name, { isNew: true });
+    const online = [await newcomer(), await newcomer()];
+    await Promise.all(
+      online.map(({ tab }) => tab(undefined, (cards) => editCard(cards, vote).then(() => cards.sent()))),
+    );
+    await shows({ votes: 12 });
+    for (const person of [await newcomer(), await newcomer()]) {
+      for (const _ of [1, 2, 3, 4, 5]) await person.edit(vote);
+      await person.sync();
+    }
+    await shows({ votes: 22 });
+  });
+
+  it('counts the equal votes of devices that were offline when the rules came', async () => {
+    const { name, shows } = await world.board({ strategy }, { votes: 10 });
+    const people = [await world.person(name), await world.person(name)];
+    for (const person of [...people, ...people]) await person.edit(vote);
+    await world.configure(name, { fields });
+    for (const person of people) await person.sync();
+    await shows({ votes: 14 });
+  });
+
   it('tells an idle device of new rules, and of their end', async () => {
     const { name, remote } = await world.board({ strategy }, { votes: 0 });
     const ann = await world.person(name);
@@ -228,6 +252,92 @@ describe('a vote counts once', () => {
     await shows({ votes: 4 });
   });
 
+  it('when a node may have taken it before the rules came', async () => {
+    const { name, shows } = await world.board({ strategy: 'multi-leader' }, { votes: 0 });
+    const ann = await world.person(name);
+    await ann.edit(vote);
+    let deliver: (() => Promise<unknown>) | undefined;
+    const slow: Line = (url, send, init) => {
+      if (url.endsWith('/_bulk_docs')) deliver = () => world.fetch(url, { ...init, signal: null });
+      return pullsOnly(url, send);
+    };
+    await ann.tab(slow, () => until(() => deliver));
+    await ann.edit(vote);
+    await world.configure(name, { fields });
+    await ann.sync();
+    await deliver!();
+    await shows({ votes: 2 });
+  });
+
+  it('when the first pull of a device fails, and its push would not', async () => {
+    const { name, shows } = await world.board(settings, { votes: 0 });
+    for (const _ of [1, 2]) {
+      const person = await world.person(name, { isNew: true });
+      await person.edit(vote);
+      let pulls = 0;
+      const busy: Line = async (url, send) =>
+        url.endsWith('/_sync') && ++pulls < 2 ? Response.json({ error: 'busy' }, { status: 500 }) : send();
+      await person.tab(busy, (cards) => cards.sent());
+    }
+    await shows({ votes: 2 });
+  });
+
+  it.each(['put', 'remove', 'attach', 'save', 'draft'] as const)(
+    'when `%s` goes on from a revision that the device has made before its first pull',
+    async (call) => {
+      const { name, remote } = await world.board(settings);
+      const opened = gate();
+      const { tab } = await world.person(name, { isNew: true });
+      await tab(
+        (_, send) => opened.promise.then(send),
+        async (cards) => {
+          const seen = (await cards.update('b', () => ({ votes: 1 })))!;
+          const draft = cards.draft('b');
+          await draft.ready;
+          let wasErased = false;
+          draft.subscribe(() => (wasErased ||= Reflect.get(draft, 'isErased')));
+          opened.resolve();
+          await cards.synced();
+          if (call === 'put') await cards.put({ ...seen, votes: 2 });
+          if (call === 'remove') await cards.remove(seen);
+          if (call === 'attach') await cards.attach(seen, 'photo', new Blob(['pixels']));
+          if (call === 'save') await cards.save(seen, { votes: 2 });
+          if (call === 'draft') draft.change({ votes: 2 });
+          await draft.close();
+          await cards.sent();
+          expect([wasErased && call !== 'remove', cards.sync.refused]).toEqual([false, []]);
+        },
+      );
+      const votes = call === 'remove' ? undefined : call === 'attach' ? 1 : 2;
+      const card = await remote.get('b', { conflicts: true });
+      expect([card?.votes, card?._conflicts]).toEqual([votes, undefined]);
+    },
+  );
+
+  it('for each `save` from a fresh row, from another tab, and after a reload', async () => {
+    const { name, shows } = await world.board(settings, { votes: 0, labels: ['old'], col: 'todo' });
+    const [ann, ben] = [await world.person(name), await world.person(name)];
+    await ben.edit(() => ({ votes: 10, labels: ['old', 'ben'], col: 'doing' }));
+    await ben.sync();
+    world.letTimePass();
+    const seen = (await ann.tab(noNetwork, (cards) => cards.get('a')))!;
+    const saveStale = (cards: Cards) => cards.save(seen, { ...vote(seen), labels: ['ann'], col: 'done' });
+    await ann.tab(noNetwork, async (cards) => {
+      await Promise.all([saveStale(cards), saveStale(cards)]);
+      await ann.tab(noNetwork, saveStale);
+    });
+    await ann.sync();
+    await ann.tab(undefined, async (cards) => {
+      await saveStale(cards);
+      for await (const [row] of cards.live({})) {
+        if (row!.votes === 16) break;
+        await cards.save(row!, vote(row!));
+      }
+      await cards.sent();
+    });
+    await shows({ votes: 16, labels: expect.toSatisfy((all) => `${all.toSorted()}` === 'ann,ben'), col: 'done' });
+  });
+
   it('in two tabs, and after the browser has deleted the storage', async () => {
     const { name, shows, remote } = await world.board(settings, { votes: 0 });
     const ann = await world.person(name);
@@ -274,6 +384,24 @@ describe('a vote counts once', () => {
         await cards.sent();
       },
     );
+    await shows({ votes: 2 });
+  });
+
+  it('when a new device is too full for its first pull, and sends it without the rules', async () => {
+    const { name, shows } = await world.board(settings, { votes: 0 });
+    const ann = await world.person(name, { isNew: true });
+    await ann.edit(vote);
+    const { pages } = ann.storage;
+    ann.storage.pages = (options, decide) =>
+      pages(options, (found) => {
+        if (decide(found)) throw new StorageFullError();
+        return undefined;
+      });
+    await ann.tab(undefined, () => shows({ votes: 1 }));
+    ann.storage.pages = pages;
+    await ann.sync();
+    await ann.edit(vote);
+    await ann.sync();
     await shows({ votes: 2 });
   });
 

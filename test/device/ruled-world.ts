@@ -18,7 +18,7 @@ export interface Card {
 
 export type Cards = DeviceDatabase<Card>;
 /** Stands between a device and the node. */
-export type Line = (url: string, send: () => Promise<Response>) => Promise<Response>;
+export type Line = (url: string, send: () => Promise<Response>, init?: RequestInit) => Promise<Response>;
 
 export const strategies = ['single-leader', 'multi-leader', 'leaderless'] as const;
 export const fields = { votes: 'counter', labels: 'set', title: 'conflict', '*': 'latest' } as const;
@@ -67,14 +67,14 @@ export class RuledWorld extends LoneNode {
     expect((await this.fetch(`/${name}/_replication`, init)).status).toBe(200);
   }
 
-  /** A device that has synced once. Each call opens a tab, and closes it after the work. */
-  async person(name: string, { errorMs = 0, open = openDevice, ...options }: PersonOptions = {}) {
+  /** A device that has synced once, unless it `isNew`. Each call opens a tab, and closes it after the work. */
+  async person(name: string, { errorMs = 0, isNew, open = openDevice, ...options }: PersonOptions = {}) {
     const storage = memoryStorage();
     const tab = <Result>(line: Line | undefined, work: (cards: Cards, device: Device) => Promise<Result>) =>
       clockErrorMs.run(errorMs, async () => {
         const between: typeof fetch = (url, init) => {
           const send = () => clockErrorMs.run(0, () => this.fetch(url, init));
-          return line ? line(String(url), send) : send();
+          return line ? line(String(url), send, init) : send();
         };
         const device = open('http://localhost', { storage, fetch: between });
         try {
@@ -89,7 +89,7 @@ export class RuledWorld extends LoneNode {
         return cards.sync.refused;
       });
     const edit = (change: (card: Card) => Card) => tab(noNetwork, (cards) => editCard(cards, change));
-    await sync();
+    if (!isNew) await sync();
     return { edit, storage, sync, tab, shown: () => tab(noNetwork, shownBy) };
   }
 }
@@ -98,6 +98,7 @@ type Device = ReturnType<typeof openDevice>;
 
 interface PersonOptions extends DatabaseOptions<Card> {
   readonly errorMs?: number;
+  readonly isNew?: boolean;
   readonly open?: typeof openDevice;
 }
 

@@ -40,6 +40,10 @@ export interface DeviceDocumentVersion extends SyncedRevision {
   readonly isUnchanged?: boolean | undefined;
   /** The draft whose next save may replace it, because no node can know it yet. */
   readonly draft?: string | undefined;
+  /** So many edits in a row, up to this one, were made without rules and offered to no node; see unruled-edits.ts. */
+  readonly unoffered?: number | undefined;
+  /** The revision whose place it has taken, and that a program may still name. */
+  readonly formerRev?: RevisionId | undefined;
   /** The nodes had it once. Others may have it too, so it returns as the same revision or not at all. */
   readonly isLost?: boolean;
 }
@@ -100,6 +104,8 @@ export interface DeviceWriteContext {
   readonly rule: 'merge' | TextMergeFunctions | undefined;
   /** The setting `fields` of the database. */
   readonly rules?: FieldRules | undefined;
+  /** The database may have rules of which the device has not heard. */
+  readonly isOutOfTouch?: boolean | undefined;
   /** When a version was made, by the clocks of the nodes. Undefined when that is not known. */
   readonly timeOf?: ((version: DeviceDocumentVersion) => number | undefined) | undefined;
   readonly user: string | undefined;
@@ -130,6 +136,14 @@ export function findRevisionInDeviceEntry(
   revision: string | undefined,
 ): DeviceDocumentVersion | undefined {
   return versions.find(({ rev }) => rev === revision);
+}
+
+/** The id that a revision has now. */
+export function presentRevisionOf<Named extends string | undefined>(
+  { versions }: DeviceDocumentEntry,
+  named: Named,
+): Named | RevisionId {
+  return (named && versions.find(({ formerRev }) => formerRev === (named as string))?.rev) ?? named;
 }
 
 export function deviceEntryLiveLeaves({ sides, versions }: DeviceDocumentEntry): readonly DeviceDocumentVersion[] {

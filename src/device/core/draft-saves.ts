@@ -23,6 +23,7 @@ import {
   type DeviceWriteContext,
   findDescendantLeaf,
   findRevisionInDeviceEntry,
+  presentRevisionOf,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
 import { canonicalDocumentBodyOf, type DeviceEdit, parentRevisionsForEdit } from './edits.ts';
@@ -63,9 +64,10 @@ const draftsMax = 8;
 
 export function applyDraftSaveToDeviceEntry(
   before: DeviceDocumentEntry,
-  saving: DraftSave,
+  given: DraftSave,
   context: DeviceWriteContext,
 ): Saved {
+  const saving = { ...given, rev: presentRevisionOf(before, given.rev) };
   const { step } = saving;
   const { saves = [] } = before;
   const isRepeat = step && saves.some(([draft, number]) => draft === step[0] && number >= step[1]);

@@ -31,6 +31,7 @@ export interface DeviceEdit {
   readonly draft?: string | undefined;
   /** An earlier save of the draft, which it replaces. */
   readonly replaces?: RevisionId | undefined;
+  readonly formerRev?: RevisionId | undefined;
 }
 
 export interface DeviceEditResult {
@@ -90,14 +91,16 @@ export function addUnsentRevision(
   context: DeviceWriteContext,
   ofMerge?: Partial<DeviceDocumentVersion>,
 ): DeviceDocumentEntry {
-  const { attachments, body, deleted = false, draft, parents } = made;
-  const { ms, rule, user } = context;
+  const { attachments, body, deleted = false, draft, formerRev, parents } = made;
+  const { isOutOfTouch, ms, rule, rules, user } = context;
   const before = parseRevisionHistory(entry.history);
   if (findRevisionGraphNode(before, rev)) return entry;
   const node = { revision: rev, parents: normalizeRevisionParents(parents), deleted, stored: false };
   const graph = unionRevisionGraphs(before, buildRevisionGraph([node]));
   const endsAll = graph.leaves[0]!.deleted || undefined;
-  const version: DeviceDocumentVersion = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll };
+  const mayBeRedone = isOutOfTouch && !rules && !ofMerge && !deleted && parents.length < 2;
+  const unoffered = mayBeRedone ? (findRevisionInDeviceEntry(entry, parents[0])?.unoffered ?? 0) + 1 : undefined;
+  const version = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll, formerRev, unoffered };
   const history = deviceHistoryReaderOf({ ...entry, versions: [...entry.versions, version] }, graph, context);
   // Only an edit with several parents has an id that another device may make, too.
   const author = { ...context, replaces: made.replaces, isRepeatable: parents.length > 1 };

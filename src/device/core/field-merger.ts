@@ -10,8 +10,10 @@ import type { DeviceWriteContext } from './document-entry.ts';
 import { decodeUtf8, deviceHistoryReaderOf, toResolvableLeaf } from './edits.ts';
 import { findOverwrittenSides, seenWithOwnValues, withValuesOf } from './own-values.ts';
 import { continueEarlierSave, rememberSave } from './repeated-saves.ts';
+import { redoUnruledEdits } from './unruled-edits.ts';
 
 export interface FieldMerger {
+  readonly redo: typeof redoUnruledEdits;
   readonly overwrittenSides: typeof findOverwrittenSides;
   readonly seenWithOwnValues: typeof seenWithOwnValues;
   readonly withValuesOf: typeof withValuesOf;
@@ -27,6 +29,7 @@ export interface FieldMerger {
 export function createFieldMerger(writer?: string): FieldMerger {
   const runs = writer === undefined ? undefined : new FieldWriteIdAllocator(writer);
   return {
+    redo: redoUnruledEdits,
     overwrittenSides: findOverwrittenSides,
     seenWithOwnValues,
     withValuesOf,

@@ -48,7 +48,9 @@ export function completePartialEntry(
   const deletion = past && graph.nodes.find(({ deleted, revision }) => deleted && past.has(revision));
   if (!deletion) return { ...entry, cut: undefined };
   return deviceEntryLiveLeaves(entry).reduce(
-    (made, side) => applyDeviceEdit(made, { ...side, parents: [deletion.revision] }, context).entry,
+    (made, side) =>
+      applyDeviceEdit(made, { ...side, formerRev: side.formerRev ?? side.rev, parents: [deletion.revision] }, context)
+        .entry,
     { ...clearDeviceEntryRevisions(entry), history: encodeLeafHistory(graph, deletion) },
   );
 }

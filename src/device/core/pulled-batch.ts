@@ -32,6 +32,8 @@ export interface PulledDocumentBatch
   /** No pull has come to its end since the tab was opened or the connection broke. */
   readonly isResumed: boolean;
   readonly isShared?: boolean;
+  /** All offers of edits were recorded; see unruled-edits.ts. */
+  readonly mayRedo?: boolean;
   readonly selectors?: DeviceSyncMetadata['selectors'];
 }
 
@@ -68,6 +70,10 @@ export function replicaChangeFromPull(
     const unsent = neverAcknowledgedRevisions(entry);
     const versions = entry.versions.map((each) => ({ ...each, isOwn: unsent?.includes(each.rev) }));
     changed.set(id, { ...entry, unsent, versions });
+  }
+  for (const [id, entry] of fields && pulled.mayRedo ? pages.pending : []) {
+    const redone = context.merger?.redo(changed.get(id) ?? entry, context);
+    if (redone) changed.set(id, redone);
   }
   // A node may know these unsent revisions as the past of a deletion, which would then never come.
   for (const [id, entry] of isPartial === facts.isPartial ? [] : pages.pending)

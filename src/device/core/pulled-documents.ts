@@ -26,6 +26,7 @@ import {
   type DeviceWriteContext,
   findRevisionInDeviceEntry,
   hasUnsentRevisions,
+  presentRevisionOf,
   type RefusedDocumentVersion,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
@@ -114,7 +115,8 @@ export function mergeDeviceDocumentEntries(
 ): DeviceDocumentEntry {
   const ours = parseRevisionHistory(entry.history);
   const isNew = (revision: RevisionId) =>
-    !findRevisionGraphNode(ours, revision) && !entry.refused?.some(({ rev }) => rev === revision);
+    !findRevisionGraphNode(ours, presentRevisionOf(entry, revision)) &&
+    !entry.refused?.some(({ rev }) => rev === revision);
   const theirs = parseRevisionHistory(other.history);
   const next = {
     ...entry,

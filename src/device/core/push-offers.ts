@@ -39,10 +39,13 @@ export interface DocumentPushOffer {
 
 export type PushRefusal = Pick<RefusedDocumentVersion, 'error' | 'reason'>;
 
-/** Keeps a draft's next save from replacing a revision. The result must be stored before the offer leaves. */
+/** Keeps a draft's next save, and new rules of fields, from replacing a revision. The result must be stored before the offer leaves. */
 export function freezeDraftRevisions(entry: DeviceDocumentEntry): DeviceDocumentEntry {
-  if (!entry.versions.some(({ draft }) => draft)) return entry;
-  return { ...entry, versions: entry.versions.map((version) => ({ ...version, draft: undefined })) };
+  if (!entry.versions.some(({ draft, unoffered }) => draft || unoffered)) return entry;
+  return {
+    ...entry,
+    versions: entry.versions.map((version) => ({ ...version, draft: undefined, unoffered: undefined })),
+  };
 }
 
 export function buildDocumentPushOffer(entry: DeviceDocumentEntry): DocumentPushOffer {

@@ -8,7 +8,7 @@
  * The memory ends with the tab, like the document that the program holds.
  */
 
-import type { DeviceDocumentEntry } from './document-entry.ts';
+import { type DeviceDocumentEntry, presentRevisionOf } from './document-entry.ts';
 import type { DraftSave, EarlierSave } from './draft-saves.ts';
 import { canonicalDocumentBodyOf } from './edits.ts';
 
@@ -26,10 +26,10 @@ export function continueEarlierSave(
   saving: DraftSave,
   remembered: readonly RememberedSave[],
 ): DraftSave {
-  const { history, refused, sides, versions } = entry;
-  // A refused or discarded save has left the history. So has one that was made again over a deletion, but its body is there.
+  const { history, refused, sides } = entry;
+  // A refused or discarded save has left the history. So has one that was made again under another id.
   const stands = ({ version }: RememberedSave) =>
-    history ? history.includes(version.rev) || versions.some(({ body }) => body === version.body) : !refused?.length;
+    history ? history.includes(presentRevisionOf(entry, version.rev)) : !refused?.length;
   const earlier = (sides > 0 || saving.rev) && remembered.find((each) => isFrom(each, saving) && stands(each));
   if (!earlier) return saving;
   const given = JSON.parse(saving.wanted);

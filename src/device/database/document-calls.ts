@@ -7,7 +7,7 @@ import { DocumentWriteQueue } from '../../client/document-write-queue.ts';
 import { idAndRevisionOf } from '../../client/id-and-revision.ts';
 import { randomHex } from '../../client/random-ids.ts';
 import { attachmentUrlPath } from '../../client/url-paths.ts';
-import { deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
+import { deviceEntryLiveLeaves, findRevisionInDeviceEntry, presentRevisionOf } from '../core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
@@ -151,7 +151,7 @@ export function createDeviceDocumentCalls<Body extends object>(
     },
 
     async attach(document, name, content, options = {}) {
-      const { _id: id, _rev: base } = idAndRevisionOf(document);
+      const { _id: id, _rev } = idAndRevisionOf(document);
       checkDeviceDocumentId(id);
       checkDeviceCallOptions(options, 'type onProgress');
       attachmentUrlPath(id, name);
@@ -159,6 +159,7 @@ export function createDeviceDocumentCalls<Body extends object>(
         const blob = content instanceof Blob ? content : new Blob([content.slice()]);
         const stub = await replica.files.add(name, blob, options.type);
         const { rev } = await replica.changeEntry(id, (entry, context) => {
+          const base = presentRevisionOf(entry, _rev);
           const parents = parentRevisionsForEdit(entry, base);
           if (!parents) throw updateConflictError();
           const { attachments = [], body = '{}' } = findRevisionInDeviceEntry(entry, base) ?? {};

@@ -8,7 +8,7 @@ import type { Id } from '../../client/client-types.ts';
 import { randomHex } from '../../client/random-ids.ts';
 import { onAbort } from '../../client/waiting.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
-import { type DeviceDocumentEntry, findDescendantLeaf } from '../core/document-entry.ts';
+import { type DeviceDocumentEntry, findDescendantLeaf, presentRevisionOf } from '../core/document-entry.ts';
 import type { DraftSave, EarlierSave } from '../core/draft-saves.ts';
 import { onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
@@ -177,7 +177,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
     const entry = this.#replica.pages.entry(this.#id);
     const side = entry.refused?.find(({ rev }) => rev === this.#rev) ?? findDescendantLeaf(entry, this.#rev);
     const document = side && this.#database.documentOf(this.#id, side);
-    const last = this.#rev ?? this.#lastRev;
+    const last = presentRevisionOf(entry, this.#rev ?? this.#lastRev);
     this.isErased = last !== undefined && this.#isErased(entry, last);
     this.#lastRev = this.isErased ? undefined : last;
     this.#rev = side?.rev;

@@ -339,6 +339,8 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
       ...this.#components,
       user,
       database: this.name,
+      // Such edits cost their push another write, so those of a connected device do not count.
+      isOutOfTouch: () => this.#loopStatus.state !== 'synced',
       // A later call of `database` may give these.
       get resolver() {
         return options.resolver;

@@ -7,7 +7,12 @@ import type { RemovedSides } from '../../client/removal.ts';
 import { attachmentUrlPath } from '../../client/url-paths.ts';
 import type { AttachmentStub } from '../../document/document.ts';
 import { removedSyncedDocument } from '../../document/synced-document.ts';
-import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
+import {
+  type DeviceDocumentEntry,
+  deviceEntryLiveLeaves,
+  findRevisionInDeviceEntry,
+  presentRevisionOf,
+} from '../core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
 import { applyOwnEdit, changesNothing } from '../core/own-edits.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
@@ -70,12 +75,13 @@ export async function writeDeviceDocuments(
   await replica.change((pages, context) => {
     const changed = new Map<string, DeviceDocumentEntry>();
     outcomes = documents.map((document, at) => {
-      const { base, deleted, id, seenSidesOf, sides = 'one' } = document;
+      const { deleted, id, seenSidesOf, sides = 'one' } = document;
       let before: DeviceDocumentEntry =
         changed.get(id) ?? (document.isNew ? removedSyncedDocument(id) : pages.entry(id));
       // The counters of two first revisions add up. Those of two revisions that follow a deletion conflict.
       if (document.isCopy && context.rules && !before.history)
         before = applyDeviceEdit(before, { parents: [], body: '{}', deleted: true }, context).entry;
+      const base = presentRevisionOf(before, document.base);
       const live = deviceEntryLiveLeaves(before).map(({ rev }) => rev);
       // A program that deletes sides one by one may come to a side that its earlier write has taken along.
       const ender = deleted && before.versions.find(({ ends }) => ends?.some((rev) => rev === base));

@@ -39,6 +39,7 @@ export interface DeviceReplicaOptions {
   readonly database: string;
   readonly resolver?: DeviceSyncMetadata['rule'];
   readonly upgradedBodyOf?: DeviceWriteContext['upgradedBodyOf'];
+  readonly isOutOfTouch?: () => boolean;
   readonly author?: () => string | undefined;
   readonly onFault: (error: unknown) => void;
   /** Tells the other tabs. */
@@ -177,12 +178,13 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   /** @param told by a node, if the replica has not stored it yet */
   writeContext(told: Partial<DeviceSyncMetadata> = this.pages.facts): DeviceWriteContext {
     const { clockOffsetMs = 0, fields, isTimed } = told;
-    const { author, resolver = told.rule, upgradedBodyOf, user } = this.options;
+    const { author, isOutOfTouch, resolver = told.rule, upgradedBodyOf, user } = this.options;
     const rule = resolver === 'text' ? this.#textRule : resolver;
     return {
       digest: portableDigest128,
       rule,
       rules: fields,
+      isOutOfTouch: isOutOfTouch?.(),
       timeOf: ({ isOwn, madeMs, ms }) => madeMs ?? (isOwn ? ms && ms + clockOffsetMs : undefined),
       upgradedBodyOf,
       user: user ?? (author?.() || undefined),

@@ -6,7 +6,7 @@ import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '
 import { awaitsAnswerById } from '../core/document-entry.ts';
 import type { DeviceSyncMetadata } from '../core/pages.ts';
 import { fieldRulesFromPull, replicaChangeFromPull } from '../core/pulled-batch.ts';
-import type { DeviceSyncContext } from './sync-link.ts';
+import { type DeviceSyncContext, unfrozenOfferKeyPrefix } from './sync-link.ts';
 
 export interface PullProgress {
   /** No pull has come to its end since the tab was opened, the connection broke, or another node answered. */
@@ -80,10 +80,11 @@ async function store(
     [checkpoint, asked, length] = [undefined, asked - checkpointedCount, 0];
     await replica.change((pages) => {
       fits = pages.facts.position === position && !signal.aborted;
+      const mayRedo = !replica.options.storage.notes.get(unfrozenOfferKeyPrefix + replica.space);
       return fits
         ? replicaChangeFromPull(
             pages,
-            { ...pulled, isShared: Boolean(createIfNew), selectors },
+            { ...pulled, isShared: Boolean(createIfNew), mayRedo, selectors },
             replica.writeContext(pulled),
           )
         : undefined;

@@ -21,7 +21,7 @@ import { PushOutbox, unsentEditsFingerprint } from '../core/push-outbox.ts';
 import { RecentlyAcknowledgedPushes } from '../core/push-receipts.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import { buildPushRequestBody } from './push-body.ts';
-import type { DeviceSyncContext } from './sync-link.ts';
+import { type DeviceSyncContext, unfrozenOfferKeyPrefix } from './sync-link.ts';
 
 type Failed = PushRefusal & { readonly id: string; readonly rev?: string };
 type Decide = (pages: DeviceReplicaPageIndex, context: DeviceWriteContext) => DeviceReplicaChange;
@@ -60,9 +60,10 @@ export class UnsentEditPusher {
     const { outbox, receipts, receiver, unstored } = this;
     const { createIfNew, nodes, replica } = this.#link;
     const { url } = nodes;
-    if (url === undefined) return;
-    // Edits that a deleted shared database took are not for its successor.
     const { instance } = replica.pages.facts;
+    // Only the first pull tells whether the edits must be made again, under rules of fields. A full device cannot store it.
+    if (url === undefined || !(instance || replica.isFull)) return;
+    // Edits that a deleted shared database took are not for its successor.
     if (createIfNew && instance !== this.#instance) receipts.moveTo(receiver);
     this.#instance = instance;
     const resend = receipts.resend(receiver);
@@ -89,7 +90,9 @@ export class UnsentEditPusher {
     };
     // On a full device the offer leaves unfrozen. At worst the draft's next save then stands beside it, and not after it.
     // Under `fields` both would count, so the draft waits.
-    const isHeldBack = !chosen.flat().every(isFrozen) && !(await this.#store(freeze)) && replica.pages.facts.fields;
+    const isUnfrozen = !chosen.flat().every(isFrozen) && !(await this.#store(freeze));
+    const isHeldBack = isUnfrozen && replica.pages.facts.fields;
+    if (isUnfrozen && !isHeldBack) replica.options.storage.notes.set(unfrozenOfferKeyPrefix + replica.space, 'yes');
     if (isHeldBack) chosen = choose().map((entries) => entries.filter(isFrozen));
     const [foreground = [], background = []] = chosen.map((entries) =>
       entries.map(buildDocumentPushOffer).map((offer) => (hasMoved ? receipts.shortened(offer) : offer)),

@@ -26,3 +26,6 @@ export interface LazyLoadedSyncFunctions {
   readonly forbidden: typeof withdrawRefusedMerges;
   readonly missing_stub: typeof recoverFromLostAttachments;
 }
+
+/** Begins the key in `storage.notes` of a replica that was too full to record an offer. It never makes edits again under new rules. */
+export const unfrozenOfferKeyPrefix = 'offered ';
