@@ -26,8 +26,7 @@ import { limits } from '../config/config.ts';
 import type { PerUserConfigSection } from '../config/per-user-settings.ts';
 import type { Database } from '../database/database.ts';
 import type { ReplicationStrategyChoice } from '../database/model.ts';
-import { adminsOnlySecurity, databaseSettingsFromResolver } from '../database/settings.ts';
-import type { FieldRules } from '../document/merge/field-rules.ts';
+import { adminsOnlySecurity, type DatabaseSettings, databaseSettingsFromResolver } from '../database/settings.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import { DocumentIdLocks } from '../log/writes/document-id-locks.ts';
 import { forEachConcurrently } from '../runtime/bounded-concurrency.ts';
@@ -66,7 +65,7 @@ export interface UserDatabaseProvisionerContext extends UsersFeedBackgroundTaskC
   /** The usual settings of a strategy for the present members, and the `fields` of the template `userdb`. */
   readonly replicationOf: (strategy: string) => {
     readonly choice: ReplicationStrategyChoice;
-    readonly fields?: FieldRules | null | undefined;
+    readonly fields?: DatabaseSettings['fields'];
   };
 }
 

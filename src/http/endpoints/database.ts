@@ -32,7 +32,7 @@ import { forwardAdminRequestIfNotLeader, readForwardableBody } from './leader-re
 import { handleBeginStrategySwitch, strategySwitchStatusToJson } from './switching.ts';
 
 const settingsBodyLimits = { bytesMax: 65_536, depthMax: 8 };
-const turns = new WeakMap<Database, Semaphore>();
+const settingsLocks = new WeakMap<Database, Semaphore>();
 
 export async function handleCreateDatabase(exchange: HttpExchange): Promise<void> {
   const { cluster, databases, sharing } = exchange.services;
@@ -231,7 +231,7 @@ export async function handleSetReplicationSettings(exchange: HttpExchange, datab
   const { databases } = exchange.services;
   for (;;) {
     // A change of owners may take long, and writes no rule for conflicts.
-    const endTurn = ownJsonField(body, 'owners') === undefined ? await takeTurn(database) : undefined;
+    const unlock = ownJsonField(body, 'owners') === undefined ? await lockSettings(database) : undefined;
     const basis = databases.replication(database.name);
     try {
       return await changeReplication(exchange, database, body);
@@ -240,15 +240,15 @@ export async function handleSetReplicationSettings(exchange: HttpExchange, datab
       const isConflict = error instanceof TercetError && error.code === 'conflict';
       if (!isConflict || databases.replication(database.name) === basis) throw error;
     } finally {
-      endTurn?.();
+      unlock?.();
     }
   }
 }
 
 /** A change writes the resolver and `fields` together, so it must read them after the change before it. */
-function takeTurn(database: Database): Promise<() => void> {
-  if (!turns.has(database)) turns.set(database, new Semaphore(1));
-  return turns.get(database)!.acquire(1);
+function lockSettings(database: Database): Promise<() => void> {
+  if (!settingsLocks.has(database)) settingsLocks.set(database, new Semaphore(1));
+  return settingsLocks.get(database)!.acquire(1);
 }
 
 async function changeReplication(exchange: HttpExchange, database: Database, body: JsonObject): Promise<void> {
