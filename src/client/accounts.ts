@@ -2,15 +2,12 @@
  * Sign-up, change of password and deletion of an account in `_users`, for the HTTP client and the browser device. Each
  * request may be repeated at another node. A repeat of a request that was done is refused, so the password that works
  * afterwards tells what happened.
- *
- * A device loads this file on demand. It imports no code, because each shared file would become a download of its own.
  */
 
-import type { RequestError } from './client-errors.ts';
+import { RequestError } from './client-errors.ts';
+import { basicAuthorization } from './wire.ts';
 
 export interface UserAccountHttpTransport {
-  /** The `authorization` of Basic authentication. */
-  basic(name: string, password: string): string;
   /** The credentials with which the caller signs its requests. They get a new password. */
   readonly credentials?: { readonly name: string; password: string } | undefined;
   /** Reads a document of `_users`, or writes `body` there. `authorization` replaces the caller's credentials and cookie. */
@@ -27,7 +24,7 @@ export async function createAccount(
   try {
     await transport.request(userDocumentPath(name), authorization, { type: 'user', name, password, roles: [] });
   } catch (failure) {
-    if (!isRefusal(failure)) throw failure;
+    if (!(failure instanceof RequestError)) throw failure;
     const { reason, status, writeOutcome } = failure;
     if (writeOutcome === 'unknown' && (await isPasswordValid(transport, name, password))) return;
     if (status === 409) throw withReason(failure, `The name "${name}" is taken.`);
@@ -58,7 +55,8 @@ async function updateUserDocument(
   change: (user: { _rev: string }) => object,
   isDone: () => Promise<boolean>,
 ): Promise<void> {
-  const request = (body?: object) => transport.request(userDocumentPath(name), transport.basic(name, password), body);
+  const request = (body?: object) =>
+    transport.request(userDocumentPath(name), basicAuthorization(name, password), body);
   const body = change(await request());
   try {
     // Only a node that demands `old_password` gets it, because CouchDB would store it.
@@ -66,22 +64,18 @@ async function updateUserDocument(
       error?.status === 403 ? request({ ...body, old_password: password }) : Promise.reject(error),
     );
   } catch (error) {
-    if (!(isRefusal(error) && error.writeOutcome === 'unknown' && (await isDone()))) throw error;
+    if (!(error instanceof RequestError && error.writeOutcome === 'unknown' && (await isDone()))) throw error;
   }
 }
 
 /** Whether the password opens the account. It is asked after a write with an unknown outcome, which a failure leaves unknown. */
 async function isPasswordValid(transport: UserAccountHttpTransport, name: string, password: string): Promise<boolean> {
   try {
-    return Boolean(await transport.request(userDocumentPath(name), transport.basic(name, password)));
+    return Boolean(await transport.request(userDocumentPath(name), basicAuthorization(name, password)));
   } catch (error) {
-    if (isRefusal(error) && error.status === 401) return false;
+    if (error instanceof RequestError && error.status === 401) return false;
     throw Object.assign(error as Error, { writeOutcome: 'unknown' });
   }
-}
-
-function isRefusal(error: unknown): error is RequestError {
-  return (error as Error | undefined)?.name === 'RequestError';
 }
 
 function withReason(refusal: RequestError, reason: string): RequestError {

@@ -22,7 +22,7 @@ import { catchHandlerForStatus, fetchOwnUserName, redeemInvitation } from './sha
 import type { SharedDatabase } from './sharing-types.ts';
 import type { SwitchOptions, SwitchPlan } from './switch-types.ts';
 import { waitForStrategySwitch } from './wait-for-switch.ts';
-import { basicAuthorization, isInBrowser } from './wire.ts';
+import { isInBrowser } from './wire.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is an entry of the package, which must name what callers need.
 export { ExactNumber } from '../document/json/exact-number.ts';
@@ -286,7 +286,6 @@ export class TercetClient {
     checkCallOptions(call);
     const left = this.#calls.startDeadline(call);
     return {
-      basic: basicAuthorization,
       credentials: this.#calls.options.credentials,
       request: (path, authorization, body) =>
         this.#calls.json({

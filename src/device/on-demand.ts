@@ -2,12 +2,14 @@
 
 import { withdrawRefusedMerges } from './core/refused-merges.ts';
 import { retryRefusedEdit } from './core/retry-refused.ts';
+import { createDeviceAccountCalls } from './database/account-calls.ts';
 import { followDeviceChanges } from './database/changes.ts';
 import { compileDeviceQuery } from './database/compiled-query.ts';
 import { followDeviceConflicts, resolvingWriteOf } from './database/conflicts.ts';
 import { importPouchDbRevisions } from './database/foreign-revisions.ts';
 import type { LazyLoadedDeviceFunctions } from './database/open-device-database.ts';
 import { DeviceSharingManager } from './database/sharing.ts';
+import { createAttachmentPrefetcher, downloadAttachmentContent } from './sync/attachment-downloads.ts';
 import { recoverFromLostAttachments } from './sync/lost-attachments.ts';
 import { createMissingDatabase } from './sync/missing-database.ts';
 
@@ -16,6 +18,7 @@ import { createMissingDatabase } from './sync/missing-database.ts';
 export { openDevice } from './device.ts';
 
 export const lazyDeviceFunctions: LazyLoadedDeviceFunctions = {
+  accounts: createDeviceAccountCalls,
   adopt: importPouchDbRevisions,
   changes: followDeviceChanges,
   conflicts: followDeviceConflicts,
@@ -23,6 +26,8 @@ export const lazyDeviceFunctions: LazyLoadedDeviceFunctions = {
   retry: retryRefusedEdit,
   settle: resolvingWriteOf,
   Sharing: DeviceSharingManager,
+  download: downloadAttachmentContent,
+  prefetcher: createAttachmentPrefetcher,
   not_found: createMissingDatabase,
   forbidden: withdrawRefusedMerges,
   missing_stub: recoverFromLostAttachments,

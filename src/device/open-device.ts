@@ -1,6 +1,5 @@
 /** The object that an app gets from `openDevice`: it opens the browser's offline databases, and signs in and out. */
 
-import type { UserAccountHttpTransport } from '../client/accounts.ts';
 import { invalidCallError } from '../client/client-errors.ts';
 import type { Call } from '../client/client-types.ts';
 import { checkSelectorIsJson } from '../client/json-checks.ts';
@@ -8,7 +7,6 @@ import { refuseMisplacedOptions } from '../client/options.ts';
 import { randomHex } from '../client/random-ids.ts';
 import { newSharedDatabaseName, parseSharedDatabaseName } from '../client/shared-database-names.ts';
 import type { SharedDatabase } from '../client/sharing-types.ts';
-import { basicAuthorization } from '../client/wire.ts';
 import { viewForOptions } from './database/database-views.ts';
 import { createDeviceDatabase } from './database/device-database.ts';
 import {
@@ -33,14 +31,11 @@ const userKey = 'user';
 /** Only a node can take the cookie away, so a sign-out without a network has to be finished later. */
 const pendingSignOutKey = 'leaving';
 const sessionMs = 3_000;
-/** These calls are rare and need a network, so a page loads them on demand. */
-const accounts = () => import('../client/accounts.ts');
 const lazyDeviceFunctions = async () => (await import('./on-demand.ts')).lazyDeviceFunctions;
 
 export class BrowserDevice extends SimpleEventEmitter implements Device {
   readonly key = randomHex();
   readonly #components: DeviceComponents;
-  readonly #accountTransport: UserAccountHttpTransport;
   readonly #opened: DeviceComponents['opened'] = new Set();
   readonly #open = new AbortController();
   #signingOut = Promise.resolve();
@@ -76,13 +71,9 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       onFault,
       onWritten,
       onDemand: lazyDeviceFunctions,
+      loadMerges: () => import('./on-demand-merges.ts'),
+      loadTexts: () => import('./on-demand-texts.ts'),
       sharing,
-    };
-    this.#accountTransport = {
-      basic: basicAuthorization,
-      credentials: options.credentials,
-      request: (path, authorization, body) =>
-        nodes.json(`/_users${path}`, { authorization, ...(body && { method: 'PUT', body }) }),
     };
     nodes.user = user ?? storage.notes.get(userKey);
     tabs.subscribe((message) => message.kind === 'session' && this.#switchUser(user ?? message.user));
@@ -168,21 +159,17 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
 
   async signUp(name: string, password: string): Promise<void> {
     this.#checkSignInArguments(name);
-    await (await accounts()).createAccount(this.#accountTransport, name, password);
-    await this.signIn(name, password);
+    await (await this.#accounts()).signUp(name, password);
   }
 
   async changePassword(name: string, password: string, newPassword: string): Promise<void> {
-    await (await accounts()).changePassword(this.#accountTransport, name, { password, newPassword });
-    if (name === this.user) await this.signIn(name, newPassword);
+    await (await this.#accounts()).changePassword(name, password, newPassword);
   }
 
   async deleteAccount(name?: string, password?: string): Promise<void> {
     const { user } = this;
     this.#checkSignInArguments(name);
-    if (name === undefined) await (await this.#components.sharing()).leaveAll();
-    else await (await accounts()).deleteAccount(this.#accountTransport, name, password!);
-    if ((name ?? user) === this.user) await this.signOut();
+    await (await this.#accounts()).deleteAccount(user, name, password);
   }
 
   async request(path: string, init?: RequestInit): Promise<Response> {
@@ -195,6 +182,10 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     this.#open.abort();
     for (const database of this.#opened) database.close();
     this.#components.tabs.close();
+  }
+
+  async #accounts() {
+    return (await lazyDeviceFunctions()).accounts(this, this.#components);
   }
 
   #keepOpen(database: OpenedDeviceDatabase<unknown>): void {

@@ -11,6 +11,7 @@ import type { RevisionId } from '../../document/graph/revision.ts';
 import { isLeafRevision } from '../../document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import type { MultiParentRevision } from '../../document/merge/conflict-resolution.ts';
+import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
 import {
   type DeviceDocumentEntry,
@@ -19,7 +20,8 @@ import {
   findRevisionInDeviceEntry,
   liveLeavesKeyOf,
 } from './document-entry.ts';
-import { addUnsentRevision, decodeUtf8, deviceHistoryReaderOf, toResolvableLeaf } from './edits.ts';
+import { addUnsentRevision, decodeUtf8 } from './edits.ts';
+import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
 
 export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
   const { digest, merger, rule } = context;
@@ -44,7 +46,11 @@ export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: Devic
     return addUnsentRevision(before, merge.revision, { ...merge, body: decodeUtf8(body) }, context, more);
   };
   for (const some of rule === 'merge' || sides.length < 2 ? [sides] : rule.candidateSideSetsToMerge(sides)) {
-    const resolution = merger.mergeLeaves({ rule, history, leaves: [...some.map(toResolvableLeaf), ...tombstones] });
+    const resolution = mergeConflictingLeaves({
+      rule,
+      history,
+      leaves: [...some.map(toResolvableLeaf), ...tombstones],
+    });
     let next = resolution.kind === 'ended' ? resolution.revisions.reduce(end, entry) : entry;
     if (resolution.kind === 'merged') next = [resolution.revision, ...(resolution.further ?? [])].reduce(add, entry);
     if (next !== entry) return resolveDeviceConflict(next, context);

@@ -167,6 +167,10 @@ export function findDescendantLeaf(
   return choice.find(({ isOwn }) => isOwn) ?? choice[0];
 }
 
+export function mergeSidesByRule(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
+  return context.merger?.resolveConflict(entry, context) ?? entry;
+}
+
 export function hasUnsentRevisions(entry: DeviceDocumentEntry): boolean {
   return Boolean(entry.unsent?.length);
 }

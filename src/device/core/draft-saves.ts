@@ -23,6 +23,7 @@ import {
   type DeviceWriteContext,
   findDescendantLeaf,
   findRevisionInDeviceEntry,
+  mergeSidesByRule,
   presentRevisionOf,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
@@ -77,12 +78,7 @@ export function applyDraftSaveToDeviceEntry(
   const isMerged = plainBody(version?.body) !== plainBody(saving.wanted);
   const others = saves.filter(([draft]) => draft !== step?.[0]);
   const counted = step ? { ...entry, saves: [step, ...others].slice(0, draftsMax) } : entry;
-  return {
-    entry: context.merger?.resolveConflict(counted, context) ?? counted,
-    rev,
-    isMerged,
-    version,
-  };
+  return { entry: mergeSidesByRule(counted, context), rev, isMerged, version };
 }
 
 /** Under `fields`, the save of a refused edit follows that edit, and not its base. */

@@ -6,15 +6,12 @@ import {
   buildRevisionGraph,
   findRevisionGraphNode,
   isLeafRevision,
-  type RevisionGraph,
   unionRevisionGraphs,
 } from '../../document/graph/revision-graph.ts';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import type { ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
 import { revisionDigestUnderRules } from '../../document/merge/field-rule-flags.ts';
-import type { DocumentHistoryReader } from '../../document/merge/traced-field-versions.ts';
-import { parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
+import { parseRevisionHistory } from '../../document/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,
@@ -101,35 +98,8 @@ export function addUnsentRevision(
   const mayBeRedone = isOutOfTouch && !rules && !ofMerge && !deleted && parents.length < 2;
   const unoffered = mayBeRedone ? (findRevisionInDeviceEntry(entry, parents[0])?.unoffered ?? 0) + 1 : undefined;
   const version = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll, formerRev, unoffered };
-  const history = deviceHistoryReaderOf({ ...entry, versions: [...entry.versions, version] }, graph, context);
-  // Only an edit with several parents has an id that another device may make, too.
-  const author = { ...context, replaces: made.replaces, isRepeatable: parents.length > 1 };
-  const added = ofMerge ?? { marks: rule && context.merger?.fieldVersionsOf(history, rev, author) };
+  const grown = { ...entry, versions: [...entry.versions, version] };
+  const added = ofMerge ?? { marks: rule && context.merger?.fieldVersionsOf(grown, graph, [rev, made], context) };
   const versions = [...entry.versions, { ...version, ...added, isMerge: ofMerge && true }];
   return replaceDeviceEntryGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);
-}
-
-export function deviceHistoryReaderOf(
-  entry: DeviceDocumentEntry,
-  graph: RevisionGraph,
-  { digest, rules, timeOf }: Pick<DeviceWriteContext, 'digest' | 'rules' | 'timeOf'>,
-): DocumentHistoryReader {
-  const ofVersion =
-    <Part>(read: ((version: DeviceDocumentVersion) => Part) | undefined) =>
-    (revision: RevisionId) => {
-      const version = findRevisionInDeviceEntry(entry, revision);
-      return version && read?.(version);
-    };
-  return {
-    graph,
-    digest,
-    rules,
-    contentOf: ofVersion(toResolvableLeaf),
-    fieldVersionsOf: ofVersion(({ marks }) => marks),
-    timeOf: ofVersion(timeOf),
-  };
-}
-
-export function toResolvableLeaf({ attachments = [], body, rev }: SyncedRevision): ResolvableLeaf {
-  return { revision: rev, deleted: false, body: encodeUtf8(body), attachments, stamp: undefined };
 }

@@ -1,13 +1,15 @@
 /** Bundles the field-by-field merge code, which the browser replica (`DeviceReplica`) loads only when it needs it. */
 
 import type { RevisionId } from '../../document/graph/revision.ts';
+import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { FieldWriteIdAllocator } from '../../document/merge/edit-field-versions.ts';
 import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
 import { fieldVersionsForLocalEdit } from '../../document/merge/recorded-field-versions.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
-import type { DeviceWriteContext } from './document-entry.ts';
-import { decodeUtf8, deviceHistoryReaderOf, toResolvableLeaf } from './edits.ts';
+import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
+import { type DeviceEdit, decodeUtf8 } from './edits.ts';
+import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
 import { findOverwrittenSides, seenWithOwnValues, withValuesOf } from './own-values.ts';
 import { continueEarlierSave, rememberSave } from './repeated-saves.ts';
 import { redoUnruledEdits } from './unruled-edits.ts';
@@ -21,8 +23,13 @@ export interface FieldMerger {
   readonly rememberSave: typeof rememberSave;
   readonly mergeSave: typeof mergeSave;
   readonly resolveConflict: typeof resolveDeviceConflict;
-  readonly mergeLeaves: typeof mergeConflictingLeaves;
-  readonly fieldVersionsOf: typeof fieldVersionsForLocalEdit;
+  /** The entry and the graph have the new revision already. */
+  fieldVersionsOf(
+    entry: DeviceDocumentEntry,
+    graph: RevisionGraph,
+    made: readonly [RevisionId, DeviceEdit],
+    context: DeviceWriteContext,
+  ): string | undefined;
 }
 
 /** @param writer differs between all tabs and devices. Without one, the field versions have no runs. */
@@ -37,8 +44,11 @@ export function createFieldMerger(writer?: string): FieldMerger {
     rememberSave,
     mergeSave,
     resolveConflict: resolveDeviceConflict,
-    mergeLeaves: mergeConflictingLeaves,
-    fieldVersionsOf: (history, revision, author) => fieldVersionsForLocalEdit(history, revision, { ...author, runs }),
+    fieldVersionsOf(entry, graph, [revision, { parents, replaces }], context) {
+      // Only an edit with several parents has an id that another device may make, too.
+      const author = { digest: context.digest, runs, replaces, isRepeatable: parents.length > 1 };
+      return fieldVersionsForLocalEdit(deviceHistoryReaderOf(entry, graph, context), revision, author);
+    },
   };
 }
 

@@ -12,9 +12,9 @@ import {
   clearDeviceEntryRevisions,
   type DeviceDocumentEntry,
   type DeviceWriteContext,
-  deviceEntryLiveLeaves,
   flagDeviceEntryUnconfirmed,
   hasUnsentRevisions,
+  liveLeavesKeyOf,
   neverAcknowledgedRevisions,
 } from './document-entry.ts';
 import { reconcileLostRevisions } from './lost-revisions.ts';
@@ -134,8 +134,7 @@ function applyFeedDocument(
       return flagDeviceEntryUnconfirmed(entry);
   }
   const next = applyPulledDocument(entry, document, context);
-  const sidesOf = (each: DeviceDocumentEntry) => String(deviceEntryLiveLeaves(each).map(({ rev }) => rev));
-  if (next.isStale || (!hasUnsentRevisions(next) && sidesOf(next) !== sidesOf(document)))
+  if (next.isStale || (!hasUnsentRevisions(next) && liveLeavesKeyOf(next) !== liveLeavesKeyOf(document)))
     return { ...next, isStale: true };
   return next.comparison === comparison ? next : { ...next, comparison };
 }

@@ -26,6 +26,7 @@ import {
   type DeviceWriteContext,
   findRevisionInDeviceEntry,
   hasUnsentRevisions,
+  mergeSidesByRule,
   presentRevisionOf,
   type RefusedDocumentVersion,
   replaceDeviceEntryGraph,
@@ -61,8 +62,7 @@ export function applyPulledDocument(
   };
   const known = replaceDeviceEntryGraph(next, purgeLeafRevisions(joined, outOfReach));
   const isOver = known.sides < 2 && pulled.sides < 2 && unknownThere.length === 0 && !hasUnsentRevisions(known);
-  const joinedEntry = isOver ? { ...known, isParty: undefined } : known;
-  return context.merger?.resolveConflict(joinedEntry, context) ?? joinedEntry;
+  return mergeSidesByRule(isOver ? { ...known, isParty: undefined } : known, context);
 }
 
 /** The generations that the node has forgotten. An old leaf that it does not name is among the winner's ancestors. */

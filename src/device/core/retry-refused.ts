@@ -3,8 +3,7 @@
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
-import { resolveDeviceConflict } from './conflict-resolution.ts';
-import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
+import { type DeviceDocumentEntry, type DeviceWriteContext, mergeSidesByRule } from './document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from './edits.ts';
 import { mergeDeviceDocumentEntries, reinstateRefusedEdit } from './pulled-documents.ts';
 import { dismissRefusedEdit } from './push-offers.ts';
@@ -22,14 +21,14 @@ export function retryRefusedEdit(
   if (history) {
     const versions = [{ ...version, isOwn: true, isLost: true }];
     const lost = { id: entry.id, history, sides: 0, versions, unsent: [rev] };
-    return resolveDeviceConflict(mergeDeviceDocumentEntries(rest, lost), context);
+    return mergeSidesByRule(mergeDeviceDocumentEntries(rest, lost), context);
   }
   const parents = parentsOfRetry(rest, base);
   const again =
     path && parents[0] === base
       ? applyDeviceEdit(reinstateRefusedEdit(rest, refused), { ...refused, parents: [rev] }, context)
       : applyDeviceEdit(rest, { ...refused, parents }, context);
-  return resolveDeviceConflict(again.entry, context);
+  return mergeSidesByRule(again.entry, context);
 }
 
 /** A node refuses an edit from before the history that it keeps of a deleted document, so such an edit follows the deletion. */

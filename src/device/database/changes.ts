@@ -16,8 +16,8 @@ export async function* followDeviceChanges<Body>(
 ): AsyncIterable<Change<Body>> {
   checkCallOptions(options, feedCallOptionNames);
   const { checkpoint, includeDocuments, live, selector, signal } = options;
-  const matches = await compileDeviceSelector(selector);
-  const isInView = await compileDeviceSelector(ofView);
+  const matches = compileDeviceSelector(selector);
+  const isInView = compileDeviceSelector(ofView);
   const replica = await database.loaded();
   const { notes } = replica.options.storage;
   const key = `checkpoint ${replica.space}${checkpoint}`;

@@ -8,6 +8,7 @@ import { isJsonObject } from '../../document/json/json-values.ts';
 import { compareCodeUnits } from '../../query/code-units.ts';
 import { compareCollated } from '../../query/collation.ts';
 import { compileSelectorCondition, type DocumentMatcher } from '../../query/conditions.ts';
+import { compileRegex } from '../../query/regex.ts';
 import { rethrowAsRequestError } from './input-checks.ts';
 
 /** The values by which a document is sorted. The last one is its id. */
@@ -19,21 +20,19 @@ export interface CompiledDeviceQuery {
   keyOf(document: { readonly _id: string }): QuerySortKey | undefined;
 }
 
-export async function compileDeviceSelector(selector: object = {}): Promise<DocumentMatcher> {
+export function compileDeviceSelector(selector: object = {}): DocumentMatcher {
   if (!isJsonObject(selector)) throw invalidCallError('Selector error: expected a JSON object');
   checkSelectorIsJson(selector);
   // As on the way to a node, dates become texts and undefined fields vanish.
   const text = JSON.stringify(selector);
-  const regex = text.includes('"$regex"') ? await import('../../query/regex.ts') : undefined;
-  const compileRegex = (pattern: string) => regex!.compileRegex(pattern);
   return rethrowAsRequestError(() =>
     compileSelectorCondition(JSON.parse(text), { path: [], negated: false, compileRegex }),
   );
 }
 
-export async function compileDeviceQuery<Body>(query: Query<Body>, ofView?: object): Promise<CompiledDeviceQuery> {
-  const isInView = await compileDeviceSelector(ofView);
-  const matches = await compileDeviceSelector(query.selector);
+export function compileDeviceQuery<Body>(query: Query<Body>, ofView?: object): CompiledDeviceQuery {
+  const isInView = compileDeviceSelector(ofView);
+  const matches = compileDeviceSelector(query.selector);
   const { compare, keyOf } = rethrowAsRequestError(() => compileOrder(query));
   return { compare, keyOf: (document) => (isInView(document) && matches(document) ? keyOf(document) : undefined) };
 }

@@ -18,7 +18,7 @@ export async function* followDeviceConflicts<Body>(
   call: Call,
   ofView: object | undefined,
 ): AsyncIterable<readonly Conflict<Body>[]> {
-  const matches = await compileDeviceSelector(ofView);
+  const matches = compileDeviceSelector(ofView);
   const isInView = (entry: DeviceDocumentEntry) =>
     !ofView || deviceEntryLiveLeaves(entry).some((side) => matches(database.documentOf(entry.id, side)));
   let previous: Map<DeviceDocumentEntry, Conflict<Body>> | undefined;

@@ -12,7 +12,7 @@ import { unsentEditsFingerprint } from '../core/push-outbox.ts';
 import type { retryRefusedEdit } from '../core/retry-refused.ts';
 import { onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
-import type { DatabaseOptions, Refused, SyncStatus } from '../ports/device-types.ts';
+import type { DatabaseOptions, DeviceOptions, Refused, SyncStatus } from '../ports/device-types.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
 import { clearDeviceReplica, transferAnonymousEdits } from '../storage/signed-in-user.ts';
@@ -20,6 +20,7 @@ import type { DeviceHttpClient } from '../sync/device-http-client.ts';
 import type { DeviceSyncContext, LazyLoadedSyncFunctions } from '../sync/sync-link.ts';
 import { notSignedInFailure, type SyncLoopStatus, startSyncLoop } from '../sync/sync-loop.ts';
 import type { BrowserTabCoordinator } from '../sync/tab-coordinator.ts';
+import type { createDeviceAccountCalls } from './account-calls.ts';
 import type { followDeviceChanges } from './changes.ts';
 import type { compileDeviceQuery } from './compiled-query.ts';
 import type { followDeviceConflicts, resolvingWriteOf } from './conflicts.ts';
@@ -31,7 +32,9 @@ import { claimAnonymousDatabase, createPendingDatabaseOnServer, databaseNameAfte
 import type { DeviceSharingManager } from './sharing.ts';
 
 /** The parts that all databases of a device share. */
-export interface DeviceComponents extends Omit<DeviceReplicaOptions, 'database' | 'user'> {
+export interface DeviceComponents
+  extends Omit<DeviceReplicaOptions, 'database' | 'user'>,
+    Pick<DeviceOptions, 'credentials'> {
   readonly nodes: DeviceHttpClient;
   readonly tabs: BrowserTabCoordinator;
   /** The open databases of this tab. */
@@ -42,6 +45,7 @@ export interface DeviceComponents extends Omit<DeviceReplicaOptions, 'database' 
 
 /** See on-demand.ts. The keys name the calls that need the code. They are short, because the first download has them. */
 export interface LazyLoadedDeviceFunctions extends LazyLoadedSyncFunctions {
+  readonly accounts: typeof createDeviceAccountCalls;
   readonly adopt: typeof importPouchDbRevisions;
   readonly changes: typeof followDeviceChanges;
   readonly conflicts: typeof followDeviceConflicts;

@@ -35,7 +35,7 @@ export async function* listDeviceDocuments<Body>(
   checkCallOptions(options, listCallOptionNames);
   const { descending, endKey, inclusiveEnd = true, limit, skip, startKey } = options;
   const compare = (a: string, b: string) => (descending ? -1 : 1) * compareCodeUnits(a, b);
-  const view = ofView && (await (await database.onDemand()).query({}, ofView));
+  const view = ofView && (await database.onDemand()).query({}, ofView);
   const entries = [...(await database.loaded()).pages.entries.values()].filter(
     ({ id, sides, versions }) =>
       sides > 0 &&
@@ -98,7 +98,7 @@ async function* matchingRows<Body>(
 ): AsyncIterable<readonly Row<Body>[]> {
   refuseMisplacedOptions(query, 'selector sort limit after');
   const isPlain = !ofView && query.selector === undefined && !query.sort && !query.after;
-  const { compare, keyOf } = isPlain ? byId : await (await database.onDemand()).query(query, ofView);
+  const { compare, keyOf } = isPlain ? byId : (await database.onDemand()).query(query, ofView);
   const present = new Map<string, Row<Body>>();
   const outdated = new Set<Row<Body>>();
   const added: Row<Body>[] = [];

@@ -14,7 +14,7 @@ import {
   hasUnsentOrRefusedEdits,
 } from '../core/document-entry.ts';
 import { applyDraftSaveToDeviceEntry, type DraftSave } from '../core/draft-saves.ts';
-import type { FieldMerger } from '../core/field-merger.ts';
+import type { createFieldMerger, FieldMerger } from '../core/field-merger.ts';
 import {
   type DevicePageWriteWithEntries,
   type DeviceReplicaChange,
@@ -33,6 +33,10 @@ import {
 } from '../ports/storage.ts';
 import { DeviceAttachmentStore } from './attachment-store.ts';
 
+interface MergeCode {
+  readonly createFieldMerger: typeof createFieldMerger;
+}
+
 export interface DeviceReplicaOptions {
   readonly storage: DeviceStorage;
   readonly user: string | undefined;
@@ -41,6 +45,8 @@ export interface DeviceReplicaOptions {
   readonly upgradedBodyOf?: DeviceWriteContext['upgradedBodyOf'];
   readonly isOutOfTouch?: () => boolean;
   readonly author?: () => string | undefined;
+  readonly loadMerges: () => Promise<MergeCode>;
+  readonly loadTexts: () => Promise<MergeCode & { readonly textMergeFunctions: TextMergeFunctions }>;
   readonly onFault: (error: unknown) => void;
   /** Tells the other tabs. */
   readonly onWritten: (space: string) => void;
@@ -164,13 +170,13 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
 
   /** Loads the code that the rule needs. While that fails, edits are stored without field versions and as plain texts, and the nodes merge them. */
   async loadRule(ofDatabase = this.pages.facts.rule): Promise<void> {
-    const { onFault, resolver = ofDatabase } = this.options;
+    const { loadMerges, loadTexts, onFault, resolver = ofDatabase } = this.options;
     if (!this.#textRule && resolver === 'text')
-      await import('../core/text-merger.ts').then(({ createTextMerger }) => {
-        [this.#merger, this.#textRule] = createTextMerger(randomHex(16));
+      await loadTexts().then(({ createFieldMerger, textMergeFunctions }) => {
+        [this.#merger, this.#textRule] = [createFieldMerger(randomHex(16)), textMergeFunctions];
       }, onFault);
     if (!this.#merger && (resolver || this.#hasSaves))
-      await import('../core/field-merger.ts').then(({ createFieldMerger }) => {
+      await loadMerges().then(({ createFieldMerger }) => {
         this.#merger ??= createFieldMerger(randomHex(16));
       }, onFault);
   }

@@ -3,6 +3,7 @@
 import type { withdrawRefusedMerges } from '../core/refused-merges.ts';
 import type { DatabaseOptions } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
+import type { createAttachmentPrefetcher, downloadAttachmentContent } from './attachment-downloads.ts';
 import type { DeviceHttpClient } from './device-http-client.ts';
 import type { recoverFromLostAttachments } from './lost-attachments.ts';
 import type { createMissingDatabase } from './missing-database.ts';
@@ -20,8 +21,10 @@ export interface DeviceSyncContext extends Pick<DatabaseOptions<unknown>, 'attac
   readonly onDemand: () => Promise<LazyLoadedSyncFunctions>;
 }
 
-/** The key is the error of a node that calls for the code. */
+/** The last three keys are the errors of a node that call for the code. */
 export interface LazyLoadedSyncFunctions {
+  readonly download: typeof downloadAttachmentContent;
+  readonly prefetcher: typeof createAttachmentPrefetcher;
   readonly not_found: typeof createMissingDatabase;
   readonly forbidden: typeof withdrawRefusedMerges;
   readonly missing_stub: typeof recoverFromLostAttachments;

@@ -14,7 +14,6 @@ import {
 import { onWindowEvents } from '../ports/browser.ts';
 import type { Delayed, SyncState } from '../ports/device-types.ts';
 import { StorageFullError } from '../ports/storage.ts';
-import { createAttachmentPrefetcher } from './attachment-contents.ts';
 import { type PullProgress, pullDocumentsIntoDevice } from './pulling.ts';
 import { UnsentEditPusher } from './pushing.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
@@ -43,7 +42,7 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
   const { database, onFault } = replica.options;
   const pusher = new UnsentEditPusher(link, afterRequest);
   const { outbox, receipts } = pusher;
-  const fetchContents = createAttachmentPrefetcher(link);
+  let fetchContents: (() => Promise<void>) | undefined;
   let fetching = Promise.resolve();
   let schedule = initialSyncSchedule;
   let isBehind = true;
@@ -116,8 +115,13 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
     if (isBehind) return void requestPull();
     const { lag } = progress;
     progress = { isResumed: false };
-    if (link.attachments) fetching = fetching.then(fetchContents).catch(onFault);
+    if (link.attachments) fetching = fetching.then(prefetch).catch(onFault);
     return lag ? { state: 'syncing', reason: lag, status: 503, error: 'service_unavailable' } : undefined;
+  }
+
+  async function prefetch(): Promise<void> {
+    fetchContents ??= (await link.onDemand()).prefetcher(link);
+    await fetchContents();
   }
 
   /** Only a pull tells whether a request has failed because no node answers. */

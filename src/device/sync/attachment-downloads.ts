@@ -1,0 +1,55 @@
+/** Fetches attachments from a node into the browser replica's cache, for attachment-contents.ts and the option `attachments`. */
+
+import { readAttachmentDownload } from '../../client/attachment-transfers.ts';
+import { RequestError, undefinedIfNotFound } from '../../client/client-errors.ts';
+import type { Transfer } from '../../client/client-types.ts';
+import { attachmentUrlPath } from '../../client/url-paths.ts';
+import type { AttachmentStub } from '../../document/document.ts';
+import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
+import { attachmentCacheBytesMax, sha256OfBlob } from '../storage/attachment-store.ts';
+import { loadAttachmentContent } from './attachment-contents.ts';
+import type { DeviceSyncContext } from './sync-link.ts';
+
+/** @throws RequestError 404 when the node lacks the content */
+export async function downloadAttachmentContent(
+  link: DeviceSyncContext,
+  id: string,
+  { blob, name }: AttachmentStub,
+  transfer: Transfer,
+): Promise<Blob> {
+  const { nodes, path, replica } = link;
+  const { beforeDeletion = [], versions } = replica.pages.entry(id);
+  const holders = [versions, beforeDeletion]
+    .flat()
+    .filter(({ attachments }) => attachments?.some((stub) => stub.blob === blob));
+  const request = { signal: transfer.signal ?? link.signal, silenceMs: transfer.deadlineMs };
+  // The node may lack these revisions or have compacted them. Its winner then often has the same content.
+  for (const query of [...holders.map(({ rev }) => `?rev=${rev}`), '']) {
+    const content = await undefinedIfNotFound(
+      nodes.send(`${path}/${attachmentUrlPath(id, name)}${query}`, request, (chunks, response) =>
+        readAttachmentDownload(chunks, response, transfer),
+      ),
+    );
+    if (!content || (await sha256OfBlob(content)) !== blob) continue;
+    if (!link.signal.aborted) await replica.files.keep(blob, content).catch(replica.options.onFault);
+    return content;
+  }
+  throw new RequestError(404, 'not_found', `The node lacks the content of "${name}".`, 'did_not_happen');
+}
+
+/** A function that fetches the attachments of all documents that have changed since its last call, as far as they fit. */
+export function createAttachmentPrefetcher(link: DeviceSyncContext): () => Promise<void> {
+  const seen = new Set<string>();
+  let [bytes, through] = [0, 0];
+  return async () => {
+    const { entries, facts } = link.replica.pages;
+    for (const entry of facts.sequence === through ? [] : entries.values())
+      for (const stub of deviceEntryLiveLeaves(entry)[0]?.attachments ?? []) {
+        if (seen.has(stub.blob) || bytes + stub.length > attachmentCacheBytesMax) continue;
+        await undefinedIfNotFound(loadAttachmentContent(link, entry.id, stub));
+        seen.add(stub.blob);
+        bytes += stub.length;
+      }
+    through = facts.sequence;
+  };
+}
