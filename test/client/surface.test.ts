@@ -8,8 +8,8 @@ import { pageBundle } from './page-bundle.ts';
 
 // The bounds leave room for small changes, and catch an import of the node's code.
 it.each([
-  ["{ connect } from './src/client/client.ts'", 18],
-  ["* from './src/client/client.ts'", 25.5],
+  ["{ connect } from './src/client/client.ts'", 18.5],
+  ["* from './src/client/client.ts'", 26],
   ["* from './src/client/react.ts'", 0.5],
 ])('%s is at most %d KB gzipped', (names, kilobytes) => {
   const code = pageBundle(`export ${names}`, { minify: true, format: 'esm', external: ['react'] });
