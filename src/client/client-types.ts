@@ -227,7 +227,7 @@ export interface Transaction<Body> {
    */
   add(document: Body): Id;
   /**
-   * Deletes a document at the end.
+   * Deletes a document at the end. Of a conflict it deletes only this side.
    * @example tx.remove(lamp);
    */
   remove(document: Stored | Written): void;
