@@ -1,5 +1,9 @@
-/** The lazy chunk with Yjs and the merge of fields in one download, which `DeviceReplica` loads for the merge rule `text`. */
+/** The lazy chunk with Yjs and the merge of fields, which `DeviceReplica` loads for the merge rule `text`. */
 
-// biome-ignore lint/performance/noBarrelFile: this file is the root of a chunk.
-export { textMergeFunctions } from '../document/text/text-merge-rule.ts';
-export { createFieldMerger } from './on-demand-merges.ts';
+import { randomHex } from '../client/random-ids.ts';
+import { createTextMerger } from './core/text-merger.ts';
+
+// biome-ignore lint/performance/noBarrelFile: see on-demand.ts.
+export { openDevice } from './device.ts';
+
+export const newTextMerger = () => createTextMerger(randomHex(16));

@@ -1,10 +1,9 @@
 import { expect, it } from 'vitest';
 import { portableDigest128 as digest } from '../../client/sha256.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
-import { textMergeFunctions } from '../../document/text/text-merge-rule.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves } from './document-entry.ts';
 import { applyDraftSaveToDeviceEntry } from './draft-saves.ts';
-import { createFieldMerger } from './field-merger.ts';
+import { createTextMerger } from './text-merger.ts';
 
 it.each([
   ['tea ham\n', 'tea ham\n', 'tea ham\n\n'],
@@ -13,7 +12,7 @@ it.each([
   ['tea ham\neggs', 'tea ham\neggs', 'tea ham\neggs'],
   ['tea ham roll', 'tea ham\neggs', 'tea ham roll\neggs'],
 ])('a plain draft with %j that meets %j during its save has %j', (typed, arrived, both) => {
-  const [merger, rule] = [createFieldMerger('ann'), textMergeFunctions];
+  const [merger, rule] = createTextMerger('ann');
   const context = { digest, merger, rule, ms: 0, user: 'ann', writer: 'ann' };
   const empty: DeviceDocumentEntry = { id: 'a', history: '', sides: 0, versions: [] };
   const first = applyDraftSaveToDeviceEntry(

@@ -14,7 +14,7 @@ import {
   hasUnsentOrRefusedEdits,
 } from '../core/document-entry.ts';
 import { applyDraftSaveToDeviceEntry, type DraftSave } from '../core/draft-saves.ts';
-import type { createFieldMerger, FieldMerger } from '../core/field-merger.ts';
+import type { FieldMerger } from '../core/field-merger.ts';
 import {
   type DevicePageWriteWithEntries,
   type DeviceReplicaChange,
@@ -33,10 +33,6 @@ import {
 } from '../ports/storage.ts';
 import { DeviceAttachmentStore } from './attachment-store.ts';
 
-interface MergeCode {
-  readonly createFieldMerger: typeof createFieldMerger;
-}
-
 export interface DeviceReplicaOptions {
   readonly storage: DeviceStorage;
   readonly user: string | undefined;
@@ -45,8 +41,8 @@ export interface DeviceReplicaOptions {
   readonly upgradedBodyOf?: DeviceWriteContext['upgradedBodyOf'];
   readonly isOutOfTouch?: () => boolean;
   readonly author?: () => string | undefined;
-  readonly loadMerges: () => Promise<MergeCode>;
-  readonly loadTexts: () => Promise<MergeCode & { readonly textMergeFunctions: TextMergeFunctions }>;
+  readonly loadMerges: () => Promise<{ newFieldMerger(): FieldMerger }>;
+  readonly loadTexts: () => Promise<{ newTextMerger(): readonly [FieldMerger, TextMergeFunctions] }>;
   readonly onFault: (error: unknown) => void;
   /** Tells the other tabs. */
   readonly onWritten: (space: string) => void;
@@ -172,12 +168,12 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
   async loadRule(ofDatabase = this.pages.facts.rule): Promise<void> {
     const { loadMerges, loadTexts, onFault, resolver = ofDatabase } = this.options;
     if (!this.#textRule && resolver === 'text')
-      await loadTexts().then(({ createFieldMerger, textMergeFunctions }) => {
-        [this.#merger, this.#textRule] = [createFieldMerger(randomHex(16)), textMergeFunctions];
+      await loadTexts().then(({ newTextMerger }) => {
+        [this.#merger, this.#textRule] = newTextMerger();
       }, onFault);
     if (!this.#merger && (resolver || this.#hasSaves))
-      await loadMerges().then(({ createFieldMerger }) => {
-        this.#merger ??= createFieldMerger(randomHex(16));
+      await loadMerges().then(({ newFieldMerger }) => {
+        this.#merger ??= newFieldMerger();
       }, onFault);
   }
 

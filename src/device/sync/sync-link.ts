@@ -21,7 +21,7 @@ export interface DeviceSyncContext extends Pick<DatabaseOptions<unknown>, 'attac
   readonly onDemand: () => Promise<LazyLoadedSyncFunctions>;
 }
 
-/** The last three keys are the errors of a node that call for the code. */
+/** A key such as `not_found` is the error of a node that calls for the code. */
 export interface LazyLoadedSyncFunctions {
   readonly download: typeof downloadAttachmentContent;
   readonly prefetcher: typeof createAttachmentPrefetcher;
