@@ -1,8 +1,6 @@
 /** A program calls a device's `database` several times with one name. */
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { z } from 'zod';
-import { z as z3 } from 'zod/v3';
 import { type Schema, SchemaError } from '../../src/client/client.ts';
 import { openNode } from '../../src/node.ts';
 import { collect } from '../client/scene.ts';
@@ -109,18 +107,18 @@ it('checks the writes of each view by its schema, and keeps a schema for calls w
   await draft.close();
 });
 
-const recursive = (field: string) => {
-  const tree: z.ZodType = z.object({
-    [field]: z.any().refine(Boolean),
-    get children() {
-      return z.array(tree).optional();
-    },
-  });
-  return tree;
-};
+function likeZod3(field: string) {
+  const schema = { '~standard': requiring(field)['~standard'] };
+  return Object.defineProperty(schema, 'shape', { get: () => ({ [field]: 'required' }) });
+}
+
+function recursive(field: string) {
+  const tree = requiring(field);
+  return Object.assign(tree, { children: [tree] });
+}
 
 it.each([
-  ['Zod 3', (field: string) => z3.object({ [field]: z3.any().refine(Boolean) })],
+  ['Zod 3', likeZod3],
   ['a tree', recursive],
 ])('tells the schemas of %s apart, and recognises one that is built again', async (_, schemaOf) => {
   const { name } = await database();
