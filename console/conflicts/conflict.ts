@@ -14,6 +14,7 @@ interface Explanation {
   readonly ancestor?: { readonly rev: string; readonly available: boolean };
   readonly sides: readonly (Authored & { readonly too_long?: true })[];
   readonly side_count?: number;
+  readonly merge_refused?: string;
 }
 
 export interface Conflict extends Address {
@@ -25,6 +26,8 @@ export interface Conflict extends Address {
   readonly differences: readonly (FieldDifference & { readonly isClash: boolean })[];
   /** A counter or a set is among the differences. */
   readonly hasTallies: boolean;
+  /** The reason for which a validation function refuses the merge. */
+  readonly mergeRefused: string | undefined;
 }
 
 /** An explanation leaves out long values, so the differences come from the documents. */
@@ -47,6 +50,7 @@ export async function readConflict({ db, id }: Address, signal: AbortSignal): Pr
     sides,
     revisions: [...new Set([...told.sides.map(({ rev }) => rev), ...unnamed])],
     differences: found.map((each) => ({ ...each, isClash: isClash(each) })),
+    mergeRefused: told.merge_refused,
     hasTallies: found.some(({ path }) => isTallied(path.reduce((outer, name) => outer.inside(name), scope))),
   };
 }

@@ -13,11 +13,12 @@ interface SidesProps {
 }
 
 export function Sides({ conflict, current, onKeep }: SidesProps) {
-  const { base, sides, differences, hasTallies, revisions } = conflict;
+  const { base, sides, differences, hasTallies, mergeRefused, revisions } = conflict;
   return (
     <>
       {base === undefined && <p class="note">{words().noBase}</p>}
       {revisions.length > sides.length && <p class="note warn">{words().hidden(revisions.length - sides.length)}</p>}
+      {mergeRefused !== undefined && <p class="note warn">{words().mergeRefused(mergeRefused)}</p>}
       {hasTallies && <p class="note warn">{words().tallies}</p>}
       <div class="sides">
         {base && (

@@ -14,6 +14,7 @@ export const words = dictionary({
     noBase: 'The sides have no common revision whose content this node has.',
     tallies:
       'Check the counters and sets. If the nodes could not combine their changes, each side has only its own, even where the values are equal. Your decision sets the value, so merge by hand to correct it.',
+    mergeRefused: (reason: string) => `A validation function refuses the merge of these sides: ${reason}`,
     side: (number: number) => `Side ${number}`,
     keep: (number: number) => `Keep side ${number}`,
     wins: 'readers see this',
@@ -45,6 +46,7 @@ export const words = dictionary({
     noBase: '이 노드에는 공통 조상의 내용이 없습니다.',
     tallies:
       '카운터와 집합을 확인하세요. 노드가 변경을 합치지 못했다면, 값이 같아 보여도 각 버전에는 자신의 변경만 들어 있습니다. 여기서 정한 값이 그대로 저장되므로, 고치려면 직접 병합하세요.',
+    mergeRefused: (reason) => `검증 함수가 이 버전들의 병합을 거부합니다: ${reason}`,
     side: (number) => `버전 ${number}`,
     keep: (number) => `버전 ${number} 남기기`,
     wins: '지금 보이는 버전',

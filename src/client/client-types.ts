@@ -260,6 +260,8 @@ export interface Conflict<Body> {
     readonly ancestor: FieldValue;
     readonly sides: readonly FieldValue[];
   }[];
+  /** The reason for which a validation function refuses the merge of the sides. Only the client tells it, not a device. */
+  readonly mergeRefused?: string;
 }
 
 export interface Transfer extends Call {

@@ -9,6 +9,7 @@ import { documentUrlPath } from './url-paths.ts';
 
 interface Explanation extends Pick<Conflict<unknown>, 'differences'> {
   readonly in_conflict: boolean;
+  readonly merge_refused?: string;
   readonly ancestor?: { readonly rev: string };
   readonly sides: readonly Omit<Side<unknown>, 'document'>[];
 }
@@ -56,5 +57,6 @@ async function readConflict<Body>(
     sides.push({ ...explanation.sides[sides.length], rev, document });
   }
   const ancestor = explanation.ancestor && (await read({ rev: explanation.ancestor.rev }));
-  return { id, sides, ancestor, differences: explanation.differences };
+  const { differences, merge_refused: mergeRefused } = explanation;
+  return { id, sides, ancestor, differences, ...(mergeRefused !== undefined && { mergeRefused }) };
 }

@@ -24,6 +24,7 @@
 
 import { type DocumentRenderOptions, renderDocument } from '../../document/document.ts';
 import { failure, type TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
+import { BoundedMap } from '../../runtime/bounded-map.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import type { ServerDatabaseContext } from '../context.ts';
@@ -46,6 +47,7 @@ import type { WriteValidationInput } from './validation-input.ts';
 
 const writesPerCallMax = 200;
 const textLengthPerCallMax = 1_000_000;
+const recentAuthorsMax = 64;
 const recentDesignsMax = 16;
 const recentDesigns: DesignDocumentText[] = [];
 
@@ -91,6 +93,8 @@ export class WriteValidator {
   readonly #designs = new Map<string, DesignDocumentText>();
   #functions: ValidationFunctions | undefined;
   #inherited: DatabaseTemplateValidationFunction;
+  /** Only the token of a request tells the roles that an identity provider gives a person. */
+  #recentAuthors: BoundedMap<string, WriteUserContext> | undefined;
 
   constructor(context: ServerDatabaseContext, database: Database, designs: readonly DesignDocumentText[]) {
     this.#context = context;
@@ -200,10 +204,17 @@ export class WriteValidator {
     return refusal;
   }
 
-  /** The user with his present roles. One without an account here has none. */
+  /** The user with his present roles. One without an account has those of his last write at this node, or none. */
   userNamed(name: string): WriteUserContext {
-    const { isAdmin = false, roles = [] } = this.#context.userFinder?.()?.(name) ?? {};
+    const { isAdmin = false, roles = [] } =
+      this.#context.userFinder?.()?.(name) ?? this.#recentAuthors?.get(name) ?? {};
     return { name, roles, isAdmin };
+  }
+
+  #rememberRoles(author: WriteUserContext | undefined): void {
+    if (author?.name === undefined || this.#database.fieldRules() === undefined) return;
+    this.#recentAuthors ??= new BoundedMap(recentAuthorsMax);
+    this.#recentAuthors.set(author.name, author);
   }
 
   /** Returns the writes that pass, with the functions that passed them. The others get an error as their outcome. */
@@ -214,6 +225,7 @@ export class WriteValidator {
   ): Promise<WriteWithIndex<Write>[]> {
     const { functions } = this;
     if (functions === undefined) return [...writes];
+    this.#rememberRoles(writes[0]?.write.author);
     const passed: WriteWithIndex<Write>[] = [];
     let next = 0;
     while (next < writes.length) {
