@@ -173,6 +173,24 @@ describe('on one node', () => {
     return { ...hosted, his, lists, phone };
   }
 
+  it("a node merges under a template's function that demands a role of the provider, and tells a refusal", async () => {
+    await world.template('staffed', {
+      replication: { strategy: 'multi-leader', fields: { n: 'counter' } },
+      validate_doc_update: `function (doc, old, user) {
+        if (user.roles.indexOf('staff') < 0) throw { forbidden: 'Only staff.' };
+        if (doc.n > 2) throw { forbidden: 'Too many.' };
+      }`,
+    });
+    const subject = newcomer();
+    const notes = world.client(subject, ['staff']).database<Note>(await world.client(subject).newDatabase('staffed'));
+    const headers = { authorization: `Bearer ${tokenFor(subject, ['staff'])}`, 'content-type': 'application/json' };
+    const docs = [1, 2].flatMap((n) => ['1-a', '1-b'].map((_rev) => ({ _id: `${n}`, _rev, n })));
+    const body = JSON.stringify({ new_edits: false, docs });
+    await fetch(`${world.urls[0]}/${notes.name}/_bulk_docs`, { method: 'POST', headers, body });
+    await expect.poll(() => notes.get('1')).toMatchObject({ n: 2 });
+    expect(await collect(notes.conflicts())).toMatchObject([{ id: '2', mergeRefused: 'Too many.' }]);
+  });
+
   /** Lets the test change the answers of `GET /_shared`, and counts them. */
   function onLists(
     { line }: Awaited<ReturnType<typeof world.phone>>,

@@ -226,7 +226,7 @@ const layouts = strategies.flatMap((strategy) => [
   { strategy, rules: fields, setting: 'with' },
 ]);
 
-describe.each(layouts)('a $strategy database $setting fields', ({ rules, strategy }) => {
+describe.each(isLong ? layouts : layouts.slice(0, 4))('a $strategy database $setting fields', ({ rules, strategy }) => {
   const action = fc.record({
     who: fc.constantFrom('ann', 'ben'),
     does: fc.constantFrom('own', 'own', 'note', 'raise', 'pull', 'pull', 'push'),
@@ -491,6 +491,27 @@ it.each([
   expect(valuesOf((await ann.pull()).sides, 'votes')).toEqual(sideCount === 1 ? ['2'] : ['1', '1']);
 });
 
+it('counts once through the replication of an ordinary user, with merges of sides that the target never saw', async () => {
+  const [a, b] = [await Board.open('multi-leader', fields, ''), await Board.open('multi-leader', fields, '')];
+  const replicate = async (source: Board, target: Board) => {
+    const url = `${world.cluster.urls[0]}/${target.name}`;
+    const asBen = { url, headers: { authorization: `Basic ${btoa(`ben:${password}`)}` } };
+    const request = { source: source.name, target: asBen, use_checkpoints: false };
+    expect(await json(admin.name, 'POST', '_replicate', request)).toMatchObject({ ok: true });
+    await target.idle();
+  };
+  const { ann, ben } = await a.card();
+  await replicate(a, b);
+  const far = await new Phone(b, ann.entry.id, 'ben').pull();
+  await far.edit({ labels: [] }).push();
+  await ann.edit(vote).edit(vote).edit(vote).push();
+  await ben.edit({ col: 'done' }).push();
+  await replicate(b, a);
+  await far.edit(vote).push();
+  await replicate(a, b);
+  expect((await new Phone(b, ann.entry.id, 'ann').pull()).sides).toMatchObject([{ votes: 4, labels: [], col: 'done' }]);
+});
+
 describe('a dishonest device', () => {
   const strategy = 'single-leader';
   const forging = (change: (fieldVersions: Json) => void) => (revision: DocumentPushOfferRevision) => {
@@ -558,6 +579,16 @@ describe('a dishonest device', () => {
       .push(forging(({ members }) => Object.assign(members, { title: { ...members.col, past: heads } })));
     await ann.push();
     expect(await sides()).toMatchObject([{ title: 'milk', col: 'done' }]);
+  });
+
+  it('cannot replace the write of another side by claiming to have seen it', async () => {
+    const board = await Board.open(strategy, fields);
+    const { ann, ben, sides } = await board.card();
+    await ann.edit({ title: 'milk', note: 'of Ann' }).push();
+    const { heads } = JSON.parse(ann.entry.versions[0]!.marks!).members.note;
+    // The unclaimed title keeps the node from taking Ann's side into the base.
+    await ben.edit({ note: 'of Ben' }).push(forging(({ members }) => members.note.past.push(...heads)));
+    expect(valuesOf(await sides(), 'note')).toEqual(['of Ann', 'of Ben']);
   });
 
   it('cannot keep an item from being removed by adding it again', async () => {

@@ -6,12 +6,12 @@
  * other, and a refused revision is never the base of another one.
  */
 
-import { formatRevisionId, type RevisionId } from '../../document/graph/revision.ts';
+import type { RevisionId } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import type { ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
-import { findBorrowedRevisions } from '../../document/merge/pushed-revision.ts';
+import { findBorrowedRevisions, pushedAncestorsOf } from '../../document/merge/pushed-revision.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
@@ -50,8 +50,11 @@ export class ReplicatedWriteReviewer {
     this.#tenant = `database:${database.name}`;
   }
 
-  /** Returns outcomes in the order of the revisions. A failure names its revision. */
+  /** Returns outcomes in the order of the revisions. Beside a merge, a failure names its revision. */
   async write(revisions: readonly ReplicatedRevision[]): Promise<EditOutcome[]> {
+    // A plain revision needs a review only for an outline of its parent.
+    const mayHaveOutline = ({ path }: ReplicatedRevision) => path.ids.length > 1 && this.#database.keepsFieldVersions;
+    if (!revisions.some((each) => mayBeMerge(each) || mayHaveOutline(each))) return this.#path.write(revisions);
     const outcomes = new Map<ReplicatedRevision, EditOutcome>();
     const isWritten = (revision: ReplicatedRevision) => outcomes.get(revision)?.kind === 'written';
     try {
@@ -110,7 +113,7 @@ export class ReplicatedWriteReviewer {
     functions: ValidationFunctions,
   ): Promise<Reviewed> {
     const isKnown = findRevisionGraphNode(head.graph, arrival.revision) !== undefined;
-    const replaced = new Set(isKnown ? arrival.parents : [...ancestorsOf(arrival), ...(arrival.parents ?? [])]);
+    const replaced = new Set(isKnown ? arrival.parents : [...pushedAncestorsOf(arrival), ...(arrival.parents ?? [])]);
     const ended = head.graph.leaves
       .filter((leaf) => !leaf.deleted && replaced.has(leaf.revision))
       .map(({ revision }) => revision);
@@ -151,8 +154,7 @@ export class ReplicatedWriteReviewer {
     const needed = parent ? [parent] : [];
     const request = this.#requestOf(batch, head, [...needed, ...named, ...borrowed]);
     const { attachments, body } = content;
-    const hasLostBase = !parent && ancestorsOf(arrival).some((each) => findRevisionGraphNode(graph, each));
-    const pushed = { attachments, body, deleted, path, fieldVersions, parent, hasLostBase, named, borrowed };
+    const pushed = { attachments, body, deleted, path, fieldVersions, parent, named, borrowed };
     const review = await scheduleHistoryJob(
       this.#database,
       head,
@@ -186,8 +188,8 @@ export class ReplicatedWriteReviewer {
       if (sender!.isAdmin || review.fieldVersions === undefined) return { ...checked, former };
       const accepts = async (steps: readonly WriteValidationInput[]) =>
         !(await Promise.all(steps.map((step) => validator.ask(functions, step, sender!, sender)))).some(Boolean);
-      const overLeaves = request.leaves.map((leaf) => ({ document: content, former: { ...leaf, id } }));
-      if (hasLostBase && !(await accepts(overLeaves))) return withCheckedFieldVersions(arrival, undefined);
+      const overLeaves = review.overwritten.map((leaf) => ({ document: content, former: { ...leaf, id } }));
+      if (!(await accepts(overLeaves))) return withCheckedFieldVersions(arrival, undefined);
       const { detour } = review;
       const steps = detour && [
         { document: { ...content, body: detour.to }, former },
@@ -253,17 +255,13 @@ function withCheckedFieldVersions(arrival: ReplicatedRevision, fieldVersions: st
   return arrival.author!.isAdmin ? arrival : { ...arrival, marks: fieldVersions };
 }
 
-function ancestorsOf({ path }: ReplicatedRevision): readonly RevisionId[] {
-  return path.ids.slice(1).map((digest, back) => formatRevisionId(path.start - 1 - back, digest));
-}
-
 function nearestComparableAncestor(
   batch: WriteBatch,
   head: DocumentHead,
   arrival: ReplicatedRevision,
 ): RevisionId | undefined {
   let readsLeft = batch.keepsFieldVersions ? outlinesMax : 0;
-  return ancestorsOf(arrival).find((revision) => {
+  return pushedAncestorsOf(arrival).find((revision) => {
     const node = findRevisionGraphNode(head.graph, revision);
     if (node === undefined || node.stored) return node !== undefined;
     return readsLeft-- > 0 && batch.fieldVersionsOf(head.id, revision)?.includes('"outline":');

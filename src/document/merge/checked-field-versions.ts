@@ -29,28 +29,28 @@ type VersionedDocument = VersionedField<FieldVersions>;
 export type DetourPredicate = (path: readonly string[], detour: unknown) => boolean;
 
 /**
- * Undefined when they claim to have seen a write of a leaf that no base has seen.
+ * `overwritten` are the leaves with a write that the field versions claim to have seen, and that no base has seen.
  * @param edit its `descendsFrom` tells the sender's own writes
  * @param bases the sides that the edit replaces. The function has compared it with the first one
  */
-export function checkPushedFieldVersions(
+export function checkPushedFieldVersions<Leaf extends VersionedDocument>(
   edit: VersionedDocument,
   bases: readonly VersionedDocument[],
-  leaves: readonly VersionedDocument[],
+  leaves: readonly Leaf[],
   allowsDetour: DetourPredicate,
-): string | undefined {
+): { readonly fieldVersions: string | undefined; readonly overwritten: readonly Leaf[] } {
   const { dropped, isDeletion, origin, times } = edit.vector;
   const checked = { ...edit, vector: checkField(edit, bases, leaves, { allowsDetour, path: [] }).vector };
   const known = [...bases, { ...edit, value: undefined, vector: emptyVersionVector }];
   const unseenOf = (fields: readonly VersionedField[], other: Pick<VersionedField, 'value' | 'vector'>) =>
     JSON.stringify(findUnseenFieldWrites(fields, other));
-  if (leaves.some((leaf) => unseenOf(known, leaf) !== unseenOf([...known, checked], leaf))) return undefined;
+  const overwritten = leaves.filter((leaf) => unseenOf(known, leaf) !== unseenOf([...known, checked], leaf));
   const isDroppedSeen = dropped && unseenOf(known, { value: undefined, vector: dropped }) === undefined;
   const vector = { ...checked.vector, origin, isDeletion, dropped: isDroppedSeen ? dropped : undefined };
   // The sender cannot give an accepted write another time.
   const accepted = joinWriteTimes([...bases, ...leaves].map((each) => each.vector));
   const allTimes = new Map([...joinWriteTimes([edit.vector]), ...accepted]);
-  return encodeFieldVersions(times ? withWriteTimes(vector, allTimes) : vector);
+  return { overwritten, fieldVersions: encodeFieldVersions(times ? withWriteTimes(vector, allTimes) : vector) };
 }
 
 function checkField(
@@ -62,10 +62,11 @@ function checkField(
   const [{ value }, base] = [field, bases[0]!];
   let isChanged = bases.some((each) => fieldValueComparisonKey(each.value) !== fieldValueComparisonKey(value));
   if (!isJsonObject(value)) {
-    const { born, heads, members, past } = isChanged ? field.vector : base.vector;
     const own = asTalliedSide(field);
     const detour = own && findDetour(own, base, [...bases, ...leaves]);
     const isKept = own && (detour === undefined || allowsDetour(path, detour));
+    isChanged ||= isKept === true && detour !== undefined;
+    const { born, heads, members, past } = isChanged ? field.vector : base.vector;
     const tally = isKept ? own.tally : isChanged ? undefined : base.vector.tally;
     return { isChanged, vector: { heads, past, born, members, tally } };
   }

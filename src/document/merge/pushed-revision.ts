@@ -14,7 +14,7 @@
 
 import type { RevisionPath } from '../document.ts';
 import { formatRevisionId, generationOf, type RevisionId } from '../graph/revision.ts';
-import { isLeafRevision } from '../graph/revision-graph.ts';
+import { findRevisionGraphNode, isLeafRevision } from '../graph/revision-graph.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
 import { checkPushedFieldVersions, type DetourPredicate } from './checked-field-versions.ts';
@@ -36,6 +36,7 @@ import {
 import { hasSameContent, type LeafMergeInput, mergeConflictingLeaves } from './merge-leaves.ts';
 import { contentOfOutline } from './outlined-content.ts';
 import { withStoredTallies } from './ruled-revisions.ts';
+import { formatTallies } from './tallied-fields.ts';
 import {
   type DocumentHistoryReader,
   deriveFieldVersionsFromAncestors,
@@ -49,8 +50,6 @@ export interface PushedRevision extends RevisionBodyAndAttachments {
   readonly fieldVersions: string | undefined;
   /** The nearest ancestor whose content or outline is here. */
   readonly parent: RevisionId | undefined;
-  /** It has no `parent`, although it comes from a revision of this document. So it may replace any value of the leaves. */
-  readonly hasLostBase: boolean;
   /** Its further parents whose contents are here. */
   readonly named: readonly RevisionId[];
   /** See {@link findBorrowedRevisions}. */
@@ -63,6 +62,8 @@ export interface PushedRevisionReview {
   readonly base: RevisionBodyAndAttachments | undefined;
   /** The sides that it ends although the rule would keep them, because they have contested values. */
   readonly overruled: readonly ResolvableLeaf[];
+  /** The leaves whose values a merge would replace on the sender's word. The field versions count if he may write over them. */
+  readonly overwritten: readonly ResolvableLeaf[];
   /** The field versions as far as they agree with the change from `base`. */
   readonly fieldVersions: string | undefined;
   /** Fuller field versions, for a sender who may write the body `to` over the base, and the revision over `from` (pushed-tallies.ts). */
@@ -108,16 +109,8 @@ export function reviewPushedRevision(pushed: PushedRevision, context: LeafMergeI
   const { borrowed, named, parent } = pushed;
   const own = versionedPushedRevision(pushed, history);
   const live = leaves.filter(({ deleted, revision }) => !deleted && isLeafRevision(history.graph, revision));
-  const versionedLeaves = () =>
-    live.map((leaf) => ({ ...leaf, ...(versionedSide(history, leaf) ?? unversioned(mergeableFieldsOf(leaf))) }));
-  if (parent === undefined) {
-    const others = versionedLeaves();
-    const bases = [unversioned(undefined), ...(pushed.hasLostBase ? others : [])];
-    const checked = checkEdit(own, bases, others, [pushed, pushed]);
-    return { merged: [], base: undefined, overruled: [], ...checked };
-  }
   const stored = leaves.find(({ revision }) => revision === parent);
-  const parents = [...new Set([parent, ...named])];
+  const parents = parent === undefined ? [] : [...new Set([parent, ...named])];
   let merged = stored === undefined || stored.deleted ? [] : [...new Set([...parents, ...borrowed])];
   let sides = sidesAfterMerge(merged, parents, context);
   // A stand-in may be newer than the revision that the sender had.
@@ -125,32 +118,47 @@ export function reviewPushedRevision(pushed: PushedRevision, context: LeafMergeI
     merged = parents;
     sides = sidesAfterMerge(merged, parents, context);
   }
-  if (sides.length === 1 && 'parents' in sides[0]! && !pushed.deleted && hasSameContent(sides[0], pushed))
-    return { merged, base: sides[0], overruled: [], fieldVersions: sides[0].marks };
-  const others = versionedLeaves();
-  const base = sides[0] ?? stored ?? contentOfOutline(history, parent, [{ ...pushed, ...own }, ...others]);
-  const bases = (sides.length > 0 ? sides : [{ ...base, revision: parent }]).flatMap(
+  const [merge] = sides;
+  if (sides.length === 1 && 'parents' in merge! && !pushed.deleted && isSameMerge(merge, pushed, own.vector))
+    return { merged, base: merge, overruled: [], overwritten: [], fieldVersions: merge.marks };
+  const others = live.map((leaf) => ({
+    ...leaf,
+    ...(versionedSide(history, leaf) ?? unversioned(mergeableFieldsOf(leaf))),
+  }));
+  const base = merge ?? stored ?? (parent && contentOfOutline(history, parent, [{ ...pushed, ...own }, ...others]));
+  const review = { merged: [], base, overruled: sides.slice(1), overwritten: [], fieldVersions: undefined };
+  if (own.vector === emptyVersionVector) return review;
+  const bases = (merge ? sides : parent ? [{ ...base!, revision: parent }] : []).flatMap(
     (side) => versionedSide(history, side, own.vector) ?? [],
   );
-  const comparable = bases[0]?.vector.origin === own.vector.origin ? bases : [];
-  return { merged: [], base, overruled: sides.slice(1), ...checkEdit(own, comparable, others, [pushed, base]) };
+  const isComparable = bases.length > 0 && bases[0]!.vector.origin === own.vector.origin;
+  const check = (allowsDetour: DetourPredicate) =>
+    checkPushedFieldVersions(own, isComparable ? bases : [unversioned(undefined)], others, allowsDetour);
+  const detours: Parameters<DetourPredicate>[] = [];
+  const { fieldVersions, overwritten } = check((...detour) => detours.push(detour) > 0);
+  // Without a base, nothing tells which fields the sender has changed since his ancestors.
+  const isBlind = !isComparable && pushedAncestorsOf(pushed).some((each) => findRevisionGraphNode(history.graph, each));
+  const checked = {
+    ...review,
+    fieldVersions,
+    overwritten: live.filter((_, at) => isBlind || overwritten.includes(others[at]!)),
+  };
+  if (detours.length === 0) return checked;
+  const withDetours = (content: RevisionBodyAndAttachments) =>
+    new TextEncoder().encode(canonicalStoredJson(withValuesAt(parseRevisionBody(content), detours)));
+  const detour = { to: withDetours(pushed), from: withDetours(base ?? pushed), fieldVersions };
+  return { ...checked, detour, fieldVersions: check(() => false).fieldVersions };
 }
 
-function checkEdit(
-  own: VersionedDocument,
-  bases: readonly VersionedDocument[],
-  leaves: readonly VersionedDocument[],
-  contents: readonly [edit: RevisionBodyAndAttachments, base: RevisionBodyAndAttachments],
-): Pick<PushedRevisionReview, 'detour' | 'fieldVersions'> {
-  if (own.vector === emptyVersionVector || bases.length === 0) return { fieldVersions: undefined };
-  const detours: Parameters<DetourPredicate>[] = [];
-  const fieldVersions = checkPushedFieldVersions(own, bases, leaves, (...detour) => detours.push(detour) > 0);
-  if (detours.length === 0) return { fieldVersions };
-  const [to, from] = contents.map((content) =>
-    new TextEncoder().encode(canonicalStoredJson(withValuesAt(parseRevisionBody(content), detours))),
-  );
-  const detour = { to: to!, from: from!, fieldVersions };
-  return { detour, fieldVersions: checkPushedFieldVersions(own, bases, leaves, () => false) };
+/** The revisions of its path before itself, the nearest first. */
+export function pushedAncestorsOf({ path }: Pick<PushedRevision, 'path'>): readonly RevisionId[] {
+  return path.ids.slice(1).map((digest, back) => formatRevisionId(path.start - 1 - back, digest));
+}
+
+/** An edit may come to the number that a merge has, by another vote. A device of 0.4.0 sends no tallies. */
+function isSameMerge(merge: MultiParentRevision, pushed: PushedRevision, own: FieldVersions): boolean {
+  const counted = formatTallies(decodeFieldVersions(merge.marks ?? '') ?? emptyVersionVector);
+  return hasSameContent(merge, pushed) && (!own.times || formatTallies(own) === counted);
 }
 
 function withValuesAt(object: unknown, values: readonly Parameters<DetourPredicate>[], depth = 0): unknown {
