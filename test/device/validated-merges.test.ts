@@ -217,6 +217,9 @@ class Board {
   }
 }
 
+const told = (text: string): [{ who: 'ann' | 'ben'; does: never }[]] => [
+  text.split(', ').map((each) => ({ who: each.slice(0, 3) as 'ann' | 'ben', does: each.slice(4) as never })),
+];
 const vote = ({ votes }: Json) => ({ votes: votes + 1 });
 const sell = ({ stock }: Json) => ({ stock: stock - 1 });
 const valuesOf = (sides: Json[], ...names: string[]) =>
@@ -270,6 +273,7 @@ describe.each(isLong ? layouts : layouts.slice(0, 4))('a $strategy database $set
     };
     const numRuns = isLong ? 60 : 2;
     await fc.assert(fc.asyncProperty(fc.array(action, { minLength: 5, maxLength: 14, size: 'max' }), story), {
+      examples: [told('ann own, ann push, ben own, ben own, ben pull, ben own, ben push')],
       numRuns,
     });
   });
@@ -432,15 +436,13 @@ describe.each(isLong ? strategies : strategies.slice(1, 2))('under rules about p
       expect([...phones.ann.refusals, ...phones.ben.refusals]).toEqual([]);
       expect(shown).toEqual([{ ...model, labels: model.labels.sort() }]);
     };
-    const told = (text: string) =>
-      text.split(', ').map((each) => ({ who: each.slice(0, 3) as 'ann' | 'ben', does: each.slice(4) }));
     const examples = [
       'ann up, ann reload, ann down, ben up',
       'ann label, ann up, ann label, ann label, ben label, ben up',
       'ben label, ben push, ben compact, ann label',
     ];
     await fc.assert(fc.asyncProperty(fc.array(action, { minLength: 5, maxLength: 20, size: 'max' }), story), {
-      examples: examples.map((text) => [told(text)] as [ReturnType<typeof told>]),
+      examples: examples.map(told),
       numRuns: isLong ? 60 : 4,
     });
   });

@@ -59,7 +59,7 @@ const entryPattern = /^\d{1,16}-\w{10}(~\w{10})?$/;
 export const generationOfEntry = (entry: FieldWriteId) => Number.parseInt(entry, 10);
 export const runOf = (entry: FieldWriteId) => entry.slice(-10);
 export const amountOf = (stored: number | string = 0) => parseAmount(stored) ?? 0n;
-export const entriesByRun = ({ runs }: Tally) => new Map(Object.keys(runs).map((entry) => [runOf(entry), entry]));
+const entriesByRun = ({ runs }: Tally) => new Map(Object.keys(runs).map((entry) => [runOf(entry), entry]));
 const totalOf = ({ runs, start }: Tally) =>
   Object.values(runs).reduce<bigint>((sum, stored) => sum + amountOf(stored), amountOf(start));
 
