@@ -6,6 +6,7 @@
  * 3. A save that changes nothing changes the result of no other write.
  * 4. After `remove`, no side that the caller's replica knew is left, or comes back.
  * 5. The undo of a deletion has its attachments, or fails visibly.
+ * 6. A save takes back no change that it was not meant to: of another part of the page, or from before a deletion.
  */
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -261,6 +262,98 @@ describe('saves of one person', () => {
       await ann.sync();
     }
     expect(await sides()).toEqual([{ _id: 'a', _rev: expect.any(String), title: 'Bu', a: 1 }]);
+  });
+});
+
+describe('saves from one revision', () => {
+  const card = { title: 'Buy', votes: 3, labels: ['old'], place: 'todo' };
+  const holders = {
+    'two reads': async (cards: Cards) => [await read(cards), await read(cards)].map((each) => () => each),
+    'one object': (cards: Cards) => read(cards).then((seen) => [() => seen, () => seen]),
+    'fresh copies': (cards: Cards) => read(cards).then((seen) => [0, 1].map(() => () => structuredClone(seen))),
+  };
+
+  it.for(Object.entries(holders))('keep the changes of a row and a dialog that hold %s', async ([kind, hold]) => {
+    const { ann, sides } = await scene('fields', card);
+    const [row, dialog] = (await hold(ann.cards)) as [() => never, () => never];
+    await ann.cards.save(row(), { labels: ['old', 'row'] });
+    for (const _ of 'twice') await ann.cards.save(dialog(), { labels: ['old', 'dialog'] });
+    await ann.cards.save(row(), { votes: 4, place: 'done' });
+    await ann.sync();
+    for (const title of ['Buy', 'Buy m', 'Buy milk', 'Buy']) {
+      const saved = await ann.cards.save(dialog(), { ...card, title });
+      expect(saved).toMatchObject({ title, votes: 4, place: 'done' });
+      expect(saved.labels!.toSorted()).toEqual(['dialog', 'old', 'row']);
+    }
+    await ann.cards.save(dialog(), { votes: 4 });
+    await ann.sync();
+    expect(await sides()).toMatchObject([{ title: 'Buy', votes: kind === 'two reads' ? 5 : 4 }]);
+  });
+
+  it('take back what is typed back beside a new time, also inside an object', async () => {
+    const { ann } = await scene('fields', { ...card, meta: { mine: '' } });
+    const seen = await read(ann.cards);
+    await ann.cards.save(seen, { meta: { mine: '', theirs: 1 } });
+    await ann.cards.save(seen, { title: 'Buy m', meta: { mine: 'm' }, at: '1' });
+    const saved = await ann.cards.save(seen, { title: 'Buy', meta: { mine: '' }, at: '2' });
+    expect(saved).toMatchObject({ title: 'Buy', meta: { mine: '', theirs: 1 }, at: '2' });
+  });
+
+  it.for(['a copy', 'the object'])('store a change that %s has already', async (holder) => {
+    const { ann, remote, sides } = await scene('fields', card);
+    let state = await read(ann.cards);
+    for (const key of 'abcde') {
+      state = Object.assign(holder === 'a copy' ? { ...state } : state, { title: key, votes: state.votes! + 1 });
+      await ann.cards.save(state, { title: state.title!, votes: state.votes! });
+      await remote.update('a', (now) => ({ ...now, b: (now!.b ?? 0) + 1 }));
+      await ann.sync();
+    }
+    expect(await sides()).toMatchObject([{ title: 'e', votes: 8, b: 5 }]);
+  });
+
+  it('keep such a change as a side when the device has lost the revision', async () => {
+    const { ann, remote, sides } = await scene('keep', card);
+    const seen = await read(ann.cards);
+    for (const b of [1, 2, 3, 4]) await set(remote, { b }).then(ann.sync);
+    await ann.cards.save(seen, card);
+    await ann.cards.save({ ...seen }, { votes: 3 });
+    expect(ann.cards.sync.unsent).toBe(0);
+    const other = await read(ann.cards);
+    for (const b of [5, 6, 7, 8]) await set(remote, { b }).then(ann.sync);
+    await ann.cards.save({ ...other, title: 'new' }, { title: 'new' });
+    await ann.sync();
+    expect((await sides()).map(({ title }) => title)).toEqual(['Buy', 'new']);
+  });
+
+  it('replace a refused one that they correct, unless it has another edit in it', async () => {
+    const { ann, name, sides } = await scene('fields', card);
+    const refuse = 'function (doc) { if (!doc.title) throw { forbidden: "No." }; }';
+    await lone.post(`/${name}`, { _id: '_design/rules', validate_doc_update: refuse });
+    const seen = await read(ann.cards);
+    const type = (title: string) => ann.cards.save(seen, { title, votes: 4 }).then(ann.sync);
+    await type('');
+    expect(ann.cards.sync.refused).toHaveLength(1);
+    await type('n');
+    expect([ann.cards.sync.refused, await sides()]).toMatchObject([[], [{ title: 'n', votes: 4 }]]);
+    await set(ann.cards, { a: 1 });
+    await type('');
+    await type('m');
+    expect(ann.cards.sync.refused).toMatchObject([{ document: { a: 1 } }]);
+  });
+
+  it.for(['save', 'draft'])('merge a `%s` of a document that has left the selector', async (call) => {
+    const { name, remote, sides } = await scene('fields', card);
+    const cards = lone.phone(name, { selector: { place: 'todo' } } as never).notes as DeviceDatabase<Card>;
+    await cards.synced();
+    const [seen, draft] = [await read(cards), cards.draft('a')];
+    await draft.ready;
+    await set(remote, { place: 'done' });
+    await soon(() => draft.value).toBeUndefined();
+    if (call === 'save') await cards.save(seen, { votes: 4 });
+    else draft.change({ votes: 4 });
+    await draft.close();
+    await cards.sent();
+    await soon(sides).toMatchObject([{ ...card, votes: 4, place: 'done' }]);
   });
 });
 
@@ -566,6 +659,38 @@ describe('the undo of a deletion', () => {
       expect(await imageOf(ann.cards)).toBe('pixels');
     },
   );
+
+  it.for(['undo', 'save', 'draft'])('by `%s` goes on from the last version that the device had', async (call) => {
+    const { ann, remote, sides } = await scene('fields', { title: 'Buy', votes: 3, place: 'todo', ...image });
+    const [seen, draft] = [await read(ann.cards), ann.cards.draft('a')];
+    await draft.ready;
+    await set(remote, { title: 'Ben', votes: 10, place: 'done' });
+    await ann.sync();
+    await (call === 'undo' ? ann.cards : remote).remove(await read(remote));
+    await ann.sync();
+    if (call === 'draft') draft.change({ title: 'Ann', votes: 11 });
+    else await ann.cards.save(seen, call === 'save' ? { title: 'Ann', votes: 4 } : {});
+    await draft.close();
+    await ann.sync();
+    const changed = call === 'undo' ? { title: 'Ben', votes: 10 } : { title: 'Ann', votes: 11 };
+    expect([await imageOf(remote), await sides()]).toMatchObject(['pixels', [{ ...changed, place: 'done' }]]);
+  });
+
+  it.for(['a purge', 'its own deletion'])('is not made by a draft after %s', async (end) => {
+    const { name, remote, sides } = await scene('keep', { title: 'secret' });
+    const cards = lone.phone(name).notes as DeviceDatabase<Card>;
+    await cards.synced();
+    const draft = cards.draft('a');
+    await draft.ready;
+    const { rev } = await (end === 'a purge' ? remote : cards).remove(await read(remote));
+    await soon(() => draft.value).toBeUndefined();
+    if (end === 'a purge') await lone.post(`/${name}/_purge`, { a: [rev] });
+    await soon(() => Reflect.get(draft, 'isErased')).toBe(end === 'a purge');
+    draft.change({ a: 1 });
+    await draft.close();
+    await cards.sent();
+    expect(await sides()).toEqual([{ _id: 'a', _rev: expect.any(String), a: 1 }]);
+  });
 
   it('counts the votes once when two people make it', async () => {
     const { ann, ben, meet, remote, sides } = await scene('fields', { votes: 3 });

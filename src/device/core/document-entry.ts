@@ -116,6 +116,8 @@ export interface DeviceWriteContext {
   readonly isTimed?: boolean | undefined;
   /** Undefined while it is not loaded. Edits then have no field versions, as those of PouchDB, and the nodes merge them. */
   readonly merger: FieldMerger | undefined;
+  /** By id: the entries that the latest deleted documents had before. */
+  readonly deleted?: ReadonlyMap<string, DeviceDocumentEntry>;
   /** The fields of a version in the shape in which the program shows them. */
   readonly upgradedBodyOf?: ((id: string, version: SyncedRevision) => string) | undefined;
 }

@@ -9,10 +9,11 @@
  * typing without a network makes one revision.
  *
  * Counters and sets take the difference between the seen and the wanted value. A save that changes nothing writes nothing, unless it
- * undoes a deletion: it names no field, or the deletion is the person's own.
+ * undoes a deletion: it names no field, or the deletion is the person's own. A save of a deleted document goes on from the last
+ * version that the tab has had of it.
  */
 
-import type { RevisionId } from '../../document/graph/revision.ts';
+import { generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import { buildRevisionGraph, findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { parseStoredJson } from '../../document/json/stored-json.ts';
@@ -42,6 +43,10 @@ export interface DraftSave {
   /** The fields that a call of `save` has given. */
   readonly named?: readonly string[];
   readonly earlier?: EarlierSave | undefined;
+  /** The version that the person saw, which the replica loses when the document leaves its selector. */
+  readonly shown?: SyncedRevision | undefined;
+  /** Nobody can tell what the save changes, so it becomes a side of its own. */
+  readonly isClash?: boolean;
 }
 
 /** The last save since the person saw `rev`. The `seen` of the next one has its changes. */
@@ -73,7 +78,7 @@ export function applyDraftSaveToDeviceEntry(
   const { saves = [] } = before;
   const isRepeat = step && saves.some(([draft, number]) => draft === step[0] && number >= step[1]);
   if (isRepeat) return { entry: before, rev: saving.rev };
-  const { entry, rev } = applyAfterRefusal(before, saving, context) ?? applyToSide(before, saving, context);
+  const { entry, rev } = applySave(before, saving, context);
   const version = findRevisionInDeviceEntry(entry, rev);
   const isMerged = plainBody(version?.body) !== plainBody(saving.wanted);
   const others = saves.filter(([draft]) => draft !== step?.[0]);
@@ -81,61 +86,76 @@ export function applyDraftSaveToDeviceEntry(
   return { entry: mergeSidesByRule(counted, context), rev, isMerged, version };
 }
 
-/** Under `fields`, the save of a refused edit follows that edit, and not its base. */
-function applyAfterRefusal(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext) {
-  const refused = entry.refused?.find(({ rev }) => rev === saving.rev);
-  if (!refused?.path || !entry.history.includes(refused.base ?? '')) return undefined;
-  const saved = applyToSide({ ...reinstateRefusedEdit(entry, refused), refused: [] }, saving, context);
-  const flagged = entry.refused!.map((each) => (each === refused ? { ...each, isContinued: true } : each));
-  return { ...saved, entry: { ...saved.entry, refused: flagged } };
-}
-
 function plainBody(body = '{}'): string {
   return canonicalDocumentBodyOf({ ...JSON.parse(body), yjs: undefined });
 }
 
-function applyToSide(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
-  const { earlier, named, seen, step, wanted } = saving;
+function applySave(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
+  const refused = entry.refused?.find(({ rev }) => rev === saving.rev);
+  if (!refused) return applyToDocument(entry, saving, context);
+  const { attachments, base, body, path } = refused;
+  const flagged = entry.refused!.map((each) => (each === refused ? { ...each, isContinued: true } : each));
+  // Under `fields`, the save of a refused edit follows that edit, and not its base.
+  if (path && entry.history.includes(base ?? '')) {
+    const saved = applyToDocument({ ...reinstateRefusedEdit(entry, refused), refused: [] }, saving, context);
+    return { ...saved, entry: { ...saved.entry, refused: flagged } };
+  }
+  if (lastSaveIn(entry, saving)) return applyToDocument(entry, saving, context);
+  const parents = deletionOf(entry) ?? (base ? [base] : []);
+  const edit = { parents, body: unrounded(saving.wanted, body), attachments, draft: saving.step?.[0] };
+  return applyOwnEdit({ ...entry, refused: flagged }, edit, context);
+}
+
+/** The parents of an edit that brings a deleted document back. */
+function deletionOf(entry: DeviceDocumentEntry): readonly RevisionId[] | undefined {
+  return entry.history ? parentRevisionsForEdit(entry, undefined) : undefined;
+}
+
+function lastSaveIn({ history }: DeviceDocumentEntry, { earlier }: DraftSave): DeviceDocumentVersion | undefined {
+  return earlier && (!history || history.includes(earlier.version.rev)) ? earlier.version : undefined;
+}
+
+function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context: DeviceWriteContext): Saved {
+  const { earlier, isClash, named, rev, seen, shown, step, wanted } = saving;
   const { merger, rule } = context;
   const draft = step?.[0];
-  const last = entry.history && !entry.history.includes(earlier?.version.rev ?? '') ? undefined : earlier?.version;
-  const refused = last ? undefined : entry.refused?.find(({ rev }) => rev === saving.rev);
-  const side = findDescendantLeaf(entry, last?.rev ?? saving.rev);
+  const last = lastSaveIn(entry, saving);
+  const side = findDescendantLeaf(entry, last?.rev ?? rev);
+  const deletion = deletionOf(entry);
   const editOf = (parent: SyncedRevision): DeviceEdit | undefined => {
-    const present = upgraded(entry.id, parent, context);
-    const known = (present.body !== seen && merger?.seenWithOwnValues(entry, present.body, saving, context)) || seen;
-    const body = mergedInto(present.body, { ...saving, seen: known }, context);
+    const present = upgraded(entry.id, parent, context).body;
+    const known = deletion
+      ? merger?.seenWithOverwrittenValues(present, saving, context)
+      : present !== seen && merger?.seenWithOwnValues(entry, present, saving, context);
+    const body = mergedInto(present, { seen: known || seen, wanted }, context);
     return body === undefined ? body : { parents: [parent.rev], body, attachments: parent.attachments, draft };
   };
-  const next = side && !refused && editOf(side);
+  const next = side && !isClash && editOf(side);
   if (next) {
     if (next.body === side.body) return { entry, rev: side.rev };
     return draft && side.draft === draft ? replace(entry, next, side, context) : applyOwnEdit(entry, next, context);
   }
-  // An edit of a deleted document brings it back.
-  const deletion = entry.history ? parentRevisionsForEdit(entry, undefined) : undefined;
   const isUndo = deletion && named && (named.length === 0 || findRevisionInDeviceEntry(entry, deletion[0])?.isOwn);
-  if (seen === wanted && saving.rev && !refused && !isUndo) return { entry, rev: saving.rev };
-  const branch = last && !deletion && editOf(last);
-  if (branch) return applyOwnEdit({ ...entry, versions: [...entry.versions, last] }, branch, context);
-  const base = refused ? refused.base : saving.rev;
-  const source = refused ?? findRevisionInDeviceEntry(entry, base) ?? side;
-  const attachments = deletion && base && !refused ? entry.beforeDeletion?.attachments : source?.attachments;
+  if (seen === wanted && rev && !isUndo && !isClash) return { entry, rev };
+  if (deletion) {
+    const before = rev && context.deleted?.get(entry.id);
+    const live = before && findDescendantLeaf(before, last?.rev ?? rev);
+    // The document may have been purged and written anew since, or have come back while this tab was frozen.
+    const isLast = live && entry.history.includes(live.rev) && generationOf(live.rev) >= generationOf(rev!);
+    const attachments = rev && entry.beforeDeletion?.attachments;
+    const edit = (isLast && editOf(live)) || { body: unrounded(wanted, shown?.body), attachments, draft };
+    return applyOwnEdit(entry, { ...edit, parents: deletion }, context);
+  }
+  const parent = last ?? (entry.history || shown?.rev !== rev ? undefined : shown);
+  const branch = parent && editOf(parent);
+  if (branch) return applyOwnEdit({ ...entry, versions: [...entry.versions, parent] }, branch, context);
+  const source = findRevisionInDeviceEntry(entry, rev) ?? side;
   // A merge adds up the changes of counters, sets and texts. So the branch leaves out those that the earlier saves have.
-  const first = last && rule && !deletion && earlier?.first;
+  const first = last && rule && earlier?.first;
   const rest =
-    first && merger && mergedInto(first, { ...saving, seen: merger.withValuesOf(seen, first, context) }, context);
-  const flagged = entry.refused?.map((each) => (each === refused ? { ...each, isContinued: true } : each));
-  return applyOwnEdit(
-    { ...entry, refused: flagged },
-    {
-      parents: deletion ?? (base ? [base] : []),
-      body: unrounded(rest || wanted, source?.body ?? '{}'),
-      attachments,
-      draft,
-    },
-    context,
-  );
+    first && merger && mergedInto(first, { seen: merger.withValuesOf(seen, first, context), wanted }, context);
+  const body = unrounded(rest || wanted, source?.body);
+  return applyOwnEdit(entry, { parents: rev ? [rev] : [], body, attachments: source?.attachments, draft }, context);
 }
 
 function upgraded(id: string, side: SyncedRevision, { upgradedBodyOf }: DeviceWriteContext): SyncedRevision {
@@ -143,7 +163,7 @@ function upgraded(id: string, side: SyncedRevision, { upgradedBodyOf }: DeviceWr
 }
 
 /** A program has read `stored` with its long numbers rounded. Fields that it has not changed get their digits back. */
-function unrounded(body: string, stored: string): string {
+function unrounded(body: string, stored = '{}'): string {
   const [given, rounded, exact] = [JSON.parse(body), JSON.parse(stored), parseStoredJson(stored)];
   for (const name of Object.keys(given))
     if (JSON.stringify(given[name]) === JSON.stringify(rounded[name])) given[name] = exact[name];

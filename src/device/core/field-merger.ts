@@ -10,8 +10,8 @@ import { resolveDeviceConflict } from './conflict-resolution.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
 import { type DeviceEdit, decodeUtf8 } from './edits.ts';
 import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
-import { findOverwrittenSides, seenWithOwnValues, withValuesOf } from './own-values.ts';
-import { continueEarlierSave, rememberSave } from './repeated-saves.ts';
+import { findOverwrittenSides, seenWithOverwrittenValues, seenWithOwnValues, withValuesOf } from './own-values.ts';
+import { applySaveCall } from './repeated-saves.ts';
 import { redoUnruledEdits } from './unruled-edits.ts';
 
 export interface FieldMerger {
@@ -19,8 +19,8 @@ export interface FieldMerger {
   readonly overwrittenSides: typeof findOverwrittenSides;
   readonly seenWithOwnValues: typeof seenWithOwnValues;
   readonly withValuesOf: typeof withValuesOf;
-  readonly continueSave: typeof continueEarlierSave;
-  readonly rememberSave: typeof rememberSave;
+  readonly seenWithOverwrittenValues: typeof seenWithOverwrittenValues;
+  readonly save: typeof applySaveCall;
   readonly mergeSave: typeof mergeSave;
   readonly resolveConflict: typeof resolveDeviceConflict;
   /** The entry and the graph have the new revision already. */
@@ -40,8 +40,8 @@ export function createFieldMerger(writer?: string): FieldMerger {
     overwrittenSides: findOverwrittenSides,
     seenWithOwnValues,
     withValuesOf,
-    continueSave: continueEarlierSave,
-    rememberSave,
+    seenWithOverwrittenValues,
+    save: applySaveCall,
     mergeSave,
     resolveConflict: resolveDeviceConflict,
     fieldVersionsOf(entry, graph, [revision, { parents, replaces }], context) {

@@ -64,7 +64,7 @@ export function seenWithOwnValues(
   const writes = new Map(entry.ownWrites);
   const first = earlier?.first ?? seen;
   const changesFrom = (body: string) => listChangedFields(JSON.parse(body), JSON.parse(wanted)).map(([path]) => path);
-  const repeated = changesFrom(first).filter((path) => named?.includes(namesOf(path)[0]!));
+  const repeated = changesFrom(first).filter((path) => named?.includes(fieldNamesOfPath(path)[0]!));
   const set = new Set([...changesFrom(seen), ...repeated]);
   const generation = rev ? generationOf(rev) : 0;
   const values = new Map(
@@ -90,7 +90,11 @@ export function withValuesOf(
   const taken = listChangedFields(JSON.parse(body), JSON.parse(other)).filter(
     ([path, , value]) => !isShared(path, context) && takes(path, value),
   );
-  const paths = new Set(taken.map(([path]) => path));
+  return withFieldsOf(body, other, new Set(taken.map(([path]) => path)));
+}
+
+/** `body` with the values of `other` at these paths. */
+export function withFieldsOf(body: string, other: string, paths: ReadonlySet<string>): string {
   const choose = (own: unknown, theirs: unknown, path: string): unknown => {
     if (paths.has(path)) return theirs;
     if (![own, theirs].every(isObjectOrMissing)) return own;
@@ -105,13 +109,22 @@ export function withValuesOf(
   return paths.size === 0 ? body : canonicalStoredJson(choose(parseStoredJson(body), parseStoredJson(other), ''));
 }
 
-function isShared(path: string, { rule, rules }: DeviceWriteContext): boolean {
-  const names = namesOf(path);
-  const ofField = names.reduce((scope, name) => scope.inside(name), documentRuleScope(rules)).rule;
-  const isText = typeof rule === 'object' && (names[0] === 'text' || names[0] === 'yjs');
+/** The body that the person saw, with the values of `other` wherever the save changes one. The save then cannot clash with `other`. */
+export function seenWithOverwrittenValues(other: string, { seen, wanted }: DraftSave, context: DeviceWriteContext) {
+  const changed = listChangedFields(JSON.parse(seen), JSON.parse(wanted)).map(([path]) => path);
+  return withValuesOf(seen, other, context, (path) => changed.includes(path));
+}
+
+function isShared(path: string, context: DeviceWriteContext): boolean {
+  const [[name], ofField] = [fieldNamesOfPath(path), fieldRuleAtPath(path, context)];
+  const isText = typeof context.rule === 'object' && (name === 'text' || name === 'yjs');
   return isText || ofField === 'counter' || ofField === 'set';
 }
 
-function namesOf(path: string): string[] {
+export function fieldRuleAtPath(path: string, { rules }: DeviceWriteContext) {
+  return fieldNamesOfPath(path).reduce((scope, name) => scope.inside(name), documentRuleScope(rules)).rule;
+}
+
+export function fieldNamesOfPath(path: string): string[] {
   return JSON.parse(`[${path}]`);
 }

@@ -60,11 +60,14 @@ interface PageContents {
 
 const pageLength = 131_072;
 const smallPageLength = 16_384;
+const deletedMax = 1_000;
 
 export class DeviceReplicaPageIndex {
   readonly entries = new Map<string, DeviceDocumentEntry>();
   /** The few entries that are unsent, refused, stale or in conflict. */
   readonly pending = new Map<string, DeviceDocumentEntry>();
+  /** The entries of the latest deleted documents as they were before, for a save that brings one back. Only the memory has them. */
+  readonly deleted = new Map<string, DeviceDocumentEntry>();
   last: DeviceStoragePage | undefined;
   readonly #pages = new Map<number, PageContents>();
   readonly #pageById = new Map<string, PageContents>();
@@ -83,13 +86,20 @@ export class DeviceReplicaPageIndex {
     const { number } = page;
     const contents = { number, size: entries.length, ids: new Set<string>() };
     const changed: string[] = [];
+    const { deleted } = this;
+    // No node tells which of the deleted documents it has purged.
+    if (page.facts.purges !== this.facts.purges) deleted.clear();
     for (const entry of entries) {
       const { id } = entry;
       const latestPage = this.#pageById.get(id);
       if (latestPage?.ids.delete(id) && latestPage.ids.size === 0) this.#pages.delete(latestPage.number);
       this.#pageById.set(id, contents);
       contents.ids.add(id);
-      if (this.entries.get(id)?.sequence === entry.sequence) continue;
+      const before = this.entries.get(id);
+      if (before?.sequence === entry.sequence) continue;
+      // A refused or purged version has left the history.
+      if (before?.sides && !entry.sides && entry.history.includes(before.versions[0]!.rev)) deleted.set(id, before);
+      if (deleted.size > deletedMax) deleted.delete(deleted.keys().next().value!);
       changed.push(id);
       this.entries.set(id, entry);
       if (hasUnsentOrRefusedEdits(entry) || entry.isStale || entry.sides > 1) this.pending.set(id, entry);

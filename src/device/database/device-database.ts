@@ -136,12 +136,17 @@ export function createDeviceDatabase<Body extends object>(
       const { _id: id } = seen;
       checkDeviceDocumentId(id);
       if (seen._rev !== undefined && !parseRevision(seen._rev)) throw invalidCallError('Invalid rev format');
+      const read = database.reads.get(seen);
+      // A program may write the revision of its last save into the document.
+      const shown = read?.rev === seen._rev ? read : undefined;
       const saving = {
         id,
         rev: seen._rev as RevisionId,
         seen: validateAndSerializeDocument(seen),
         wanted: validateAndSerializeDocument({ ...seen, ...fields }),
         named: Object.keys({ ...fields }),
+        shown,
+        reader: shown && seen,
       };
       const store = database.writer();
       const checking = checkBodyInView(view, saving.wanted);

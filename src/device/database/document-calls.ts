@@ -64,7 +64,8 @@ export function createDeviceDocumentCalls<Body extends object>(
     const [winner, ...others] = deviceEntryLiveLeaves(entry);
     const version = options.rev ? findRevisionInDeviceEntry(entry, options.rev) : winner;
     const conflicts = options.conflicts && others.length > 0 && { _conflicts: others.map(({ rev }) => rev) };
-    const document = version && { ...database.documentOf(id, version), ...conflicts };
+    const plain = version && database.documentOf(id, version);
+    const document = plain && conflicts ? { ...plain, ...conflicts } : plain;
     if (options.rev || conflicts) database.sideReads.noteSides(id, options.rev);
     else if (document) database.sideReads.noteWhole(document);
     return document;

@@ -8,6 +8,7 @@ import type { Id } from '../../client/client-types.ts';
 import { randomHex } from '../../client/random-ids.ts';
 import { onAbort } from '../../client/waiting.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
+import type { SyncedRevision } from '../../document/synced-document.ts';
 import { type DeviceDocumentEntry, findDescendantLeaf, presentRevisionOf } from '../core/document-entry.ts';
 import type { DraftSave, EarlierSave } from '../core/draft-saves.ts';
 import { onWindowEvents } from '../ports/browser.ts';
@@ -39,6 +40,8 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   #rev: RevisionId | undefined;
   /** The latest `#rev`, also after the document was deleted or has left the selector. */
   #lastRev: RevisionId | undefined;
+  /** The last version of the document. The next change goes on from it when somebody else has deleted it, or moved it out of the selector. */
+  #shown: SyncedRevision | undefined;
   #earlier: EarlierSave | undefined;
   #number = 0;
   #lastSave: Promise<unknown>;
@@ -70,7 +73,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   change(fields: Partial<Body>): void {
     this.#database.checkUsable();
     validateAndSerializeDocument(fields);
-    if (this.value === undefined) this.#replica = this.#database.link.replica;
+    if (this.value === undefined) this.#resume();
     this.value = { ...this.value, ...fields, _id: this.#id } as this['value'];
     if (this.#timer === undefined) this.#savePeriodically();
     this.notify();
@@ -103,6 +106,15 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
     }
   }
 
+  #resume(): void {
+    const { replica } = this.#database.link;
+    const shown = replica === this.#replica ? this.#shown : undefined;
+    this.#replica = replica;
+    this.#rev = shown?.rev;
+    this.value = shown && this.#database.documentOf(this.#id, shown);
+    this.#seen = this.value;
+  }
+
   #savePeriodically(): void {
     this.#timer = undefined;
     if (this.isSaved || this.#database.isClosed) return;
@@ -132,13 +144,14 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
   }
 
   async #saveFirst(): Promise<void> {
-    const saving = { ...this.#saves[0]!, rev: this.#rev, earlier: this.#earlier };
+    const saving = { ...this.#saves[0]!, rev: this.#rev, earlier: this.#earlier, shown: this.#shown };
     const saved = await this.#replica.save(saving);
     this.#saves.shift();
     // After a merge the person has not seen that revision yet. A clash of the next save must not replace it.
     const isSeen = !saved.isMerged || this.isSaved;
     if (isSeen) this.#rev = saved.rev;
     const { version } = saved;
+    this.#shown = version ?? this.#shown;
     this.#earlier = isSeen ? undefined : version && { first: this.#earlier?.first ?? saving.seen, version };
   }
 
@@ -173,6 +186,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
 
   #follow(): void {
     if (!this.isSaved) return;
+    const former = this.#replica;
     this.#replica = this.#database.link.replica;
     const entry = this.#replica.pages.entry(this.#id);
     const side = entry.refused?.find(({ rev }) => rev === this.#rev) ?? findDescendantLeaf(entry, this.#rev);
@@ -180,6 +194,9 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
     const last = presentRevisionOf(entry, this.#rev ?? this.#lastRev);
     this.isErased = last !== undefined && this.#isErased(entry, last);
     this.#lastRev = this.isErased ? undefined : last;
+    // After the person's own deletion, the draft begins a new document.
+    const isOver = this.isErased || former !== this.#replica || !entry.sequence || entry.versions[0]?.isOwn;
+    this.#shown = side ?? (isOver ? undefined : this.#shown);
     this.#rev = side?.rev;
     this.#earlier = undefined;
     if (JSON.stringify(document) === JSON.stringify(this.value) && (document || !this.isErased)) return;

@@ -69,6 +69,8 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   /** These functions save the open drafts, and wait for the writes that are being stored. */
   readonly flushes = new Set<() => Promise<unknown>>();
   readonly views: DeviceDatabaseView[] = [];
+  /** The version of each document that the program has got, for `save`. */
+  readonly reads = new WeakMap<object, SyncedRevision>();
   readonly sideReads = new SideReads();
   readonly onDemand: DeviceComponents['onDemand'];
   readonly sharing: DeviceComponents['sharing'];
@@ -217,7 +219,8 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     };
   }
 
-  documentOf(id: string, { attachments, body, rev }: SyncedRevision): Doc<Body> {
+  documentOf(id: string, version: SyncedRevision): Doc<Body> {
+    const { attachments, body, rev } = version;
     const document = { _id: id, _rev: rev, ...JSON.parse(body) };
     if (attachments?.length)
       document._attachments = Object.fromEntries(
@@ -226,7 +229,9 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
           { content_type: contentType, digest, length, stub: true },
         ]),
       );
-    return this.#options.upgrade?.(document) ?? document;
+    const shown = this.#options.upgrade?.(document) ?? document;
+    this.reads.set(shown, version);
+    return shown;
   }
 
   /** As {@link documentOf}, for an edit that may be a deletion. */

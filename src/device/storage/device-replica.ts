@@ -23,7 +23,7 @@ import {
   type DeviceSyncMetadata,
 } from '../core/pages.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
-import type { RememberedSave } from '../core/repeated-saves.ts';
+import type { RememberedSave, SaveCall } from '../core/repeated-saves.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import {
   type DevicePageScanOptions,
@@ -133,22 +133,22 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
 
   /** A save merges fields also where the database has no rule. */
   async save(
-    saving: DraftSave,
+    saving: DraftSave | SaveCall,
     check?: (before: DeviceDocumentEntry, version: DeviceDocumentVersion | undefined) => void,
   ): Promise<ReturnType<typeof applyDraftSaveToDeviceEntry>> {
-    const { id, named } = saving;
-    const remembered = () => this.#saves.get(id) ?? [];
+    const { id } = saving;
     this.#hasSaves = true;
-    const { version, ...saved } = await this.changeEntry(id, (entry, context) => {
-      const continued = (named && this.#merger?.continueSave(entry, saving, remembered())) || saving;
-      const result = applyDraftSaveToDeviceEntry(entry, continued, context);
+    const { remembered, ...saved } = await this.changeEntry(id, (entry, context) => {
+      const result =
+        'reader' in saving && context.merger
+          ? context.merger.save(entry, saving, this.#saves.get(id) ?? [], context)
+          : { ...applyDraftSaveToDeviceEntry(entry, saving, context), remembered: undefined };
       check?.(entry, result.version);
-      return { ...result, wanted: continued.wanted };
+      return result;
     });
     // The next change waits for the storage before it decides, so it finds this.
-    if (named && version && this.#merger)
-      this.#saves.set(id, this.#merger.rememberSave(remembered(), saving, { ...saved, version }));
-    return { ...saved, version };
+    if (remembered) this.#saves.set(id, remembered);
+    return saved;
   }
 
   /** Stores the saves of one draft in one step, and writes nothing if the replica has them all. */
@@ -188,6 +188,7 @@ export class DeviceReplica extends SimpleEventEmitter<readonly string[]> {
       rules: fields,
       isOutOfTouch: isOutOfTouch?.(),
       timeOf: ({ isOwn, madeMs, ms }) => madeMs ?? (isOwn ? ms && ms + clockOffsetMs : undefined),
+      deleted: this.pages.deleted,
       upgradedBodyOf,
       user: user ?? (author?.() || undefined),
       ms: Date.now(),
