@@ -150,7 +150,10 @@ export class ReplicatedWriteReviewer {
     if (content === undefined) return withCheckedFieldVersions(arrival, undefined);
     const history = documentHistoryInWriteBatch(batch, head, this.#database.applySettings().digest);
     const named = [...new Set(parents.slice(1))].filter((each) => each !== parent && isLive(each));
-    const borrowed = parent && parents.length < 2 ? findBorrowedRevisions(history, parent, fieldVersions) : [];
+    const borrowed =
+      parent && parents.length < 2
+        ? findBorrowedRevisions(history, parent, fieldVersions, pushedAncestorsOf(arrival))
+        : [];
     const needed = parent ? [parent] : [];
     const request = this.#requestOf(batch, head, [...needed, ...named, ...borrowed]);
     const { attachments, body } = content;

@@ -86,6 +86,8 @@ export interface DeviceDocumentEntry extends SyncedDocument {
   readonly isStale?: boolean | undefined;
   /** A node's answer by id since its last purge: whether it lacks the document, which otherwise is deleted or outside the selector. */
   readonly isGoneAtNode?: boolean | undefined;
+  /** It comes from a former database of this name, and waits for an answer by id; see former-tallies.ts. */
+  readonly isFormer?: boolean | undefined;
   /** The comparison in which a node has confirmed it; see lost-revisions.ts. */
   readonly comparison?: number | undefined;
   /** The latest drafts, each with the number of its last save. */

@@ -158,7 +158,7 @@ function applyToDocument(entry: DeviceDocumentEntry, saving: DraftSave, context:
   return applyOwnEdit(entry, { parents: rev ? [rev] : [], body, attachments: source?.attachments, draft }, context);
 }
 
-function upgraded(id: string, side: SyncedRevision, { upgradedBodyOf }: DeviceWriteContext): SyncedRevision {
+export function upgraded(id: string, side: SyncedRevision, { upgradedBodyOf }: DeviceWriteContext): SyncedRevision {
   return upgradedBodyOf ? { ...side, body: unrounded(upgradedBodyOf(id, side), side.body) } : side;
 }
 

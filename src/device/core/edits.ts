@@ -29,6 +29,8 @@ export interface DeviceEdit {
   /** An earlier save of the draft, which it replaces. */
   readonly replaces?: RevisionId | undefined;
   readonly formerRev?: RevisionId | undefined;
+  /** See upgraded-parents.ts. */
+  readonly isUpgrade?: boolean;
 }
 
 export interface DeviceEditResult {

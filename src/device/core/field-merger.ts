@@ -9,13 +9,17 @@ import { parseRevisionHistory } from '../../document/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
 import { type DeviceEdit, decodeUtf8 } from './edits.ts';
+import { setFormerTalliesApart } from './former-tallies.ts';
 import { deviceHistoryReaderOf, toResolvableLeaf } from './history-reader.ts';
 import { findOverwrittenSides, seenWithOverwrittenValues, seenWithOwnValues, withValuesOf } from './own-values.ts';
 import { applySaveCall } from './repeated-saves.ts';
 import { redoUnruledEdits } from './unruled-edits.ts';
+import { withUpgradedParents } from './upgraded-parents.ts';
 
 export interface FieldMerger {
   readonly redo: typeof redoUnruledEdits;
+  readonly upgrade: typeof withUpgradedParents;
+  readonly setApart: typeof setFormerTalliesApart;
   readonly overwrittenSides: typeof findOverwrittenSides;
   readonly seenWithOwnValues: typeof seenWithOwnValues;
   readonly withValuesOf: typeof withValuesOf;
@@ -37,6 +41,8 @@ export function createFieldMerger(writer?: string): FieldMerger {
   const runs = writer === undefined ? undefined : new FieldWriteIdAllocator(writer);
   return {
     redo: redoUnruledEdits,
+    upgrade: withUpgradedParents,
+    setApart: setFormerTalliesApart,
     overwrittenSides: findOverwrittenSides,
     seenWithOwnValues,
     withValuesOf,
@@ -44,9 +50,10 @@ export function createFieldMerger(writer?: string): FieldMerger {
     save: applySaveCall,
     mergeSave,
     resolveConflict: resolveDeviceConflict,
-    fieldVersionsOf(entry, graph, [revision, { parents, replaces }], context) {
+    fieldVersionsOf(entry, graph, [revision, { isUpgrade, parents, replaces }], context) {
+      const { digest } = context;
       // Only an edit with several parents has an id that another device may make, too.
-      const author = { digest: context.digest, runs, replaces, isRepeatable: parents.length > 1 };
+      const author = isUpgrade ? { digest, isUpgrade } : { digest, runs, replaces, isRepeatable: parents.length > 1 };
       return fieldVersionsForLocalEdit(deviceHistoryReaderOf(entry, graph, context), revision, author);
     },
   };

@@ -17,10 +17,11 @@ import { applyDeviceEdit, type DeviceEdit, type DeviceEditResult, encodeUtf8 } f
 const ownWritesMax = 64;
 
 export function applyOwnEdit(
-  entry: DeviceDocumentEntry,
-  edit: DeviceEdit,
+  stored: DeviceDocumentEntry,
+  given: DeviceEdit,
   context: DeviceWriteContext,
 ): DeviceEditResult {
+  const [entry, edit] = context.merger?.upgrade(stored, given, context) ?? [stored, given];
   const { deleted, parents } = edit;
   const parent = findRevisionInDeviceEntry(entry, parents[0]);
   const changes = parent && !deleted ? listChangedFields(JSON.parse(parent.body), JSON.parse(edit.body)) : [];

@@ -75,6 +75,10 @@ export function replicaChangeFromPull(
     const redone = context.merger?.redo(changed.get(id) ?? entry, context);
     if (redone) changed.set(id, redone);
   }
+  for (const [id, stored] of isAnother && fields ? pages.entries : []) {
+    const entry = changed.get(id) ?? stored;
+    if (entry.history) changed.set(id, { ...entry, cut: entry.cut || 1, isStale: true, isFormer: true });
+  }
   // A node may know these unsent revisions as the past of a deletion, which would then never come.
   for (const [id, entry] of isPartial === facts.isPartial ? [] : pages.pending)
     changed.set(id, { cut: 1, ...(changed.get(id) ?? entry), isStale: true });
@@ -140,16 +144,19 @@ function applyFeedDocument(
 }
 
 function applyRequestedDocument(
-  entry: DeviceDocumentEntry,
+  stored: DeviceDocumentEntry,
   answer: SyncedDocument & SyncedDocumentRemovalInfo,
   comparison: DeviceSyncMetadata['comparison'],
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
   const { known, purged, removed, ...document } = answer;
+  const entry =
+    (stored.isFormer && context.merger?.setApart(stored, answer.history || (known ?? ''), context)) || stored;
   const mayLack = entry.comparison !== comparison || purged === 'yes' || known === '';
   return {
     ...applyPulledDocument(mayLack ? reconcileLostRevisions(entry, answer) : entry, document, context),
     comparison,
+    isFormer: undefined,
     isGoneAtNode: document.sides > 0 ? undefined : known === '',
   };
 }

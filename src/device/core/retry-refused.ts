@@ -21,7 +21,8 @@ export function retryRefusedEdit(
   if (history) {
     const versions = [{ ...version, isOwn: true, isLost: true }];
     const lost = { id: entry.id, history, sides: 0, versions, unsent: [rev] };
-    return mergeSidesByRule(mergeDeviceDocumentEntries(rest, lost), context);
+    const apart = context.merger?.setApart(lost, entry.history, context) ?? lost;
+    return mergeSidesByRule(mergeDeviceDocumentEntries(rest, apart), context);
   }
   const parents = parentsOfRetry(rest, base);
   const again =

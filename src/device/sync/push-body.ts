@@ -15,6 +15,8 @@ export async function buildPushRequestBody(
   withAllContents: boolean,
 ): Promise<Blob> {
   const { replica } = link;
+  // A full device cannot store that the database is another one.
+  const instance = replica.isFull ? undefined : replica.pages.facts.instance;
   const merges = offers
     .flatMap(({ revisions }) => revisions.filter(({ parents }) => parents.length > 1))
     .map(({ attachments = [], parents, rev }) => [
@@ -34,6 +36,7 @@ export async function buildPushRequestBody(
     user: replica.options.user,
     author,
     fields: true,
+    instance,
     ages: ofEach((revision) => editAgeMsOf(revision, nowMs)),
     marks: ofEach(({ marks: fieldVersions }) => fieldVersions),
     merges: Object.fromEntries(merges),

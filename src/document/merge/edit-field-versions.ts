@@ -86,6 +86,8 @@ export interface FieldWriteIdOptions {
   readonly isRepeatable?: boolean | undefined;
   /** The last edit of the document by the author of a repeatable one. The author names each revision for one edit only. */
   readonly follows?: RevisionId | undefined;
+  /** The edit gives the document a new shape. Its differences are nobody's changes, and are not counted or dated. */
+  readonly isUpgrade?: boolean | undefined;
 }
 
 interface EditContext extends FieldWriteIdOptions {

@@ -84,14 +84,15 @@ export function findBorrowedRevisions(
   { digest, fieldVersionsOf, graph }: DocumentHistoryReader,
   parent: RevisionId,
   fieldVersions: string | undefined,
+  ancestors: readonly RevisionId[],
 ): readonly RevisionId[] {
   const inherited = writeIdsOf(fieldVersionsOf(parent));
   const added = new Set([...writeIdsOf(fieldVersions)].filter((writeId) => !inherited.has(writeId)));
   const generations = new Set([...added].map((writeId) => Number.parseInt(writeId, 10)));
   const storedFor = new Map<RevisionId | undefined, RevisionId | undefined>();
   const found = new Set<RevisionId>();
-  // The parent and each revision that is found stand for their ancestors.
-  const covered = new Set([parent]);
+  // The parent and each revision that is found stand for their ancestors. Two devices may have made the same revision after it.
+  const covered = new Set([parent, ...ancestors]);
   for (const { deleted, parents, revision, stored } of graph.nodes) {
     const standIn = deleted ? undefined : stored ? revision : storedFor.get(revision);
     if (standIn !== undefined) storedFor.set(parents[0], standIn);

@@ -53,7 +53,7 @@ export function ruledLocalEdit(
   history: DocumentHistoryReader,
   [revision, own]: Versioned,
   parents: readonly (RevisionWithFieldVersions | undefined)[],
-  { follows, isRepeatable, runs }: FieldWriteIdOptions,
+  { follows, isRepeatable, isUpgrade, runs }: FieldWriteIdOptions,
 ): FieldVersions {
   const { digest, graph, rules, timeOf } = history;
   const ids = findRevisionGraphNode(graph, revision)!.parents;
@@ -62,9 +62,13 @@ export function ruledLocalEdit(
   const writeId = writeIdOfRevision(revision, digest);
   const followed = follows && writeIdOfRevision(follows, digest);
   const continues = isRepeatable || !runs ? (last: string) => last === followed : runs.continuationFor(writeId);
-  const vector = withTalliesAfterEdit(own, areUsable ? known : [], documentRuleScope(rules), { writeId, continues });
+  const vector = withTalliesAfterEdit(own, areUsable ? known : [], documentRuleScope(rules), {
+    writeId,
+    continues,
+    isUpgrade,
+  });
   const earlier = known.map((parent) => parent.vector);
-  return withWriteTimes(vector, timesAfterEdit(earlier, writeId, timeOf?.(revision)));
+  return withWriteTimes(vector, timesAfterEdit(earlier, writeId, isUpgrade ? undefined : timeOf?.(revision)));
 }
 
 interface ForeignRevisionOptions {

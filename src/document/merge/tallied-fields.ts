@@ -6,6 +6,7 @@
 import { generationOf, type RevisionId } from '../graph/revision.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../json/json-values.ts';
+import type { FieldWriteIdOptions } from './edit-field-versions.ts';
 import { joinTalliedFields } from './field-merge.ts';
 import type { FieldRuleName, FieldRuleScope } from './field-rules.ts';
 import {
@@ -83,11 +84,12 @@ export function withTalliesAfterEdit(
   own: VersionedDocument,
   parents: readonly VersionedField[],
   scope: FieldRuleScope,
-  edit: TalliedEdit,
+  edit: TalliedEdit & Pick<FieldWriteIdOptions, 'isUpgrade'>,
 ): FieldVersions {
   return mapTalliedFields(own, parents, scope, (field, before, rule) => {
     const start = talliedValueBefore(field.value, before, rule);
-    const isOwn = start !== undefined && !hasBorrowedWrites(field, before);
+    const isMoved = edit.isUpgrade && start && canonicalStoredJson(start.value) !== canonicalStoredJson(field.value);
+    const isOwn = start !== undefined && !isMoved && !hasBorrowedWrites(field, before);
     return { ...field.vector, tally: isOwn ? tallyAfterEdit(start, field.value, edit) : undefined };
   });
 }

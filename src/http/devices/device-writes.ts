@@ -6,7 +6,8 @@
  *
  * A merge with `attachments` names the SHA-256 of each. The device made the revision 3-d of the document `tea` five
  * seconds before it sent the request. The key `marks` of this format has the field versions, named like the ages.
- * With `"fields":true` the device says that it knows the setting of this name.
+ * With `"fields":true` the device says that it knows the setting of this name. `instance` names the database from which it has
+ * last pulled.
  */
 
 import { usesLogReplication } from '../../config/strategies.ts';
@@ -30,6 +31,7 @@ import { failure } from '../../errors/errors.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
+import { databaseInstanceStartTime } from '../request/database-instance.ts';
 import { requireSignedInAsDeviceUser } from '../request/device-user.ts';
 import { findDocumentsWithUnruledMerges } from './unruled-merges.ts';
 
@@ -48,11 +50,19 @@ const unruledMerge =
   'This device has merged two changes of a counter without knowing the rule for it, and one would be lost. Update the app, and make the edit again.';
 const emptyBody = Buffer.from('{}');
 
-/** @throws TercetError `bad_request`, `unauthorized` */
-export function parseDeviceUploadMetadata(exchange: HttpExchange, value: unknown): DeviceUploadMetadata | undefined {
+/** @throws TercetError `bad_request`, `unauthorized`, `precondition_failed` */
+export function parseDeviceUploadMetadata(
+  exchange: HttpExchange,
+  database: Database,
+  value: unknown,
+): DeviceUploadMetadata | undefined {
   if (value === undefined) return undefined;
   const device = requireJsonObject(value, '`device` must be an object.');
   requireSignedInAsDeviceUser(exchange, ownJsonField(device, 'user'));
+  const instance = ownJsonField(device, 'instance');
+  // Only a pull tells the device whether its counters would be added to a copy of themselves (former-tallies.ts).
+  if (instance !== undefined && database.fieldRules() && instance !== databaseInstanceStartTime(exchange, database))
+    throw failure('precondition_failed', 'The database was created again. The device has to pull before it pushes.');
   const author = ownJsonField(device, 'author');
   const merges = Object.entries(requireJsonObject(ownJsonField(device, 'merges') ?? {}, '`merges` must be an object.'));
   return {

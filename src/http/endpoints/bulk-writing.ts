@@ -90,7 +90,7 @@ async function writeAll(exchange: HttpExchange, database: Database, body: JsonOb
   const newEdits = ownJsonField(body, 'new_edits') ?? true;
   if (typeof newEdits !== 'boolean') throw failure('bad_request', '`new_edits` parameter must be a boolean.');
   if (!newEdits) authorizeReplicatedWrite(exchange, database);
-  const device = newEdits ? undefined : parseDeviceUploadMetadata(exchange, ownJsonField(body, 'device'));
+  const device = newEdits ? undefined : parseDeviceUploadMetadata(exchange, database, ownJsonField(body, 'device'));
   const rows: Row[] = [];
   for (const value of documents) {
     const canonicalizing = canonicalizeLargeDocument(exchange, value);
