@@ -140,7 +140,8 @@ export class TercetClient {
   }
 
   /**
-   * Creates a database, by default a single-leader one. With `ifAbsent`, a database of this name stays as it is.
+   * Creates a database, by default a single-leader one. With `ifAbsent`, a database of this name stays as it is,
+   * and the call fails only if it names other `fields` than that one has.
    * @throws RequestError 412 `file_exists`
    * @example await tercet.createDatabase('carts', { strategy: 'leaderless', w: 2, ifAbsent: true });
    */
@@ -152,6 +153,12 @@ export class TercetClient {
       await this.#calls.json({ method: 'PUT', database: name, body, deadlineMs, signal, write: 'idempotent' });
     } catch (error) {
       if (!ifAbsent || !hasHttpStatus(error, 412)) throw error;
+      if (settings.fields === undefined) return;
+      const { fields } = await this.#calls.json<Settings>({ ...replicationRequestFor(name), deadlineMs, signal });
+      const textOf = (rules: Settings['fields']) => JSON.stringify(Object.entries(rules ?? {}).sort());
+      if (textOf(fields) === textOf(settings.fields)) return;
+      const reason = `The database exists with the fields ${JSON.stringify(fields ?? {})}. Change them with switchDatabase(name, { fields }).`;
+      throw new RequestError(412, 'file_exists', reason, 'did_not_happen');
     }
   }
 

@@ -91,6 +91,10 @@ test.each<[object, string]>([
   expect(await world.must('root', 'GET /plain/_replication')).toEqual(before);
 });
 
+test('rules outside `replication` are refused', async () => {
+  expect(await world.as('root', 'PUT /outside', { fields })).toMatchObject(refusal('inside `replication`'));
+});
+
 test('rules in a body beside a strategy in the query are refused, and any other such body is ignored', async () => {
   const create = (body: object) => world.as('root', 'PUT /mixed?strategy=multi-leader', body);
   expect(await create({ replication: { fields } })).toMatchObject(refusal('`fields` in its body'));

@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import type { Doc } from '../../src/client/client-types.ts';
+import type { Doc, Settings } from '../../src/client/client-types.ts';
 import {
   type Card,
   type Cards,
@@ -66,18 +66,6 @@ describe('the option `upgrade`', () => {
     await ben.tab(noNetwork, (cards) => cards.save(seen!, { title: 'Ben', votes: 11 }));
     await ben.sync();
     await expect.poll(() => shownBy(remote), soon).toMatchObject({ votes: 12, _conflicts: { length: 1 } });
-  });
-
-  it('shows a validation function only the changes of the sender', async () => {
-    const { ann, ben, name, shows } = await oldBoard();
-    const validate = `function (next, former) {
-      if (former && former.col === 'done' && next.col !== 'done') throw { forbidden: 'It is done.' };
-    }`;
-    await world.client.database(name).put({ _id: '_design/rules', validate_doc_update: validate });
-    await ann.edit(() => ({ col: 'done', votes: 11 }));
-    await ben.edit(vote);
-    expect([await ann.sync(), await ben.sync()]).toEqual([[], []]);
-    await shows({ title: 't', votes: 12, col: 'done', labels: ['new'] });
   });
 
   it.each([true, false])('meets an edit of the old shape as a conflict (upgraded too: %s)', async (isUpgraded) => {
@@ -174,4 +162,21 @@ describe('in a database that was created again', () => {
     await sidesAfter(name, ann, ben);
     await shows({ votes: 5 });
   });
+});
+
+it('`ifAbsent` refuses a database that has other rules', async () => {
+  const [{ name }, plain] = [await world.board(settings), await world.board({})];
+  const create = (each: string, more: Settings) => world.client.createDatabase(each, { ifAbsent: true, ...more });
+  await create(name, {});
+  await create(name, { fields: Object.fromEntries(Object.entries(fields).reverse()) });
+  await create(plain.name, { fields: {} });
+  await expect(create(name, { fields: { votes: 'latest' } })).rejects.toThrow('switchDatabase');
+  await expect(create(plain.name, { fields })).rejects.toThrow('switchDatabase');
+});
+
+it('`remove` and `adopt` name a wrong argument', async () => {
+  const { name, remote } = await world.board(settings);
+  const { notes } = world.phone(name);
+  for (const database of [remote, notes]) await expect(database.remove('a' as never)).rejects.toThrow('not an id');
+  await expect(notes.adopt({} as never)).rejects.toThrow('takes an array');
 });

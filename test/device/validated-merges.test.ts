@@ -60,6 +60,7 @@ let count = 0;
 
 class Phone {
   entry: DeviceDocumentEntry;
+  upgrade = (body: Json): object => body;
   #merger = createFieldMerger(String(count++));
   readonly #board: Board;
   readonly #user: string;
@@ -82,6 +83,7 @@ class Phone {
       ms,
       user,
       timeOf,
+      upgradedBodyOf: (_, { body }) => canonicalDocumentBodyOf({ ...this.upgrade(JSON.parse(body)) }),
       writer: String(count++),
     };
   }
@@ -95,7 +97,7 @@ class Phone {
   }
 
   edit(change: object | ((now: Json) => object), parents = [this.entry.versions[0]!.rev]): this {
-    const now = JSON.parse(this.entry.versions.find(({ rev }) => rev === parents[0])!.body);
+    const now = this.upgrade(JSON.parse(this.entry.versions.find(({ rev }) => rev === parents[0])!.body));
     const body = canonicalDocumentBodyOf({ ...now, ...(typeof change === 'function' ? change(now) : change) });
     this.entry = applyOwnEdit(this.entry, { parents, body }, this.#context).entry;
     return this;
@@ -467,6 +469,20 @@ describe.each(isLong ? strategies : strategies.slice(1, 2))('under rules about p
       expect(await sides()).toMatchObject(isDeleted ? [] : [{ b: 1, votes: 2, voted: { ann: 1, ben: 1 } }]);
     }
   });
+});
+
+it.each([
+  ['', ['done,12']],
+  [`if (old && doc.votes < old.votes) throw { forbidden: 'No way back.' };`, ['done,11', 'done,11']],
+])('judges two edits after the same upgrade each by itself', async (source, shown) => {
+  const stays = `if (old && old.col === 'done' && doc.col !== 'done') throw { forbidden: 'It is done.' };`;
+  const board = await Board.open('multi-leader', fields, stays + source);
+  const { ann, ben, sides } = await board.card({ likes: 10, status: 'todo' });
+  ann.upgrade = ben.upgrade = ({ likes, status, ...rest }) => ({ votes: likes, col: status, ...rest });
+  await ann.edit(vote).edit({ col: 'done' }).push();
+  await ben.edit(vote).push();
+  expect([ann.refusals, ben.refusals]).toEqual([[], []]);
+  expect(valuesOf(await sides(), 'col', 'votes')).toEqual(shown);
 });
 
 it('counts a vote from before a crowd of voters, whose revision the node has compacted', async () => {

@@ -1,5 +1,6 @@
 /** Imports revisions with their history from PouchDB or another replica into the browser replica, for `adopt`. */
 
+import { invalidCallError } from '../../client/client-errors.ts';
 import { parseRevision, type RevisionId } from '../../document/graph/revision.ts';
 import { type DeviceDocumentEntry, mergeSidesByRule } from '../core/document-entry.ts';
 import { mergeDeviceDocumentEntries } from '../core/pulled-documents.ts';
@@ -12,6 +13,7 @@ export async function importPouchDbRevisions(
   revisions: readonly ForeignRevision[],
   isOwn: boolean,
 ): Promise<void> {
+  if (!Object(revisions)[Symbol.iterator]) throw invalidCallError('adopt takes an array of documents with _revisions.');
   const others: DeviceDocumentEntry[] = [];
   for (const revision of revisions) {
     const incoming = parseDocumentWrite(revision);

@@ -134,6 +134,8 @@ async function readRequestedReplication(exchange: HttpExchange) {
     return { parameters, ...wanted };
   }
   const body = await readForwardableBody(exchange, settingsBodyLimits);
+  if (ownJsonField(body, 'fields') !== undefined)
+    throw failure('bad_request', '`fields` belongs inside `replication`: {"replication": {"fields": …}}.');
   const replication = requireJsonObject(
     ownJsonField(body, 'replication') ?? {},
     '`replication` must be a JSON object.',
