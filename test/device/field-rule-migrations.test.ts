@@ -153,6 +153,16 @@ describe('in a database that was created again', () => {
     expect(await sidesAfter(name, ann)).toEqual([3, 3]);
   });
 
+  it('a save of a lost version is not added to the copy', async () => {
+    const { name } = await world.board(settings, { votes: 3 });
+    const ann = await world.person(name);
+    const seen = await ann.tab(noNetwork, (cards) => cards.get('a'));
+    await createAgain(name, { votes: 3, title: 'copy' });
+    await ann.sync();
+    await ann.tab(noNetwork, (cards) => cards.save(seen!, { votes: 4 }));
+    expect(await sidesAfter(name, ann)).toEqual([3, 4]);
+  });
+
   it('devices refill an empty one exactly', async () => {
     const { name, shows } = await world.board(settings, { votes: 3 });
     const [ann, ben] = [await world.person(name), await world.person(name)];

@@ -28,7 +28,7 @@ import {
   presentRevisionOf,
   replaceDeviceEntryGraph,
 } from './document-entry.ts';
-import { canonicalDocumentBodyOf, type DeviceEdit, parentRevisionsForEdit } from './edits.ts';
+import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, parentRevisionsForEdit } from './edits.ts';
 import { applyOwnEdit, changesNothing } from './own-edits.ts';
 import { reinstateRefusedEdit } from './pulled-documents.ts';
 
@@ -103,7 +103,11 @@ function applySave(entry: DeviceDocumentEntry, saving: DraftSave, context: Devic
   if (lastSaveIn(entry, saving)) return applyToDocument(entry, saving, context);
   const parents = deletionOf(entry) ?? (base ? [base] : []);
   const edit = { parents, body: unrounded(saving.wanted, body), attachments, draft: saving.step?.[0] };
-  return applyOwnEdit({ ...entry, refused: flagged }, edit, context);
+  const next = { ...entry, refused: flagged };
+  if (!context.rules || !refused.history || parents.length > 0) return applyOwnEdit(next, edit, context);
+  // As a first revision, a lost document would add its counters to those of its copy. After a deletion they conflict.
+  const start = applyDeviceEdit(next, { parents, body: '{}', deleted: true }, context);
+  return applyOwnEdit(start.entry, { ...edit, parents: [start.rev] }, context);
 }
 
 /** The parents of an edit that brings a deleted document back. */
