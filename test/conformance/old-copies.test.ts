@@ -225,9 +225,9 @@ describe.each(replicationStrategyNames)('in a %s database', (strategy) => {
 
 it('after a restore a device sends no purged edit again, and drops no edit that came after the backup', async () => {
   const name = await create('single-leader');
-  const first = lone.phone(name);
   await ok(`PUT /${name}/reused`, {});
   await purge(name, 'reused');
+  const first = lone.phone(name);
   await first.notes.put({ _id: 'purged' });
   await first.notes.synced();
   await first.device.close();
