@@ -124,6 +124,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     '1000',
     'src/document/merge/merge-law.',
     'src/document/merge/field-rule-laws.',
+    'src/document/merge/field-rules.',
     'test/apps/series-law.',
   ],
   TERCET_ROUNDS: [

@@ -157,6 +157,10 @@ describe.each(replicationStrategyNames)('in a %s database a filter', (strategy) 
       { _id: 'two', _rev: '1-b', kind: 'right' },
     ];
     await ok(first, 'POST', `/${name}/_bulk_docs`, { new_edits: false, docs: leaves });
+    // A leaderless write is acknowledged by any two replicas, and a feed shows only that of its node.
+    const hasBoth = async () =>
+      (await ok(first, 'GET', `/${name}/_changes?style=all_docs`)).results.at(-1).changes.length === 2;
+    await eventually(hasBoth, 'the node has both leaves');
     for (const [kind, rev] of [['left', '1-a'] as const, ['right', '1-b'] as const]) {
       const { results } = await ok(first, 'GET', `/${name}/_changes?style=all_docs&filter=f/of&kind=${kind}`);
       expect(results).toMatchObject([{ id: 'two', changes: [{ rev }] }]);

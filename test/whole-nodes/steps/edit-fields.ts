@@ -64,10 +64,8 @@ async function editWithClient(world: World, random: SeededRandom, database: Data
 
 async function editOnDevice(world: World, random: SeededRandom, database: Database): Promise<void> {
   const { expectSynced, replica, who } = deviceOf(world, random, drawWriter(random, database), database);
-  if (replica.sync.state === 'connecting') await world.time.wait(300);
+  if (replica.sync.state === 'connecting' && random.chance(0.5)) await world.time.wait(300);
   const read = ((await replica.get(cardId)) ?? { _id: cardId }) as CardRevision;
-  // Before its first sync a device does not know the rules. Like those of PouchDB, its equal edits are then one revision.
-  if (read._rev === undefined && replica.sync.state !== 'synced') return world.say(`${who} has not synced yet`);
   const { change, told, write } = begin(random, database, read);
   const result = await orError(replica.put(applyCardChange(read, change)));
   if (result instanceof Error) database.documents.end(write, 'refused');
