@@ -8,7 +8,6 @@ import { ClusterPage } from '../cluster/cluster-page.tsx';
 import { warning } from '../cluster/headline.tsx';
 import { AllConflictsPage, ConflictsPage } from '../conflicts/conflict-lists.tsx';
 import { DatabaseFrame } from '../databases/database-frame.tsx';
-import { DatabasesPage } from '../databases/databases-page.tsx';
 import { lazy } from '../parts/lazy.tsx';
 import { usePresentLinkInView } from '../parts/present-link.ts';
 import { linkBack, place } from './place.ts';
@@ -38,7 +37,7 @@ const words = dictionary({
 
 const sections = {
   cluster: ClusterPage,
-  databases: DatabasesPage,
+  databases: lazy(async () => (await import('../databases/databases-page.tsx')).DatabasesPage),
   conflicts: AllConflictsPage,
   replications: lazy(async () => (await import('../replications/replications-page.tsx')).ReplicationsPage),
   trace: lazy(async () => (await import('../trace/trace-page.tsx')).TracePage),
