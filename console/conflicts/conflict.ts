@@ -2,7 +2,7 @@
 
 import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
 import { diffDocumentFields, type FieldDifference } from '../../src/document/merge/field-differences.ts';
-import { documentRuleScope } from '../../src/document/merge/field-rules.ts';
+import { documentRuleScope, ruleScopeAtPath } from '../../src/document/merge/field-rules.ts';
 import { documentPath, pathOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import { readInfo } from '../databases/infos.ts';
@@ -51,7 +51,7 @@ export async function readConflict({ db, id }: Address, signal: AbortSignal): Pr
     revisions: [...new Set([...told.sides.map(({ rev }) => rev), ...unnamed])],
     differences: found.map((each) => ({ ...each, isClash: isClash(each) })),
     mergeRefused: told.merge_refused,
-    hasTallies: found.some(({ path }) => isTallied(path.reduce((outer, name) => outer.inside(name), scope))),
+    hasTallies: found.some(({ path }) => isTallied(ruleScopeAtPath(scope, path))),
   };
 }
 

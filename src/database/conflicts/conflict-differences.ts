@@ -11,7 +11,12 @@ import {
   type FieldDifference,
   type FieldValueOrMissing,
 } from '../../document/merge/field-differences.ts';
-import { documentRuleScope, type FieldRuleScope, type FieldRules } from '../../document/merge/field-rules.ts';
+import {
+  documentRuleScope,
+  type FieldRuleScope,
+  type FieldRules,
+  ruleScopeAtPath,
+} from '../../document/merge/field-rules.ts';
 import type { RevisionBodyRecord } from '../storage/records.ts';
 
 const differencesMax = 100;
@@ -74,7 +79,7 @@ function* changedTalliedFields(
   scope: FieldRuleScope,
 ): Generator<FieldDifference> {
   for (const { path, values } of diffDocumentFields({}, [before, sides[0]!]))
-    if (path.reduce((outer, name) => outer.inside(name), scope).hasTallies)
+    if (ruleScopeAtPath(scope, path).hasTallies)
       yield { path, before: values[0]!, values: sides.map(() => values[1]!) };
 }
 

@@ -12,7 +12,7 @@ import { descendantLeavesOf } from '../../document/graph/revision-path.ts';
 import { canonicalStoredJson } from '../../document/json/canonical-json.ts';
 import { isJsonObject, type JsonObject, ownFieldIfJsonObject } from '../../document/json/json-values.ts';
 import { parseStoredJson } from '../../document/json/stored-json.ts';
-import { documentRuleScope } from '../../document/merge/field-rules.ts';
+import { documentRuleScope, ruleScopeAtPath } from '../../document/merge/field-rules.ts';
 import { decodeFieldVersions, emptyVersionVector } from '../../document/merge/field-versions.ts';
 import { formatTallies } from '../../document/merge/tallied-fields.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
@@ -122,7 +122,7 @@ function isShared(path: string, context: DeviceWriteContext): boolean {
 }
 
 export function fieldRuleAtPath(path: string, { rules }: DeviceWriteContext) {
-  return fieldNamesOfPath(path).reduce((scope, name) => scope.inside(name), documentRuleScope(rules)).rule;
+  return ruleScopeAtPath(documentRuleScope(rules), fieldNamesOfPath(path)).rule;
 }
 
 export function fieldNamesOfPath(path: string): string[] {

@@ -8,6 +8,7 @@ import {
   digestOfString,
   type FieldVersionVector,
   type FieldWriteId,
+  generationOfWrite,
   truncateFieldWriteHistory,
 } from './field-versions.ts';
 import { latestWriteTime } from './write-times.ts';
@@ -24,7 +25,7 @@ export function withFewHeads<Of extends FieldVersionVector>(
   const inner = Object.entries(vector.members ?? {}).map(([name, each]) => [name, withFewHeads(each, times, digest)]);
   const members = vector.members && Object.fromEntries(inner);
   if (heads.length <= headsMax) return { ...vector, members };
-  const head = `${Number.parseInt(heads[0]!, 10)}-${digestOfString(heads.join(), digest).slice(0, 10)}`;
+  const head = `${generationOfWrite(heads[0]!)}-${digestOfString(heads.join(), digest).slice(0, 10)}`;
   const ms = latestWriteTime(heads, times);
   if (ms !== undefined) times.set(head, ms);
   return { ...vector, members, heads: [head], past: truncateFieldWriteHistory([...heads, ...past]) };

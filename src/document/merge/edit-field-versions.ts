@@ -13,6 +13,7 @@ import {
   type FieldVersions,
   type FieldVersionVector,
   type FieldWriteId,
+  generationOfWrite,
   listVersionVectorWriteIds,
   splitFieldWriteId,
   truncateFieldWriteHistory,
@@ -50,7 +51,7 @@ export class FieldWriteIdAllocator {
       const latest = all.get(run + pathHash);
       if (latest === undefined) return false;
       // Generations order a run. A merge copies a write into the other sides of a conflict, whose generations may be lower.
-      const isLater = Number.parseInt(writeId, 10) > Number.parseInt(latest, 10);
+      const isLater = generationOfWrite(writeId) > generationOfWrite(latest);
       return (isLater && seen.includes(latest)) || splitFieldWriteId(latest)[0] === replaced;
     };
     const run =

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { MergingTestReplica } from '../../../test/support/merging-replicas.ts';
 import { ExactNumber } from '../json/exact-number.ts';
 import type { JsonObject } from '../json/json-values.ts';
-import { documentRuleScope, type FieldRules } from './field-rules.ts';
+import { documentRuleScope, type FieldRules, ruleScopeAtPath } from './field-rules.ts';
 import { withoutFutureTimes } from './field-versions.ts';
 
 const rules: FieldRules = { n: 'counter', 'a.b.n': 'counter', tags: 'set', note: 'conflict', '*': 'latest' };
@@ -32,7 +32,7 @@ function merged(document: JsonObject, ...edits: (JsonObject | undefined)[]): rea
 
 it('takes the rule of the longest path, and of a name before a wildcard', () => {
   const scope = documentRuleScope({ '*': 'latest', '*.n': 'counter', 'a.*': 'set', b: 'conflict', 'c\\.d': 'set' });
-  const ruleOf = (...path: string[]) => path.reduce((outer, name) => outer.inside(name), scope).rule;
+  const ruleOf = (...path: string[]) => ruleScopeAtPath(scope, path).rule;
   const paths = [['x'], ['x', 'y', 'z'], ['b', 'n'], ['b', 'y'], ['a', 'n'], ['c.d'], ['_attachments', 'photo']];
   expect(paths.map((path) => ruleOf(...path)).join(' ')).toBe('latest latest counter conflict set set conflict');
 });

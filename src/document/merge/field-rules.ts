@@ -34,6 +34,10 @@ export function documentRuleScope(rules: FieldRules | undefined): FieldRuleScope
   return { ...scope, inside: (name) => (name === '_attachments' ? noFieldRules : scope.inside(name)) };
 }
 
+export function ruleScopeAtPath(scope: FieldRuleScope, path: readonly string[]): FieldRuleScope {
+  return path.reduce((outer, name) => outer.inside(name), scope);
+}
+
 /** @param patterns the rest of each path that has matched so far, the more exact ones first */
 function scopeOf(patterns: readonly Pattern[], outer: FieldRuleName): FieldRuleScope {
   const rule = patterns.find(([path]) => path.length === 0)?.[1] ?? outer;

@@ -91,7 +91,7 @@ export function splitFieldWriteId(writeId: FieldWriteId): [revision: FieldWriteI
   return writeId.split('~') as [FieldWriteId, string?];
 }
 
-const generationOfWrite = (writeId: FieldWriteId) => Number.parseInt(writeId, 10);
+export const generationOfWrite = (writeId: FieldWriteId) => Number.parseInt(writeId, 10);
 const latestFirst = (a: FieldWriteId, b: FieldWriteId) =>
   generationOfWrite(b) - generationOfWrite(a) || (a < b ? -1 : Number(a > b));
 

@@ -24,6 +24,7 @@ import {
   decodeFieldVersions,
   emptyVersionVector,
   type FieldVersions,
+  generationOfWrite,
   mergeableFieldsOf,
   parseRevisionBody,
   type RevisionBodyAndAttachments,
@@ -88,7 +89,7 @@ export function findBorrowedRevisions(
 ): readonly RevisionId[] {
   const inherited = writeIdsOf(fieldVersionsOf(parent));
   const added = new Set([...writeIdsOf(fieldVersions)].filter((writeId) => !inherited.has(writeId)));
-  const generations = new Set([...added].map((writeId) => Number.parseInt(writeId, 10)));
+  const generations = new Set([...added].map((writeId) => generationOfWrite(writeId)));
   const storedFor = new Map<RevisionId | undefined, RevisionId | undefined>();
   const found = new Set<RevisionId>();
   // The parent and each revision that is found stand for their ancestors. Two devices may have made the same revision after it.
@@ -191,7 +192,7 @@ export function areLeavesSuperseded(ended: readonly RevisionId[], { history, lea
 function versionedPushedRevision(pushed: PushedRevision, { digest }: DocumentHistoryReader): VersionedDocument {
   const { deleted, fieldVersions, parent, path } = pushed;
   const descendsFrom = (writeId: string) => {
-    const generation = Number.parseInt(writeId, 10);
+    const generation = generationOfWrite(writeId);
     const id = generation > (parent ? generationOf(parent) : 0) ? path.ids[path.start - generation] : undefined;
     return (
       id !== undefined && writeIdOfRevision(formatRevisionId(generation, id), digest) === splitFieldWriteId(writeId)[0]

@@ -11,8 +11,8 @@
 
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { amountOfValue, valueOfAmount } from './counter-amounts.ts';
-import type { VersionedField } from './field-versions.ts';
-import { amountOf, generationOfEntry, isTallyOfValue, joinTallies, runOf, type TalliedSide } from './tallies.ts';
+import { generationOfWrite, type VersionedField } from './field-versions.ts';
+import { amountOf, isTallyOfValue, joinTallies, runOf, type TalliedSide } from './tallies.ts';
 
 const sumOf = (parts: readonly bigint[]) => parts.reduce((sum, part) => sum + part, 0n);
 const itemsByKey = (value: unknown) =>
@@ -65,12 +65,12 @@ function newEditsOf(own: TalliedSide, others: readonly VersionedField[]) {
   const folded = Math.max(0, ...tallies.map((tally) => tally.folded?.[0] ?? 0));
   const latest = new Map<string, { readonly generation: number; readonly amount: bigint }>();
   for (const [entry, stored] of tallies.flatMap((tally) => Object.entries(tally.runs)))
-    if (generationOfEntry(entry) > (latest.get(runOf(entry))?.generation ?? 0))
-      latest.set(runOf(entry), { generation: generationOfEntry(entry), amount: amountOf(stored) });
-  const isNew = (entry: string) => generationOfEntry(entry) > (latest.get(runOf(entry))?.generation ?? folded);
+    if (generationOfWrite(entry) > (latest.get(runOf(entry))?.generation ?? 0))
+      latest.set(runOf(entry), { generation: generationOfWrite(entry), amount: amountOf(stored) });
+  const isNew = (entry: string) => generationOfWrite(entry) > (latest.get(runOf(entry))?.generation ?? folded);
   const parts = Object.entries(runs).flatMap(([entry, stored]) => {
     const known = latest.get(runOf(entry));
-    const counts = isNew(entry) || generationOfEntry(entry) === known?.generation;
+    const counts = isNew(entry) || generationOfWrite(entry) === known?.generation;
     return counts ? [amountOf(stored) - (known?.amount ?? 0n)] : [];
   });
   // The items with which a set began belong to no run.

@@ -18,7 +18,7 @@ import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject } from '../json/json-values.ts';
 import { amountOfValue, formatAmount, parseAmount, valueOfAmount } from './counter-amounts.ts';
 import type { FieldRuleName } from './field-rules.ts';
-import { type FieldWriteId, isTextWithState, splitFieldWriteId } from './field-versions.ts';
+import { type FieldWriteId, generationOfWrite, isTextWithState, splitFieldWriteId } from './field-versions.ts';
 
 /** The keys are part of the stored and the synced format. */
 export interface Tally {
@@ -56,7 +56,6 @@ const runsKept = 1_200;
 const checksumModulus = 2 ** 48;
 const entryPattern = /^\d{1,16}-\w{10}(~\w{10})?$/;
 
-export const generationOfEntry = (entry: FieldWriteId) => Number.parseInt(entry, 10);
 export const runOf = (entry: FieldWriteId) => entry.slice(-10);
 export const amountOf = (stored: number | string = 0) => parseAmount(stored) ?? 0n;
 const entriesByRun = ({ runs }: Tally) => new Map(Object.keys(runs).map((entry) => [runOf(entry), entry]));
@@ -128,7 +127,7 @@ export function tallyAfterEdit(before: TalliedValue, value: unknown, edit: Talli
   const { tally } = before;
   // Generations order a run. A merge copies a tally into the other sides of a conflict, whose generations may be lower.
   const last = Object.keys(tally.runs).find(
-    (entry) => generationOfEntry(entry) < generationOfEntry(writeId) && continues?.(splitFieldWriteId(entry)[0]),
+    (entry) => generationOfWrite(entry) < generationOfWrite(writeId) && continues?.(splitFieldWriteId(entry)[0]),
   );
   const own = last === undefined ? writeId : `${writeId}~${runOf(last)}`;
   const { amount = 0n, isChanged, items } = differenceOf(before, value, own);
@@ -161,7 +160,7 @@ function differenceOf(
 
 /** Runs of one generation are folded together or not at all. So any number of concurrent edits of one revision can be joined. */
 function withOldRunsFolded(tally: Tally): Tally {
-  const generations = Object.keys(tally.runs).map(generationOfEntry);
+  const generations = Object.keys(tally.runs).map(generationOfWrite);
   return generations.length > runsMax ? foldedThrough(tally, generations.sort((a, b) => b - a)[runsKept]! - 1) : tally;
 }
 
@@ -171,7 +170,7 @@ function foldedThrough(tally: Tally, generation: number): Tally {
   const kept: Record<FieldWriteId, number | string> = {};
   let [checksum, start] = [former, amountOf(tally.start)];
   for (const [entry, stored] of Object.entries(tally.runs)) {
-    if (generationOfEntry(entry) > generation) kept[entry] = stored;
+    if (generationOfWrite(entry) > generation) kept[entry] = stored;
     else {
       checksum = (checksum + Number.parseInt(runOf(splitFieldWriteId(entry)[0]), 16)) % checksumModulus;
       start += amountOf(stored);
@@ -214,7 +213,7 @@ function newerRunsOf({ tally }: TalliedSide, other: TalliedSide): FieldWriteId[]
   const known = entriesByRun(other.tally);
   const newer: FieldWriteId[] = [];
   for (const [entry, stored] of Object.entries(tally.runs)) {
-    const lead = generationOfEntry(entry) - generationOfEntry(known.get(runOf(entry)) ?? '0');
+    const lead = generationOfWrite(entry) - generationOfWrite(known.get(runOf(entry)) ?? '0');
     if (lead === 0 && other.tally.runs[entry] !== stored) return undefined;
     if (lead > 0 && other.hasSeen(entry)) return undefined;
     if (lead > 0) newer.push(entry);
@@ -235,7 +234,7 @@ function additionsOf({ tally, value }: TalliedValue): Additions {
 function joinItems(a: TalliedValue, b: TalliedValue): Pick<Tally, 'items'> & { readonly value: unknown[] } {
   const [ofA, ofB] = [a, b].map((side) => ({ additions: additionsOf(side), runs: entriesByRun(side.tally) }));
   const surviving = new Map([...survivingAdditions(ofA!, ofB!), ...survivingAdditions(ofB!, ofA!)]);
-  const entries = [...surviving.keys()].sort((x, y) => generationOfEntry(x) - generationOfEntry(y) || (x < y ? -1 : 1));
+  const entries = [...surviving.keys()].sort((x, y) => generationOfWrite(x) - generationOfWrite(y) || (x < y ? -1 : 1));
   const value: unknown[] = [];
   const indexes = new Map<string, number>();
   const indexOf = ([key, item]: readonly [string, unknown]) => {
@@ -254,7 +253,7 @@ function survivingAdditions(side: SetSide, other: SetSide) {
   return [...side.additions].flatMap(([entry, added]) => {
     const run = runOf(entry);
     // A tally does not list its base and its folded runs. Both sides have seen those.
-    const isSeen = !side.runs.has(run) || generationOfEntry(other.runs.get(run) ?? '0') >= generationOfEntry(entry);
+    const isSeen = !side.runs.has(run) || generationOfWrite(other.runs.get(run) ?? '0') >= generationOfWrite(entry);
     const items = [...added].filter(([key]) => !isSeen || other.additions.get(entry)?.has(key));
     return items.length > 0 ? [[entry, items] as const] : [];
   });
