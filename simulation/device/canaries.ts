@@ -8,7 +8,7 @@ import {
   freezeDraftRevisions,
 } from '../../src/device/core/push-offers.ts';
 import { stepSyncSchedule } from '../../src/device/core/sync-schedule.ts';
-import { decideSyncAfterReplicaChange } from '../../src/replication/device-visits.ts';
+import { decideSyncAfterReplicaChange } from '../../src/sync/core/device-visits.ts';
 
 export const productionCore = {
   replicaChangeFromPull,

@@ -6,12 +6,6 @@ import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
 import type { PulledDocumentBatch } from '../../src/device/core/pulled-batch.ts';
 import type { DocumentPushOffer } from '../../src/device/core/push-offers.ts';
 import type { RevisionId } from '../../src/document/graph/revision.ts';
-import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../src/document/synced-document.ts';
-import type {
-  DeviceReplicaVisit,
-  DeviceReplicaVisitHistory,
-  SessionDataReachability,
-} from '../../src/replication/device-visits.ts';
 import {
   appendFeedChapter,
   type FeedChapter,
@@ -19,6 +13,16 @@ import {
   isPositionInFeedChapters,
 } from '../../src/replication/feed-chapters.ts';
 import { type FeedPosition, feedResumeSequenceOf } from '../../src/replication/feed-position.ts';
+import type {
+  DeviceReplicaVisit,
+  DeviceReplicaVisitHistory,
+  SessionDataReachability,
+} from '../../src/sync/core/device-visits.ts';
+import {
+  buildSyncedDocument,
+  removedSyncedDocument,
+  type SyncedDocument,
+} from '../../src/sync/core/synced-document.ts';
 import { noRegionsCanary } from '../regions/canaries.ts';
 import { conflictsIn, resolvingRevisions } from '../regions/conflict-resolution.ts';
 import {

@@ -3,7 +3,7 @@
 import { deviceEntryLiveLeaves, findDescendantLeaf } from '../../src/device/core/document-entry.ts';
 import { applyDraftSaveToDeviceEntry } from '../../src/device/core/draft-saves.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf } from '../../src/device/core/edits.ts';
-import type { SyncedRevision } from '../../src/document/synced-document.ts';
+import type { SyncedRevision } from '../../src/sync/core/synced-document.ts';
 import type { SeededRandom } from '../random.ts';
 import type { SyncingPhone } from './phone.ts';
 

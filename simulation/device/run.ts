@@ -7,7 +7,7 @@
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { deviceEntryLiveLeaves, hasUnsentRevisions } from '../../src/device/core/document-entry.ts';
 import { findRevisionGraphNode } from '../../src/document/graph/revision-graph.ts';
-import { liveLeafRevisionsOf, parseRevisionHistory } from '../../src/document/synced-document.ts';
+import { liveLeafRevisionsOf, parseRevisionHistory } from '../../src/sync/core/synced-document.ts';
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
 import type { SeededRandom } from '../random.ts';

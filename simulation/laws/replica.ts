@@ -28,7 +28,7 @@ import {
   type DocumentHistoryReader,
   deriveFieldVersionsFromAncestors,
 } from '../../src/document/merge/traced-field-versions.ts';
-import { buildSyncedDocument, type SyncedDocument } from '../../src/document/synced-document.ts';
+import { buildSyncedDocument, type SyncedDocument } from '../../src/sync/core/synced-document.ts';
 import { digest128 as digest } from '../digest.ts';
 import {
   changesSince,

@@ -2,7 +2,7 @@
  * A phone with a replica of its own. It is offline for longer than tombstones are kept, edits meanwhile, and then syncs with any node.
  *
  * It goes on from its checkpoint, unless the node may have forgotten a deletion that it has not seen. It then gets all documents again,
- * and drops the others. src/http/devices/sync-position.ts has these rules.
+ * and drops the others. src/sync/sync-position.ts has these rules.
  */
 
 import type { FeedPosition } from '../../src/replication/feed-position.ts';

@@ -9,13 +9,13 @@ import { limits } from '../config/config.ts';
 import type { RevisionId } from '../document/graph/revision.ts';
 import { encodeHlcStampAuthor, type HlcStamp } from '../document/hlc-stamp.ts';
 import type { FieldRules } from '../document/merge/field-rules.ts';
-import type { SyncedDocument } from '../document/synced-document.ts';
 import { databaseNotFoundError, failure, type TercetError } from '../errors/errors.ts';
 import { formatFeedPosition } from '../replication/feed-position.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 import { readUnlessDamaged } from '../store/damaged-values.ts';
 import { databaseKeyKinds } from '../store/keys.ts';
 import type { StoreCommitOptions, StoreOperation, StoreReader } from '../store/store.ts';
+import type { SyncedDocument } from '../sync/core/synced-document.ts';
 import { WriteAdmissionControl } from './admission/write-admission.ts';
 import { BackgroundConflictResolver } from './conflicts/background-resolver.ts';
 import {

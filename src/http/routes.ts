@@ -1,13 +1,14 @@
 /** The route table of the HTTP API, which app.ts gives to the router: each path's methods, access level and handler. */
 
 import { failure } from '../errors/errors.ts';
+import { handleMultiDatabaseChangeFeed } from '../sync/news-endpoint.ts';
+import { handleDeviceSync } from '../sync/pull-endpoint.ts';
 import { type AllDocsScope, handleAllDocs } from './endpoints/all-documents.ts';
 import { handleRunAntiEntropy } from './endpoints/anti-entropy.ts';
 import { handleDeleteAttachment, handleGetAttachment, handlePutAttachment } from './endpoints/attachments.ts';
 import { handleConfirmBackup, handleGetBackup } from './endpoints/backup.ts';
 import { handleBulkGet } from './endpoints/bulk-reading.ts';
 import { handleBulkDocs } from './endpoints/bulk-writing.ts';
-import { handleMultiDatabaseChangeFeed } from './endpoints/change-notifications.ts';
 import { handleChangesFeed } from './endpoints/changes.ts';
 import { handleClusterPostRequest, handleDeleteClusterNode, handleGetClusterStatus } from './endpoints/cluster.ts';
 import { handleIssueEditorToken, handleLiveEditing } from './endpoints/collaborate.ts';
@@ -75,7 +76,6 @@ import {
 } from './endpoints/sharing.ts';
 import { handleSignUp } from './endpoints/sign-up.ts';
 import { handleCancelStrategySwitch } from './endpoints/switching.ts';
-import { handleDeviceSync } from './endpoints/sync.ts';
 import { handleTransaction } from './endpoints/transactions.ts';
 import { handleQueryView, handleUnsupportedTempView, handleViewIndexInfo } from './endpoints/views.ts';
 import { handleMangoExplain } from './mango/explain.ts';

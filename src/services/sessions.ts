@@ -2,8 +2,8 @@
 
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit } from '../database/model.ts';
-import type { SessionDataReachability } from '../replication/device-visits.ts';
 import type { SessionPosition } from '../replication/session-positions.ts';
+import type { SessionDataReachability } from '../sync/core/device-visits.ts';
 
 export interface SessionConsistencyService {
   /** A number that is greater than every earlier one. */

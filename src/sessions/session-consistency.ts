@@ -12,10 +12,10 @@
 import { leaderWaitTimeoutMs } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit } from '../database/model.ts';
-import type { SessionDataReachability } from '../replication/device-visits.ts';
 import type { SessionPosition } from '../replication/session-positions.ts';
 import { sleepOnClock } from '../runtime/sleep.ts';
 import type { SessionConsistencyService } from '../services/sessions.ts';
+import type { SessionDataReachability } from '../sync/core/device-visits.ts';
 import { type SessionAntiEntropyContext, SessionAntiEntropyRounds } from './session-anti-entropy.ts';
 import {
   type SessionDataAvailability,

@@ -10,9 +10,9 @@ import { type DecodedValueOf, type JsonShape, json } from '../peers/json-shapes.
 import { PeerRequestRefusal } from '../peers/peer-acceptor.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import { declarePeerRequest, type PeerRequestDeclaration, trySendPeerRequest } from '../peers/typed-requests.ts';
-import { sessionPositionOfReplicaVisit } from '../replication/device-visits.ts';
 import type { SessionPosition } from '../replication/session-positions.ts';
 import type { LeaderlessServices } from '../services/leaderless-services.ts';
+import { sessionPositionOfReplicaVisit } from '../sync/core/device-visits.ts';
 
 export interface SessionPeerRequestsContext {
   readonly self: string;

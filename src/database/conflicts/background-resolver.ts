@@ -17,12 +17,12 @@ import type {
 } from '../../document/merge/conflict-resolution.ts';
 import { mergeByLastWriteWins, resolveByLastWriteWins } from '../../document/merge/last-write-wins.ts';
 import type { DocumentHistoryReader } from '../../document/merge/traced-field-versions.ts';
-import { liveLeafRevisionsOf } from '../../document/synced-document.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { BackgroundTask, type NextTaskRun } from '../../runtime/background-task.ts';
 import { runInTimeSlices, type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, sequenceOrBucketOfStoreKey, successorKey } from '../../store/keys.ts';
+import { liveLeafRevisionsOf } from '../../sync/core/synced-document.ts';
 import { refusalOfResolution } from '../admission/merge-validation.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';

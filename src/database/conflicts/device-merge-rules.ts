@@ -3,7 +3,7 @@
  * whose rules have changed, so that an idle device asks again.
  */
 
-import type { SyncResponseFirstLine } from '../../document/synced-document.ts';
+import type { SyncResponseFirstLine } from '../../sync/core/synced-document.ts';
 import type { Database } from '../database.ts';
 import type { Databases } from '../databases.ts';
 

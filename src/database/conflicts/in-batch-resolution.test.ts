@@ -13,9 +13,9 @@ import {
 import type { RevisionId } from '../../document/graph/revision.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import { applyReplicatedRevisions } from '../writing/apply-writes.ts';

@@ -8,11 +8,11 @@
  * So any replica can tell that it gave a place only after a device had been there.
  */
 
-import type { DeviceReplicaVisit } from '../../replication/device-visits.ts';
 import { appendFeedChapter, type FeedChapter, feedChapterAt } from '../../replication/feed-chapters.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
+import type { DeviceReplicaVisit } from '../../sync/core/device-visits.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from '../storage/records.ts';
 

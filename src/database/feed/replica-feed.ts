@@ -4,7 +4,6 @@
  * has seen. `Database` stores each batch through it, so that no sequence is named before it is durable.
  */
 
-import type { DeviceReplicaVisit } from '../../replication/device-visits.ts';
 import { type FeedChapter, feedChapterAt, isPositionInFeedChapters } from '../../replication/feed-chapters.ts';
 import {
   type FeedPosition,
@@ -20,6 +19,7 @@ import {
 } from '../../replication/pre-switch-feeds.ts';
 import type { SessionFeedPosition } from '../../replication/session-positions.ts';
 import type { StoreCommitOptions, StoreOperation } from '../../store/store.ts';
+import type { DeviceReplicaVisit } from '../../sync/core/device-visits.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { ChangesBatch, ChangesQuery } from '../model.ts';

@@ -5,7 +5,7 @@
 
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { parseHlcStampAuthor } from '../../document/hlc-stamp.ts';
-import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../document/synced-document.ts';
+import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../sync/core/synced-document.ts';
 import {
   configuredBranchCutoffOf,
   type DocumentReadContext,

@@ -8,9 +8,9 @@ import {
 } from '../../../test/support/memory-database.ts';
 import { generationOf, type RevisionId, revisionDigestOf } from '../../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
 import { readReplicaLeafBatch } from '../../leaderless/messages/local-replica-reads.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import { toRevisionWithHistory } from '../reading/full-revisions.ts';

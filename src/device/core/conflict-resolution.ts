@@ -12,7 +12,7 @@ import { isLeafRevision } from '../../document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import type { MultiParentRevision } from '../../document/merge/conflict-resolution.ts';
 import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,

@@ -17,6 +17,7 @@ import type { RevisionGraph, RevisionGraphNode } from '../../document/graph/revi
 import { descendantLeavesOf, revisionPathOf } from '../../document/graph/revision-path.ts';
 import { wasMadeUnderFieldRules } from '../../document/merge/field-rule-flags.ts';
 import type { FieldRules } from '../../document/merge/field-rules.ts';
+import type { TextMergeFunctions } from '../../document/text/text-merge-rule.ts';
 import {
   conflictAncestorOf,
   formatRevisionHistory,
@@ -24,8 +25,7 @@ import {
   parseRevisionHistory,
   type SyncedDocument,
   type SyncedRevision,
-} from '../../document/synced-document.ts';
-import type { TextMergeFunctions } from '../../document/text/text-merge-rule.ts';
+} from '../../sync/core/synced-document.ts';
 import type { FieldMerger } from './field-merger.ts';
 
 export interface DeviceDocumentVersion extends SyncedRevision {

@@ -17,7 +17,7 @@ import { generationOf, type RevisionId } from '../../document/graph/revision.ts'
 import { buildRevisionGraph, findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { parseStoredJson } from '../../document/json/stored-json.ts';
-import { parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
+import { parseRevisionHistory, type SyncedRevision } from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,

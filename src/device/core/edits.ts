@@ -11,7 +11,7 @@ import {
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { revisionDigestUnderRules } from '../../document/merge/field-rule-flags.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,

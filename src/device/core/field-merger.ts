@@ -5,7 +5,7 @@ import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { FieldWriteIdAllocator } from '../../document/merge/edit-field-versions.ts';
 import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
 import { fieldVersionsForLocalEdit } from '../../document/merge/recorded-field-versions.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import { resolveDeviceConflict } from './conflict-resolution.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
 import { type DeviceEdit, decodeUtf8 } from './edits.ts';

@@ -18,7 +18,7 @@ import {
 } from '../../document/merge/field-versions.ts';
 import { withStoredTallies } from '../../document/merge/ruled-revisions.ts';
 import { readStoredFieldVersions, withInitialFieldVersions } from '../../document/merge/traced-field-versions.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
 import { deviceHistoryReaderOf } from './history-reader.ts';
 

@@ -4,7 +4,7 @@ import type { RevisionId } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import type { ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
 import type { DocumentHistoryReader } from '../../document/merge/traced-field-versions.ts';
-import type { SyncedRevision } from '../../document/synced-document.ts';
+import type { SyncedRevision } from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,

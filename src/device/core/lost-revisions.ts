@@ -26,7 +26,7 @@ import {
   parseRevisionHistory,
   type SyncedDocument,
   type SyncedDocumentRemovalInfo,
-} from '../../document/synced-document.ts';
+} from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   encodeLeafHistory,

@@ -15,7 +15,7 @@ import { parseStoredJson } from '../../document/json/stored-json.ts';
 import { documentRuleScope, ruleScopeAtPath } from '../../document/merge/field-rules.ts';
 import { decodeFieldVersions, emptyVersionVector } from '../../document/merge/field-versions.ts';
 import { formatTallies } from '../../document/merge/tallied-fields.ts';
-import { parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
+import { parseRevisionHistory, type SyncedRevision } from '../../sync/core/synced-document.ts';
 import { type DeviceDocumentEntry, type DeviceWriteContext, deviceEntryLiveLeaves } from './document-entry.ts';
 import type { DraftSave } from './draft-saves.ts';
 import { type ChangedField, hashOfFieldValue, isObjectOrMissing, listChangedFields, pathInside } from './own-edits.ts';

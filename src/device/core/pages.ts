@@ -8,7 +8,7 @@
  * its last one. A page that is half outdated, or small and the last one, moves its entries into the new page and goes.
  */
 
-import { removedSyncedDocument, type SyncResponseFirstLine } from '../../document/synced-document.ts';
+import { removedSyncedDocument, type SyncResponseFirstLine } from '../../sync/core/synced-document.ts';
 import { type DeviceDocumentEntry, hasUnsentOrRefusedEdits, unknownPastCut } from './document-entry.ts';
 
 /** Every page stores this under `facts`, so entries and the position that they lead to are stored together. */

@@ -20,7 +20,7 @@ import {
   parseRevisionHistory,
   type SyncedDocument,
   type SyncedDocumentRemovalInfo,
-} from '../../document/synced-document.ts';
+} from '../../sync/core/synced-document.ts';
 import {
   clearDeviceEntryRevisions,
   type DeviceDocumentEntry,

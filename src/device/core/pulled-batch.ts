@@ -7,7 +7,7 @@ import {
   type SyncedDocument,
   type SyncedDocumentRemovalInfo,
   type SyncResponseFirstLine,
-} from '../../document/synced-document.ts';
+} from '../../sync/core/synced-document.ts';
 import {
   clearDeviceEntryRevisions,
   type DeviceDocumentEntry,

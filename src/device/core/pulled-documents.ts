@@ -18,7 +18,7 @@ import {
   parseRevisionHistory,
   type SyncedDocument,
   type SyncedRevision,
-} from '../../document/synced-document.ts';
+} from '../../sync/core/synced-document.ts';
 import {
   clearDeviceEntryRevisions,
   type DeviceDocumentEntry,

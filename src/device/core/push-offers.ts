@@ -14,7 +14,7 @@ import {
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { wasMadeUnderFieldRules } from '../../document/merge/field-rule-flags.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,

@@ -13,7 +13,7 @@ import {
   type RevisionGraph,
   type RevisionGraphNode,
 } from '../../document/graph/revision-graph.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceDocumentVersion,

@@ -13,7 +13,7 @@
  */
 
 import type { JsonObject } from '../../document/json/json-values.ts';
-import type { SyncedRevision } from '../../document/synced-document.ts';
+import type { SyncedRevision } from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,

@@ -2,7 +2,7 @@
 
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import { type DeviceDocumentEntry, type DeviceWriteContext, mergeSidesByRule } from './document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from './edits.ts';
 import { mergeDeviceDocumentEntries, reinstateRefusedEdit } from './pulled-documents.ts';

@@ -9,7 +9,7 @@
  */
 
 import { buildRevisionGraph, findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,

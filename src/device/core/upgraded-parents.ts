@@ -12,7 +12,7 @@
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
 import { parseStoredJson } from '../../document/json/stored-json.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import { type DeviceDocumentEntry, type DeviceWriteContext, findRevisionInDeviceEntry } from './document-entry.ts';
 import { upgraded } from './draft-saves.ts';
 import { applyDeviceEdit, canonicalDocumentBodyOf, type DeviceEdit, type DeviceEditResult } from './edits.ts';

@@ -2,7 +2,7 @@
 
 import type { Change, ChangesOptions } from '../../client/client-types.ts';
 import { checkCallOptions, feedCallOptionNames } from '../../client/options.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import { compileDeviceSelector } from './compiled-query.ts';

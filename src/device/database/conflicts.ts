@@ -5,7 +5,7 @@ import { invalidCallError } from '../../client/client-errors.ts';
 import type { Call, Conflict } from '../../client/client-types.ts';
 import { formatFieldPath } from '../../document/json/field-paths.ts';
 import { diffDocumentFields, type FieldValueOrMissing } from '../../document/merge/field-differences.ts';
-import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
+import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '../../sync/core/synced-document.ts';
 import { type DeviceDocumentEntry, deviceEntryLiveLeaves, findRevisionInDeviceEntry } from '../core/document-entry.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
 import { compileDeviceSelector } from './compiled-query.ts';

@@ -5,7 +5,7 @@ import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions, refuseMisplacedOptions } from '../../client/options.ts';
 import { abortableSleep } from '../../client/waiting.ts';
 import { parseRevision, type RevisionId } from '../../document/graph/revision.ts';
-import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
 import { discardUnsentRevisions, dismissRefusedEdit } from '../core/push-offers.ts';
 import { browserGlobals } from '../ports/browser.ts';

@@ -8,7 +8,7 @@ import type { Id } from '../../client/client-types.ts';
 import { randomHex } from '../../client/random-ids.ts';
 import { onAbort } from '../../client/waiting.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
-import type { SyncedRevision } from '../../document/synced-document.ts';
+import type { SyncedRevision } from '../../sync/core/synced-document.ts';
 import { type DeviceDocumentEntry, findDescendantLeaf, presentRevisionOf } from '../core/document-entry.ts';
 import type { DraftSave, EarlierSave } from '../core/draft-saves.ts';
 import { onWindowEvents } from '../ports/browser.ts';

@@ -5,7 +5,7 @@ import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions } from '../../client/options.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { parseStoredJson } from '../../document/json/stored-json.ts';
-import type { SyncedRevision } from '../../document/synced-document.ts';
+import type { SyncedRevision } from '../../sync/core/synced-document.ts';
 import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { canonicalDocumentBodyOf } from '../core/edits.ts';
 import { loadAttachmentContent } from '../sync/attachment-contents.ts';

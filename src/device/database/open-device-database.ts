@@ -6,7 +6,7 @@ import { SideReads } from '../../client/removal.ts';
 import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
 import { clientDatabaseUrlPath } from '../../client/url-paths.ts';
 import { onAbort } from '../../client/waiting.ts';
-import type { SyncedRevision } from '../../document/synced-document.ts';
+import type { SyncedRevision } from '../../sync/core/synced-document.ts';
 import { hasUnsentRevisions, type RefusedDocumentVersion } from '../core/document-entry.ts';
 import { unsentEditsFingerprint } from '../core/push-outbox.ts';
 import type { retryRefusedEdit } from '../core/retry-refused.ts';

@@ -6,7 +6,7 @@ import { generateAscendingId } from '../../client/random-ids.ts';
 import type { RemovedSides } from '../../client/removal.ts';
 import { attachmentUrlPath } from '../../client/url-paths.ts';
 import type { AttachmentStub } from '../../document/document.ts';
-import { removedSyncedDocument } from '../../document/synced-document.ts';
+import { removedSyncedDocument } from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
   deviceEntryLiveLeaves,

@@ -2,7 +2,7 @@
 
 import { hasHttpStatus } from '../../client/client-errors.ts';
 import { readResponseLines } from '../../client/failover.ts';
-import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '../../document/synced-document.ts';
+import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '../../sync/core/synced-document.ts';
 import { awaitsAnswerById } from '../core/document-entry.ts';
 import type { DeviceSyncMetadata } from '../core/pages.ts';
 import { fieldRulesFromPull, replicaChangeFromPull } from '../core/pulled-batch.ts';

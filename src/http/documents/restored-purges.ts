@@ -9,7 +9,7 @@ import { failure } from '../../errors/errors.ts';
 import { requireJsonObject } from '../input/request-json.ts';
 import { parseRevisionParameter } from './document-input.ts';
 
-/** The result names all revisions as ancestors, because it removes no leaf from this database; see devices/removed-documents.ts. */
+/** The result names all revisions as ancestors, because it removes no leaf from this database; see sync/removed-documents.ts. */
 export function parseRestoredPurge(value: unknown): ReplicatedPurge {
   const { ancestors, id, revisions, timeMs } = requireJsonObject(value, 'A purge must be an object.');
   const isTime = typeof timeMs === 'number' && Number.isInteger(timeMs) && timeMs >= 0 && timeMs < hlcTimeMsMax;

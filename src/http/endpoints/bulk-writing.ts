@@ -12,7 +12,7 @@ import {
   type DeviceUploadMetadata,
   insertDeviceRevisions,
   parseDeviceUploadMetadata,
-} from '../devices/device-writes.ts';
+} from '../../sync/device-writes.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
   buildDocumentEdit,

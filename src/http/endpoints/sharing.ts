@@ -17,7 +17,7 @@ import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { formatUnknownNameMessage } from '../../errors/nearest-name.ts';
 import { type DatabaseSharingServices, grantableRights, type SharingPrincipal } from '../../services/sharing.ts';
-import { formatSharedDatabasesCursor, wasClusterRolledBack } from '../devices/shared-list-position.ts';
+import { formatSharedDatabasesCursor, wasClusterRolledBack } from '../../sync/shared-list-position.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';

@@ -9,8 +9,8 @@
  * does neither, so a change of leaders or a restart never looks like a restore.
  */
 
-import { failure } from '../../errors/errors.ts';
-import type { RaftGroupStatus } from '../../services/node-services.ts';
+import { failure } from '../errors/errors.ts';
+import type { RaftGroupStatus } from '../services/node-services.ts';
 
 /** The cluster after a read barrier. */
 export type ClusterLogPositionAndEpochs = Pick<RaftGroupStatus, 'commit' | 'epochs' | 'term'> & {

@@ -8,33 +8,33 @@
  * While another field stays in conflict, such a device makes no merge, but copies the writes of each side into the other one.
  */
 
-import { documentHistoryInWriteBatch } from '../../database/conflicts/batch-field-versions.ts';
-import type { Database } from '../../database/database.ts';
-import type { ReplicatedRevision } from '../../database/model.ts';
-import type { WriteBatch } from '../../database/writing/write-batch.ts';
-import { formatRevisionId, type RevisionId } from '../../document/graph/revision.ts';
-import { addRevision, emptyRevisionGraph, findRevisionGraphNode } from '../../document/graph/revision-graph.ts';
-import { addRevisionPath } from '../../document/graph/revision-path.ts';
-import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
-import { isJsonObject } from '../../document/json/json-values.ts';
-import { findUnseenFieldWrites } from '../../document/merge/field-merge.ts';
-import { wasMadeUnderFieldRules } from '../../document/merge/field-rule-flags.ts';
-import { documentRuleScope, type FieldRuleScope } from '../../document/merge/field-rules.ts';
+import { documentHistoryInWriteBatch } from '../database/conflicts/batch-field-versions.ts';
+import type { Database } from '../database/database.ts';
+import type { ReplicatedRevision } from '../database/model.ts';
+import type { WriteBatch } from '../database/writing/write-batch.ts';
+import { formatRevisionId, type RevisionId } from '../document/graph/revision.ts';
+import { addRevision, emptyRevisionGraph, findRevisionGraphNode } from '../document/graph/revision-graph.ts';
+import { addRevisionPath } from '../document/graph/revision-path.ts';
+import { looksLikeDerivedTombstone } from '../document/graph/tree-projection.ts';
+import { isJsonObject } from '../document/json/json-values.ts';
+import { findUnseenFieldWrites } from '../document/merge/field-merge.ts';
+import { wasMadeUnderFieldRules } from '../document/merge/field-rule-flags.ts';
+import { documentRuleScope, type FieldRuleScope } from '../document/merge/field-rules.ts';
 import {
   decodeFieldVersions,
   type FieldVersionVector,
   type VersionedField,
   versionedFieldNamesOf,
   versionedSubfieldOf,
-} from '../../document/merge/field-versions.ts';
+} from '../document/merge/field-versions.ts';
 import {
   type DocumentHistoryReader,
   deriveComparableFieldVersions,
   deriveFieldVersionsFromAncestors,
-} from '../../document/merge/traced-field-versions.ts';
-import { liveLeafRevisionsOf } from '../../document/synced-document.ts';
-import { sha256Digest128 } from '../../runtime/digest.ts';
-import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+} from '../document/merge/traced-field-versions.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
+import { type Tenant, yieldIfTimeSliceOver } from '../runtime/time-slices.ts';
+import { liveLeafRevisionsOf } from './core/synced-document.ts';
 
 /** A device sends a few revisions of a document. More revisions or sides are refused without a comparison. */
 const comparedMax = 16;

@@ -8,17 +8,17 @@
  * numbers survive, and a device stores thousands of documents without building their graphs.
  */
 
-import type { AttachmentStub } from './document.ts';
-import { findCommonAncestorRevision } from './graph/ancestors.ts';
-import { generationOf, type RevisionId } from './graph/revision.ts';
+import type { AttachmentStub } from '../../document/document.ts';
+import { findCommonAncestorRevision } from '../../document/graph/ancestors.ts';
+import { generationOf, type RevisionId } from '../../document/graph/revision.ts';
 import {
   buildRevisionGraph,
   countRevisionsAboveGeneration,
   emptyRevisionGraph,
   type RevisionGraph,
   type RevisionGraphNode,
-} from './graph/revision-graph.ts';
-import type { FieldRules } from './merge/field-rules.ts';
+} from '../../document/graph/revision-graph.ts';
+import type { FieldRules } from '../../document/merge/field-rules.ts';
 
 export interface SyncedRevision {
   readonly rev: RevisionId;

@@ -10,10 +10,10 @@
  * last pulled.
  */
 
-import { usesLogReplication } from '../../config/strategies.ts';
-import type { Database } from '../../database/database.ts';
-import type { EditOutcome, ReplicatedRevision } from '../../database/model.ts';
-import { purgeNames } from '../../database/writing/purge-fence.ts';
+import { usesLogReplication } from '../config/strategies.ts';
+import type { Database } from '../database/database.ts';
+import type { EditOutcome, ReplicatedRevision } from '../database/model.ts';
+import { purgeNames } from '../database/writing/purge-fence.ts';
 import {
   deriveRevisionId,
   generationOf,
@@ -21,18 +21,18 @@ import {
   type RevisionDigestInput,
   type RevisionId,
   revisionDigestOf,
-} from '../../document/graph/revision.ts';
-import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
-import { clockSkewMsMax, encodeHlcStampAuthor } from '../../document/hlc-stamp.ts';
-import type { JsonObject } from '../../document/json/json-values.ts';
-import { revisionDigestUnderRules, wasMadeUnderFieldRules } from '../../document/merge/field-rule-flags.ts';
-import { fieldVersionsLengthMax } from '../../document/merge/field-versions.ts';
-import { failure } from '../../errors/errors.ts';
-import { sha256Digest128 } from '../../runtime/digest.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
-import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
-import { databaseInstanceStartTime } from '../request/database-instance.ts';
-import { requireSignedInAsDeviceUser } from '../request/device-user.ts';
+} from '../document/graph/revision.ts';
+import { derivedTombstoneIdOf } from '../document/graph/tree-projection.ts';
+import { clockSkewMsMax, encodeHlcStampAuthor } from '../document/hlc-stamp.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
+import { revisionDigestUnderRules, wasMadeUnderFieldRules } from '../document/merge/field-rule-flags.ts';
+import { fieldVersionsLengthMax } from '../document/merge/field-versions.ts';
+import { failure } from '../errors/errors.ts';
+import type { HttpExchange } from '../http/exchange/exchange.ts';
+import { ownJsonField, requireJsonObject } from '../http/input/request-json.ts';
+import { databaseInstanceStartTime } from '../http/request/database-instance.ts';
+import { requireSignedInAsDeviceUser } from '../http/request/device-user.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
 import { findDocumentsWithUnruledMerges } from './unruled-merges.ts';
 
 type Merge = Pick<RevisionDigestInput, 'attachmentDigests' | 'parents'>;

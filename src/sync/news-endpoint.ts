@@ -12,18 +12,18 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import type { JsonObject } from '../../document/json/json-values.ts';
-import { failure, TercetError } from '../../errors/errors.ts';
-import { sleepOnClock } from '../../runtime/sleep.ts';
-import { Ticker } from '../../runtime/ticker.ts';
-import { queueForNextTimeSlice, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { initialSyncPosition, isSyncPositionCaughtUp } from '../devices/sync-position.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
-import { readRequestBody } from '../exchange/request-body.ts';
-import { startFeedResponse } from '../feeds/feed.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
-import { hasDatabaseAccessLevel } from '../request/access-control.ts';
-import { watchAccessChanges } from '../request/revoke-open-requests.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
+import { failure, TercetError } from '../errors/errors.ts';
+import type { HttpExchange } from '../http/exchange/exchange.ts';
+import { readRequestBody } from '../http/exchange/request-body.ts';
+import { startFeedResponse } from '../http/feeds/feed.ts';
+import { ownJsonField, parseRequestJson, requireJsonObject } from '../http/input/request-json.ts';
+import { hasDatabaseAccessLevel } from '../http/request/access-control.ts';
+import { watchAccessChanges } from '../http/request/revoke-open-requests.ts';
+import { sleepOnClock } from '../runtime/sleep.ts';
+import { Ticker } from '../runtime/ticker.ts';
+import { queueForNextTimeSlice, yieldIfTimeSliceOver } from '../runtime/time-slices.ts';
+import { initialSyncPosition, isSyncPositionCaughtUp } from './sync-position.ts';
 
 const databasesMax = 1_000;
 const bodyBytesMax = 1_048_576;

@@ -4,39 +4,39 @@
  *
  *     {"position": …, "selector": …, "ids": […], "fine": true, "partial": true, "fields": true}   ─►   a header, then documents and checkpoints
  *
- * document/synced-document.ts has the lines. An answer is finite and holds no snapshot. The device asks again while there is
+ * sync/core/synced-document.ts has the lines. An answer is finite and holds no snapshot. The device asks again while there is
  * more, and then waits at `_news`. Documents that `ids` names come first, with their whole history.
  *
  * A new device that allows a `partial` sync gets short histories, and none of a database's many old deletions. It asks by `ids` for
  * what it needs of them (device/core/partial-entries.ts).
  */
 
-import { deviceMergeRulesOf, mergeRulesForEarlierDevice } from '../../database/conflicts/device-merge-rules.ts';
-import type { Database } from '../../database/database.ts';
+import { deviceMergeRulesOf, mergeRulesForEarlierDevice } from '../database/conflicts/device-merge-rules.ts';
+import type { Database } from '../database/database.ts';
+import { failure } from '../errors/errors.ts';
+import type { HttpExchange } from '../http/exchange/exchange.ts';
+import { readJsonObjectBody } from '../http/exchange/request-body.ts';
+import { StreamedResponse } from '../http/exchange/streamed-response.ts';
+import { checkRequestParameterSize, extractSmallBodyParameters, ownJsonField } from '../http/input/request-json.ts';
+import { databaseInstanceStartTime } from '../http/request/database-instance.ts';
+import { requireSignedInAsDeviceUser } from '../http/request/device-user.ts';
+import type { Tenant } from '../runtime/time-slices.ts';
+import { TimeLimitedSelector } from '../selectors/time-limited-selector.ts';
 import {
   removedSyncedDocument,
   type SyncCheckpointLine,
   type SyncedDocument,
   type SyncedDocumentRemovalInfo,
   type SyncResponseFirstLine,
-} from '../../document/synced-document.ts';
-import { failure } from '../../errors/errors.ts';
-import type { Tenant } from '../../runtime/time-slices.ts';
-import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
-import { createSyncRemovalInfoLookup } from '../devices/removed-documents.ts';
+} from './core/synced-document.ts';
+import { createSyncRemovalInfoLookup } from './removed-documents.ts';
 import {
   type DeviceSyncPosition,
   decideDeviceSyncStart,
   formatSyncPosition,
   initialSyncPosition,
   parseSyncPosition,
-} from '../devices/sync-position.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
-import { readJsonObjectBody } from '../exchange/request-body.ts';
-import { StreamedResponse } from '../exchange/streamed-response.ts';
-import { checkRequestParameterSize, extractSmallBodyParameters, ownJsonField } from '../input/request-json.ts';
-import { databaseInstanceStartTime } from '../request/database-instance.ts';
-import { requireSignedInAsDeviceUser } from '../request/device-user.ts';
+} from './sync-position.ts';
 
 const idsMax = 1_000;
 /** A device sends its own edits between two answers, so an answer ends after this much. */

@@ -1,12 +1,8 @@
 /** Looks up graves and purges for the handler of `_sync`, so that a device can tell a removal from lost data. */
 
-import type { Database } from '../../database/database.ts';
-import { emptyRevisionGraph } from '../../document/graph/revision-graph.ts';
-import {
-  formatRevisionHistory,
-  type SyncedDocument,
-  type SyncedDocumentRemovalInfo,
-} from '../../document/synced-document.ts';
+import type { Database } from '../database/database.ts';
+import { emptyRevisionGraph } from '../document/graph/revision-graph.ts';
+import { formatRevisionHistory, type SyncedDocument, type SyncedDocumentRemovalInfo } from './core/synced-document.ts';
 
 /** The lookup takes a document as this replica has it, and whether the device receives it. */
 export async function createSyncRemovalInfoLookup(

@@ -4,25 +4,25 @@
  *
  *     basis expiry since~v5f1c….42.1767225600000_a1b2c3d4~s1767225609000~r9c652960~p from
  *
- * The trail of visits (replication/device-visits.ts) stands behind `since`, where nodes of 0.3.0 pass over it. So do
+ * The trail of visits (sync/core/device-visits.ts) stands behind `since`, where nodes of 0.3.0 pass over it. So do
  * the `r` of the rules and the `p` of a partial first sync, which a node that does not know them drops.
  */
 
-import { usesLogReplication } from '../../config/strategies.ts';
-import { deviceMergeRulesOf } from '../../database/conflicts/device-merge-rules.ts';
-import type { Database } from '../../database/database.ts';
-import type { SyncResponseFirstLine } from '../../document/synced-document.ts';
-import { failure } from '../../errors/errors.ts';
+import { usesLogReplication } from '../config/strategies.ts';
+import { deviceMergeRulesOf } from '../database/conflicts/device-merge-rules.ts';
+import type { Database } from '../database/database.ts';
+import { failure } from '../errors/errors.ts';
+import type { HttpExchange } from '../http/exchange/exchange.ts';
+import { databaseInstanceStartTime } from '../http/request/database-instance.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
 import {
   type DeviceReplicaVisit,
   type DeviceReplicaVisitHistory,
   decideSyncAfterReplicaChange,
   deviceReplicaVisitsMax,
   sessionPositionOfReplicaVisit,
-} from '../../replication/device-visits.ts';
-import { sha256Digest128 } from '../../runtime/digest.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
-import { databaseInstanceStartTime } from '../request/database-instance.ts';
+} from './core/device-visits.ts';
+import type { SyncResponseFirstLine } from './core/synced-document.ts';
 
 export interface DeviceSyncPosition {
   /** Stands for the events that remove documents without a row in the feed: a purge, a new database, another selector. */

@@ -15,7 +15,7 @@
  * 2. A device that waits does not say `synced`, and takes no version for lost.
  */
 
-import type { SessionFeedPosition } from './session-positions.ts';
+import type { SessionFeedPosition } from '../../replication/session-positions.ts';
 
 /** A reader has seen the data up to the sequence `place` of a feed, at this time. */
 export interface DeviceReplicaVisit {
