@@ -1,42 +1,47 @@
 /**
  * The one connection on which the HTTP client or a browser device waits for changes of all its databases. `POST /_news`
- * names each database that changes, and its listeners then read the changes by ordinary requests. A new connection
- * names every database once, so a lost notification delays a change and never hides it.
+ * brings the changes, or names a database whose listeners then read them by ordinary requests (sync/core/change-batches.ts).
+ * A new connection names every database once, so a lost line delays a change and never hides it.
  */
 
-import { type ResponseStreamReader, readResponseLines } from './failover.ts';
+import type { ChangeBatch, ChangeSubscription, NewsLine, StreamStartLine } from '../sync/core/change-batches.ts';
+import { applyTextDelta } from '../sync/core/text-delta.ts';
+import { readResponseLines } from './failover.ts';
 import { abortableSleep, jitteredBackoffMs } from './waiting.ts';
 
 interface NotificationTransport {
   open(
-    body: { readonly databases: readonly string[] },
+    body: { readonly databases: readonly string[]; readonly subscriptions: readonly ChangeSubscription[] },
     signal: AbortSignal,
-    read: ResponseStreamReader<string>,
-  ): AsyncIterable<string>;
+    read: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<NewsLine>,
+  ): AsyncIterable<NewsLine>;
   /** Called for each failure. Says whether to connect again. */
   mayRetry(error: unknown): boolean;
 }
+
+/** Without a batch, the database may have changed in any way. */
+export type ChangeListener = (batch?: ChangeBatch) => void;
 
 export class ChangeNotificationStream {
   /** False with CouchDB. Each feed then waits on a connection of its own. */
   isSupported = true;
   readonly #transport: NotificationTransport;
-  readonly #listeners = new Map<string, Set<() => void>>();
+  readonly #listeners = new Map<string, Set<ChangeListener>>();
   #connection: AbortController | undefined;
 
   constructor(transport: NotificationTransport) {
     this.#transport = transport;
   }
 
-  /** Calls back when the database may have changed, until the returned function is called. */
-  listen(database: string, listener: () => void): () => void {
+  /** Calls back until the returned function is called. @param topic the JSON of a {@link ChangeSubscription} */
+  listen(topic: string, listener: ChangeListener): () => void {
     const all = this.#listeners;
-    const listeners = all.get(database) ?? new Set();
+    const listeners = all.get(topic) ?? new Set();
     if (listeners.size === 0) void this.#connect();
-    all.set(database, listeners.add(listener));
+    all.set(topic, listeners.add(listener));
     return () => {
       if (!listeners.delete(listener)) return;
-      if (listeners.size === 0) all.delete(database);
+      if (listeners.size === 0) all.delete(topic);
       if (all.size === 0) this.#connection?.abort();
     };
   }
@@ -49,28 +54,42 @@ export class ChangeNotificationStream {
       try {
         // The first pause lets listeners that begin together share one request.
         await abortableSleep(jitteredBackoffMs(round), signal);
-        const body = { databases: [...this.#listeners.keys()] };
-        for await (const database of this.#transport.open(body, signal, namesIn)) {
+        const topics = [...this.#listeners.keys()];
+        const subscriptions = topics.map((topic): ChangeSubscription => JSON.parse(topic));
+        const databases = subscriptions.map(({ database }) => database);
+        const streams = new Map<string, StreamStartLine>();
+        for await (const line of this.#transport.open({ databases, subscriptions }, signal, linesIn)) {
           this.isSupported = true;
-          this.#notify(database);
           round = 2;
+          if ('db_name' in line) {
+            for (const [at, topic] of topics.entries()) if (databases[at] === line.db_name) this.#notify(topic);
+          } else if ('subscription' in line) streams.set(line.stream, line);
+          else {
+            const former = streams.get(line.stream)!;
+            const topic = topics[former.subscription]!;
+            // The node would go on sending changes that nobody reads.
+            if (!this.#listeners.has(topic)) return void (signal.aborted || this.#connect());
+            const position = applyTextDelta(former.position, line.position);
+            streams.set(line.stream, { ...former, position, to: line.to });
+            this.#notify(topic, { ...line, position, from: former.to });
+          }
         }
       } catch (error) {
         if (signal.aborted) return;
         const goesOn = this.#transport.mayRetry(error);
         this.isSupported &&= goesOn;
         // A failure that concerns the listeners too, such as a wrong password, reaches them through their own requests.
-        for (const database of this.#listeners.keys()) this.#notify(database);
+        for (const topic of this.#listeners.keys()) this.#notify(topic);
         if (!goesOn) return;
       }
     }
   }
 
-  #notify(database: string): void {
-    for (const listener of this.#listeners.get(database) ?? []) listener();
+  #notify(topic: string, batch?: ChangeBatch): void {
+    for (const listener of this.#listeners.get(topic) ?? []) listener(batch);
   }
 }
 
-async function* namesIn(chunks: AsyncIterable<Uint8Array>): AsyncIterable<string> {
-  for await (const line of readResponseLines(chunks)) if (line !== '') yield JSON.parse(line).db_name;
+async function* linesIn(chunks: AsyncIterable<Uint8Array>): AsyncIterable<NewsLine> {
+  for await (const line of readResponseLines(chunks)) if (line !== '') yield JSON.parse(line);
 }

@@ -8,16 +8,19 @@
  * 3. A tab asks for its topics again and again. The holder drops a topic for which no tab has asked for some minutes.
  */
 
+import type { ChangeBatch } from '../sync/core/change-batches.ts';
+import type { ChangeListener } from './change-notification-stream.ts';
+
 /** Tabs of other releases read these kinds. `question` asks the holder to serve topics, and `news` notifies of one. */
 type Message =
   | { readonly kind: 'claim'; readonly sinceMs: number }
   | { readonly kind: 'question'; readonly topics: readonly string[] }
-  | { readonly kind: 'news'; readonly topic: string }
+  | { readonly kind: 'news'; readonly topic: string; readonly batch: ChangeBatch | undefined }
   | { readonly kind: 'farewell' };
 
 export interface TopicNotificationSource {
   /** Waits for a topic until the returned function is called. A new wait must tell of what it may have missed. */
-  listen(topic: string, notify: () => void): () => void;
+  listen(topic: string, notify: ChangeListener): () => void;
   /** A holder whose source has failed falls silent, so that each tab finds that out for itself. */
   works?(): boolean;
 }
@@ -29,7 +32,7 @@ const topicMs = 180_000;
 export class CrossTabNotifier {
   readonly #name: string;
   readonly #source: TopicNotificationSource;
-  readonly #listeners = new Map<() => void, string>();
+  readonly #listeners = new Map<ChangeListener, string>();
   /** Empty unless this tab holds the connection. */
   readonly #served = new Map<string, { readonly stop: () => void; readonly askedMs: number }>();
   #channel: InstanceType<typeof BroadcastChannel> | undefined;
@@ -45,7 +48,7 @@ export class CrossTabNotifier {
   }
 
   /** Calls back when the topic may have changed, until the returned function is called. */
-  listen(topic: string, listener: () => void): () => void {
+  listen(topic: string, listener: ChangeListener): () => void {
     this.#listeners.set(listener, topic);
     if (this.#channel) this.#requestTopics();
     else this.#join();
@@ -82,7 +85,7 @@ export class CrossTabNotifier {
   }
 
   #receive(message: Message): void {
-    if (message.kind === 'news') this.#notify(message.topic);
+    if (message.kind === 'news') this.#notify(message.topic, message.batch);
     else if (this.#holds && this.#source.works?.() === false) return;
     else if (message.kind === 'claim' && !(this.#holds && this.#sinceMs < message.sinceMs))
       this.#follow(message.sinceMs);
@@ -118,9 +121,9 @@ export class CrossTabNotifier {
     for (const topic of topics) {
       const stop =
         this.#served.get(topic)?.stop ??
-        this.#source.listen(topic, () => {
-          this.#post({ kind: 'news', topic });
-          this.#notify(topic);
+        this.#source.listen(topic, (batch) => {
+          this.#post({ kind: 'news', topic, batch });
+          this.#notify(topic, batch);
         });
       this.#served.set(topic, { stop, askedMs: nowMs });
     }
@@ -134,8 +137,8 @@ export class CrossTabNotifier {
     this.#served.clear();
   }
 
-  #notify(topic: string): void {
-    for (const [listener, wanted] of this.#listeners) if (wanted === topic) listener();
+  #notify(topic: string, batch: ChangeBatch | undefined): void {
+    for (const [listener, wanted] of this.#listeners) if (wanted === topic) listener(batch);
   }
 
   #post(message: Message): void {

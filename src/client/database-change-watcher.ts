@@ -108,7 +108,7 @@ export class DatabaseChangeWatcher {
   #join(authorization: string, database: string, listener: () => void): [Connection, () => void] {
     const connections = this.#connections;
     const connection = connections.get(authorization) ?? this.#open(authorization);
-    const stop = connection.source.listen(database, listener);
+    const stop = connection.source.listen(JSON.stringify({ database }), listener);
     connections.set(authorization, connection);
     connection.listeners.add(listener);
     const leave = () => {
@@ -131,13 +131,13 @@ export class DatabaseChangeWatcher {
       mayRetry: (error) => isTransientError(error) || (authorization !== '' && hasHttpStatus(error, 401)),
     });
     const alone: TopicNotificationSource = {
-      listen: (database, notify) => notifications.listen(database, notify),
+      listen: (topic, notify) => notifications.listen(topic, notify),
       works: () => notifications.isSupported,
     };
     // The tabs of one person share a connection. A tab whose person is unknown waits alone.
     const person = token ? personIn(authorization) : '';
     const isShared = this.#tabs !== undefined && person !== undefined;
-    const source = isShared ? new CrossTabNotifier(`tercet news ${this.#tabs}${person}`, alone) : alone;
+    const source = isShared ? new CrossTabNotifier(`tercet changes ${this.#tabs}${person}`, alone) : alone;
     return { authorization, notifications, source, listeners: new Set() };
   }
 }

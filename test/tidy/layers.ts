@@ -154,7 +154,6 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'http/views': ['document', 'runtime', 'database', 'services', 'http/input', 'http/mango'],
   sync: [
     'document',
-    'replication',
     'sync/core',
     'runtime',
     'database',
@@ -166,7 +165,6 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'http/request',
   ],
   'http/endpoints': [
-    'selectors',
     'sync',
     'document',
     'runtime',
@@ -277,7 +275,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'device/core': ['document', 'sync/core'],
   'device/text': ['document', 'client'],
   'device/ports': ['client', 'device/core'],
-  'device/storage': ['document', 'client', 'device/core', 'device/ports', 'sync/core'],
+  'device/storage': ['document', 'client', 'device/core', 'device/ports'],
   'device/sync': ['document', 'client', 'device/core', 'device/ports', 'device/storage', 'sync/core'],
   'device/database': [
     'document',

@@ -52,7 +52,7 @@ export class DeviceHttpClient {
   readonly pulls = new ConcurrencyLimiter(pullsMax);
   readonly #positions = new Map<string, () => string | undefined>();
   readonly #notifications = new ChangeNotificationStream({
-    open: ({ databases }, signal, read) => {
+    open: ({ databases, subscriptions }, signal, read) => {
       // A node leaves out the first line of a database that has not changed since its position.
       let length = 0;
       const positions = databases.map((name) => {
@@ -60,13 +60,13 @@ export class DeviceHttpClient {
         length += name.length + (position?.length ?? 0);
         return [name, length < positionsLengthMax ? position : undefined];
       });
-      const body = { databases, positions: Object.fromEntries(positions) };
+      const body = { databases, subscriptions, positions: Object.fromEntries(positions) };
       const { url } = this;
       const hasMoved = () => this.url !== url;
-      return this.#stream(newsPath, { body, signal, silenceMs: newsSilenceMs }, async function* (...answer) {
+      return this.#stream(newsPath, { body, signal, silenceMs: newsSilenceMs }, async function* (chunks) {
         // Each database has to pull at a node that it has not asked yet.
-        if (hasMoved()) yield* databases;
-        yield* read(...answer);
+        if (hasMoved()) yield* databases.map((name) => ({ db_name: name }));
+        yield* read(chunks);
       });
     },
     mayRetry: (error) => {
@@ -97,7 +97,7 @@ export class DeviceHttpClient {
     const { url } = this;
     // A position spares a pull only at the node that the database has pulled from.
     this.#positions.set(database, () => (url === this.url ? position?.() : undefined));
-    const leave = this.#join(database, listener);
+    const leave = this.#join(JSON.stringify({ database }), listener);
     const stop = () => {
       release();
       this.#positions.delete(database);
@@ -107,18 +107,18 @@ export class DeviceHttpClient {
     return stop;
   }
 
-  #join(database: string, listener: () => void): () => void {
-    if (this.#device === undefined) return this.#notifications.listen(database, listener);
-    const name = JSON.stringify([this.#device, this.user, this.url]);
+  #join(topic: string, listener: () => void): () => void {
+    if (this.#device === undefined) return this.#notifications.listen(topic, listener);
+    const name = JSON.stringify(['changes', this.#device, this.user, this.url]);
     const joining = import('./cross-tab-notifications.ts').then(
       ({ crossTabStreamOf }) => {
         // The connection may have reported a change before this tab joined it.
         queueMicrotask(listener);
-        return crossTabStreamOf(this.#notifications, name).listen(database, listener);
+        return crossTabStreamOf(this.#notifications, name).listen(topic, listener);
       },
       (error) => {
         this.#options.onFault?.(error);
-        return this.#notifications.listen(database, listener);
+        return this.#notifications.listen(topic, listener);
       },
     );
     return () => void joining.then((leave) => leave());

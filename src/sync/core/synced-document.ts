@@ -19,6 +19,7 @@ import {
   type RevisionGraphNode,
 } from '../../document/graph/revision-graph.ts';
 import type { FieldRules } from '../../document/merge/field-rules.ts';
+import type { StreamCursor } from './change-batches.ts';
 
 export interface SyncedRevision {
   readonly rev: RevisionId;
@@ -79,12 +80,16 @@ export interface SyncResponseFirstLine {
   readonly lag?: string | undefined;
   /** Deleted documents are left out. So a device that does not know an id cannot conclude that it is free. */
   readonly isPartial?: boolean | undefined;
+  /** The node takes deltas in a push. Only a device that has asked for `deltas` is told. */
+  readonly deltas?: boolean | undefined;
 }
 
 /** All changes up to `position` have been sent. The last line of a response has `end`. */
 export interface SyncCheckpointLine {
   readonly position: string;
   readonly end?: 'all' | 'more' | undefined;
+  /** For a device that has asked for `deltas` and now lacks nothing. It may go on with the batches of this stream. */
+  readonly cursor?: StreamCursor | undefined;
 }
 
 export function removedSyncedDocument(id: string): SyncedDocument {

@@ -1,0 +1,49 @@
+/**
+ * The lines in which `_news` carries changes to a device or a client that has subscribed to them.
+ *
+ *     {"db_name":"tea"}                                                     read by an ordinary request
+ *     {"subscription":0,"stream":"5f1c09a2b3d4","to":41,"position":"…"}     a stream begins, or begins again
+ *     {"stream":"5f1c09a2b3d4","to":42,"position":[15,-1,"2"],"changes":[…]}
+ *
+ * A batch says what a request from the former position would have brought. It is the same for all receivers, so the node does not
+ * know whether one has come that far. The receiver decides that, and reads by an ordinary request if it has not.
+ */
+
+import type { TextDelta } from './text-delta.ts';
+
+export interface ChangeSubscription {
+  readonly database: string;
+  /** `sync`: changes as in document-delta.ts, positions as in `_sync`. `changes`: the rows and sequences of `_changes`. Without it, only names. */
+  readonly format?: 'changes' | 'sync' | undefined;
+  readonly selector?: unknown;
+  /** For the format `changes`. */
+  readonly include_docs?: boolean | undefined;
+}
+
+/** The number of a change in one stream. Equal cursors stand for equal data, at whichever node. */
+export interface StreamCursor {
+  /** Changes with all that a batch cannot tell: a purge, other rules, another selector, replica or chapter of the feed. */
+  readonly stream: string;
+  readonly to: number;
+}
+
+export interface StreamStartLine extends StreamCursor {
+  /** The index in the request's `subscriptions`. */
+  readonly subscription: number;
+  readonly position: string;
+}
+
+export interface StreamBatchLine extends StreamCursor {
+  /** From the position in the stream's former line on this connection. */
+  readonly position: TextDelta;
+  readonly changes: readonly unknown[];
+}
+
+export type NewsLine = StreamBatchLine | StreamStartLine | { readonly db_name: string };
+
+/** A batch line, completed from the lines before it. It has all changes after `from`. */
+export interface ChangeBatch<Change = unknown> extends StreamCursor {
+  readonly from: number;
+  readonly position: string;
+  readonly changes: readonly Change[];
+}
