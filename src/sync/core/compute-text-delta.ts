@@ -1,72 +1,114 @@
 /**
- * Computes the delta between two texts (text-delta.ts), for whoever sends a revision or a position. It takes linear time, and
- * so does not promise the shortest delta.
+ * Computes the delta between two texts (text-delta.ts), for whoever sends a revision or a position. It does not promise the shortest
+ * delta, and so needs little more time than a comparison of the texts.
  *
- * It walks both texts while they are equal. After a difference it looks for the nearest place at which they agree again: it widens a window
- * on both sides, and remembers the hashes of the base's pieces in it. So the work follows the size of the difference.
+ * It walks both texts while they are equal. After a difference it looks for an *anchor*: the nearest piece that both have. The parts before
+ * the anchor are then compared with shorter anchors. Long ones come first, because in a list of similar records a short one would pair
+ * each record with its neighbour.
  */
 
 import type { TextDelta } from './text-delta.ts';
 
-/** A shorter match saves no bytes, and is often chance. */
-const anchorLength = 12;
-/** In a wider window only every 64th piece of the base is remembered. So texts that share nothing need little memory. */
-const denseWindowLength = 4_096;
+interface Replacement {
+  /** In the base. */
+  readonly start: number;
+  readonly skipped: number;
+  readonly inserted: string;
+}
+
+/** The search for anchors may take so many more steps. */
+interface Budget {
+  steps: number;
+}
+
+/** A node's thread would otherwise wait long for two large texts that share little. The rest then counts as replaced. */
+const searchStepsMax = 100_000;
+/** A shorter match saves no bytes. */
+const anchorLengths = [1_024, 96, 12];
+/** Further from the difference, only every 64th piece is remembered. So texts that share nothing need little memory. */
+const denseWindowLength = 1_024;
 const sparseStep = 64;
-/** Equal stretches are compared in pieces of this length, which the engine does faster than a loop. */
+/** The engine compares equal pieces of this length faster than a loop does. */
 const strideLength = 256;
+const hashFactor = 0x01000193;
 
 export function computeTextDelta(base: string, text: string): TextDelta {
-  const delta: (number | string)[] = [];
+  let end = 0;
+  return [...findReplacements(base, text, 0, anchorLengths, { steps: searchStepsMax })].flatMap(
+    ({ inserted, skipped, start }) => {
+      const copied = start - end;
+      end = start + skipped;
+      return [copied, -skipped, inserted].filter(Boolean);
+    },
+  );
+}
+
+/** @param start of this part of the base */
+function* findReplacements(
+  base: string,
+  text: string,
+  start: number,
+  [anchorLength, ...shorter]: readonly number[],
+  budget: Budget,
+): Iterable<Replacement> {
+  if (anchorLength === undefined) return yield { start, skipped: base.length, inserted: text };
   const tail = commonSuffixLength(base, text, commonPrefixLength(base, 0, text, 0));
   const [before, after] = [base.slice(0, base.length - tail), text.slice(0, text.length - tail)];
   for (let [from, at] = [0, 0]; ; ) {
     const equal = commonPrefixLength(before, from, after, at);
     [from, at] = [from + equal, at + equal];
-    if (from === before.length && at === after.length) return delta;
-    const [skipped, inserted] = findNextAnchor(before, from, after, at);
-    delta.push(...[equal, -skipped, after.slice(at, at + inserted)].filter(Boolean));
+    if (from === before.length && at === after.length) return;
+    const [skipped, inserted] = findAnchor(before.slice(from), after.slice(at), anchorLength, budget);
+    const [removed, added] = [before.slice(from, from + skipped), after.slice(at, at + inserted)];
+    yield* findReplacements(removed, added, start + from, shorter, budget);
     [from, at] = [from + skipped, at + inserted];
   }
 }
 
-/** How much of each text precedes the next place at which they agree. Without such a place, the rest of both. */
-function findNextAnchor(base: string, from: number, text: string, at: number): readonly [number, number] {
+/** How much of each text precedes the first anchor. Without one, all of both. */
+function findAnchor(base: string, text: string, length: number, budget: Budget): readonly [number, number] {
+  if (Math.min(base.length, text.length) < length) return [base.length, text.length];
   const [baseOffsets, textOffsets] = [new Map<number, number>(), new Map<number, number>()];
-  const [baseLeft, textLeft] = [base.length - from, text.length - at];
-  const [nextOfBase, nextOfText] = [rollingHash(base, from), rollingHash(text, at)];
-  const anchorAt = (skipped: number | undefined, inserted: number | undefined) => {
-    if (skipped === undefined || inserted === undefined || splitsPair(text, at + inserted)) return undefined;
-    if (commonPrefixLength(base, from + skipped, text, at + inserted, anchorLength) < anchorLength) return undefined;
-    const back = commonSuffixLength(base.slice(from, from + skipped), text.slice(at, at + inserted), 0);
-    return [skipped - back, inserted - back] as const;
-  };
-  for (let offset = 0; offset + anchorLength <= Math.max(baseLeft, textLeft); offset++) {
+  const [nextOfBase, nextOfText] = [rollingHash(base, length), rollingHash(text, length)];
+  const isAnchor = (from: number | undefined, at: number | undefined) =>
+    from !== undefined &&
+    at !== undefined &&
+    at + length <= text.length &&
+    !splitsPair(text, at) &&
+    base.startsWith(text.slice(at, at + length), from);
+  const last = Math.max(base.length, text.length) - length;
+  for (let offset = 0; offset <= last && budget.steps-- > 0; offset++) {
     const [ofBase, ofText] = [nextOfBase(), nextOfText()];
     if (offset < denseWindowLength || offset % sparseStep === 0) {
       if (!baseOffsets.has(ofBase)) baseOffsets.set(ofBase, offset);
       if (!textOffsets.has(ofText)) textOffsets.set(ofText, offset);
     }
-    const anchor = anchorAt(baseOffsets.get(ofText), offset) ?? anchorAt(offset, textOffsets.get(ofBase));
-    if (anchor) return anchor;
+    const [from, at] = [baseOffsets.get(ofText), textOffsets.get(ofBase)];
+    if (isAnchor(from, offset)) return [from!, offset];
+    if (isAnchor(offset, at)) return [offset, at!];
   }
-  return [baseLeft, textLeft];
+  return [base.length, text.length];
 }
 
-/** Each call gives the hash of the next piece of `anchorLength`, beginning at `start`. */
-function rollingHash(text: string, start: number): () => number {
-  // Each step shifts the hash, so a code unit has left its 30 bits after `anchorLength` steps at the latest.
-  const add = (hash: number, at: number) => ((hash << 3) + Math.imul(text.charCodeAt(at), 0x9e3779b1)) & 0x3fffffff;
-  let [hash, end] = [0, start];
-  while (end < start + anchorLength - 1) hash = add(hash, end++);
+/** Each call gives the hash of the piece that begins one code unit later (Rabin and Karp). Past the end, code units count as 0. */
+function rollingHash(text: string, length: number): () => number {
+  let [hash, weight, start] = [0, 1, 0];
+  for (let at = 0; at < length; at++) {
+    hash = (Math.imul(hash, hashFactor) + text.charCodeAt(at)) | 0;
+    weight = Math.imul(weight, hashFactor);
+  }
   return () => {
-    hash = add(hash, end++);
-    return hash;
+    const present = hash;
+    const [leaving, entering] = [text.charCodeAt(start) | 0, text.charCodeAt(start + length) | 0];
+    hash = (Math.imul(hash, hashFactor) - Math.imul(leaving, weight) + entering) | 0;
+    start++;
+    // A key of 30 bits needs no memory of its own.
+    return present >> 2;
   };
 }
 
-function commonPrefixLength(base: string, from: number, text: string, at: number, wanted = Infinity): number {
-  const most = Math.min(base.length - from, text.length - at, wanted + 1);
+function commonPrefixLength(base: string, from: number, text: string, at: number): number {
+  const most = Math.min(base.length - from, text.length - at);
   const piece = (whole: string, start: number) => whole.slice(start, start + strideLength);
   let length = 0;
   while (length + strideLength <= most && piece(base, from + length) === piece(text, at + length))
