@@ -48,6 +48,8 @@ const pullsMax = 4;
 export class DeviceHttpClient {
   /** The node that answered last. */
   url: string | undefined;
+  /** That node, if the first line of the last pull said that it takes deltas in a push. */
+  deltasUrl: string | undefined;
   user: string | undefined;
   readonly pulls = new ConcurrencyLimiter(pullsMax);
   readonly #positions = new Map<string, () => string | undefined>();

@@ -41,7 +41,16 @@ export async function pullDocumentsIntoDevice(
     .slice(0, idsMax)
     .map(({ id }) => id);
   const { position } = replica.pages.facts;
-  const body = { user: replica.options.user, position, selector, ids, fine: true, partial: true, fields: true };
+  const body = {
+    user: replica.options.user,
+    position,
+    selector,
+    ids,
+    fine: true,
+    partial: true,
+    fields: true,
+    deltas: true,
+  };
   const askedMs = Date.now();
   // Another person's session would be denied before the node reads the body.
   const user = link.createIfNew && body.user;
@@ -61,7 +70,7 @@ export async function pullDocumentsIntoDevice(
 }
 
 async function store(
-  { createIfNew, replica, selectors, signal }: DeviceSyncContext,
+  { createIfNew, nodes, replica, selectors, signal }: DeviceSyncContext,
   progress: PullProgress,
   { askedMs, ids, position }: PullRequest,
   lines: AsyncIterable<string>,
@@ -104,6 +113,7 @@ async function store(
         opening = { ...line, ...fieldRulesFromPull(replica.pages.facts, line, [askedMs, Date.now()]) };
         progress.reached = 'answer';
         progress.lag = line.lag;
+        nodes.deltasUrl = line.deltas ? nodes.url : undefined;
         await replica.loadRule(line.rule);
       } else {
         [checkpoint, checkpointedCount] = [line, arrived.length];
