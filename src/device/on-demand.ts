@@ -10,6 +10,7 @@ import { importPouchDbRevisions } from './database/foreign-revisions.ts';
 import type { LazyLoadedDeviceFunctions } from './database/open-device-database.ts';
 import { DeviceSharingManager } from './database/sharing.ts';
 import { createAttachmentPrefetcher, downloadAttachmentContent } from './sync/attachment-downloads.ts';
+import { createBatchReceiver } from './sync/batch-receiver.ts';
 import { recoverFromLostAttachments } from './sync/lost-attachments.ts';
 import { createMissingDatabase } from './sync/missing-database.ts';
 
@@ -26,6 +27,7 @@ export const lazyDeviceFunctions: LazyLoadedDeviceFunctions = {
   retry: retryRefusedEdit,
   settle: resolvingWriteOf,
   Sharing: DeviceSharingManager,
+  batches: createBatchReceiver,
   download: downloadAttachmentContent,
   prefetcher: createAttachmentPrefetcher,
   not_found: createMissingDatabase,

@@ -11,7 +11,8 @@
  *    deletion, and an edit with a short path for a conflict.
  * 2. A partial entry takes nothing from a node that lags, which may show a deleted document or an ancestor as a side. Only an id
  *    without revisions takes a document from the feed.
- * 3. So the device asks for the whole history by id, when it has an edit of the document or hears of a change.
+ * 3. So the device asks for the whole history by id, when it has an edit of the document or pulls a change of it. A batch
+ *    that stays above the cut needs no such request (batch-changes.ts).
  */
 
 import { revisionWithAncestors } from '../../document/graph/ancestors.ts';

@@ -95,8 +95,7 @@ export function replicaChangeFromPull(
         : before.cut && (before.history || lag)
           ? { ...before, isStale: true }
           : applyFeedDocument({ ...before, cut: undefined }, document, comparison, context);
-    const isChanged = refillsFrom !== undefined || JSON.stringify(entry) !== JSON.stringify(before);
-    if (isChanged && (entry.history || entry.isStale || before.history || before.isStale)) changed.set(entry.id, entry);
+    if (isDeviceEntryChanged(before, entry, refillsFrom !== undefined)) changed.set(entry.id, entry);
   }
   const takenFrom = pulled.isResumed ? facts.takenFrom : undefined;
   if (end === 'all' && (refillsFrom || takenFrom !== undefined))
@@ -125,8 +124,18 @@ export function syncMetadataAfterPush({ facts }: DeviceReplicaPageIndex): Partia
   return { takenFrom: facts.takenFrom ?? facts.sequence };
 }
 
+/** @param isRefill each document that a node has is written again, so that those left over can be told by their sequence */
+export function isDeviceEntryChanged(
+  before: DeviceDocumentEntry,
+  entry: DeviceDocumentEntry,
+  isRefill?: boolean,
+): boolean {
+  if (!(entry.history || entry.isStale || before.history || before.isStale)) return false;
+  return isRefill || entry.history !== before.history || JSON.stringify(entry) !== JSON.stringify(before);
+}
+
 /** A document of the feed. When it differs from the entry, only an answer by id tells why. */
-function applyFeedDocument(
+export function applyFeedDocument(
   entry: DeviceDocumentEntry,
   document: SyncedDocument,
   comparison: DeviceSyncMetadata['comparison'],

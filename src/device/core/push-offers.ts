@@ -63,7 +63,10 @@ export function buildDocumentPushOffer(entry: DeviceDocumentEntry): DocumentPush
   };
 }
 
-export function applyPushAcknowledgement(entry: DeviceDocumentEntry, offer: DocumentPushOffer): DeviceDocumentEntry {
+export function applyPushAcknowledgement(
+  entry: DeviceDocumentEntry,
+  offer: Pick<DocumentPushOffer, 'unsent'>,
+): DeviceDocumentEntry {
   const offered = new Set(offer.unsent);
   const unsent = entry.unsent?.filter((revision) => !offered.has(revision));
   return replaceDeviceEntryGraph({ ...entry, unsent }, parseRevisionHistory(entry.history));

@@ -192,7 +192,7 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
         listening = syncTabSignal && {
           syncTabSignal,
           url: nodes.url,
-          stop: nodes.listen('_shared', syncTabSignal, this.requestRefresh),
+          stop: nodes.listen({ database: '_shared' }, syncTabSignal, this.requestRefresh),
         };
       }
       failures = outcome === 'settled' ? 0 : failures + 1;

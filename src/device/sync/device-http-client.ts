@@ -1,6 +1,6 @@
 /** Sends the sync and login requests of a browser device to one node, and fails over to the next node. */
 
-import { ChangeNotificationStream } from '../../client/change-notification-stream.ts';
+import { type ChangeListener, ChangeNotificationStream } from '../../client/change-notification-stream.ts';
 import { NoAnswerError, type RequestError } from '../../client/client-errors.ts';
 import {
   type FailoverNodesAndSender,
@@ -14,6 +14,7 @@ import {
 import { sendWithBearerToken } from '../../client/tokens.ts';
 import { onAbort } from '../../client/waiting.ts';
 import { basicAuthorization, normalizeBaseUrl } from '../../client/wire.ts';
+import type { ChangeSubscription } from '../../sync/core/change-batches.ts';
 import type { Addresses, DeviceOptions } from '../ports/device-types.ts';
 import { ConcurrencyLimiter } from './concurrency-limiter.ts';
 
@@ -40,8 +41,8 @@ const slowBytesPerMs = 16;
 /** A quiet connection is renewed after five minutes. That renews the session, and finds a node that is cut off from the others. */
 const newsPath = '/_news?heartbeat=20000&timeout=300000';
 const newsSilenceMs = 45_000;
-/** The positions must leave space for the names in the body that `_news` takes. */
-const positionsLengthMax = 150_000;
+/** Selectors and positions must leave space for the names in the body that `_news` takes. */
+const optionalLengthMax = 150_000;
 /** A browser opens six connections to a host, and notifications and edits need theirs. */
 const pullsMax = 4;
 
@@ -55,14 +56,17 @@ export class DeviceHttpClient {
   readonly #positions = new Map<string, () => string | undefined>();
   readonly #notifications = new ChangeNotificationStream({
     open: ({ databases, subscriptions }, signal, read) => {
-      // A node leaves out the first line of a database that has not changed since its position.
       let length = 0;
-      const positions = databases.map((name) => {
-        const position = this.#positions.get(name)?.();
-        length += name.length + (position?.length ?? 0);
-        return [name, length < positionsLengthMax ? position : undefined];
-      });
-      const body = { databases, subscriptions, positions: Object.fromEntries(positions) };
+      const ifFits = <Part>(part: Part) => {
+        length += JSON.stringify([part]).length;
+        return length < optionalLengthMax ? part : undefined;
+      };
+      const body = {
+        databases,
+        subscriptions: subscriptions.map((each) => ifFits(each) ?? { database: each.database }),
+        // A node leaves out the first line of a database that has not changed since its position.
+        positions: Object.fromEntries(databases.map((name) => [name, ifFits(this.#positions.get(name)?.())])),
+      };
       const { url } = this;
       const hasMoved = () => this.url !== url;
       return this.#stream(newsPath, { body, signal, silenceMs: newsSilenceMs }, async function* (chunks) {
@@ -95,11 +99,17 @@ export class DeviceHttpClient {
   }
 
   /** Calls back when the database may have changed at the present node. The signal or the returned function stops that. */
-  listen(database: string, signal: AbortSignal, listener: () => void, position?: () => string | undefined): () => void {
+  listen(
+    subscription: ChangeSubscription,
+    signal: AbortSignal,
+    listener: ChangeListener,
+    position?: () => string | undefined,
+  ): () => void {
+    const { database } = subscription;
     const { url } = this;
     // A position spares a pull only at the node that the database has pulled from.
     this.#positions.set(database, () => (url === this.url ? position?.() : undefined));
-    const leave = this.#join(JSON.stringify({ database }), listener);
+    const leave = this.#join(JSON.stringify(subscription), listener);
     const stop = () => {
       release();
       this.#positions.delete(database);
@@ -109,7 +119,7 @@ export class DeviceHttpClient {
     return stop;
   }
 
-  #join(topic: string, listener: () => void): () => void {
+  #join(topic: string, listener: ChangeListener): () => void {
     if (this.#device === undefined) return this.#notifications.listen(topic, listener);
     const name = JSON.stringify(['changes', this.#device, this.user, this.url]);
     const joining = import('./cross-tab-notifications.ts').then(

@@ -15,6 +15,8 @@ export interface PullProgress {
   lag?: string | undefined;
   /** How far the pull has come: a node has begun to answer, or the replica has a new position. */
   reached?: 'answer' | 'progress';
+  /** The latest checkpoint of the answer. */
+  last?: SyncCheckpointLine;
 }
 
 interface PullRequest {
@@ -119,6 +121,7 @@ async function store(
         [checkpoint, checkpointedCount] = [line, arrived.length];
         if ((line.end || length >= storedLength) && !(await storeUpToCheckpoint())) return 'more';
         ({ end } = line);
+        progress.last = line;
       }
     }
   } finally {

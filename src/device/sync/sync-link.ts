@@ -4,6 +4,7 @@ import type { withdrawRefusedMerges } from '../core/refused-merges.ts';
 import type { DatabaseOptions } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 import type { createAttachmentPrefetcher, downloadAttachmentContent } from './attachment-downloads.ts';
+import type { createBatchReceiver } from './batch-receiver.ts';
 import type { DeviceHttpClient } from './device-http-client.ts';
 import type { recoverFromLostAttachments } from './lost-attachments.ts';
 import type { createMissingDatabase } from './missing-database.ts';
@@ -23,6 +24,7 @@ export interface DeviceSyncContext extends Pick<DatabaseOptions<unknown>, 'attac
 
 /** A key such as `not_found` is the error of a node that calls for the code. */
 export interface LazyLoadedSyncFunctions {
+  readonly batches: typeof createBatchReceiver;
   readonly download: typeof downloadAttachmentContent;
   readonly prefetcher: typeof createAttachmentPrefetcher;
   readonly not_found: typeof createMissingDatabase;

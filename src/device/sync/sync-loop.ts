@@ -2,6 +2,8 @@
 
 import { hasHttpStatus, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import { onAbort } from '../../client/waiting.ts';
+import type { ChangeBatch } from '../../sync/core/change-batches.ts';
+import type { SyncCheckpointLine } from '../../sync/core/synced-document.ts';
 import { awaitsAnswerById, hasUnsentRevisions } from '../core/document-entry.ts';
 import {
   initialSyncSchedule,
@@ -14,6 +16,7 @@ import {
 import { onWindowEvents } from '../ports/browser.ts';
 import type { Delayed, SyncState } from '../ports/device-types.ts';
 import { StorageFullError } from '../ports/storage.ts';
+import type { BatchReceiver } from './batch-receiver.ts';
 import { type PullProgress, pullDocumentsIntoDevice } from './pulling.ts';
 import { UnsentEditPusher } from './pushing.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
@@ -38,7 +41,7 @@ const retryMsMin = 250;
 
 /** Runs until the link's signal aborts. */
 export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: SyncLoopStatus) => void): void {
-  const { nodes, replica, signal } = link;
+  const { nodes, replica, selector, signal } = link;
   const { database, onFault } = replica.options;
   const pusher = new UnsentEditPusher(link, afterRequest);
   const { outbox, receipts } = pusher;
@@ -48,11 +51,15 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
   let isBehind = true;
   let node: string | undefined;
   let progress: PullProgress = { isResumed: true };
+  let batches: BatchReceiver | undefined;
+  /** The last line of a complete pull, until the next pull begins. */
+  let pulled: SyncCheckpointLine | undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let retrying: typeof timer;
   let listening: { readonly url: string | undefined; stop(): void } | undefined;
   const wake = () => step({ kind: 'wake' });
   const requestPull = () => step({ kind: 'due', work: 'pull' });
+  const onChange = (batch?: ChangeBatch) => (batch && batches ? batches.take(batch) : requestPull());
   const requestPush = () =>
     (replica.pending().some(hasUnsentRevisions) || receipts.resend(pusher.receiver)) &&
     step({ kind: 'due', work: 'push' });
@@ -78,7 +85,15 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
       listening?.stop();
       listening = schedule.pull.failure
         ? undefined
-        : { url: nodes.url, stop: nodes.listen(database, signal, requestPull, () => replica.pages.facts.position) };
+        : {
+            url: nodes.url,
+            stop: nodes.listen(
+              { database, format: 'sync', selector },
+              signal,
+              onChange,
+              () => replica.pages.facts.position,
+            ),
+          };
     }
     reportStatus();
   }
@@ -105,6 +120,8 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
       if (outbox.delays.size > 0) retrying = setTimeout(requestPush, Math.max(restMs, retryMsMin));
       return undefined;
     }
+    pulled = undefined;
+    await batches?.pause();
     progress = { isResumed: progress.isResumed };
     const onAnswer = () => detectNodeChange() && reportStatus();
     isBehind = await nodes.pulls.run(
@@ -114,9 +131,21 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
     requestPush();
     if (isBehind) return void requestPull();
     const { lag } = progress;
+    pulled = progress.last;
     progress = { isResumed: false };
-    if (link.attachments) fetching = fetching.then(prefetch).catch(onFault);
+    requestPrefetch();
+    resumeBatches().catch(onFault);
     return lag ? { state: 'syncing', reason: lag, status: 503, error: 'service_unavailable' } : undefined;
+  }
+
+  async function resumeBatches(): Promise<void> {
+    const create = !batches && (await link.onDemand()).batches;
+    if (create && !signal.aborted) batches ??= create(link, requestPull, requestPrefetch);
+    if (pulled) batches?.resume(pulled);
+  }
+
+  function requestPrefetch(): void {
+    if (link.attachments) fetching = fetching.then(prefetch).catch(onFault);
   }
 
   async function prefetch(): Promise<void> {

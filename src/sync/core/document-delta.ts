@@ -23,7 +23,8 @@ import {
   type SyncedRevision,
 } from './synced-document.ts';
 
-type VersionDelta = Omit<SyncedRevision, 'body' | 'marks'> & RevisionDelta;
+type VersionFacts = Omit<SyncedRevision, 'body' | 'marks'>;
+type VersionDelta = VersionFacts & RevisionDelta;
 
 export interface DocumentDelta extends Partial<Omit<SyncedDocument, 'versions'>> {
   readonly id: string;
@@ -51,17 +52,19 @@ export function encodeDocumentDelta(
 /**
  * Undefined on any doubt.
  * @param contentOf what the receiver has of this document
+ * @param substituteFor what may stand for a version that cannot be decoded, if the receiver does not need the sender's content
  */
 export function decodeDocumentDelta(
   delta: DocumentDelta,
   contentOf: (revision: RevisionId) => RevisionContent | undefined,
   digest: DigestFunction,
+  substituteFor?: (facts: VersionFacts) => readonly SyncedRevision[] | undefined,
 ): SyncedDocument | undefined {
   const versions: SyncedRevision[] = [];
   for (const version of delta.versions) {
-    const decoded = 'base' in version ? decodeVersion(version, contentOf, digest) : version;
+    const decoded = 'base' in version ? decodeVersion(version, contentOf, digest, substituteFor) : [version];
     if (decoded === undefined) return undefined;
-    versions.push(decoded);
+    versions.push(...decoded);
   }
   const shape = delta.history === undefined ? historyOfChild(delta.versions[0] as VersionDelta) : delta;
   return { id: delta.id, ...shape, versions } as SyncedDocument;
@@ -72,13 +75,14 @@ function decodeVersion(
   version: VersionDelta,
   contentOf: (revision: RevisionId) => RevisionContent | undefined,
   digest: DigestFunction,
-): SyncedRevision | undefined {
+  substituteFor?: (facts: VersionFacts) => readonly SyncedRevision[] | undefined,
+): readonly SyncedRevision[] | undefined {
   const { base, body, checksum, marks, yjs, ...facts } = version;
   const [ofBase, own] = [contentOf(base), contentOf(version.rev)];
   const unchanged = { base, body: [], checksum, marks: typeof marks === 'object' ? [] : marks };
   const content =
     (ofBase && decodeRevisionDelta(ofBase, version, digest)) ?? (own && decodeRevisionDelta(own, unchanged, digest));
-  return content && { ...facts, ...content };
+  return content ? [{ ...facts, ...content }] : substituteFor?.(facts);
 }
 
 function historyOfChild({ base, rev }: VersionDelta): Pick<SyncedDocument, 'cut' | 'history' | 'sides'> {
