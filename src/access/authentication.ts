@@ -167,6 +167,7 @@ export async function createAccessControl(context: AccessControlContext): Promis
     },
     signUpByOption: tokens?.hasPlainNames ? false : context.signUpByOption,
     providers: tokens && (() => tokens.states()),
+    sessionMs: context.sessionMs,
     closedSessionCookie: cookies.expiredCookie,
     renewedSessionCookie(credentials) {
       const cookieLogin = cookieLoginOf(credentials);

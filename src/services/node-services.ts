@@ -101,6 +101,8 @@ export interface AccessControl {
   readonly signUpByOption?: boolean | undefined;
   /** The Set-Cookie value that ends a session. */
   closedSessionCookie(): string;
+  /** For how long a new cookie counts. */
+  readonly sessionMs?: number;
   /** The Set-Cookie value that renews a session whose cookie is some time old; undefined when none is needed. */
   renewedSessionCookie?(credentials: RequestCredentials): string | undefined;
   /** Server admins, for the endpoints of CouchDB's configuration. */

@@ -4,125 +4,75 @@
  *
  *     {"databases": ["orders", "stock"]}   ─►   {"db_name":"orders"}   a line for each at once, and again after changes
  *
- * A line says only that the database may have changed. The client then reads `_changes`, where rights, consistency and the
- * strategy apply as always. The node keeps one name for each database, however slowly the client reads.
+ * A name says only that the database may have changed. The client then reads `_changes` or `_sync`, where rights, consistency and the
+ * strategy apply as always. With `subscriptions`, a client gets the changes themselves where the node can send them (broadcast/).
  *
  * The name `_shared` stands for the user's list of shared databases. A device with many databases sends its `positions` from `_sync`,
  * and gets no first line for a database in which it has read everything.
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import type { JsonObject } from '../document/json/json-values.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { HttpExchange } from '../http/exchange/exchange.ts';
-import { readRequestBody } from '../http/exchange/request-body.ts';
 import { startFeedResponse } from '../http/feeds/feed.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../http/input/request-json.ts';
-import { hasDatabaseAccessLevel } from '../http/request/access-control.ts';
+import { ownJsonField } from '../http/input/request-json.ts';
 import { watchAccessChanges } from '../http/request/revoke-open-requests.ts';
-import { sleepOnClock } from '../runtime/sleep.ts';
-import { Ticker } from '../runtime/ticker.ts';
-import { queueForNextTimeSlice, yieldIfTimeSliceOver } from '../runtime/time-slices.ts';
-import { initialSyncPosition, isSyncPositionCaughtUp } from './sync-position.ts';
+import { yieldIfTimeSliceOver } from '../runtime/time-slices.ts';
+import { subscribeToChanges } from './broadcast/database-broadcast.ts';
+import { NewsConnection } from './news-connection.ts';
+import { type NewsRequest, readNewsRequest, sharedListName } from './news-request.ts';
+import { initialSyncPosition, isSyncPositionCaughtUp, syncEpochOf } from './sync-position.ts';
 
-const databasesMax = 1_000;
-const bodyBytesMax = 1_048_576;
-const sharedList = '_shared';
-/** Approximate memory for watching a name that nobody else watches. */
-const nameBytes = 512;
-/** A client may wait for a few databases that it cannot read yet. More names count as memory, because it can invent them. */
-const unreadableFreeMax = 10;
-/** Changes within this time share a line. */
-const batchMs = 10;
-/** A node without a replica hears of no changes, so it names the database at this pace. */
-const nonOwnerNotifyMs = 500;
+/** Approximate memory for watching a name that nobody else watches, for a stream of its own, and for each character of a selector. */
+const bytesOf = { name: 512, stream: 1_536, selectorCharacter: 16 };
+/** A client may wait for a few databases that it cannot read yet, and have a few selectors. More count, because it can invent them. */
+const freeBytesMax = 65_536;
 
 export async function handleMultiDatabaseChangeFeed(exchange: HttpExchange): Promise<void> {
-  const { query, services, shared } = exchange;
-  const { names, positions } = await readSubscription(exchange);
-  if (services.cluster?.hasDocuments() === false)
-    throw failure('not_implemented', 'This node is a witness and hears of no changes: ask another node.');
-  const feed = startFeedResponse(exchange, new Map([...query, ['feed', 'continuous']]));
-  if (feed === undefined) return;
-  const readable = new Set(names.filter((name) => mayRead(exchange, name)));
-  const changed = new Set<string>();
-  let wake: (() => void) | undefined;
-  const notify = (name: string): void => {
-    changed.add(name);
-    wake?.();
-  };
-  const elsewhere = new Set<string>();
-  const ticker = new Ticker(services.clock, nonOwnerNotifyMs, () => {
-    elsewhere.forEach(notify);
-    return 'again';
-  });
-  // A database may become readable later, as when this node hears late that the client has created or joined it.
-  const recordReadable = (name: string): void => {
-    readable.add(name);
-    if (services.leaderless?.placementOf(name)?.isOwner !== false) return;
-    elsewhere.add(name);
-    ticker.start();
-  };
-  readable.forEach(recordReadable);
-  const stops = names.map((name) => shared.updates.watch(name, notify));
-  const list = names.includes(sharedList) ? watchList(exchange, () => notify(sharedList)) : undefined;
-  if (list !== undefined) stops.push(list.stop);
-  watchAccessChanges(exchange, names, () => {
-    list?.followRoles();
-    for (const name of names) if (mayRead(exchange, name) !== readable.has(name)) notify(name);
-  });
-  const unreadable = names.length - readable.size;
-  if (unreadable > unreadableFreeMax)
-    stops.push(shared.responseMemory.keep(exchange.request.socket, unreadable * nameBytes));
-  feed.waitSignal.addEventListener('abort', () => wake?.());
+  const stops: (() => void)[] = [];
   try {
-    feed.open();
-    // A database may have changed or gone before this request. The lines tell no secret, because every unreadable name gets one.
-    for (const name of names) {
-      const position = readable.has(name) ? ownJsonField(positions, name) : undefined;
-      if (position === undefined || !hasReadAll(exchange, name, position))
-        feed.row(null, JSON.stringify({ db_name: name }));
-      if (position !== undefined) await yieldIfTimeSliceOver(exchange.tenant);
-    }
-    await feed.flush();
-    // A client that may read nothing gets no lasting connection.
-    while (readable.size > 0 && !feed.waitSignal.aborted) {
-      await new Promise<void>((resolve) => {
-        wake = () => {
-          wake = undefined;
-          // One write may wake thousands of these.
-          queueForNextTimeSlice(exchange.tenant, resolve);
-        };
-        if (changed.size > 0) wake();
-      });
-      for (const name of changed) {
-        // A client that has lost the database gets one last line, and learns the cause when it reads.
-        if (mayRead(exchange, name)) recordReadable(name);
-        else if (!readable.delete(name)) continue;
-        feed.row(null, JSON.stringify({ db_name: name }));
-      }
-      changed.clear();
-      await feed.flush();
-      await sleepOnClock(services.clock, batchMs);
-    }
-    feed.stream.end();
+    await (await openConnection(exchange, stops))?.sendNamesUntilEnd();
   } finally {
     for (const stop of stops) stop();
-    ticker.close();
-    feed.release();
   }
 }
 
-async function readSubscription(
-  exchange: HttpExchange,
-): Promise<{ readonly names: readonly string[]; readonly positions: JsonObject }> {
-  // Anybody may send this request, so its body is small.
-  const body = requireJsonObject(parseRequestJson(await readRequestBody(exchange, bodyBytesMax), 2));
-  const names = ownJsonField(body, 'databases');
-  if (!Array.isArray(names) || names.length > databasesMax || !names.every((name) => typeof name === 'string'))
-    throw failure('bad_request', `\`databases\` must be a list of at most ${databasesMax} names.`);
-  const positions = requireJsonObject(ownJsonField(body, 'positions') ?? {}, '`positions` must be a JSON object.');
-  return { names: [...new Set(names)], positions: (await hasLeaders(exchange)) ? positions : {} };
+/** A function of its own, so that the open connection does not keep the request's body in memory. */
+async function openConnection(exchange: HttpExchange, stops: (() => void)[]): Promise<NewsConnection | undefined> {
+  const { query, services, shared } = exchange;
+  const request = await readNewsRequest(exchange);
+  const positions = (await hasLeaders(exchange)) ? request.positions : {};
+  if (services.cluster?.hasDocuments() === false)
+    throw failure('not_implemented', 'This node is a witness and hears of no changes: ask another node.');
+  const feed = startFeedResponse(exchange, new Map([...query, ['feed', 'continuous']]));
+  if (feed === undefined) return undefined;
+  const connection = new NewsConnection(exchange, feed, request.names);
+  stops.push(connection.close.bind(connection), watchRights(exchange, connection, request.names));
+  const bytes = estimateInventedBytes(connection, request);
+  if (bytes > freeBytesMax) stops.push(shared.responseMemory.keep(exchange.request.socket, bytes));
+  feed.open();
+  for (const name of request.names) {
+    const topics = connection.hasLoginEnded ? undefined : request.topics.get(name);
+    if (topics === undefined) stops.push(shared.updates.watch(name, connection.notify));
+    else for (const [index, topic] of topics) stops.push(subscribeToChanges(shared, topic, connection, index));
+    // A database may have changed or gone before this request. The lines tell no secret, because every unreadable name gets one.
+    const position = connection.isReaderOf(name) ? ownJsonField(positions, name) : undefined;
+    if (position === undefined || !hasReadAll(exchange, name, position)) connection.addName(name);
+    if (position !== undefined || topics !== undefined) await yieldIfTimeSliceOver(exchange.tenant);
+  }
+  await feed.flush();
+  return connection;
+}
+
+function estimateInventedBytes(connection: NewsConnection, { names, topics }: NewsRequest): number {
+  let bytes = 0;
+  for (const name of names) {
+    const isReadable = connection.isReaderOf(name);
+    if (!isReadable) bytes += bytesOf.name;
+    for (const { selector = '' } of topics.get(name)?.values() ?? [])
+      if (selector !== '' || !isReadable) bytes += bytesOf.stream + selector.length * bytesOf.selectorCharacter;
+  }
+  return bytes;
 }
 
 /** A node that is cut off cannot tell whether a database has changed. The client's read then fails, and leads it to another node. */
@@ -132,12 +82,13 @@ async function hasLeaders({ services: { cluster, region } }: HttpExchange): Prom
 }
 
 /** Whether `_sync` without a selector would bring nothing from this position, and give no other one that matters. */
-function hasReadAll(exchange: HttpExchange, name: string, position: unknown): boolean {
-  const { databases, leaderless } = exchange.services;
+function hasReadAll({ services }: HttpExchange, name: string, position: unknown): boolean {
+  const { databases, leaderless } = services;
   if (!databases.has(name) || leaderless?.placementOf(name)?.isOwner === false) return false;
   const database = databases.get(name);
   try {
-    return isSyncPositionCaughtUp(database, position, initialSyncPosition(exchange, database, undefined));
+    const initial = initialSyncPosition(database, syncEpochOf(services, database), undefined);
+    return isSyncPositionCaughtUp(database, position, initial);
   } catch (cause) {
     // The client hears the cause from `_sync`.
     if (cause instanceof TercetError) return false;
@@ -145,25 +96,20 @@ function hasReadAll(exchange: HttpExchange, name: string, position: unknown): bo
   }
 }
 
-/** Calls back when the user's list of shared databases may have changed. That includes a change of the user's roles. */
-function watchList(exchange: HttpExchange, onChange: () => void) {
-  const { sharing } = exchange.services;
+/** Names the databases that the user gains or loses, and the list of shared ones when it may have changed. The result stops that. */
+function watchRights(exchange: HttpExchange, connection: NewsConnection, names: readonly string[]): () => void {
+  const sharing = names.includes(sharedListName) ? exchange.services.sharing : undefined;
+  const onListChange = () => connection.notify(sharedListName);
   let watched = exchange.principal;
-  let stop = sharing?.watch(watched, onChange);
-  return {
-    stop: () => stop?.(),
-    followRoles(): void {
-      if (isDeepStrictEqual(exchange.principal.roles, watched.roles)) return;
+  let stop = sharing?.watch(watched, onListChange);
+  watchAccessChanges(exchange, names, () => {
+    if (names.includes(sharedListName) && !isDeepStrictEqual(exchange.principal.roles, watched.roles)) {
       stop?.();
       watched = exchange.principal;
-      stop = sharing?.watch(watched, onChange);
-      onChange();
-    },
-  };
-}
-
-function mayRead(exchange: HttpExchange, name: string): boolean {
-  const { databases } = exchange.services;
-  if (name === sharedList) return exchange.principal.name !== undefined;
-  return databases.has(name) && hasDatabaseAccessLevel(exchange, databases.get(name), 'list');
+      stop = sharing?.watch(watched, onListChange);
+      onListChange();
+    }
+    for (const name of names) connection.notifyIfRightChanged(name);
+  });
+  return () => stop?.();
 }

@@ -2,10 +2,11 @@
  * HTTP handler (routes.ts) of `POST /{db}/_sync`, by which an offline device pulls the changes after its position. Each
  * comes with its history and content, as a line of JSON.
  *
- *     {"position": …, "selector": …, "ids": […], "fine": true, "partial": true, "fields": true}   ─►   a header, then documents and checkpoints
+ *     {"position": …, "selector": …, "ids": […], "fine": true, "partial": true, "fields": true, "deltas": true}
+ *         ─►   a header, then documents and checkpoints
  *
  * sync/core/synced-document.ts has the lines. An answer is finite and holds no snapshot. The device asks again while there is
- * more, and then waits at `_news`. Documents that `ids` names come first, with their whole history.
+ * more, and then waits at `_news`, where a cursor lets it take batches. Documents that `ids` names come first, with their whole history.
  *
  * A new device that allows a `partial` sync gets short histories, and none of a database's many old deletions. It asks by `ids` for
  * what it needs of them (device/core/partial-entries.ts).
@@ -18,10 +19,9 @@ import type { HttpExchange } from '../http/exchange/exchange.ts';
 import { readJsonObjectBody } from '../http/exchange/request-body.ts';
 import { StreamedResponse } from '../http/exchange/streamed-response.ts';
 import { checkRequestParameterSize, extractSmallBodyParameters, ownJsonField } from '../http/input/request-json.ts';
-import { databaseInstanceStartTime } from '../http/request/database-instance.ts';
 import { requireSignedInAsDeviceUser } from '../http/request/device-user.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
-import { TimeLimitedSelector } from '../selectors/time-limited-selector.ts';
+import type { StreamCursor } from './core/change-batches.ts';
 import {
   removedSyncedDocument,
   type SyncCheckpointLine,
@@ -29,13 +29,23 @@ import {
   type SyncedDocumentRemovalInfo,
   type SyncResponseFirstLine,
 } from './core/synced-document.ts';
+import {
+  compileDeviceDocumentFilter,
+  type DeviceDocumentFilter,
+  recentHistoryGenerations,
+} from './device-documents.ts';
 import { createSyncRemovalInfoLookup } from './removed-documents.ts';
 import {
   type DeviceSyncPosition,
   decideDeviceSyncStart,
   formatSyncPosition,
   initialSyncPosition,
+  isSyncPositionCaughtUp,
   parseSyncPosition,
+  type SyncEpoch,
+  streamNameOf,
+  streamVersionOf,
+  syncEpochOf,
 } from './sync-position.ts';
 
 const idsMax = 1_000;
@@ -46,15 +56,13 @@ const responseRowsMax = 20_000;
 const checkpointIntervalLength = 400_000;
 /** A device that asks for `fine` checkpoints batches them itself, and keeps more when its connection breaks. */
 const fineCheckpointIntervalLength = 16_000;
-/** A device that follows the changes knows the earlier history, or asks for it by `ids`. */
-const recentGenerations = 20;
 /** In a partial first sync, a document with no more generations than these comes whole, and needs no second request. */
 const partialGenerations = 32;
 
 interface SyncContext {
   readonly stream: StreamedResponse;
   readonly database: Database;
-  readonly isWanted: (document: SyncedDocument) => Promise<boolean>;
+  readonly isWanted: DeviceDocumentFilter;
   readonly omitsDeletions: boolean;
   readonly tenant: Tenant;
   /** Adds a document. A checkpoint that follows it names `since`. Gives the length of all documents so far. */
@@ -66,10 +74,12 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
   requireSignedInAsDeviceUser(exchange, ownJsonField(extractSmallBodyParameters(body, ['ids', 'selector']), 'user'));
   const ids = parseIds(ownJsonField(body, 'ids') ?? []);
   const selector = ownJsonField(body, 'selector');
-  const isWanted = await compileDocumentFilter(exchange, selector);
-  const first = initialSyncPosition(exchange, database, selector);
+  const isWanted = await compileDeviceDocumentFilter(exchange.tenant, selector);
+  const epoch = syncEpochOf(exchange.services, database);
+  const first = initialSyncPosition(database, epoch, selector);
   const rules = deviceMergeRulesOf(database);
   const knowsFields = ownJsonField(body, 'fields') === true;
+  const knowsDeltas = ownJsonField(body, 'deltas') === true;
   const [position, mayBePartial] = [ownJsonField(body, 'position'), ownJsonField(body, 'partial') === true];
   const { start, ...header } = await decideDeviceSyncStart(exchange, database, position, {
     ...first,
@@ -86,9 +96,10 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
     ...(knowsFields
       ? { ...rules, nowMs: Math.floor(exchange.services.clock.now()) }
       : mergeRulesForEarlierDevice(rules)),
-    instance: databaseInstanceStartTime(exchange, database),
+    instance: epoch.instance,
     purges: database.counters.purgeSequence || undefined,
     ...header,
+    deltas: knowsDeltas || undefined,
     isPartial: omitsDeletions || (mayBePartial && hasGraves && (header.anew || header.rewound)) || undefined,
   });
   // A device of 0.4.0 merges the first documents of an answer by the rule that it has stored. So it forgets that rule first.
@@ -106,7 +117,9 @@ export async function handleDeviceSync(exchange: HttpExchange, database: Databas
   const context = { add, stream, database, isWanted, omitsDeletions, tenant: exchange.tenant };
   const { end, since } = await sendChanges(context, start);
   const reached = end === 'all' ? { ...first, from: undefined, trail: start.trail } : start;
-  addLine(stream, { position: formatSyncPosition(database, { ...reached, since }), end });
+  const last = formatSyncPosition(database, { ...reached, since });
+  const hasCursor = knowsDeltas && end === 'all' && isSyncPositionCaughtUp(database, last, first);
+  addLine(stream, { position: last, end, cursor: hasCursor ? cursorOf(database, epoch, selector) : undefined });
   stream.end();
   // If this node fails, the others can then tell that they have what the device has seen.
   exchange.services.sessions?.spread(database, [database.feed.visiblePosition()]);
@@ -120,7 +133,7 @@ async function sendChanges(
   // In a first sync the device has no document that is older than its beginning, and so need not hear that it is gone.
   const unknownThrough = start.from === undefined ? 0 : (database.feed.readThrough(start.from) ?? 0);
   const firstGenerations = start.isPartial === true ? partialGenerations : undefined;
-  const generations = start.from === undefined ? recentGenerations : firstGenerations;
+  const generations = start.from === undefined ? recentHistoryGenerations : firstGenerations;
   const omitsDeletionsThrough = omitsDeletions ? unknownThrough : 0;
   let [rows, length] = [0, 0];
   for await (const batch of database.changes({ since, style: 'main_only', omitsDeletionsThrough, tenant })) {
@@ -159,18 +172,11 @@ function addLine(stream: StreamedResponse, line: SyncResponseFirstLine | SyncedD
   return text.length;
 }
 
-/** A document comes when one of its sides matches. Deletions always come, so that a new document of that id follows them. */
-async function compileDocumentFilter({ tenant }: HttpExchange, selector: unknown): Promise<SyncContext['isWanted']> {
-  const shared = selector === undefined ? undefined : await TimeLimitedSelector.compile(tenant, selector);
-  return async ({ id, sides, versions }) => {
-    if (id.startsWith('_design/')) return false;
-    if (shared === undefined || sides === 0) return true;
-    for (const { body, rev } of versions.slice(0, sides)) {
-      const prefix = body === '{}' ? '{' : `${body.slice(0, -1)},`;
-      if (await shared.matches(prefix + JSON.stringify({ _id: id, _rev: rev }).slice(1))) return true;
-    }
-    return false;
-  };
+/** For a device that lacks nothing now. An epoch that has ended since the answer began gives a stream that has no more batches. */
+function cursorOf(database: Database, epoch: SyncEpoch, selector: unknown): StreamCursor {
+  const text = selector === undefined ? undefined : JSON.stringify(selector);
+  const topic = { database: database.name, format: 'sync', includesDocuments: false, selector: text } as const;
+  return { stream: streamNameOf(topic, streamVersionOf(database, epoch)), to: database.place };
 }
 
 function parseIds(ids: unknown): readonly string[] {

@@ -1,6 +1,7 @@
 /**
  * Parses, checks and formats the checkpoint of an offline device: how far it has read a database. The handlers of
- * `_sync` and `_news` use it. The device keeps the text, and may send it to any node.
+ * `_sync` and `_news` use it. The device keeps the text, and may send it to any node. It also names the streams of `_news`, in which
+ * a cursor stands for such a position.
  *
  *     basis expiry since~v5f1c….42.1767225600000_a1b2c3d4~s1767225609000~r9c652960~p from
  *
@@ -15,6 +16,8 @@ import { failure } from '../errors/errors.ts';
 import type { HttpExchange } from '../http/exchange/exchange.ts';
 import { databaseInstanceStartTime } from '../http/request/database-instance.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
+import type { NodeServices } from '../services/node-services.ts';
+import type { ChangeSubscription } from './core/change-batches.ts';
 import {
   type DeviceReplicaVisit,
   type DeviceReplicaVisitHistory,
@@ -49,20 +52,73 @@ const rulesPattern = /~r([0-9a-f]{8})/;
 const partialFlag = '~p';
 const lag = 'This node has not yet got everything that the device saw at another node.';
 
-export function initialSyncPosition(exchange: HttpExchange, database: Database, selector: unknown): DeviceSyncPosition {
-  const facts = [databaseInstanceStartTime(exchange, database), database.feed.indexedNow().purged, selector];
-  const horizonMs = exchange.services.databases.replication(database.name).settings?.tombstoneHorizonMs;
+/** What a device is told beside the changes. When any of it changes, the device has to pull. */
+export interface SyncEpoch extends Pick<DeviceSyncPosition, 'expiresMs' | 'rules'> {
+  readonly instance: string;
+  /** The number of documents that purges have removed whole. */
+  readonly purged: number;
+  readonly purges: number;
+}
+
+/** What the receivers of one stream of `_news` have subscribed to. */
+export interface StreamTopic {
+  readonly database: string;
+  readonly format: NonNullable<ChangeSubscription['format']>;
+  readonly includesDocuments: boolean;
+  /** As JSON. */
+  readonly selector: string | undefined;
+}
+
+/** @throws TercetError when the replica is retired, or has still to be fetched */
+export function syncEpochOf(services: NodeServices, database: Database): SyncEpoch {
+  const horizonMs = services.databases.replication(database.name).settings?.tombstoneHorizonMs;
   // The time moves in steps, so that an idle device rarely has a new position to store.
   const stepMs = Math.ceil((horizonMs ?? 0) / 4);
   const rules = deviceMergeRulesOf(database);
   return {
-    basis: digestOfJson(facts).slice(0, 12),
+    instance: databaseInstanceStartTime({ services }, database),
+    purged: database.feed.indexedNow().purged,
+    purges: database.counters.purgeSequence,
     rules: rules && digestOfJson(rules).slice(0, 8),
-    expiresMs: stepMs && (Math.floor(exchange.services.clock.now() / stepMs) + 4) * stepMs,
+    expiresMs: stepMs && (Math.floor(services.clock.now() / stepMs) + 4) * stepMs,
+  };
+}
+
+export function initialSyncPosition(database: Database, epoch: SyncEpoch, selector: unknown): DeviceSyncPosition {
+  return {
+    basis: syncBasisOf(epoch, selector),
+    rules: epoch.rules,
+    expiresMs: epoch.expiresMs,
     since: '0',
     from: database.currentSequence(),
     trail: { visits: [] },
   };
+}
+
+export function syncBasisOf({ instance, purged }: SyncEpoch, selector: unknown): string {
+  return digestOfJson([instance, purged, selector]).slice(0, 12);
+}
+
+/** The same position for another selector. */
+export function replaceSyncBasis(position: string, basis: string): string {
+  return basis + position.slice(position.indexOf(' '));
+}
+
+/**
+ * Stays the same for as long as the sequence numbers of a replica are comparable, and batches can tell all that happens. It has the
+ * feed's incarnation and present chapter, and not the node, because the replicas of a log share their feed.
+ */
+export function streamVersionOf(database: Database, epoch: SyncEpoch): string {
+  const sequence = database.feed.sequenceAt(database.place);
+  return [sequence.slice(sequence.indexOf('-') + 1), ...Object.values(epoch)].join(' ');
+}
+
+export function streamTopicKeyOf({ database, format, includesDocuments, selector = '' }: StreamTopic): string {
+  return `${format} ${includesDocuments} ${database.length} ${database} ${selector}`;
+}
+
+export function streamNameOf(topic: StreamTopic, version: string): string {
+  return digestOfJson([streamTopicKeyOf(topic), version]).slice(0, 12);
 }
 
 function digestOfJson(value: unknown): string {

@@ -369,7 +369,7 @@ export const browserFolders: readonly string[] = [
 export const packageHomes: Readonly<Record<string, string>> = { 'classic-level': 'store' };
 
 /** Layers whose subfolders only sort their files by job, and may use each other. A subfolder with a row in `mayImport` is a layer. */
-const grouped: readonly string[] = ['database', 'document', 'leaderless'];
+const grouped: readonly string[] = ['database', 'document', 'leaderless', 'sync'];
 
 /** `src/store/keys.ts` → `store`, `src/log/group/raft/in-memory-log.ts` → `log/group/raft`; undefined for a file at the top of src/ or outside it. */
 export function layerOf(path: string): string | undefined {

@@ -113,6 +113,15 @@ export async function* readChangesFeed(
   }
 }
 
+/** The rows after a place that is near the end, read by their keys and without waiting. The caller looks out for a commit in flight. */
+export function readRecentChangeRows(
+  context: ChangesFeedContext,
+  place: number,
+  query: Pick<ChangesQuery, 'includeDocuments'>,
+): Iterable<ChangeRow> {
+  return new FeedReader(context, { ...query, since: '0', style: 'main_only' }, { place, others: [] }).rowsByKeys();
+}
+
 type Matches = Extract<ChangesFilter, { readonly kind: 'matcher' }>['matches'];
 type FilterFunction = Extract<ChangesFilter, { readonly kind: 'function' }>['passes'];
 
@@ -181,6 +190,13 @@ class FeedReader {
     // A descending feed cannot be continued, so nothing is pending.
     const pending = descending ? 0 : await countChangesAfter(this.#context, this.place);
     yield this.#batch([], pending);
+  }
+
+  *rowsByKeys(): Iterable<ChangeRow> {
+    for (const { key, value } of this.#entriesUpTo(this.#context.position().place)) {
+      const row = this.#row(sequenceOrBucketOfStoreKey(key), decodeChangesFeedRecord(value));
+      if (row !== undefined) yield row;
+    }
   }
 
   #chunksUpTo(end: number): Chunks {

@@ -22,7 +22,7 @@ import type { StoreCommitOptions, StoreOperation } from '../../store/store.ts';
 import type { DeviceReplicaVisit } from '../../sync/core/device-visits.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
-import type { ChangesBatch, ChangesQuery } from '../model.ts';
+import type { ChangeRow, ChangesBatch, ChangesQuery } from '../model.ts';
 import type { CommitReadyWriteBatch } from '../writing/write-batch.ts';
 import { mayReadersSeeDocumentChange, mayReadersSeeSequence } from './change-visibility.ts';
 import {
@@ -31,6 +31,7 @@ import {
   countChangesAfter,
   type InFlightCommit,
   readChangesFeed,
+  readRecentChangeRows,
   resolveChangesFeedStart,
 } from './changes-feed.ts';
 import { ReplicaFeedChapters } from './feed-chapters.ts';
@@ -110,6 +111,12 @@ export class ReplicaChangesFeed {
     const continued = (named: readonly FeedPosition[]) => this.#continued(named);
     const start = resolveChangesFeedStart(query.since, this.#position(), this.#chapters.all, continued);
     return readChangesFeed(this.#changesContext(), query, start);
+  }
+
+  /** See {@link readRecentChangeRows}. */
+  recentRows(after: number, query: Pick<ChangesQuery, 'includeDocuments'>): Iterable<ChangeRow> {
+    this.#database.mustExist();
+    return readRecentChangeRows(this.#changesContext(), after, query);
   }
 
   #changesContext(): ChangesFeedContext {

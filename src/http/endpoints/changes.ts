@@ -14,6 +14,7 @@ import {
 } from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { hasRequestBody, readJsonObjectBody } from '../exchange/request-body.ts';
+import { formatChangeRowHead } from '../feeds/change-row.ts';
 import { buildChangesFilter, type ChangesFilterAndProjection } from '../feeds/changes-filter.ts';
 import { type ChangesFeedResponse, startFeedResponse } from '../feeds/feed.ts';
 import {
@@ -109,7 +110,7 @@ function sendRow(context: FeedContext, row: ChangeRow, number: number): Promise<
   const { stream } = feed;
   const sequence = (number - 1) % view.sequenceInterval === 0 ? row.sequence : null;
   feed.openRow();
-  stream.text(rowHead(row, sequence));
+  stream.text(formatChangeRowHead(row, sequence));
   const close = (): undefined => {
     stream.text('}');
     feed.closeRow(sequence);
@@ -126,13 +127,6 @@ function sendRow(context: FeedContext, row: ChangeRow, number: number): Promise<
   }
   const pending = streamDocumentToResponse(context.exchange, context.database, stream, row.document, view.document);
   return pending === undefined ? close() : pending.then(close);
-}
-
-function rowHead(row: ChangeRow, sequence: string | null): string {
-  const revisions = row.revisions.map((revision) => `{"rev":"${revision}"}`).join(',');
-  const seq = sequence === null ? 'null' : `"${sequence}"`;
-  const deleted = row.deleted ? ',"deleted":true' : '';
-  return `{"seq":${seq},"id":${JSON.stringify(row.id)},"changes":[${revisions}]${deleted}`;
 }
 
 /** Parameters of the URL win over those of the body. Their names are converted to lower case. */

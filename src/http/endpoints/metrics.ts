@@ -90,6 +90,7 @@ function nodeMetrics({ services, shared: { counters, feeds } }: HttpExchange): M
   const methods = [...counters.methods].map(([method, value]) => ({ labels: { method }, value }));
   const statuses = [...counters.statuses].map(([code, value]) => ({ labels: { code: String(code) }, value }));
   const refusals = [...counters.refusals].map(([limit, value]) => ({ labels: { limit }, value }));
+  const batches = Object.entries(counters.newsBatches).map(([sent, value]) => ({ labels: { sent }, value }));
   const isWritable = node.storeHealth().kind === 'writable';
   const { lost = 0, repairedBytes = 0 } = node.storeDamage?.() ?? {};
   return [
@@ -114,6 +115,11 @@ function nodeMetrics({ services, shared: { counters, feeds } }: HttpExchange): M
       value: databases.compactions.reclaimableBytes,
     }),
     gauge('live_feeds', 'Changes feeds that are held open.', { value: feeds.size }),
+    counter(
+      'news_batches_total',
+      'Batches for subscribers, sent as changes or as a name that makes them read.',
+      batches,
+    ),
     counter('http_requests_total', 'Requests by method.', methods),
     counter('http_responses_total', 'Answers by status.', statuses),
     counter('limit_refusals_total', 'Requests and connections that a limit refused, by its name.', refusals),

@@ -13,6 +13,8 @@ export interface HttpCounters {
   readonly durationCounts: number[];
   /** In seconds. */
   durationSum: number;
+  /** The batches that subscribers of `_news` were due, by what the node has sent. */
+  readonly newsBatches: { changes: number; name: number };
   /** The time of the last backup of all databases that was sent to its end, in milliseconds since 1970. */
   backupAtMs?: number;
 }
@@ -30,6 +32,7 @@ export function createHttpCounters(): HttpCounters {
     refusals: new Map(),
     durationCounts: [...httpLatencyBucketBounds.map(() => 0), 0],
     durationSum: 0,
+    newsBatches: { changes: 0, name: 0 },
   };
 }
 

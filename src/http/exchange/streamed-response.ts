@@ -171,6 +171,20 @@ export class StreamedResponse {
     if (response.writableNeedDrain) shared.responseMemory.watch(response);
   }
 
+  /** Sends whole rows of an open live feed in one write, without a copy. Returns false and sends nothing if the client is behind. */
+  sendUnlessBehind(rows: readonly Uint8Array[]): boolean {
+    const { request, response, shared } = this.#exchange;
+    // After a large write that the kernel has taken at once, `drain` follows only in the next tick.
+    const isBehind = response.writableNeedDrain && response.writableLength > 0;
+    if (isBehind || this.isInsideRow || response.destroyed || response.writableEnded) return false;
+    // Otherwise the system call waits for the end of the tick, and escapes the caller's time slice.
+    request.socket.cork();
+    for (const row of rows) response.write(row);
+    request.socket.uncork();
+    if (response.writableNeedDrain) shared.responseMemory.watch(response);
+    return true;
+  }
+
   end(): void {
     const { response, shared } = this.#exchange;
     this.#exchange.mustHaveClient();

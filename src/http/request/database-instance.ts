@@ -9,7 +9,10 @@ import { couchInstanceStartTimeOf, identityForInstanceStartTime } from '../../da
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 
-export function databaseInstanceStartTime({ services }: HttpExchange, { incarnation, name }: Database): string {
+export function databaseInstanceStartTime(
+  { services }: Pick<HttpExchange, 'services'>,
+  { incarnation, name }: Database,
+): string {
   const replication = services.databases.replication(name);
   // Where each replica counts its changes by itself, incarnations differ between nodes, so the identity is used.
   const identity = 'identity' in replication ? replication.identity : incarnation;
