@@ -18,6 +18,8 @@ export const peerTitles: Readonly<Record<ComparisonBaseline, string>> = {
   'single-requests': 'Tercet by single requests',
   couchdb: 'CouchDB',
   pouchdb: 'PouchDB',
+  dexie: 'Dexie',
+  array: 'a plain array',
   hocuspocus: 'Hocuspocus',
   'etcd-http': 'etcd by HTTP',
   'etcd-grpc': 'etcd by gRPC',

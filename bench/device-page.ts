@@ -6,9 +6,8 @@ interface Replica {
   fill(): Promise<unknown>;
   /** Reads all documents. */
   count(): Promise<number>;
-  add(document: object): Promise<unknown>;
-  /** Syncs both ways, and calls back for each later change. */
-  follow(onChange: () => void): void;
+  /** Syncs both ways, and follows the changes. */
+  follow(): void;
 }
 
 declare const PouchDB: new (
@@ -16,9 +15,8 @@ declare const PouchDB: new (
 ) => {
   readonly replicate: { from(url: string, options: object): Promise<unknown> };
   allDocs(options: object): Promise<{ readonly rows: readonly unknown[] }>;
-  post(document: object): Promise<unknown>;
   sync(url: string, options: object): void;
-  changes(options: object): { on(event: 'change', listener: () => void): void };
+  changes(options: object): void;
 };
 
 const systems = {
@@ -27,9 +25,8 @@ const systems = {
     return {
       fill: () => documents.synced(),
       count: async () => (await documents.find({ limit: Number.MAX_SAFE_INTEGER }).page()).documents.length,
-      add: (document) => documents.add(document),
-      async follow(onChange) {
-        for await (const _ of documents.changes({ live: true, since: 'now' })) onChange();
+      async follow() {
+        for await (const _ of documents.changes({ live: true, since: 'now' }));
       },
     };
   },
@@ -38,10 +35,9 @@ const systems = {
     return {
       fill: () => local.replicate.from(`${url}/${database}`, { batch_size: 500 }),
       count: async () => (await local.allDocs({ include_docs: true })).rows.length,
-      add: (document) => local.post(document),
-      follow(onChange) {
+      follow() {
         local.sync(`${url}/${database}`, { live: true });
-        local.changes({ live: true, since: 'now' }).on('change', onChange);
+        local.changes({ live: true, since: 'now' });
       },
     };
   },
@@ -72,21 +68,6 @@ export async function readAll(place: Place): Promise<number[]> {
   return [performance.now() - start, count];
 }
 
-/** Two replicas in one page share a clock, and nothing else. */
-export async function edits(place: Place): Promise<number[]> {
-  const [writer, reader] = [open('writer', place), open('reader', place)];
-  let arrive = () => {};
-  writer.follow(() => {});
-  reader.follow(() => arrive());
-  const times: number[] = [];
-  for (let n = 0; n < 15; n++) {
-    await new Promise((resolve) => setTimeout(resolve, 100));
-    const start = performance.now();
-    await new Promise<void>((resolve, reject) => {
-      arrive = resolve;
-      writer.add({ n }).catch(reject);
-    });
-    times.push(performance.now() - start);
-  }
-  return times;
+export function follow(place: Place): void {
+  open('large', place).follow();
 }

@@ -19,12 +19,6 @@ export const deviceRows = {
     target: { kind: 'at_most', value: 50 },
   },
   'device-read': { title: 'reading them all after a reload', unit, beside },
-  'device-edit': {
-    title: 'an edit reaches another device, median',
-    unit,
-    beside,
-    target: { kind: 'at_most', value: 100 },
-  },
   'device-idle': { title: 'share of the time that an idle page works', unit: 'percent', beside },
   'device-idle-requests': {
     title: 'requests of that page',

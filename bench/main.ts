@@ -9,7 +9,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describeCommit, describeMachine } from './machine.ts';
 import { branches } from './parts/branches.ts';
+import { delivery } from './parts/delivery.ts';
 import { device } from './parts/device.ts';
+import { deviceQueries } from './parts/device-queries.ts';
 import { growth } from './parts/growth.ts';
 import { leaderless } from './parts/leaderless.ts';
 import { liveEditing } from './parts/live-editing.ts';
@@ -23,6 +25,7 @@ import { regions } from './parts/regions.ts';
 import { replicate } from './parts/replicate.ts';
 import { bulk, feeds, get, put } from './parts/requests.ts';
 import { returning } from './parts/returning.ts';
+import { rooms } from './parts/rooms.ts';
 import { sharing } from './parts/sharing.ts';
 import { singleLeader } from './parts/single-leader.ts';
 import { sync } from './parts/sync.ts';
@@ -47,6 +50,9 @@ const parts: readonly BenchPart[] = [
   feeds,
   sync,
   device,
+  deviceQueries,
+  delivery,
+  rooms,
   replicate,
   multiLeader,
   regions,

@@ -11,12 +11,12 @@ import { fileURLToPath } from 'node:url';
 const root = fileURLToPath(new URL('..', import.meta.url));
 
 /** The directory whose node_modules has the package. @throws Error when npm cannot install it */
-export function cachedPackage(name: string, version: string): string {
+export function cachedPackage(name: string, version: string, flags: readonly string[] = []): string {
   const home = join(root, 'node_modules/.cache/tercet-bench', `${name}-${version}`);
   if (existsSync(join(home, 'node_modules', name))) return home;
   process.stderr.write(`Installing ${name} ${version} to compare with…\n`);
   const parameters = ['install', '--prefix', home, '--ignore-scripts', '--no-audit', '--no-fund', '--silent'];
-  const { status, stderr } = spawnSync('npm', [...parameters, `${name}@${version}`], {
+  const { status, stderr } = spawnSync('npm', [...parameters, ...flags, `${name}@${version}`], {
     encoding: 'utf8',
     shell: process.platform === 'win32',
   });

@@ -33,7 +33,7 @@ function formatTarget(target: PerformanceTarget | undefined, unit: MeasurementUn
   if (target === undefined) return '';
   switch (target.kind) {
     case 'times_peer':
-      return `≥ ${target.atLeast}×`;
+      return `≥ ${format(target.atLeast)}×`;
     case 'times_stated':
       return `≥ ${target.atLeast}× CouchDB*`;
     case 'at_most':

@@ -2,11 +2,14 @@
 
 import { type AgingRowId, agingRowOf } from './aging-rows.ts';
 import { type ClusterPeer, type ClusterRowId, clusterRows, peerTitles } from './cluster-rows.ts';
+import { type DeliveryRowId, deliveryRows } from './delivery/rows.ts';
+import { type DeviceQueryRowId, deviceQueryRows } from './device-queries/rows.ts';
 import { deviceRows } from './device-rows.ts';
 import { peopleRows } from './people-rows.ts';
 import { type QueryRowId, queryRows } from './query-rows.ts';
 import { type QuorumRowId, quorumRows } from './quorum-rows.ts';
 import { type RegionRowId, regionRows } from './region-rows.ts';
+import { roomRows } from './rooms/rows.ts';
 import { sharingRows } from './sharing-rows.ts';
 import { type ThreeNodesRowId, threeNodesRows } from './three-nodes/rows.ts';
 
@@ -21,6 +24,7 @@ export type MeasurementUnit =
   | 'milliseconds'
   | 'microseconds'
   | 'bytes'
+  | 'people'
   | 'times'
   | 'percent';
 
@@ -119,12 +123,15 @@ const rowDefinitions = {
   ...peopleRows,
   ...sharingRows,
   ...deviceRows,
+  ...roomRows,
 } as const satisfies Record<string, RowDefinition>;
 
 export type RowId =
   | keyof typeof rowDefinitions
   | AgingRowId
   | ClusterRowId
+  | DeliveryRowId
+  | DeviceQueryRowId
   | QuorumRowId
   | QueryRowId
   | RegionRowId
@@ -140,6 +147,8 @@ export type ComparisonBaseline =
   | 'couchdb'
   | 'warm'
   | 'single-requests'
+  | 'array'
+  | 'dexie'
   | 'hocuspocus'
   | 'pouchdb';
 export type ClusterName = 'tercet' | ComparisonBaseline;
@@ -205,6 +214,8 @@ function definitionOf(id: RowId): RowDefinition {
   const named =
     agingRowOf(id) ??
     clusterRows.get(id as ClusterRowId) ??
+    deliveryRows.get(id as DeliveryRowId) ??
+    deviceQueryRows.get(id as DeviceQueryRowId) ??
     quorumRows.get(id as QuorumRowId) ??
     threeNodesRows.get(id as ThreeNodesRowId) ??
     queryRows.get(id as QueryRowId) ??
@@ -218,7 +229,7 @@ function definitionOf(id: RowId): RowDefinition {
 export function peerTitle({ id, beside }: BenchResultRow): string {
   if (beside !== undefined) return peerTitles[beside];
   const isAlone = quorumRows.has(id as QuorumRowId) || regionRows.has(id as RegionRowId) || id in sharingRows;
-  return /^(group|growth|aging)\b/.test(id) || isAlone ? '' : 'pouchdb-server';
+  return /^(group|growth|aging|rooms)\b/.test(id) || isAlone ? '' : 'pouchdb-server';
 }
 
 /** `fullSize: false` leaves absolute targets unjudged: they were set for more documents than were used. */

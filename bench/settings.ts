@@ -28,6 +28,12 @@ export interface BenchSettings {
     readonly leadInSeconds: number;
     readonly seconds: number;
   };
+  /** Of the part delivery: the edits at each server before all groups, and those of a timed group before and in each round. */
+  readonly delivery: { readonly warmUpEdits: number; readonly leadInEdits: number; readonly timedEdits: number };
+  /** Queried in Chromium. */
+  readonly cards: number;
+  /** Of the part rooms: how long each number of rooms is measured, and where the search ends. */
+  readonly rooms: { readonly seconds: number; readonly countMax: number };
   /** Kept for a node that is away. */
   readonly hints: number;
   /** Each has a database. */
@@ -67,6 +73,9 @@ const full = {
   groupDocuments: 10_000,
   groupWarmUpSeconds: 30,
   turns: { warmUpSeconds: 6, leadInSeconds: 0.5, seconds: 1.5 },
+  delivery: { warmUpEdits: 2_000, leadInEdits: 30, timedEdits: 30 },
+  cards: 50_000,
+  rooms: { seconds: 5, countMax: 1_500 },
   hints: 100_000,
   people: 10_000,
   agedSizes: [5_000, 50_000],
@@ -90,6 +99,9 @@ const quick: typeof full = {
   groupDocuments: 2_000,
   groupWarmUpSeconds: 1,
   turns: { warmUpSeconds: 1, leadInSeconds: 0.25, seconds: 0.5 },
+  delivery: { warmUpEdits: 100, leadInEdits: 3, timedEdits: 10 },
+  cards: 5_000,
+  rooms: { seconds: 2, countMax: 80 },
   hints: 2_000,
   people: 300,
   agedSizes: [100, 1_000],
@@ -99,7 +111,17 @@ const quick: typeof full = {
   fullSize: false,
 };
 
-const systems = ['tercet', 'pouchdb-server', 'couchdb', 'mongodb', 'etcd-npm', ...clusterPeers];
+const systems = [
+  'tercet',
+  'tercet-client',
+  'pouchdb-server',
+  'couchdb',
+  'mongodb',
+  'etcd-npm',
+  'hocuspocus',
+  'dexie',
+  ...clusterPeers,
+];
 
 export const usage = `npm run bench -- [options]
   --quick            small and short: shows that everything works, proves no target
@@ -107,7 +129,7 @@ export const usage = `npm run bench -- [options]
   --systems a,b      only these of ${systems.join(', ')}
   --rounds N         rounds per measurement; the median counts
   --documents N      of the part growth: a multiple of 5000 (default ${full.grownDocuments})
-  --strategy a,b     of ${benchStrategies.join(', ')}: the part people takes the first,
+  --strategy a,b     of ${benchStrategies.join(', ')}: people and rooms take the first,
                      returning and tombstones take each (default: all)
   --sizes N,N        databases of returning, deleted documents of tombstones: multiples of 100 (default ${full.agedSizes})
   --data DIR         where to make data directories (default: the temporary directory)

@@ -16,7 +16,7 @@ export function etcdByGateway(): ClusterSystem {
     name: 'etcd-http',
     protocol: 'etcd-http',
     description: `${versionOf('etcd', ['--version'])}, three nodes, its HTTP gateway`,
-    start,
+    start: startEtcd,
   };
 }
 
@@ -25,7 +25,7 @@ export function etcdByGrpc(): ClusterSystem {
     name: 'etcd-grpc',
     protocol: 'etcd-grpc',
     description: `${versionOf('etcd', ['--version'])}, three nodes, gRPC on a raw socket to each node`,
-    start,
+    start: startEtcd,
   };
 }
 
@@ -36,13 +36,13 @@ export function etcdByNpmClient(): ClusterSystem {
     name: 'etcd-npm',
     protocol: 'etcd-npm',
     description: `${version}, three nodes, its npm client etcd3 with a channel per node`,
-    start,
+    start: startEtcd,
   };
 }
 
-async function start(directory: string): Promise<RunningCluster> {
+export async function startEtcd(directory: string, names = ['e1', 'e2', 'e3']): Promise<RunningCluster> {
   const members: Member[] = [];
-  for (const name of ['e1', 'e2', 'e3']) {
+  for (const name of names) {
     const port = await freePort();
     const peerUrl = `http://127.0.0.1:${await freePort()}`;
     members.push({ name, port, clientUrl: `http://127.0.0.1:${port}`, peerUrl });

@@ -5,9 +5,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
 import { pageBundle } from '../../test/client/page-bundle.ts';
 import { launchProfile } from '../../test/end-to-end/chromium.ts';
-import { createDatabase, database, loadDocuments, requestJson } from '../database-requests.ts';
+import { createDatabase, database, loadDocuments } from '../database-requests.ts';
 import { deviceRows } from '../device-rows.ts';
-import { type BenchSample, median } from '../rows.ts';
+import type { BenchSample } from '../rows.ts';
 import type { RunningNode } from '../systems.ts';
 import { type BenchPart, type BenchPartContext, inDirectory, whileRunning } from './part.ts';
 
@@ -34,14 +34,11 @@ async function measure(page: Page, system: string, url: string, documents: numbe
   const [firstMs, blockMs] = await inNewPage('firstSync', database, calmMs);
   const [readMs, count] = await inNewPage('readAll', database);
   if (count !== documents) throw new Error(`${count} of ${documents} documents arrived in ${system}`);
-  const empty = `edits-${crypto.randomUUID()}`;
-  await requestJson(`${url}/${empty}?strategy=multi-leader`, 'PUT');
-  const editMs = median(await inNewPage('edits', empty));
+  await inNewPage('follow', database);
   return {
     'device-first': firstMs,
     'device-block': blockMs,
     'device-read': readMs,
-    'device-edit': editMs,
     ...(await measureIdle(page)),
   };
 }

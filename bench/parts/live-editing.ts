@@ -4,16 +4,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { startAll } from '../clusters/cluster.ts';
 import { newMembers, programOf } from '../clusters/tercet.ts';
 import { database, requestJson } from '../database-requests.ts';
+import { hocuspocusDescription, startHocuspocus } from '../hocuspocus.ts';
 import { type BenchEditor, keystrokes, type LiveProtocol, openBenchEditor, pastedText } from '../live-editors.ts';
-import { cachedPackage } from '../npm-cache.ts';
-import { freePort, residentBytes, startProcess, stopProcess } from '../processes.ts';
+import { residentBytes } from '../processes.ts';
 import { type BenchSample, median } from '../rows.ts';
 import { type BenchPart, type BenchPartContext, inDirectory } from './part.ts';
-
-const hocuspocusVersion = '3.4.4';
-const hocuspocusProgram = (port: number) => `
-  import { Server } from '@hocuspocus/server';
-  await new Server({ port: ${port}, address: '127.0.0.1', quiet: true }).listen();`;
 
 const typedSlowly = 300;
 const typedFast = 20_000;
@@ -48,23 +43,8 @@ async function withTercet<T>(context: BenchPartContext, use: (server: LiveServer
 }
 
 async function withHocuspocus<T>(use: (server: LiveServer) => Promise<T>): Promise<T> {
-  const home = cachedPackage('@hocuspocus/server', hocuspocusVersion);
-  const port = await freePort();
-  const program = ['--input-type=module', '-e', hocuspocusProgram(port)];
-  const { child, printed } = startProcess(process.execPath, program, { cwd: home });
-  try {
-    const url = `ws://127.0.0.1:${port}`;
-    for (let attempt = 0; ; attempt++) {
-      const first = await openBenchEditor(url, 'ready', 'hocuspocus').catch(() => undefined);
-      first?.close();
-      if (first !== undefined) break;
-      if (attempt > 100) throw new Error(`Hocuspocus does not answer; it printed:\n${printed()}`);
-      await pause(50);
-    }
-    return await use({ system: 'hocuspocus', protocol: 'hocuspocus', urls: [url], pid: child.pid! });
-  } finally {
-    await stopProcess(child);
-  }
+  const { pid, port, stop } = await startHocuspocus();
+  return use({ system: 'hocuspocus', protocol: 'hocuspocus', urls: [`ws://127.0.0.1:${port}`], pid }).finally(stop);
 }
 
 async function pair({ protocol, urls }: LiveServer, id: string, isFar: boolean): Promise<BenchEditor[]> {
@@ -145,7 +125,7 @@ export const liveEditing: BenchPart = {
   rows: ['live-near', 'live-far', 'live-rate', 'live-memory'],
   run: async (context) => {
     const samples: BenchSample[] = [];
-    context.describe(`Hocuspocus ${hocuspocusVersion}, documents in memory only`);
+    context.describe(hocuspocusDescription);
     for (let round = 1; round <= context.settings.rounds; round++) {
       context.progress(`live editing, round ${round} of ${context.settings.rounds}`);
       samples.push(...(await withTercet(context, measure)), ...(await withHocuspocus(measure)));

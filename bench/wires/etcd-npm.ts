@@ -16,7 +16,13 @@ interface EtcdClient {
     put(request: { key: Buffer; value: Buffer }): Promise<unknown>;
     range(request: { key: Buffer }): Promise<{ readonly kvs: readonly unknown[] }>;
   };
+  watch(): { prefix(prefix: string): { create(): Promise<EtcdWatcher> } };
   close(): void;
+}
+interface EtcdWatcher {
+  on(event: 'put', listener: (pair: { readonly value: Buffer }) => void): void;
+  on(event: 'error', listener: (error: Error) => void): void;
+  cancel(): Promise<void>;
 }
 type EtcdModule = { readonly Etcd3: new (options: { hosts: string }) => EtcdClient };
 
@@ -29,7 +35,7 @@ const clients = new Map<string, EtcdClient>();
 
 export async function openNpmWire({ host, port }: HostAndPort): Promise<WireConnection> {
   const hosts = `http://${host}:${port}`;
-  const client = clients.get(hosts) ?? newClient(hosts);
+  const client = clients.get(hosts) ?? newEtcdClient(hosts);
   clients.set(hosts, client);
   return {
     put: async (key, value) => {
@@ -45,7 +51,7 @@ export async function openNpmWire({ host, port }: HostAndPort): Promise<WireConn
   };
 }
 
-function newClient(hosts: string): EtcdClient {
+export function newEtcdClient(hosts: string): EtcdClient {
   const home = etcdClientDirectory();
   const { Etcd3 } = createRequire(`${home}/package.json`)('etcd3') as EtcdModule;
   return new Etcd3({ hosts });
