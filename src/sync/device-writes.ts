@@ -7,7 +7,7 @@
  * A merge with `attachments` names the SHA-256 of each. The device made the revision 3-d of the document `tea` five
  * seconds before it sent the request. The key `marks` of this format has the field versions, named like the ages.
  * With `"fields":true` the device says that it knows the setting of this name. `instance` names the database from which it has
- * last pulled.
+ * last pulled. A delta brings its own age and field versions (pushed-deltas.ts).
  */
 
 import { usesLogReplication } from '../config/strategies.ts';
@@ -24,7 +24,6 @@ import {
 } from '../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../document/graph/tree-projection.ts';
 import { clockSkewMsMax, encodeHlcStampAuthor } from '../document/hlc-stamp.ts';
-import type { JsonObject } from '../document/json/json-values.ts';
 import { revisionDigestUnderRules, wasMadeUnderFieldRules } from '../document/merge/field-rule-flags.ts';
 import { fieldVersionsLengthMax } from '../document/merge/field-versions.ts';
 import { failure } from '../errors/errors.ts';
@@ -40,8 +39,8 @@ type Merge = Pick<RevisionDigestInput, 'attachmentDigests' | 'parents'>;
 export interface DeviceUploadMetadata {
   readonly user: string | undefined;
   readonly merges: ReadonlyMap<string, Merge>;
-  readonly ages: JsonObject;
-  readonly fieldVersions: JsonObject;
+  /** The age and the field versions that were sent for a revision and an id, unchecked. */
+  readonly factsOf: (key: string) => { readonly age: unknown; readonly marks: unknown };
   readonly knowsFields: boolean;
 }
 
@@ -65,11 +64,12 @@ export function parseDeviceUploadMetadata(
     throw failure('precondition_failed', 'The database was created again. The device has to pull before it pushes.');
   const author = ownJsonField(device, 'author');
   const merges = Object.entries(requireJsonObject(ownJsonField(device, 'merges') ?? {}, '`merges` must be an object.'));
+  const ages = requireJsonObject(ownJsonField(device, 'ages') ?? {}, '`ages` must be an object.');
+  const fieldVersions = requireJsonObject(ownJsonField(device, 'marks') ?? {}, '`marks` must be an object.');
   return {
     user: exchange.principal.name ?? (typeof author === 'string' ? author : undefined),
     merges: new Map(merges.map(([revision, merge]) => [revision, parseMerge(merge)])),
-    ages: requireJsonObject(ownJsonField(device, 'ages') ?? {}, '`ages` must be an object.'),
-    fieldVersions: requireJsonObject(ownJsonField(device, 'marks') ?? {}, '`marks` must be an object.'),
+    factsOf: (key) => ({ age: ownJsonField(ages, key), marks: ownJsonField(fieldVersions, key) }),
     knowsFields: ownJsonField(device, 'fields') === true,
   };
 }
@@ -99,7 +99,7 @@ function provenParents(
 export async function insertDeviceRevisions(
   { services, startedAtMs, tenant, writeOptions }: HttpExchange,
   database: Database,
-  { ages, fieldVersions, knowsFields, merges, user }: DeviceUploadMetadata,
+  { factsOf, knowsFields, merges, user }: DeviceUploadMetadata,
   revisions: readonly ReplicatedRevision[],
 ): Promise<EditOutcome[]> {
   const node = encodeHlcStampAuthor({ node: services.node.name, user, isArrivalTime: true });
@@ -108,7 +108,7 @@ export async function insertDeviceRevisions(
   const stamp = { ms: Math.floor(clock.now() - (clock.monotonic() - startedAtMs)), counter: 0, node };
   const rule = database.resolver();
   const withOrigin = (each: ReplicatedRevision): ReplicatedRevision => {
-    const age = ownJsonField(ages, `${each.revision} ${each.id}`);
+    const { age, marks: fieldVersions } = factsOf(`${each.revision} ${each.id}`);
     const ageMs = typeof age === 'number' ? age : undefined;
     return {
       ...each,
@@ -143,11 +143,8 @@ function wasPurgedSince(database: Database, { from, id, revision }: ReplicatedRe
 }
 
 /** A merge ignores field versions that it cannot read, so only their size counts here. */
-function fieldVersionsFor(
-  { id, revision }: ReplicatedRevision,
-  fieldVersions: DeviceUploadMetadata['fieldVersions'],
-): string | undefined {
-  const text = generationOf(revision) > 1 ? ownJsonField(fieldVersions, `${revision} ${id}`) : undefined;
+function fieldVersionsFor({ revision }: ReplicatedRevision, sent: unknown): string | undefined {
+  const text = generationOf(revision) > 1 ? sent : undefined;
   return typeof text === 'string' && text.length <= fieldVersionsLengthMax ? text : undefined;
 }
 

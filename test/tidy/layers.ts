@@ -156,6 +156,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'document',
     'sync/core',
     'runtime',
+    'store',
     'database',
     'services',
     'selectors',

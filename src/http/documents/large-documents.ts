@@ -17,15 +17,19 @@ const requestBytesMin = 262_144;
 /** The parser throws the error, because it may refuse this document alone and not the whole request. */
 export type CanonicalJsonBodyOrError = Uint8Array | TercetError;
 
-/** Undefined: the parser makes the body of this document itself. */
+/**
+ * Undefined: the parser makes the body of this document itself.
+ * @param isDecoded the request had it as a delta, and so may be much shorter
+ */
 export function canonicalizeLargeDocument(
   exchange: HttpExchange,
   value: unknown,
+  isDecoded = false,
 ): Promise<CanonicalJsonBodyOrError> | undefined {
   const { headers } = exchange.request;
   const isShort =
     Number(headers['content-length'] ?? requestBytesMin) < requestBytesMin && !headers['content-encoding'];
-  if (isShort || !isJsonObject(value) || !isLargeJsonValue(value)) return undefined;
+  if ((isShort && !isDecoded) || !isJsonObject(value) || !isLargeJsonValue(value)) return undefined;
   return canonicalizeInSlices(exchange, value);
 }
 

@@ -13,6 +13,7 @@ import {
   insertDeviceRevisions,
   parseDeviceUploadMetadata,
 } from '../../sync/device-writes.ts';
+import { expandPushedDeltas } from '../../sync/pushed-deltas.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
   buildDocumentEdit,
@@ -84,16 +85,18 @@ export async function handleBulkDocs(exchange: HttpExchange, database: Database)
 }
 
 async function writeAll(exchange: HttpExchange, database: Database, body: JsonObject): Promise<void> {
-  const documents = ownJsonField(body, 'docs');
-  if (!Array.isArray(documents)) throw failure('bad_request', '`docs` parameter must be an array.');
-  if (documents.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
+  const sent = ownJsonField(body, 'docs');
+  if (!Array.isArray(sent)) throw failure('bad_request', '`docs` parameter must be an array.');
+  if (sent.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
   const newEdits = ownJsonField(body, 'new_edits') ?? true;
   if (typeof newEdits !== 'boolean') throw failure('bad_request', '`new_edits` parameter must be a boolean.');
   if (!newEdits) authorizeReplicatedWrite(exchange, database);
   const device = newEdits ? undefined : parseDeviceUploadMetadata(exchange, database, ownJsonField(body, 'device'));
+  const expanded = device && (await expandPushedDeltas(exchange, database, device, sent));
+  const documents = expanded?.documents ?? sent;
   const rows: Row[] = [];
   for (const value of documents) {
-    const canonicalizing = canonicalizeLargeDocument(exchange, value);
+    const canonicalizing = canonicalizeLargeDocument(exchange, value, expanded !== undefined);
     const row = { value, canonicalBody: canonicalizing && (await canonicalizing) };
     rows.push(newEdits ? parseEdit(exchange, row, rows.length) : parseReplicated(exchange, row));
     const pause = yieldIfTimeSliceOver(exchange.tenant);
@@ -104,18 +107,20 @@ async function writeAll(exchange: HttpExchange, database: Database, body: JsonOb
       JSON.stringify(allOrNothingErrorRow(row)),
     );
   }
-  const origins = ownJsonField(body, 'origins');
+  for (const result of expanded?.refused ?? []) rows.push({ kind: 'finished', result });
+  // Origins go by position, and a refused delta shifts the documents after it.
+  const origins = expanded ? [] : ownJsonField(body, 'origins');
   const results = await writeRows(
     exchange,
     database,
     { rows, newEdits },
-    { device, origins: Array.isArray(origins) ? origins : [] },
+    { device: expanded?.device ?? device, origins: Array.isArray(origins) ? origins : [] },
   );
   for (const result of results)
     if (result.kind === 'failed' && result.error.limit !== undefined)
       incrementLimitRefusals(exchange.shared.counters, result.error.limit);
   const hasFailed = !newEdits && results.some((result) => result.kind === 'failed');
-  const named = hasFailed ? revisionsNamed(documents) : undefined;
+  const named = hasFailed ? revisionsNamed(documents as JsonObject[]) : undefined;
   await sendJsonListInSlices(exchange, { status: 201, around: ['[', ']'] }, results, (result) =>
     JSON.stringify(resultRow(result, named?.get(result.id))),
   );
