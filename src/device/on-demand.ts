@@ -1,5 +1,6 @@
 /** The lazy chunk of the browser replica: open-device.ts imports it when a call needs it or a node has answered. */
 
+import { PushDeltaEncoder } from './core/push-deltas.ts';
 import { withdrawRefusedMerges } from './core/refused-merges.ts';
 import { retryRefusedEdit } from './core/retry-refused.ts';
 import { createDeviceAccountCalls } from './database/account-calls.ts';
@@ -28,6 +29,7 @@ export const lazyDeviceFunctions: LazyLoadedDeviceFunctions = {
   settle: resolvingWriteOf,
   Sharing: DeviceSharingManager,
   batches: createBatchReceiver,
+  PushDeltaEncoder,
   download: downloadAttachmentContent,
   prefetcher: createAttachmentPrefetcher,
   not_found: createMissingDatabase,

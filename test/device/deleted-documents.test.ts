@@ -281,16 +281,21 @@ describe('a first sync without old deletions', () => {
       await put(`${name}/${id}`, { n: 1 });
       await grow(name, id, 300);
     }
-    const { answers, notes, offline } = watchedPhone(name);
+    const { answers, line, notes, offline } = watchedPhone(name);
     await notes.synced();
     expect(answers.join().length).toBeLessThan(4_000);
+    const send = line.fetch;
+    line.fetch = async (url, init) =>
+      (await new Response(init.body).text()).includes('"_delta"')
+        ? Response.json([{ id: 'mine', error: 'missing_base' }])
+        : send(url, init);
     const inserts = vi.spyOn(lone.node.databases.get(name) as unknown as Database, 'insert');
     await offline(async () => {
       await grow(name, 'theirs', 100);
       await notes.update('mine', (now) => ({ ...now, n: 2 }));
     });
     await notes.synced();
-    // A node that lags by many generations needs the whole path.
+    // A node that lags by many generations refuses a delta, and needs the whole path.
     expect(inserts).toHaveBeenLastCalledWith(
       [expect.objectContaining({ id: 'mine', path: { start: 302, ids: expect.objectContaining({ length: 302 }) } })],
       expect.anything(),

@@ -70,7 +70,9 @@ test('sends a deletion past its refused photos, and the next photo gets the room
   await eventually(async () => pushes.some(hasDeletion), 'the deletion is sent');
   // Refused photos are repeated beside the other requests, so only first attempts can hold the deletion up.
   const isFirstAttempt = (push: string, at: number) =>
-    push.match(/(?<="ids":\[")\w+/g)!.some((digest) => pushes.findIndex((each) => each.includes(digest)) === at);
+    push
+      .match(/(?<="ids":\["|"_rev":"\d+-)\w+/g)!
+      .some((digest) => pushes.findIndex((each) => each.includes(digest)) === at);
   const firstAttempts = pushes.slice(0, pushes.findIndex(hasDeletion)).map(isFirstAttempt);
   expect(firstAttempts.slice(before).filter(Boolean).length).toBeLessThanOrEqual(1);
   const hasPhoto = (id: string) => {

@@ -14,6 +14,7 @@ import {
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { wasMadeUnderFieldRules } from '../../document/merge/field-rule-flags.ts';
+import type { PushedDelta } from '../../sync/core/pushed-delta.ts';
 import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import {
   type DeviceDocumentEntry,
@@ -29,6 +30,8 @@ import {
 
 export interface DocumentPushOfferRevision extends DeviceDocumentVersion, RevisionGraphNode {
   readonly path: RevisionPath;
+  /** Goes in place of the content. The path then ends before its base; see push-deltas.ts. */
+  readonly delta?: PushedDelta;
 }
 
 export interface DocumentPushOffer {

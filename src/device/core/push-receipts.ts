@@ -1,7 +1,7 @@
 /**
  * Remembers which revisions the present node has acknowledged in its last minute of pushes from a browser replica. The
  * node may fail before it has replicated them, so sync/pushing.ts offers them to the next node, too. While the device
- * stays with the node, a push leaves out their older ancestors.
+ * stays with the node, a push without deltas leaves out their older ancestors.
  */
 
 import { type RevisionId, revisionDigestOf } from '../../document/graph/revision.ts';

@@ -15,43 +15,49 @@ export async function buildPushRequestBody(
   withAllContents: boolean,
 ): Promise<Blob> {
   const { replica } = link;
-  // A full device cannot store that the database is another one.
-  const instance = replica.isFull ? undefined : replica.pages.facts.instance;
-  const merges = offers
-    .flatMap(({ revisions }) => revisions.filter(({ parents }) => parents.length > 1))
-    .map(({ attachments = [], parents, rev }) => [
-      rev,
-      { parents, attachments: Object.fromEntries(attachments.map(({ blob, name }) => [name, blob])) },
-    ]);
-  const documents: (Blob | string)[] = [];
+  const rows: (readonly [id: string, revision: DocumentPushOfferRevision, attached: (Blob | string)[]])[] = [];
   for (const { id, revisions } of offers)
     for (const revision of revisions)
-      documents.push(',', ...(await documentParts(link, id, revision, withAllContents)));
+      rows.push([id, revision, await attachmentParts(link, id, revision, withAllContents)]);
+  // The ages are those at the start of the request, so nothing waits from here on.
   const { ms: nowMs, user: author } = replica.writeContext();
-  const ofEach = (fact: (revision: DocumentPushOfferRevision) => unknown) =>
-    Object.fromEntries(
-      offers.flatMap(({ id, revisions }) => revisions.map((each) => [`${each.rev} ${id}`, fact(each)])),
-    );
-  const device = {
-    user: replica.options.user,
-    author,
-    fields: true,
-    instance,
-    ages: ofEach((revision) => editAgeMsOf(revision, nowMs)),
-    marks: ofEach(({ marks: fieldVersions }) => fieldVersions),
-    merges: Object.fromEntries(merges),
+  const { user } = replica.options;
+  // A full device cannot store that the database is another one.
+  const instance = replica.isFull ? undefined : replica.pages.facts.instance;
+  const device: Record<string, unknown> = { user, author: user ? undefined : author, fields: true, instance };
+  const note = (kind: 'ages' | 'marks' | 'merges', key: string, value: unknown) => {
+    if (value !== undefined) device[kind] = Object.assign(device[kind] ?? {}, { [key]: value });
   };
+  const documents = rows.flatMap(([id, revision, attached]) => {
+    const { attachments = [], body, deleted, delta, marks, parents, path, rev } = revision;
+    const age = editAgeMsOf(revision, nowMs);
+    if (parents.length > 1)
+      note('merges', rev, {
+        parents,
+        attachments: Object.fromEntries(attachments.map(({ blob, name }) => [name, blob])),
+      });
+    if (!delta) {
+      note('ages', `${rev} ${id}`, age);
+      note('marks', `${rev} ${id}`, marks);
+    }
+    const head = JSON.stringify({
+      _id: id,
+      ...(path.ids[1] ? { _revisions: path } : { _rev: rev }),
+      _deleted: deleted || undefined,
+      _delta: delta && { ...delta, age },
+    });
+    return [',', head.slice(0, -1), ...attached, delta || body === '{}' ? '}' : `,${body.slice(1)}`];
+  });
   return new Blob([`{"new_edits":false,"device":${JSON.stringify(device)},"docs":[`, ...documents.slice(1), ']}']);
 }
 
 /** A large attachment would not fit into one string. */
-async function documentParts(
+async function attachmentParts(
   link: DeviceSyncContext,
   id: string,
-  revision: DocumentPushOfferRevision,
+  { attachments = [] }: DocumentPushOfferRevision,
   withAllContents: boolean,
 ): Promise<(Blob | string)[]> {
-  const { attachments = [], body, deleted, path } = revision;
   const named: (Blob | string)[] = [];
   for (const stub of attachments) {
     // An attachment has no `revpos` until a node has shown it.
@@ -62,8 +68,7 @@ async function documentParts(
       named.push(`{"content_type":${JSON.stringify(stub.contentType)},"data":"`, await base64Of(content), '"}');
     else named.push(JSON.stringify({ stub: true, digest: stub.digest }));
   }
-  const head = JSON.stringify({ _id: id, _revisions: path, _deleted: deleted }).slice(0, -1);
-  return [`${head},"_attachments":{`, ...named.slice(1), body === '{}' ? '}}' : `},${body.slice(1)}`];
+  return named[0] ? [',"_attachments":{', ...named.slice(1), '}'] : [];
 }
 
 async function base64Of(content: Blob): Promise<Blob> {

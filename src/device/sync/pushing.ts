@@ -9,6 +9,7 @@ import {
 } from '../core/document-entry.ts';
 import type { DeviceReplicaChange, DeviceReplicaPageIndex } from '../core/pages.ts';
 import { syncMetadataAfterPush } from '../core/pulled-batch.ts';
+import type { PushDeltaEncoder } from '../core/push-deltas.ts';
 import {
   applyPushAcknowledgement,
   applyPushRefusal,
@@ -40,6 +41,8 @@ export class UnsentEditPusher {
   readonly #link: DeviceSyncContext;
   readonly #onEnd: (error?: unknown) => void;
   #instance: string | undefined;
+  #encoder: PushDeltaEncoder | undefined;
+  #loadingEncoder: Promise<unknown> | undefined;
 
   /** @param onEnd is called at the end of each request, with the error of one that has failed as a whole */
   constructor(link: DeviceSyncContext, onEnd: (error?: unknown) => void) {
@@ -58,11 +61,15 @@ export class UnsentEditPusher {
    */
   async push(isResumed: boolean): Promise<void> {
     const { outbox, receipts, receiver, unstored } = this;
-    const { createIfNew, nodes, replica } = this.#link;
+    const { createIfNew, nodes, onDemand, replica } = this.#link;
     const { url } = nodes;
     const { instance } = replica.pages.facts;
     // Only the first pull tells whether the edits must be made again, under rules of fields. A full device cannot store it.
     if (url === undefined || !(instance || replica.isFull)) return;
+    // No edit waits for this code.
+    this.#loadingEncoder ??= onDemand().then((code) => {
+      this.#encoder = new code.PushDeltaEncoder();
+    }, replica.options.onFault);
     // Edits that a deleted shared database took are not for its successor.
     if (createIfNew && instance !== this.#instance) receipts.moveTo(receiver);
     this.#instance = instance;
@@ -125,7 +132,8 @@ export class UnsentEditPusher {
     const { outbox } = this;
     let failure: unknown;
     try {
-      await this.#applyResponse(url, offers, await send(this.#link, url, offers));
+      const encoder = this.#link.nodes.deltasUrl === url ? this.#encoder : undefined;
+      await this.#applyResponse(url, offers, await send(this.#link, url, offers, encoder));
     } catch (error) {
       const isRefusal = error instanceof RequestError;
       // These refusals would meet every edit.
@@ -176,13 +184,19 @@ export class UnsentEditPusher {
   }
 }
 
+/**
+ * A node may lack what a request leaves out: the base of a delta, or the content of an attachment. Those documents go again with more,
+ * first without deltas and then with all contents.
+ */
 async function send(
   link: DeviceSyncContext,
   url: string,
   offers: readonly DocumentPushOffer[],
+  encoder?: PushDeltaEncoder,
   withAllContents = false,
 ): Promise<readonly Failed[]> {
-  const failed: Failed[] = [];
+  const deltas = encoder?.encode(offers, link.replica);
+  let failed: Failed[] = [];
   try {
     const stubs = offers.flatMap(({ revisions }) => revisions.flatMap(({ attachments = [] }) => attachments));
     if (stubs.reduce((sum, { length, revpos }) => sum + (revpos ? 0 : length), 0) > contentBytesMax)
@@ -192,18 +206,24 @@ async function send(
         `A device sends at most ${contentBytesMax} bytes at once.`,
         'did_not_happen',
       );
-    const body = await buildPushRequestBody(link, offers, withAllContents);
-    failed.push(...(await link.nodes.json<Failed[]>(`${link.path}/_bulk_docs`, { body, url, signal: link.signal })));
+    const body = await buildPushRequestBody(link, deltas ?? offers, withAllContents);
+    failed = await link.nodes.json(`${link.path}/_bulk_docs`, { body, url, signal: link.signal });
   } catch (error) {
     if (!hasHttpStatus(error, 400, 413)) throw error;
+    if (deltas) {
+      encoder!.refused();
+      return send(link, url, offers);
+    }
     if (offers.length === 1)
       return [{ id: offers[0]!.id, error: error.status === 413 ? 'too_large' : 'bad_request', reason: error.reason }];
-    for (const offer of offers) failed.push(...(await send(link, url, [offer], withAllContents)));
+    for (const offer of offers) failed.push(...(await send(link, url, [offer], undefined, withAllContents)));
     return failed;
   }
-  const missingStubIds = new Set(failed.filter(({ error }) => error === 'missing_stub').map(({ id }) => id));
-  if (withAllContents || missingStubIds.size === 0) return failed;
-  const incomplete = offers.filter(({ id }) => missingStubIds.has(id));
-  const again = await send(link, url, incomplete, true);
-  return [...failed.filter(({ id }) => !missingStubIds.has(id)), ...again];
+  // To a node of 0.4.0, `_delta` is an unknown special field.
+  const lack = deltas ? /missing_|doc_validation/ : /missing_stub/;
+  const ids = new Set(failed.filter(({ error }) => lack.test(error)).map(({ id }) => id));
+  if (withAllContents || ids.size === 0) return failed;
+  if (deltas) encoder!.refused();
+  const incomplete = offers.filter(({ id }) => ids.has(id));
+  return [...failed.filter(({ id }) => !ids.has(id)), ...(await send(link, url, incomplete, undefined, !deltas))];
 }

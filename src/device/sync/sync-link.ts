@@ -1,5 +1,6 @@
 /** The context that a browser device's pull and push code gets: one local replica, its HTTP client and its path. */
 
+import type { PushDeltaEncoder } from '../core/push-deltas.ts';
 import type { withdrawRefusedMerges } from '../core/refused-merges.ts';
 import type { DatabaseOptions } from '../ports/device-types.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
@@ -25,6 +26,7 @@ export interface DeviceSyncContext extends Pick<DatabaseOptions<unknown>, 'attac
 /** A key such as `not_found` is the error of a node that calls for the code. */
 export interface LazyLoadedSyncFunctions {
   readonly batches: typeof createBatchReceiver;
+  readonly PushDeltaEncoder: typeof PushDeltaEncoder;
   readonly download: typeof downloadAttachmentContent;
   readonly prefetcher: typeof createAttachmentPrefetcher;
   readonly not_found: typeof createMissingDatabase;
