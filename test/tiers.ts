@@ -114,6 +114,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'test/conformance/field-rules.',
     'test/conformance/many-databases.',
     'test/conformance/returning-follower.',
+    'test/client/live-batches.',
     'test/client/tabs.',
     'test/end-to-end/connection-faults.',
     'test/end-to-end/limits.',

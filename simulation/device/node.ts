@@ -1,7 +1,7 @@
 /** A node as phones see it. It joins, copies and settles as a simulated region does, and answers like `_sync`. */
 
 import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
-import { mergeFeedPositions, PeerFeedSequenceMapper } from '../../src/database/feed/peer-feed-positions.ts';
+import { PeerFeedSequenceMapper } from '../../src/database/feed/peer-feed-positions.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
 import type { PulledDocumentBatch } from '../../src/device/core/pulled-batch.ts';
 import type { DocumentPushOffer } from '../../src/device/core/push-offers.ts';
@@ -12,7 +12,7 @@ import {
   feedChapterAt,
   isPositionInFeedChapters,
 } from '../../src/replication/feed-chapters.ts';
-import { type FeedPosition, feedResumeSequenceOf } from '../../src/replication/feed-position.ts';
+import { type FeedPosition, feedResumeSequenceOf, mergeFeedPositions } from '../../src/replication/feed-position.ts';
 import type {
   DeviceReplicaVisit,
   DeviceReplicaVisitHistory,

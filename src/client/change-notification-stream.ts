@@ -56,13 +56,14 @@ export class ChangeNotificationStream {
         await abortableSleep(jitteredBackoffMs(round), signal);
         const topics = [...this.#listeners.keys()];
         const subscriptions = topics.map((topic): ChangeSubscription => JSON.parse(topic));
-        const databases = subscriptions.map(({ database }) => database);
+        const databases = [...new Set(subscriptions.map(({ database }) => database))];
         const streams = new Map<string, StreamStartLine>();
         for await (const line of this.#transport.open({ databases, subscriptions }, signal, linesIn)) {
           this.isSupported = true;
           round = 2;
           if ('db_name' in line) {
-            for (const [at, topic] of topics.entries()) if (databases[at] === line.db_name) this.#notify(topic);
+            for (const [at, topic] of topics.entries())
+              if (subscriptions[at]!.database === line.db_name) this.#notify(topic);
           } else if ('subscription' in line) streams.set(line.stream, line);
           else {
             const former = streams.get(line.stream)!;

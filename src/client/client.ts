@@ -9,11 +9,11 @@ import { ClientCallBatcher } from './client-call-batcher.ts';
 import { ClientCallExecutor, type ClientLibraryRequest } from './client-call-executor.ts';
 import { hasHttpStatus, RequestError } from './client-errors.ts';
 import type { Call, ClientOptions, SchemaOptions, Settings } from './client-types.ts';
-import { DatabaseChangeWatcher } from './database-change-watcher.ts';
 import { DatabaseClient, type DatabaseClientDependencies } from './database-client.ts';
 import { databaseCreationBody } from './database-creation-body.ts';
 import { DocumentWriteQueue } from './document-write-queue.ts';
 import { JsonHttpClient } from './json-http-client.ts';
+import { watchOnDemand } from './on-demand-watcher.ts';
 import { checkCallOptions, extractUrlCredentials, refuseMisplacedOptions } from './options.ts';
 import { PreviousWrites } from './previous-writes.ts';
 import { newSharedDatabaseName } from './shared-database-names.ts';
@@ -103,7 +103,7 @@ export class TercetClient {
     this.#components = {
       key,
       calls,
-      watcher: new DatabaseChangeWatcher(calls, tabs),
+      watch: watchOnDemand(calls, tabs),
       writeQueue: new DocumentWriteQueue(),
       previousWrites: new PreviousWrites(calls.session),
       sideReads: new Map(),
@@ -246,7 +246,7 @@ export class TercetClient {
    * @example for await (const lists of tercet.shared('list')) render(lists);
    */
   shared(template?: string, options: Call = {}): AsyncIterable<readonly SharedDatabase[]> {
-    return followSharedDatabases(this.#calls, this.#components.watcher, template, options);
+    return followSharedDatabases(this.#calls, this.#components.watch, template, options);
   }
 
   /**

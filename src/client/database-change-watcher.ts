@@ -1,39 +1,53 @@
 /**
- * Wakes the live feeds and queries of the client library (feeds.ts) when a node reports a change of their database. A
+ * Gives the live feeds and queries of the client library (feeds.ts) the batches of their database, or wakes them to read. A
  * node notifies a connection only of the databases that its token may read, so each token has a connection of its own.
  * A connection never calls `token`, because it runs in the context of one feed and serves others too. Each feed gets a
  * token for its own reads, and then waits on the connection of the token that the node has accepted.
  */
 
-import { ChangeNotificationStream } from './change-notification-stream.ts';
+import type { ChangeSubscription } from '../sync/core/change-batches.ts';
+import { BatchInbox, type MergedBatches } from './batch-inbox.ts';
+import { type ChangeListener, ChangeNotificationStream } from './change-notification-stream.ts';
 import type { ClientCallExecutor } from './client-call-executor.ts';
 import { hasHttpStatus, isTransientError } from './client-errors.ts';
 import { CrossTabNotifier, type TopicNotificationSource } from './cross-tab-connection.ts';
-import type { AuthHeaderAcrossRetries } from './tokens.ts';
-import { abortableSleep, onAbort } from './waiting.ts';
+import { rowsAfterPage, touchingSelector } from './live-query-rows.ts';
+import { type AuthHeaderAcrossRetries, getBearerAuthorization } from './tokens.ts';
+import { abortableSleep, awaitWithDeadline, onAbort } from './waiting.ts';
 
 /** A quiet connection for notifications is renewed, because its node may be cut off from the others. */
 const quietMsMax = 60_000;
 /** A new connection wakes its feeds, so a function that makes a new token for each read would keep a feed moving. */
 const stayMsMin = 10_000;
+/** Behind a load balancer, a notification may come from a node that is ahead of the one that is read. */
+const recheckMs = 1_000;
+/** A node refuses more. Beyond these, a connection asks only for names. */
+const subscriptionsMax = { count: 1_000, length: 100_000 };
+
+const queries = { rowsAfterPage, touchingSelector };
 
 interface Connection {
   readonly authorization: string;
   readonly notifications: ChangeNotificationStream;
   readonly source: TopicNotificationSource;
-  readonly listeners: Set<() => void>;
+  readonly listeners: Set<ChangeListener>;
 }
 
 /** The wait of one feed. */
 export interface DatabaseChangeSubscription {
-  /** Whether the database may have changed since the last read began. */
-  mayHaveChanged: boolean;
   /** False with CouchDB. The feed then waits on a connection of its own. */
   canNotify(): boolean;
   /** Runs a read of the feed, whose requests must go with `login`. */
   read<Result>(work: (login: AuthHeaderAcrossRetries) => Promise<Result>): Promise<Result>;
   /** Resolves after the time, or when the database may have changed. */
   waitForChange(ms: number): Promise<void>;
+  /**
+   * Resolves with the changes after `since`, or with nothing when the feed has to read. That is so at least every `pollMs`,
+   * however many batches come, because only a read shows that the node is not cut off.
+   */
+  waitForBatches<Body>(since: string, pollMs: number): Promise<MergedBatches<Body> | undefined>;
+  /** These come with the watcher, so that a page downloads one file on demand. Without them a live query asks again after any change. */
+  readonly queries?: typeof queries;
   stop(): void;
 }
 
@@ -55,27 +69,50 @@ export class DatabaseChangeWatcher {
   }
 
   /** The signal stops the watch, too. */
-  watch(database: string, signal: AbortSignal | undefined): DatabaseChangeSubscription {
+  watch(subscription: ChangeSubscription, signal: AbortSignal | undefined): DatabaseChangeSubscription {
+    const calls = this.#calls;
+    const { database } = subscription;
+    // Batches are parsed with rounded numbers.
+    const topic = JSON.stringify(calls.options.exactNumbers ? { database } : subscription);
+    const inbox = new BatchInbox();
     let connection: Connection | undefined;
-    let joinedMs = 0;
+    /** Whether the database may have changed since the last read began, beyond the batches in the inbox. */
+    let mustRead = false;
+    /** Whether news has caused the read that is running, or that failed last. */
+    let followsNews = false;
+    let [joinedMs, readMs, recheckAtMs] = [0, 0, Infinity];
     let leave = () => {};
     let wake = () => {};
-    const listener = () => {
-      watch.mayHaveChanged = true;
+    const listener: ChangeListener = (batch) => {
+      mustRead ||= !(batch && inbox.add(batch));
       wake();
     };
+    const hasNews = () => mustRead || !inbox.isEmpty;
     const join = (authorization: string) => {
       leave();
-      [connection, leave] = this.#join(authorization, database, listener);
+      [connection, leave] = this.#join(authorization, topic, listener);
       joinedMs = performance.now();
     };
+    /** The feed's caller may have signed out since its last read. If the function fails, the read reports that. */
+    const hasTokenOfConnection = async (deadlineMs: number) => {
+      const { token } = calls.options;
+      if (!token) return true;
+      const [asked] = await Promise.allSettled([
+        awaitWithDeadline(getBearerAuthorization(token, false), { deadlineMs, signal }),
+      ]);
+      return asked.status === 'fulfilled' && (asked.value ?? '') === connection?.authorization;
+    };
     const watch: DatabaseChangeSubscription = {
-      mayHaveChanged: false,
       canNotify: () => connection?.notifications.isSupported ?? true,
       async read(work) {
         const login: AuthHeaderAcrossRetries = {};
-        watch.mayHaveChanged = false;
+        if (mustRead) inbox.clear();
+        followsNews ||= mustRead;
+        mustRead = false;
         const result = await work(login);
+        readMs = performance.now();
+        if (followsNews) recheckAtMs = readMs + recheckMs;
+        followsNews = false;
         const { authorization = '' } = login;
         const stays =
           connection &&
@@ -90,25 +127,40 @@ export class DatabaseChangeWatcher {
         return result;
       },
       async waitForChange(ms) {
-        if (watch.mayHaveChanged) return;
+        if (hasNews()) return;
         await abortableSleep(ms, signal, (end) => {
           wake = end;
         });
       },
+      async waitForBatches<Body>(since: string, pollMs: number) {
+        const leftMs = Math.min(readMs + pollMs, recheckAtMs) - performance.now();
+        if (leftMs > 0) await watch.waitForChange(leftMs);
+        if (leftMs <= 0 || !hasNews()) {
+          recheckAtMs = Infinity;
+          return undefined;
+        }
+        if (!mustRead && !(await hasTokenOfConnection(pollMs))) mustRead = true;
+        signal?.throwIfAborted();
+        const batches = mustRead ? undefined : inbox.take<Body>(since);
+        mustRead = !batches;
+        if (batches?.session) calls.session.record(database, batches.session);
+        return batches;
+      },
+      queries,
       stop() {
         release();
         leave();
       },
     };
     const release = onAbort(signal, watch.stop);
-    if (!this.#calls.options.token) join('');
+    if (!calls.options.token) join('');
     return watch;
   }
 
-  #join(authorization: string, database: string, listener: () => void): [Connection, () => void] {
+  #join(authorization: string, topic: string, listener: ChangeListener): [Connection, () => void] {
     const connections = this.#connections;
     const connection = connections.get(authorization) ?? this.#open(authorization);
-    const stop = connection.source.listen(JSON.stringify({ database }), listener);
+    const stop = connection.source.listen(topic, listener);
     connections.set(authorization, connection);
     connection.listeners.add(listener);
     const leave = () => {
@@ -122,7 +174,11 @@ export class DatabaseChangeWatcher {
     const calls = this.#calls;
     const { token } = calls.options;
     const notifications = new ChangeNotificationStream({
-      open(body, signal, read) {
+      open({ databases, subscriptions: all }, signal, read) {
+        // As a text, because nodes of 0.4.0 refuse a body with objects in a list.
+        const subscriptions = JSON.stringify(all);
+        const fits = all.length <= subscriptionsMax.count && subscriptions.length <= subscriptionsMax.length;
+        const body = { databases, ...(fits && { subscriptions, first_batches: true }) };
         const query = { heartbeat: calls.heartbeatMs({}), timeout: quietMsMax };
         const headers = token && { authorization };
         return calls.stream({ path: '/_news', query, headers, body, signal, isLong: true }, read);

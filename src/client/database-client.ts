@@ -35,12 +35,13 @@ import type {
   Written,
 } from './client-types.ts';
 import { listRemoteConflicts } from './conflicts.ts';
-import type { DatabaseChangeWatcher } from './database-change-watcher.ts';
 import { type DatabaseNameAndCallExecutor, findRemoteDocuments, listRemoteDocuments } from './document-lists.ts';
 import type { DocumentWriteQueue } from './document-write-queue.ts';
-import { followRemoteChanges, followRemoteQuery } from './feeds.ts';
+import { followRemoteChanges } from './feeds.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
 import { checkDocumentIsJson } from './json-checks.ts';
+import { followRemoteQuery } from './live-query.ts';
+import type { WatchDatabase } from './on-demand-watcher.ts';
 import { checkCallOptions, writeCallOptionNames } from './options.ts';
 import type { PreviousWrites } from './previous-writes.ts';
 import { QuorumError } from './quorum-error.ts';
@@ -65,7 +66,7 @@ export interface DatabaseClientDependencies {
   /** Equal for clients that ask the same addresses in the same way. */
   readonly key: string;
   readonly calls: ClientCallExecutor;
-  readonly watcher: DatabaseChangeWatcher;
+  readonly watch: WatchDatabase;
   readonly writeQueue: DocumentWriteQueue;
   readonly batcher: ClientCallBatcher;
   readonly previousWrites: PreviousWrites;
@@ -300,7 +301,7 @@ export class DatabaseClient<Body extends object> {
     options: Call = {},
   ): AsyncIterable<readonly Doc<DocumentTypeNarrowedByQuery<Body, Asked>>[]> {
     const target = this.#targetOfList(query);
-    return followRemoteQuery(target, target.watcher, query as Query<object>, options) as AsyncIterable<never>;
+    return followRemoteQuery(target, target.watch, query as Query<object>, options) as AsyncIterable<never>;
   }
 
   /**
@@ -311,7 +312,7 @@ export class DatabaseClient<Body extends object> {
   changes<const Asked = unknown>(
     options?: WithTypeCheckedSelector<ChangesOptions, Body, Asked>,
   ): AsyncIterable<Change<Body>> {
-    return followRemoteChanges(this.#target, this.#target.watcher, (options ?? {}) as ChangesOptions);
+    return followRemoteChanges(this.#target, this.#target.watch, (options ?? {}) as ChangesOptions);
   }
 
   /**

@@ -1,5 +1,6 @@
 /** The client library's `all` and `find`: reads long results from a node, and resumes a list that breaks off. */
 
+import type { LiveQueryStart } from '../sync/core/change-batches.ts';
 import type { ClientCallExecutor, ClientLibraryRequest } from './client-call-executor.ts';
 import { RequestError } from './client-errors.ts';
 import type { Call, Doc, Found, ListOptions, Page, Query } from './client-types.ts';
@@ -98,19 +99,27 @@ export function isDesignDocumentId(id: string): boolean {
   return id.startsWith('_design/');
 }
 
-export function findRemoteDocuments<Body>(
+/** One answer of `_find`. */
+export function fetchQueryPage<Body>(
   { calls, database }: DatabaseNameAndCallExecutor,
+  query: Query<Body>,
+  request: ClientLibraryRequest,
+): Promise<{ docs: Doc<Body>[]; bookmark: string; live?: LiveQueryStart }> {
+  refuseMisplacedOptions(query, `selector sort limit after ${couchQueryFields}`);
+  const from = query.after !== undefined && { bookmark: query.after, skip: undefined };
+  const body = { selector: {}, ...query, after: undefined, ...from };
+  return calls.json({ ...request, database, path: '/_find', body, isLong: true });
+}
+
+export function findRemoteDocuments<Body>(
+  target: DatabaseNameAndCallExecutor,
   query: Query<Body>,
   call: Call,
 ): Found<Body> {
   async function page(limit: number, after: string | undefined): Promise<Page<Body>> {
     checkCallOptions(call);
-    refuseMisplacedOptions(query, `selector sort limit after ${couchQueryFields}`);
     checkSelectorIsJson(query.selector);
-    const from = after !== undefined && { bookmark: after, skip: undefined };
-    const body = { selector: {}, ...query, limit, after: undefined, ...from };
-    const request = { ...call, database, path: '/_find', body, isLong: true };
-    const { bookmark, docs } = await calls.json<{ docs: Doc<Body>[]; bookmark: string }>(request);
+    const { bookmark, docs } = await fetchQueryPage(target, { ...query, limit, after }, call);
     return { documents: docs, next: docs.length < limit ? undefined : bookmark };
   }
   return {

@@ -1,44 +1,53 @@
 /**
- * The client library's changes feeds and live queries (`changes` and `live` of `DatabaseClient`). A live feed reads a
- * batch, hands it to its loop, and reads on from the last sequence, at whichever node answers. It holds no connection
- * while the loop works.
+ * The client library's changes feeds (`changes` of `DatabaseClient`), on which live queries build too. A live feed reads a
+ * page of changes, hands it to its loop, and reads on from the last sequence, at whichever node answers. It holds no connection
+ * while the loop works. Once it is up to date, its pages come from the batches of `_news`.
  */
 
+import type { MergedBatches } from './batch-inbox.ts';
 import { invalidCallError, isNodeFailure, undefinedIfNotFound } from './client-errors.ts';
-import type { Call, Change, ChangesOptions, Doc, Query, Written } from './client-types.ts';
-import type { DatabaseChangeSubscription, DatabaseChangeWatcher } from './database-change-watcher.ts';
-import {
-  type DatabaseNameAndCallExecutor,
-  fetchRowsAsStream,
-  findRemoteDocuments,
-  isDesignDocumentId,
-} from './document-lists.ts';
+import type { Call, Change, ChangesOptions, Written } from './client-types.ts';
+import type { DatabaseChangeSubscription } from './database-change-watcher.ts';
+import { type DatabaseNameAndCallExecutor, fetchRowsAsStream, isDesignDocumentId } from './document-lists.ts';
 import { checkSelectorIsJson } from './json-checks.ts';
+import type { WatchDatabase } from './on-demand-watcher.ts';
 import { checkCallOptions, feedCallOptionNames } from './options.ts';
 import type { AuthHeaderAcrossRetries } from './tokens.ts';
 import { documentUrlPath } from './url-paths.ts';
 import { abortableSleep, jitteredBackoffMs } from './waiting.ts';
 
-const batchLengthMax = 262_144;
-const batchRowsMax = 500;
-const liveDocumentsMax = 1_000;
-/** Behind a load balancer, a notification may come from a node that is ahead of the one that is read. */
-const recheckMs = 1_000;
+const pageLengthMax = 262_144;
+const pageRowsMax = 500;
+
+interface PageEnd {
+  readonly last_seq: string;
+  /** The replica's number of purges, which leave no row. */
+  readonly purges?: number | undefined;
+}
 
 /** A change, or the end of an answer. */
-type Row<Body> = Change<Body> | { readonly id?: undefined; readonly last_seq: string };
+type Row<Body> = Change<Body> | (PageEnd & { readonly id?: undefined });
+
+export interface ChangesPage<Body> extends PageEnd {
+  readonly rows: readonly Change<Body>[];
+  /** Absent if the feed has read the page by a request. */
+  readonly batches?: MergedBatches<Body>;
+}
 
 export async function* followRemoteChanges<Body>(
   target: DatabaseNameAndCallExecutor,
-  watcher: DatabaseChangeWatcher,
+  watchDatabase: WatchDatabase,
   options: ChangesOptions,
 ): AsyncIterable<Change<Body>> {
   checkCallOptions(options, feedCallOptionNames);
   checkSelectorIsJson(options.selector);
-  const { designs = !target.calls.options.strict, includeDocuments, live, signal } = options;
+  const { designs = !target.calls.options.strict, includeDocuments, live, selector, signal } = options;
   let left = options.limit ?? Infinity;
   if (!(left >= 0)) throw invalidCallError('limit must be 0 or more.');
-  const watch = live && watcher.watch(target.database, signal);
+  const { database } = target;
+  const watch =
+    live &&
+    (await watchDatabase({ database, format: 'changes', selector, include_docs: includeDocuments !== false }, signal));
   try {
     const checkpoint = options.checkpoint === undefined ? undefined : await openCheckpoint(target, options);
     const from = { ...options, since: checkpoint?.since ?? options.since };
@@ -56,43 +65,6 @@ export async function* followRemoteChanges<Body>(
     if (!signal?.aborted) throw error;
   } finally {
     if (watch) watch.stop();
-  }
-}
-
-export async function* followRemoteQuery<Body>(
-  target: DatabaseNameAndCallExecutor,
-  watcher: DatabaseChangeWatcher,
-  query: Query<Body>,
-  call: Call,
-): AsyncIterable<readonly Doc<Body>[]> {
-  const { limit = Infinity, selector = {} } = query;
-  const found = findRemoteDocuments(target, { ...query, limit: Math.min(limit, liveDocumentsMax + 1) }, call);
-  // Keeps the connection open from one result to the next.
-  const watch = watcher.watch(target.database, call.signal);
-  let lastRevisions: string | undefined;
-  try {
-    for (;;) {
-      // The sequence is taken first, so a change during the query causes another one.
-      let since = 'now';
-      const { documents } = await retryOnNodeFailure(call, async () => {
-        for await (const row of currentRows(target, { ...call, since: 'now' }, {})) since = sequenceOf(row);
-        return found.page();
-      });
-      if (documents.length > liveDocumentsMax)
-        throw invalidCallError(`A live query gives ${liveDocumentsMax} documents at most: set a limit.`);
-      const revisions = JSON.stringify(documents.map(({ _id, _rev }) => [_id, _rev]));
-      const touching = {
-        $or: [{ _id: { $gt: '' }, ...(selector as object) }, { _id: { $in: documents.map(({ _id }) => _id) } }],
-      };
-      if (revisions !== lastRevisions) yield documents;
-      lastRevisions = revisions;
-      const later = { ...call, since, selector: touching, includeDocuments: false };
-      for await (const { id } of liveRows(target, watch, later)) if (id !== undefined) break;
-    }
-  } catch (error) {
-    if (!call.signal?.aborted) throw error;
-  } finally {
-    watch.stop();
   }
 }
 
@@ -136,26 +108,70 @@ async function* liveRows<Body>(
   watch: DatabaseChangeSubscription,
   options: ChangesOptions,
 ): AsyncIterable<Row<Body>> {
-  const pollMs = 4 * target.calls.heartbeatMs(options);
-  let { since } = options;
-  let limit = batchRowsMax;
-  for (let waitMs = pollMs; ; waitMs = watch.mayHaveChanged ? Math.min(recheckMs, pollMs) : pollMs) {
+  for (const feed = new LiveFeedReader<Body>(target, watch, options); ; ) {
+    const { last_seq, rows } = await feed.next(options.selector);
+    yield* rows;
+    yield { last_seq };
+  }
+}
+
+/** The position of one live feed, and its way to the next page. */
+export class LiveFeedReader<Body> {
+  since: string | undefined;
+  readonly #target: DatabaseNameAndCallExecutor;
+  readonly #watch: DatabaseChangeSubscription;
+  readonly #options: ChangesOptions;
+  #limit = pageRowsMax;
+  #isAtEnd = false;
+
+  constructor(target: DatabaseNameAndCallExecutor, watch: DatabaseChangeSubscription, options: ChangesOptions) {
+    this.#target = target;
+    this.#watch = watch;
+    this.#options = options;
+    this.since = options.since;
+  }
+
+  /** Goes on from a sequence that was the end of the feed a moment ago. */
+  moveTo(since: string): void {
+    this.since = since;
+    this.#isAtEnd = true;
+  }
+
+  /** Unlike the pages, this sequence is within the client's session. */
+  moveToNow(): Promise<void> {
+    return retryOnNodeFailure(this.#options, async () => {
+      for await (const row of currentRows(this.#target, { ...this.#options, since: 'now' }, {}))
+        this.moveTo(sequenceOf(row));
+    });
+  }
+
+  /** Waits for the next page, which may be empty. @param selector for a request; batches have that of the subscription */
+  async next(selector: object | undefined): Promise<ChangesPage<Body>> {
+    const watch = this.#watch;
+    const pollMs = 4 * this.#target.calls.heartbeatMs(this.#options);
+    const batches = this.#isAtEnd && watch.canNotify() && (await watch.waitForBatches<Body>(this.since!, pollMs));
+    if (batches) {
+      this.since = batches.last_seq;
+      return { ...batches, batches };
+    }
     // A waiting request with `now` would skip changes when it is repeated.
-    const waiting = !watch.canNotify() && since !== 'now' && { feed: 'longpoll', timeout: pollMs };
-    const batch: Row<Body>[] = [];
+    const waiting = !watch.canNotify() && this.since !== 'now' && { feed: 'longpoll', timeout: pollMs };
+    const limit = this.#limit;
+    const rows: Change<Body>[] = [];
+    let end: PageEnd | undefined;
     const read = async (login: AuthHeaderAcrossRetries) => {
-      const from = { ...options, since, live: true };
-      for await (const row of currentRows<Body>(target, from, { limit, ...waiting }, batchLengthMax, login)) {
-        batch.push(row);
-        since = sequenceOf(row);
+      const from = { ...this.#options, ...(selector && { selector }), since: this.since, live: true };
+      const parameters = { limit, purges: true, ...waiting };
+      for await (const row of currentRows<Body>(this.#target, from, parameters, pageLengthMax, login)) {
+        if (row.id === undefined) end = row;
+        else rows.push(row);
+        this.since = sequenceOf(row);
       }
     };
-    await retryOnNodeFailure(options, () => watch.read(read));
-    yield* batch;
-    const isOverfull = batch.at(-1)?.id !== undefined;
-    const isAtEnd = !isOverfull && batch.length <= limit;
-    limit = isOverfull ? Math.ceil(batch.length / 2) : Math.min(limit + 1, batchRowsMax);
-    if (isAtEnd && watch.canNotify()) await watch.waitForChange(waitMs);
+    await retryOnNodeFailure(this.#options, () => watch.read(read));
+    this.#isAtEnd = end !== undefined && rows.length < limit;
+    this.#limit = end ? Math.min(limit + 1, pageRowsMax) : Math.ceil(rows.length / 2);
+    return { last_seq: this.since!, purges: end?.purges, rows };
   }
 }
 

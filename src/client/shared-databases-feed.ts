@@ -2,8 +2,8 @@
 
 import type { ClientCallExecutor } from './client-call-executor.ts';
 import type { Call } from './client-types.ts';
-import type { DatabaseChangeWatcher } from './database-change-watcher.ts';
 import { retryOnNodeFailure } from './feeds.ts';
+import type { WatchDatabase } from './on-demand-watcher.ts';
 import { checkCallOptions } from './options.ts';
 import type { JsonRequester, SharedDatabasesResponse } from './sharing-requests.ts';
 import type { SharedDatabase } from './sharing-types.ts';
@@ -18,14 +18,14 @@ export function createJsonRequester(calls: ClientCallExecutor): JsonRequester {
 
 export async function* followSharedDatabases(
   calls: ClientCallExecutor,
-  watcher: DatabaseChangeWatcher,
+  watchDatabase: WatchDatabase,
   template: string | undefined,
   call: Call,
 ): AsyncIterable<readonly SharedDatabase[]> {
   checkCallOptions(call);
   const { deadlineMs, signal } = call;
   let lastText: string | undefined;
-  const watch = watcher.watch('_shared', signal);
+  const watch = await watchDatabase({ database: '_shared' }, signal);
   try {
     for (;;) {
       const list = await retryOnNodeFailure(call, () =>

@@ -88,6 +88,19 @@ export function feedPositionsInToken(token: ParsedSinceToken): readonly FeedPosi
   return FEED.test(position.incarnation) ? [position, ...others] : others;
 }
 
+/** Joins two lists of a reader's places. For each feed the further place counts. The feeds of `known` come first. */
+export function mergeFeedPositions(
+  known: readonly FeedPosition[],
+  named: readonly FeedPosition[],
+): readonly FeedPosition[] {
+  const furthest = new Map<string, FeedPosition>();
+  for (const position of [...known, ...named]) {
+    const other = furthest.get(position.incarnation);
+    if (other === undefined || other.place < position.place) furthest.set(position.incarnation, position);
+  }
+  return [...furthest.values()].slice(0, feedPositionsPerTokenMax);
+}
+
 /**
  * The sequence to read on from. A token that names no sequence of this incarnation, or one that this feed does not have (the disk
  * forgot it), rewinds to 0.

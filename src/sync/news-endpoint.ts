@@ -19,6 +19,7 @@ import { ownJsonField } from '../http/input/request-json.ts';
 import { watchAccessChanges } from '../http/request/revoke-open-requests.ts';
 import { yieldIfTimeSliceOver } from '../runtime/time-slices.ts';
 import { subscribeToChanges } from './broadcast/database-broadcast.ts';
+import { sendFirstBatches } from './broadcast/first-batches.ts';
 import { NewsConnection } from './news-connection.ts';
 import { type NewsRequest, readNewsRequest, sharedListName } from './news-request.ts';
 import { initialSyncPosition, isSyncPositionCaughtUp, syncEpochOf } from './sync-position.ts';
@@ -41,7 +42,8 @@ export async function handleMultiDatabaseChangeFeed(exchange: HttpExchange): Pro
 async function openConnection(exchange: HttpExchange, stops: (() => void)[]): Promise<NewsConnection | undefined> {
   const { query, services, shared } = exchange;
   const request = await readNewsRequest(exchange);
-  const positions = (await hasLeaders(exchange)) ? request.positions : {};
+  const isInTouch = await hasLeaders(exchange);
+  const positions = isInTouch ? request.positions : {};
   if (services.cluster?.hasDocuments() === false)
     throw failure('not_implemented', 'This node is a witness and hears of no changes: ask another node.');
   const feed = startFeedResponse(exchange, new Map([...query, ['feed', 'continuous']]));
@@ -57,7 +59,9 @@ async function openConnection(exchange: HttpExchange, stops: (() => void)[]): Pr
     else for (const [index, topic] of topics) stops.push(subscribeToChanges(shared, topic, connection, index));
     // A database may have changed or gone before this request. The lines tell no secret, because every unreadable name gets one.
     const position = connection.isReaderOf(name) ? ownJsonField(positions, name) : undefined;
-    if (position === undefined || !hasReadAll(exchange, name, position)) connection.addName(name);
+    const hasBegun =
+      isInTouch && request.wantsFirstBatches && topics && sendFirstBatches(services, connection, name, topics);
+    if (!hasBegun && (position === undefined || !hasReadAll(exchange, name, position))) connection.addName(name);
     if (position !== undefined || topics !== undefined) await yieldIfTimeSliceOver(exchange.tenant);
   }
   await feed.flush();

@@ -24,6 +24,8 @@ export interface NewsRequest {
   readonly positions: JsonObject;
   /** The subscriptions of the databases that get batches, each by its index in the request. */
   readonly topics: Map<string, Map<number, StreamTopic>>;
+  /** See broadcast/first-batches.ts. */
+  readonly wantsFirstBatches: boolean;
 }
 
 /** @throws TercetError `bad_request`, `too_large` */
@@ -36,7 +38,11 @@ export async function readNewsRequest(exchange: HttpExchange): Promise<NewsReque
     throw failure('bad_request', `\`databases\` must be a list of at most ${databasesMax} names.`);
   const names = new Set<string>(listed);
   const positions = requireJsonObject(ownJsonField(body, 'positions') ?? {}, '`positions` must be a JSON object.');
-  return { names: [...names], positions, topics: parseSubscriptions(ownJsonField(body, 'subscriptions') ?? [], names) };
+  // Nodes of 0.4.0 refuse a body with objects in a list. So a client that may meet one sends this list as a JSON text.
+  const given = ownJsonField(body, 'subscriptions') ?? [];
+  const subscriptions = typeof given === 'string' ? parseRequestJson(Buffer.from(given), depthMax) : given;
+  const wantsFirstBatches = ownJsonField(body, 'first_batches') === true;
+  return { names: [...names], positions, topics: parseSubscriptions(subscriptions, names), wantsFirstBatches };
 }
 
 /** A name wakes all subscriptions of its database. So a database gets batches only if each of them can have a stream of its own. */
@@ -73,7 +79,11 @@ function parseSubscription(value: unknown, path: string, names: ReadonlySet<stri
   const text = selector === undefined ? undefined : selectorTextOf(selector);
   if (selector !== undefined && text === undefined) return { database };
   const includesDocuments = format === 'changes' && includeDocuments;
-  return { database, topic: { database, format, includesDocuments, selector: text } satisfies StreamTopic };
+  const includesOtherIds = format === 'changes' && ownJsonField(subscription, 'other_ids') === true;
+  return {
+    database,
+    topic: { database, format, includesDocuments, includesOtherIds, selector: text } satisfies StreamTopic,
+  };
 }
 
 /** Undefined if the node does not keep this selector. The client's own request says what is wrong with it, if anything is. */

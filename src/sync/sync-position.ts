@@ -65,6 +65,7 @@ export interface StreamTopic {
   readonly database: string;
   readonly format: NonNullable<ChangeSubscription['format']>;
   readonly includesDocuments: boolean;
+  readonly includesOtherIds?: boolean;
   /** As JSON. */
   readonly selector: string | undefined;
 }
@@ -113,8 +114,9 @@ export function streamVersionOf(database: Database, epoch: SyncEpoch): string {
   return [sequence.slice(sequence.indexOf('-') + 1), ...Object.values(epoch)].join(' ');
 }
 
-export function streamTopicKeyOf({ database, format, includesDocuments, selector = '' }: StreamTopic): string {
-  return `${format} ${includesDocuments} ${database.length} ${database} ${selector}`;
+export function streamTopicKeyOf(topic: StreamTopic): string {
+  const { database, format, includesDocuments, includesOtherIds = false, selector = '' } = topic;
+  return `${format} ${includesDocuments} ${includesOtherIds} ${database.length} ${database} ${selector}`;
 }
 
 export function streamNameOf(topic: StreamTopic, version: string): string {

@@ -1,6 +1,8 @@
 import { getEventListeners } from 'node:events';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { readResponseLines } from '../../src/client/failover.ts';
+import { openDevice } from '../../src/device/device.ts';
+import { parseRequestJson } from '../../src/http/input/request-json.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { admin, collect, Scene, upTo } from './scene.ts';
 
@@ -49,11 +51,27 @@ it('wakes all feeds of a client through one request, which ends with their signa
   const stop = new AbortController();
   const feeds = upTo(20).map(() => items.changes({ live: true, signal: stop.signal })[Symbol.asyncIterator]());
   const changes = Promise.all(feeds.map((feed) => feed.next()));
-  // Each feed reads at its start, at the first news, and once more after that.
-  await expect.poll(() => requestsTo('/_changes').length).toBeGreaterThanOrEqual(60);
+  await expect.poll(() => [requestsTo('/_changes').length, requestsTo('/_news').length]).toEqual([20, 1]);
   await items.add({ n: 1 });
   expect((await changes).map(({ value }) => value.document.n)).toEqual(feeds.map(() => 1));
   expect(getEventListeners(stop.signal, 'abort')).toHaveLength(1);
   stop.abort();
   await expect.poll(() => requestsTo('/_news').map(([, init]) => init?.signal?.aborted)).toEqual([true]);
+});
+
+it('asks for changes in a body that nodes of 0.4.0 can parse, from a client and from a device', async () => {
+  const bodies: string[] = [];
+  const fetch: typeof node.fetch = (url, init) => {
+    if (String(url).includes('/_news')) bodies.push(String(init?.body));
+    return node.fetch(url, init);
+  };
+  const { items, name } = await new Scene([{ fetch }]).database();
+  const stop = new AbortController();
+  const results = collect(items.live({ selector: { n: { $gt: 1 } } }, { signal: stop.signal }));
+  const device = openDevice({ fetch }, { credentials: admin });
+  device.database(name);
+  await expect.poll(() => bodies.length).toBeGreaterThanOrEqual(2);
+  stop.abort();
+  await Promise.all([results, device.close()]);
+  for (const body of bodies) expect(parseRequestJson(Buffer.from(body), 2)).toHaveProperty('subscriptions');
 });

@@ -4,17 +4,20 @@ import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { expect, expectTypeOf, it } from 'vitest';
 import type { Database, Id, Query, Rev } from '../../src/client/client.ts';
-import { pageBundle } from './page-bundle.ts';
+import { pageChunks } from './page-bundle.ts';
 
-// The bounds leave room for small changes, and catch an import of the node's code.
+// The bounds leave room for small changes, and catch an import of the node's code. The first live feed loads the rest.
 it.each([
-  ["{ connect } from './src/client/client.ts'", 18.5],
-  ["* from './src/client/client.ts'", 26],
-  ["* from './src/client/react.ts'", 0.5],
-])('%s is at most %d KB gzipped', (names, kilobytes) => {
-  const code = pageBundle(`export ${names}`, { minify: true, format: 'esm', external: ['react'] });
-  expect(gzipSync(code, { level: 9 }).length).toBeLessThanOrEqual(kilobytes * 1_024);
-  expect(code.includes('invalid_design_doc'), "has the node's table of errors").toBe(false);
+  ["{ connect } from './src/client/client.ts'", 18.5, 5],
+  ["* from './src/client/client.ts'", 26, 5],
+  ["* from './src/client/react.ts'", 0.5, 0],
+])('%s is at most %d KB gzipped at first, and %d KB on demand', (names, firstKilobytes, laterKilobytes) => {
+  const { first, later } = pageChunks(`export ${names}`, { minify: true, external: ['react'] });
+  const sizeOf = (chunks: readonly string[]) =>
+    chunks.reduce((sum, code) => sum + gzipSync(code, { level: 9 }).length, 0);
+  expect(sizeOf(first)).toBeLessThanOrEqual(firstKilobytes * 1_024);
+  expect(sizeOf(later)).toBeLessThanOrEqual(laterKilobytes * 1_024);
+  expect([...first, ...later].join().includes('invalid_design_doc'), "has the node's table of errors").toBe(false);
 });
 
 it('has types that tell ids from revisions, and know the fields of a document', () => {

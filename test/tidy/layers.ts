@@ -33,7 +33,8 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'sync/core',
   ],
   access: ['document', 'runtime', 'store', 'database', 'services'],
-  client: ['document', 'replication', 'leaderless/core', 'sync/core'],
+  query: ['document'],
+  client: ['document', 'query', 'replication', 'leaderless/core', 'sync/core'],
   files: ['document', 'client'],
   'peers/heartbeat': ['runtime'],
   peers: ['runtime', 'peers/heartbeat'],
@@ -100,7 +101,6 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log/writes',
     'log',
   ],
-  query: ['document'],
   functions: ['document', 'runtime', 'database', 'services', 'query'],
   collaborate: ['document', 'runtime', 'store', 'database', 'services', 'access', 'peers'],
   'http/input': ['runtime', 'document', 'replication', 'leaderless/core', 'database', 'services', 'query'],
@@ -141,6 +141,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'http/request',
   ],
   'http/mango': [
+    'sync/core',
     'document',
     'database',
     'services',
@@ -154,6 +155,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'http/views': ['document', 'runtime', 'database', 'services', 'http/input', 'http/mango'],
   sync: [
     'document',
+    'replication',
     'sync/core',
     'runtime',
     'store',

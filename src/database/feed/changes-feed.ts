@@ -16,6 +16,7 @@ import {
   feedPositionsInToken,
   feedResumeSequenceOf,
   formatFeedPosition,
+  mergeFeedPositions,
   parseSinceToken,
 } from '../../replication/feed-position.ts';
 import { queueForNextTimeSlice, type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
@@ -33,7 +34,7 @@ import {
 } from '../reading/reads.ts';
 import { type ChangesFeedRecord, decodeChangesFeedRecord } from '../storage/records.ts';
 import { sequencesPerChangeCountBucket } from '../writing/write-batch.ts';
-import { mergeFeedPositions, type PeerFeedSequenceMapper } from './peer-feed-positions.ts';
+import type { PeerFeedSequenceMapper } from './peer-feed-positions.ts';
 
 /** A batch with this many bytes of documents is passed on, because a slow reader keeps it in memory for long. */
 const batchBytesMax = 65_536;

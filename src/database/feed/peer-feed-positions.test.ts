@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { mergeFeedPositions, PeerFeedSequenceMapper } from './peer-feed-positions.ts';
+import { mergeFeedPositions } from '../../replication/feed-position.ts';
+import { PeerFeedSequenceMapper } from './peer-feed-positions.ts';
 
 const [n2, n3] = ['88aa'.repeat(4), 'c3d0'.repeat(4)] as const;
 

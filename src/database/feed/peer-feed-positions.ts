@@ -16,7 +16,7 @@
  * returns to a feed, it continues from its earlier place, because tokens keep the places that they once named.
  */
 
-import { type FeedPosition, feedPositionsPerTokenMax } from '../../replication/feed-position.ts';
+import type { FeedPosition } from '../../replication/feed-position.ts';
 
 /** For one replica. Beyond this, only every second mapping is kept, so a reader far behind repeats a little more. */
 const mappingsMax = 400;
@@ -91,17 +91,4 @@ export class PeerFeedSequenceMapper {
 
 function isOfChapter(one: FeedPosition, other: FeedPosition): boolean {
   return one.incarnation === other.incarnation && one.chapter === other.chapter;
-}
-
-/** Joins two lists of a reader's places. For each feed the further place counts. The feeds of `known` come first. */
-export function mergeFeedPositions(
-  known: readonly FeedPosition[],
-  named: readonly FeedPosition[],
-): readonly FeedPosition[] {
-  const furthest = new Map<string, FeedPosition>();
-  for (const position of [...known, ...named]) {
-    const other = furthest.get(position.incarnation);
-    if (other === undefined || other.place < position.place) furthest.set(position.incarnation, position);
-  }
-  return [...furthest.values()].slice(0, feedPositionsPerTokenMax);
 }

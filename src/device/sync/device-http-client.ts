@@ -63,7 +63,8 @@ export class DeviceHttpClient {
       };
       const body = {
         databases,
-        subscriptions: subscriptions.map((each) => ifFits(each) ?? { database: each.database }),
+        // As a text, because nodes of 0.4.0 refuse a body with objects in a list.
+        subscriptions: JSON.stringify(subscriptions.map((each) => ifFits(each) ?? { database: each.database })),
         // A node leaves out the first line of a database that has not changed since its position.
         positions: Object.fromEntries(databases.map((name) => [name, ifFits(this.#positions.get(name)?.())])),
       };

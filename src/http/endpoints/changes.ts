@@ -40,6 +40,7 @@ export async function handleChangesFeed(exchange: HttpExchange, database: Databa
   const { filter, project } = await buildChangesFilter(exchange, database, { query, body });
   const view = { ...rowView(query), project };
   const wanted = parseChangesQuery(query, filter, view);
+  const tellsPurges = booleanQueryParameter(query, 'purges');
   const feed = startFeedResponse(exchange, query);
   if (feed === undefined) return;
   try {
@@ -57,7 +58,7 @@ export async function handleChangesFeed(exchange: HttpExchange, database: Databa
     const start = since === 'now' ? database.currentSequence() : since;
     feed.open();
     const { last, pending } = await sendRows({ exchange, database, feed, view }, batches);
-    feed.end(last ?? start, pending);
+    feed.end(last ?? start, pending, tellsPurges ? database.counters.purgeSequence : undefined);
   } finally {
     feed.release();
   }

@@ -149,8 +149,9 @@ export class ChangesFeedResponse {
     if (this.#cancelTimeout !== undefined) this.#restartTimeout();
   }
 
-  end(lastSequence: string, pending: number): void {
-    const tail = `"last_seq":${JSON.stringify(lastSequence)},"pending":${pending}}\n`;
+  end(lastSequence: string, pending: number, purges?: number): void {
+    const more = purges === undefined ? '' : `,"purges":${purges}`;
+    const tail = `"last_seq":${JSON.stringify(lastSequence)},"pending":${pending}${more}}\n`;
     if (this.#isEnveloped()) this.stream.text(`\n],\n${tail}`);
     else if (this.kind === 'continuous') this.stream.text(`{${tail}`);
     this.stream.end();

@@ -7,6 +7,7 @@ import { renderDocumentForReader } from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import type { FlatHeaderList } from '../exchange/respond.ts';
 import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
+import { booleanQueryParameter } from '../input/query-parameters.ts';
 import { encodePaginationBookmark, type PaginationBookmark } from './bookmark.ts';
 import {
   chooseQueryPlan,
@@ -16,6 +17,7 @@ import {
 } from './choose-plan.ts';
 import { type MangoFindRequest, readMangoFindRequest } from './find-request.ts';
 import { loadMangoIndexesWithinLimit } from './index-documents.ts';
+import { beginLiveQuery } from './live-query-start.ts';
 import { type MangoExecutionStats, type MangoQueryExecution, scanQueryCandidates } from './scan-candidates.ts';
 
 /** Above this number of documents read for each result, CouchDB adds a warning. */
@@ -25,6 +27,7 @@ const headerLengthMax = 1_000;
 
 export async function handleMangoFind(exchange: HttpExchange, database: Database): Promise<void> {
   const request = await readMangoFindRequest(exchange);
+  const live = booleanQueryParameter(exchange.query, 'live') ? beginLiveQuery(database, request) : undefined;
   const plan = await chooseQueryPlan(database.name, request, await loadMangoIndexesWithinLimit(exchange, database));
   const missing = await suggestCreateMangoIndexRequests(database.name, request, plan);
   const stream = startStreamedResponse(exchange, { headers: missingHeaders(missing) });
@@ -50,6 +53,7 @@ export async function handleMangoFind(exchange: HttpExchange, database: Database
   const warning = warningsOf(request, plan, (counts.documents + counts.quorumDocuments) / Math.max(1, results));
   if (warning !== '') stream.text(`,\n"warning":${JSON.stringify(warning)}`);
   if (missing.length > 0) stream.text(`,\n"missing_indexes":${JSON.stringify(missing)}`);
+  if (live) stream.text(`,\n"live":${JSON.stringify(live(plan))}`);
   stream.text('}\n');
   stream.end();
 }

@@ -5,6 +5,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
+import type { Databases } from '../../database/databases.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import {
   type ClientSessionPositions,
@@ -54,13 +55,17 @@ export function parseSessionPositionsHeader(
   throw failure('bad_request', reason, { subcode: 'session_unreadable' });
 }
 
+/** The name of a database in session positions. */
+export function sessionIdentityOf(replication: ReturnType<Databases['replication']>): string {
+  return 'identity' in replication ? replication.identity.slice(0, 8) : '0';
+}
+
 /** Makes no promise of its own for a request without positions. */
 export function withSessionConsistency(exchange: HttpExchange, step: SessionStep): NodeRoutingResultOrPromise {
   const { databases, node, sessions } = exchange.services;
   if (sessions === undefined || step.access === 'neither') return step.route();
   const database = databases.get(exchange.segments[0]!);
-  const replication = databases.replication(database.name);
-  const identity = 'identity' in replication ? replication.identity.slice(0, 8) : '0';
+  const identity = sessionIdentityOf(databases.replication(database.name));
   const { positions } = parseSessionPositionsHeader(exchange, step.access, identity);
   const withPosition = (handling: NodeRoutingResult, progress: Progress): NodeRoutingResult => {
     if (handling === 'answered') return handling;

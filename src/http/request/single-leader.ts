@@ -223,6 +223,6 @@ function consistencyRefusal(
 }
 
 /** Opaque for clients; equal on all nodes. */
-function formatGroupPosition({ term, index }: RaftGroupLogPosition): string {
+export function formatGroupPosition({ term, index }: RaftGroupLogPosition): string {
   return `${term}-${index}`;
 }

@@ -44,6 +44,7 @@ export interface BroadcastPosition {
   /** See `streamVersionOf`. */
   readonly version: string;
   readonly sequence: string;
+  readonly session: string | undefined;
   /** For a device without a selector. */
   readonly syncPosition: string;
 }
@@ -155,7 +156,8 @@ export class ChangeStream {
       const position = this.#positionOf(to, basis);
       const delta = JSON.stringify(computeTextDelta(line.position, position));
       line = { stream: line.stream, to: to.place, position };
-      text += `{"stream":"${line.stream}","to":${line.to},"position":${delta},"changes":[${chosen.join(',')}]}\n`;
+      const session = this.topic.format === 'changes' && to.session ? `"session":"${to.session}",` : '';
+      text += `{"stream":"${line.stream}","to":${line.to},"position":${delta},${session}"changes":[${chosen.join(',')}]}\n`;
     }
     this.#last = { basis, line };
     return text === '' ? undefined : { from, to: line, bytes: Buffer.from(text) };

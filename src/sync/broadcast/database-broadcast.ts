@@ -10,9 +10,13 @@
  * 2. Under the present `#cacheKey`, the cache has documents as they were at `#position`, because every change since has passed it.
  */
 
+import { usesLogReplication } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors/errors.ts';
 import type { HttpServerState } from '../../http/exchange/exchange.ts';
+import { sessionIdentityOf } from '../../http/request/session-consistency.ts';
+import { formatGroupPosition } from '../../http/request/single-leader.ts';
+import { formatSessionPositions } from '../../replication/session-positions.ts';
 import type { NodeServices } from '../../services/node-services.ts';
 import { recentHistoryGenerations } from '../device-documents.ts';
 import {
@@ -200,7 +204,7 @@ class DatabaseBroadcast {
   }
 }
 
-function readBroadcastPosition(services: NodeServices, name: string): BroadcastPosition | undefined {
+export function readBroadcastPosition(services: NodeServices, name: string): BroadcastPosition | undefined {
   if (!services.databases.has(name)) return undefined;
   const database = services.databases.get(name);
   if (!answersReadsAtOnce(services, database)) return undefined;
@@ -208,7 +212,27 @@ function readBroadcastPosition(services: NodeServices, name: string): BroadcastP
   const initial = initialSyncPosition(database, epoch, undefined);
   const sequence = database.currentSequence();
   const syncPosition = formatSyncPosition(database, { ...initial, since: sequence, from: undefined });
-  return { database, place: database.place, epoch, version: streamVersionOf(database, epoch), sequence, syncPosition };
+  return {
+    database,
+    place: database.place,
+    epoch,
+    version: streamVersionOf(database, epoch),
+    sequence,
+    session: sessionPositionOf(services, database),
+    syncPosition,
+  };
+}
+
+/** The `Tercet-Position` that a read of the feed gets now. */
+function sessionPositionOf(
+  { cluster, databases, node, sessions }: NodeServices,
+  database: Database,
+): string | undefined {
+  const replication = databases.replication(database.name);
+  if (cluster && replication.reference !== undefined && usesLogReplication(replication))
+    return formatGroupPosition(cluster.visiblePosition());
+  const issuer = sessions && { database: sessionIdentityOf(replication), node: node.name, stamp: sessions.stamp };
+  return issuer && formatSessionPositions([database.feed.visiblePosition()], issuer);
 }
 
 /** False where routing would forward a read of the feed, refuse it, or let it wait for more than a read barrier. */

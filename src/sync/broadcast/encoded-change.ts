@@ -60,6 +60,10 @@ export class EncodedChange {
     return this.#whole;
   }
 
+  id(): string {
+    return JSON.stringify(this.#row.id);
+  }
+
   removal(): string {
     return JSON.stringify(removedSyncedDocument(this.#row.id));
   }
@@ -73,10 +77,11 @@ export async function compileChangeTextChooser(tenant: Tenant, topic: StreamTopi
   const selector: unknown = topic.selector && JSON.parse(topic.selector);
   if (topic.format === 'changes') {
     const compiled = selector === undefined ? undefined : await TimeLimitedSelector.compile(tenant, selector);
-    return async (change) =>
-      compiled === undefined || (await compiled.matches(change.rendered()))
-        ? change.row(topic.includesDocuments)
-        : undefined;
+    return async (change) => {
+      if (compiled === undefined || (await compiled.matches(change.rendered())))
+        return change.row(topic.includesDocuments);
+      return topic.includesOtherIds ? change.id() : undefined;
+    };
   }
   const isWanted = await compileDeviceDocumentFilter(tenant, selector);
   return async (change) => {

@@ -18,6 +18,8 @@ export interface ChangeSubscription {
   readonly selector?: unknown;
   /** For the format `changes`. */
   readonly include_docs?: boolean | undefined;
+  /** For the format `changes`: a changed document that does not match the selector is among the changes too, as its bare id. */
+  readonly other_ids?: boolean | undefined;
 }
 
 /** The number of a change in one stream. Equal cursors stand for equal data, at whichever node. */
@@ -33,7 +35,18 @@ export interface StreamStartLine extends StreamCursor {
   readonly position: string;
 }
 
-export interface StreamBatchLine extends StreamCursor {
+/**
+ * Further fields of a batch in the format `changes`. With `first_batches` in the request, a connection begins such a stream with
+ * a batch without changes, in place of the database's name.
+ */
+export interface ChangesBatchFields {
+  /** The `Tercet-Position` that a request for these changes would have got. */
+  readonly session?: string | undefined;
+  /** Only in a connection's first batch: the replica's number of purges. */
+  readonly purges?: number | undefined;
+}
+
+export interface StreamBatchLine extends StreamCursor, ChangesBatchFields {
   /** From the position in the stream's former line on this connection. */
   readonly position: TextDelta;
   readonly changes: readonly unknown[];
@@ -42,8 +55,25 @@ export interface StreamBatchLine extends StreamCursor {
 export type NewsLine = StreamBatchLine | StreamStartLine | { readonly db_name: string };
 
 /** A batch line, completed from the lines before it. It has all changes after `from`. */
-export interface ChangeBatch<Change = unknown> extends StreamCursor {
+export interface ChangeBatch<Change = unknown> extends StreamCursor, ChangesBatchFields {
   readonly from: number;
   readonly position: string;
   readonly changes: readonly Change[];
+}
+
+/** The field `live` in the answer of `_find?live=true`. A live query applies batches to the result from there. */
+export interface LiveQueryStart {
+  /** The result includes all changes up to this sequence, and none after the number `through`. */
+  readonly seq: string;
+  readonly through: number;
+  /** The replica's number of purges, which `_changes?purges=true` tells too. */
+  readonly purges: number;
+  /** Absent unless the result is the first matching documents in this order, as the rows of `_changes` show them. */
+  readonly order?: QueryOrder | undefined;
+}
+
+export interface QueryOrder {
+  /** The paths of the index's fields. Ids decide between equal values. */
+  readonly fields: readonly (readonly string[])[];
+  readonly descending: boolean;
 }

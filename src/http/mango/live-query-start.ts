@@ -1,0 +1,22 @@
+/** The field `live` in the answer of `_find?live=true`, from which a client's live query follows the changes of its result. */
+
+import type { Database } from '../../database/database.ts';
+import { parseFieldPath } from '../../document/json/field-paths.ts';
+import type { QueryPlan } from '../../query/mango/planner.ts';
+import type { LiveQueryStart, QueryOrder } from '../../sync/core/change-batches.ts';
+import type { MangoFindRequest } from './find-request.ts';
+
+/** Call it before the query reads anything, and its result after the last row. */
+export function beginLiveQuery(database: Database, request: MangoFindRequest): (plan: QueryPlan) => LiveQueryStart {
+  const seq = database.currentSequence();
+  const purges = database.counters.purgeSequence;
+  return (plan) => ({ seq, purges, through: database.feed.visiblePosition().through, order: orderOf(request, plan) });
+}
+
+function orderOf(request: MangoFindRequest, plan: QueryPlan): QueryOrder | undefined {
+  const { bookmark, conflicts, fields, r, skip, update, wanted } = request;
+  const index = plan.kind === 'index' ? plan.index : undefined;
+  const isPlain = !bookmark && !conflicts && !fields && r === 1 && skip === 0 && update && !index?.filter;
+  if (!isPlain || plan.kind === 'nothing') return undefined;
+  return { fields: index?.fields.map(parseFieldPath) ?? [], descending: wanted.descending };
+}
