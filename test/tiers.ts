@@ -92,6 +92,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'test/conformance/sharing.',
     'test/conformance/switching-late.',
     'test/device/field-rules.',
+    'test/device/queries.',
     'test/device/roaming.',
     'test/device/sharing.',
     'test/device/validated-merges.',

@@ -316,7 +316,8 @@ export class DatabaseClient<Body extends object> {
   }
 
   /**
-   * Creates an index for queries that select or sort by these fields, unless it exists.
+   * Creates an index for queries that select or sort by these fields, unless it exists. A device builds it ahead of the first
+   * query, and keeps it in memory while the database is open.
    * @example await books.createIndex(['author', 'year']);
    */
   async createIndex(fields: readonly (Field<Body> | (string & {}))[], options: Call = {}): Promise<void> {

@@ -5,10 +5,11 @@ import { withdrawRefusedMerges } from './core/refused-merges.ts';
 import { retryRefusedEdit } from './core/retry-refused.ts';
 import { createDeviceAccountCalls } from './database/account-calls.ts';
 import { followDeviceChanges } from './database/changes.ts';
-import { compileDeviceQuery } from './database/compiled-query.ts';
 import { followDeviceConflicts, resolvingWriteOf } from './database/conflicts.ts';
 import { importPouchDbRevisions } from './database/foreign-revisions.ts';
 import type { LazyLoadedDeviceFunctions } from './database/open-device-database.ts';
+import { DeviceQuerySearch, searchDeviceIdRange } from './database/query-search.ts';
+import { createDeviceIndex } from './database/query-table.ts';
 import { DeviceSharingManager } from './database/sharing.ts';
 import { createAttachmentPrefetcher, downloadAttachmentContent } from './sync/attachment-downloads.ts';
 import { createBatchReceiver } from './sync/batch-receiver.ts';
@@ -24,7 +25,9 @@ export const lazyDeviceFunctions: LazyLoadedDeviceFunctions = {
   adopt: importPouchDbRevisions,
   changes: followDeviceChanges,
   conflicts: followDeviceConflicts,
-  query: compileDeviceQuery,
+  index: createDeviceIndex,
+  list: searchDeviceIdRange,
+  Search: DeviceQuerySearch,
   retry: retryRefusedEdit,
   settle: resolvingWriteOf,
   Sharing: DeviceSharingManager,

@@ -154,7 +154,7 @@ export function databaseNotFoundError(): TercetError {
 /** The same as `failure(code, …)`, for code that pages load: their bundles then do without the table. */
 export function badRequestError(
   reason: string,
-  code: 'bad_request' | 'bad_arg' | 'invalid_operator' = 'bad_request',
+  code: 'bad_request' | 'bad_arg' | 'invalid_operator' | 'invalid_selector' = 'bad_request',
 ): TercetError {
   return new TercetError(code, { status: 400, error: code, reason });
 }

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { compileRegex, regexInputLengthMax } from './regex.ts';
+import { compileCachingRegex, compileRegex, regexInputLengthMax } from './regex.ts';
 import { regexPatternLengthMax } from './regex-parser.ts';
 
 /** Patterns that both this parser and RegExp support, without those that make RegExp slow on short texts. */
@@ -52,6 +52,20 @@ describe('a regular expression', () => {
       }),
       { numRuns: 3_000 },
     );
+  });
+
+  it('matches the same texts when it remembers its steps', () => {
+    const unit = fc.constantFrom('a', 'b', 'A', '1', ' ', '\n', 'é', '\u{1f600}', '\ud83d');
+    const many = fc.array(fc.string({ unit, maxLength: 6 }), { minLength: 20, maxLength: 20 });
+    fc.assert(
+      fc.property(fc.constantFrom('', '(?i)', '(?m)', '(?s)'), patterns, many, (options, pattern, all) => {
+        expect(all.map(compileCachingRegex(options + pattern))).toEqual(all.map(compileRegex(options + pattern)));
+      }),
+      { numRuns: 1_000 },
+    );
+    // This pattern has more sets of states than the cache holds.
+    const numbers = Array.from({ length: 500 }, (_, n) => (n * 7_919).toString(2));
+    expect(numbers.map(compileCachingRegex('1.{13}0$'))).toEqual(numbers.map((text) => /1.{13}0$/.test(text)));
   });
 
   it.each([

@@ -61,6 +61,88 @@ export function compileRegex(pattern: string, work = { steps: 0 }): (text: strin
   return (text) => text.length <= regexInputLengthMax && search(program, text, () => true);
 }
 
+/**
+ * As {@link compileRegex}, for a device that searches all its documents with one pattern. It remembers where each character has led
+ * (a lazy DFA, as in RE2), so most characters cost one lookup. A node has many selectors at once, and cannot give each this memory.
+ */
+export function compileCachingRegex(pattern: string): (text: string) => boolean {
+  const program = programOf(parseRegex(pattern), { isBackwards: false, total: { weight: 0, tests: new Map() } });
+  // A look-around depends on the whole text.
+  if (program.instructions.some(({ kind }) => kind === 'look')) return compileRegex(pattern);
+  const automaton = new LazyAutomaton(program.instructions);
+  return (text) => text.length <= regexInputLengthMax && automaton.matches(text);
+}
+
+/** Each set of states that a pass has reached gets a number of one byte. 0 stands for a transition that is not known yet. */
+const [matchedSet, failedSet, firstSet, lastSet] = [1, 2, 3, 255];
+const rareTransitionsMax = 50_000;
+/** In place of a code point. */
+const endOfText = 0x110000;
+
+class LazyAutomaton {
+  readonly #instructions: readonly Instruction[];
+  /** By set and ASCII character. */
+  readonly #common = new Uint8Array((lastSet + 1) * 128);
+  readonly #rare = new Map<number, number>();
+  readonly #numbers = new Map<string, number>();
+  readonly #sets: (readonly number[])[] = [[], [], [], [0]];
+
+  constructor(instructions: readonly Instruction[]) {
+    this.#instructions = instructions;
+  }
+
+  matches(text: string): boolean {
+    const common = this.#common;
+    // `$` also holds before a line break that ends the text, so that one has no cached transition.
+    const end = text.length - Number(text.charCodeAt(text.length - 1) === 10);
+    let set = firstSet;
+    for (let index = 0; index < end; index++) {
+      const unit = text.charCodeAt(index);
+      const known = unit < 128 ? common[(set << 7) | unit]! : 0;
+      set = known || this.#transition(set, text, index);
+      if (set === matchedSet) return true;
+      if (unit >= 0xd800 && text.codePointAt(index)! > 0xffff) index++;
+    }
+    if (end < text.length) set = this.#follow(set, text, end);
+    return set === matchedSet || this.#transition(set, text, text.length) === matchedSet;
+  }
+
+  #transition(set: number, text: string, index: number): number {
+    const code = index < text.length ? text.codePointAt(index)! : endOfText;
+    const key = (code << 8) | set;
+    const known = this.#rare.get(key);
+    if (known) return known;
+    const count = this.#sets.length;
+    const next = this.#follow(set, text, index);
+    // The cache has begun anew, and `set` means nothing any more.
+    if (this.#sets.length < count) return next;
+    if (code < 128) this.#common[(set << 7) | code] = next;
+    else if (this.#rare.size < rareTransitionsMax) this.#rare.set(key, next);
+    return next;
+  }
+
+  #follow(set: number, text: string, index: number): number {
+    const instructions = this.#instructions;
+    const pass: Pass = { instructions, text, reached: new Int32Array(instructions.length).fill(-1), looks: [] };
+    const waiting = enterAll(pass, [...this.#sets[set]!], index);
+    if (pass.reached[instructions.length - 1] === index) return matchedSet;
+    const code = text.codePointAt(index);
+    if (code === undefined) return failedSet;
+    const states = advanceStates(instructions, waiting, code).sort((a, b) => a - b);
+    // Assertions ask for the kind of the character before them.
+    const name = `${code === 10 ? 'line' : isWord(code)} ${states}`;
+    if (this.#numbers.has(name)) return this.#numbers.get(name)!;
+    if (this.#sets.length > lastSet) {
+      this.#sets.length = firstSet + 1;
+      this.#common.fill(0);
+      this.#rare.clear();
+      this.#numbers.clear();
+    }
+    this.#numbers.set(name, this.#sets.length);
+    return this.#sets.push(states) - 1;
+  }
+}
+
 function programOf(root: RegexSyntaxNode, settings: Omit<Program, 'instructions'>): Program {
   const program: Program = { ...settings, instructions: [] };
   emit(program, root);

@@ -275,7 +275,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log/writes',
   ],
   'single-leader': ['database', 'services', 'peers', 'log/writes', 'log', 'cluster', 'single-leader/recovery'],
-  'device/core': ['document', 'sync/core'],
+  'device/core': ['document', 'query', 'query/mango', 'sync/core'],
   'device/text': ['document', 'client'],
   'device/ports': ['client', 'device/core'],
   'device/storage': ['document', 'client', 'device/core', 'device/ports'],
@@ -283,6 +283,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'device/database': [
     'document',
     'query',
+    'query/mango',
     'client',
     'device/core',
     'device/ports',

@@ -69,6 +69,8 @@ export class DeviceReplicaPageIndex {
   /** The entries of the latest deleted documents as they were before, for a save that brings one back. Only the memory has them. */
   readonly deleted = new Map<string, DeviceDocumentEntry>();
   last: DeviceStoragePage | undefined;
+  /** Hears of each changed entry at once. The indexes of queries set it. */
+  onChanged: ((id: string) => void) | undefined;
   readonly #pages = new Map<number, PageContents>();
   readonly #pageById = new Map<string, PageContents>();
 
@@ -102,6 +104,7 @@ export class DeviceReplicaPageIndex {
       if (deleted.size > deletedMax) deleted.delete(deleted.keys().next().value!);
       changed.push(id);
       this.entries.set(id, entry);
+      this.onChanged?.(id);
       if (hasUnsentOrRefusedEdits(entry) || entry.isStale || entry.sides > 1) this.pending.set(id, entry);
       else this.pending.delete(id);
     }

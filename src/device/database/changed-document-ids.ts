@@ -30,7 +30,7 @@ export async function* watchChangedDocumentIds<Body>(
         continue;
       }
       const { pages } = await database.loaded();
-      const ids = changed ?? [...pages.entries.keys()];
+      const ids = changed ?? pages.entries.keys();
       changed = new Set();
       yield [pages, ids];
     }

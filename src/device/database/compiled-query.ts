@@ -3,21 +3,33 @@
 import { invalidCallError } from '../../client/client-errors.ts';
 import type { Query } from '../../client/client-types.ts';
 import { checkSelectorIsJson } from '../../client/json-checks.ts';
-import { parseFieldPath, valueAtFieldPath } from '../../document/json/field-paths.ts';
-import { isJsonObject } from '../../document/json/json-values.ts';
-import { compareCodeUnits } from '../../query/code-units.ts';
-import { compareCollated } from '../../query/collation.ts';
+import { parseFieldPath } from '../../document/json/field-paths.ts';
+import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { compileSelectorCondition, type DocumentMatcher } from '../../query/conditions.ts';
-import { compileRegex } from '../../query/regex.ts';
+import { fieldsReadBySelector, normalizeSelector } from '../../query/mango/normal-selector.ts';
+import { compileCachingRegex } from '../../query/regex.ts';
+import {
+  compareWithDeviceSortKey,
+  type DeviceQueryPlan,
+  type DeviceSortField,
+  deviceIndexFieldsOf,
+  deviceSortFieldsOf,
+  hasDeviceSortFields,
+  planDeviceQuery,
+} from '../core/query-plan.ts';
 import { rethrowAsRequestError } from './input-checks.ts';
-
-/** The values by which a document is sorted. The last one is its id. */
-export type QuerySortKey = readonly unknown[];
+import { allFieldNames } from './query-table.ts';
 
 export interface CompiledDeviceQuery {
-  compare(a: QuerySortKey, b: QuerySortKey): number;
-  /** Undefined for a document outside the result. As in an index, that includes one without a field to sort by. */
-  keyOf(document: { readonly _id: string }): QuerySortKey | undefined;
+  /** The top-level fields that the query reads. */
+  readonly names: readonly string[];
+  readonly order: readonly DeviceSortField[];
+  readonly plan: DeviceQueryPlan;
+  /** For a seek in an index, which has the fields of the order up to the id. False for the document of the bookmark itself. */
+  isOnEarlierPage(document: JsonObject): boolean;
+  /** As in an index, the result has no document that lacks a field of the order. */
+  matches(document: JsonObject): boolean;
 }
 
 export function compileDeviceSelector(selector: object = {}): DocumentMatcher {
@@ -26,32 +38,42 @@ export function compileDeviceSelector(selector: object = {}): DocumentMatcher {
   // As on the way to a node, dates become texts and undefined fields vanish.
   const text = JSON.stringify(selector);
   return rethrowAsRequestError(() =>
-    compileSelectorCondition(JSON.parse(text), { path: [], negated: false, compileRegex }),
+    compileSelectorCondition(JSON.parse(text), { path: [], negated: false, compileRegex: compileCachingRegex }),
   );
 }
 
-export function compileDeviceQuery<Body>(query: Query<Body>, ofView?: object): CompiledDeviceQuery {
+export function compileDeviceQuery<Body>({ after, selector, sort }: Query<Body>, ofView?: object): CompiledDeviceQuery {
   const isInView = compileDeviceSelector(ofView);
-  const matches = compileDeviceSelector(query.selector);
-  const { compare, keyOf } = rethrowAsRequestError(() => compileOrder(query));
-  return { compare, keyOf: (document) => (isInView(document) && matches(document) ? keyOf(document) : undefined) };
+  const isSelected = compileDeviceSelector(selector);
+  const order = rethrowAsRequestError(() => deviceSortFieldsOf(sort ?? []));
+  const bookmark: readonly unknown[] | undefined = after ? JSON.parse(after) : undefined;
+  const upToId = order.slice(0, deviceIndexFieldsOf(order).length);
+  const normal = normalFormOf(selector);
+  return {
+    names: [...namesOf(normal), ...namesOf(normalFormOf(ofView)), ...order.map(({ path }) => path[0]!)],
+    order,
+    // A replica has few documents outside its views, so their selectors only filter.
+    plan: planDeviceQuery(normal ?? {}, order),
+    isOnEarlierPage: (document) => Boolean(bookmark && compareWithDeviceSortKey(upToId, document, bookmark) < 0),
+    matches: (document) =>
+      isSelected(document) &&
+      isInView(document) &&
+      hasDeviceSortFields(order, document) &&
+      !(bookmark && compareWithDeviceSortKey(order, document, bookmark) <= 0),
+  };
 }
 
-function compileOrder<Body>({ after, sort = [] }: Query<Body>): CompiledDeviceQuery {
-  const named = sort.flatMap((field): [string, unknown][] =>
-    typeof field === 'string' ? [[field, 'asc']] : Object.entries(field),
-  );
-  const fields = [...named, ['_id', named.at(-1)?.[1]] as const].map(([name, direction]) => ({
-    path: parseFieldPath(name),
-    sign: direction === 'desc' ? -1 : 1,
-    order: (name === '_id' ? compareCodeUnits : compareCollated) as typeof compareCollated,
-  }));
-  const compare = (a: QuerySortKey, b: QuerySortKey) =>
-    fields.reduce((found, { order, sign }, at) => found || sign * order(a[at], b[at]), 0);
-  const last: QuerySortKey | undefined = after ? JSON.parse(after) : undefined;
-  function keyOf(document: unknown): QuerySortKey | undefined {
-    const key = fields.map(({ path }) => valueAtFieldPath(document, path));
-    return key.includes(undefined) || (last && compare(key, last) <= 0) ? undefined : key;
+/** Undefined if there is none: an operator tests the whole document, or a name ends with a backslash, which would escape a dot. */
+function normalFormOf(selector: object = {}): JsonObject | undefined {
+  const text = JSON.stringify(selector);
+  try {
+    return text.includes('\\\\":') ? undefined : normalizeSelector(JSON.parse(text));
+  } catch (error) {
+    if (error instanceof TercetError) return undefined;
+    throw error;
   }
-  return { compare, keyOf };
+}
+
+function namesOf(normal: JsonObject | undefined): readonly string[] {
+  return normal ? fieldsReadBySelector(normal).map((name) => parseFieldPath(name)[0]!) : [allFieldNames];
 }

@@ -133,10 +133,11 @@ export function createDeviceDocumentCalls<Body extends object>(
     async *changes(options = {}) {
       yield* (await database.onDemand()).changes(database, options as ChangesOptions, selector);
     },
-    // Every query runs in memory, so an index has nothing to add.
-    createIndex: async (_, options) => {
+    async createIndex(fields, options) {
       database.checkUsable();
       checkDeviceCallOptions(options);
+      // An index only saves time, so a page that cannot load the code goes on.
+      await database.onDemand().then((code) => code.index(database, fields), database.link.replica.options.onFault);
     },
     transact: () => Promise.reject(unsupportedOnDeviceError('transact')),
     setAccess: () => Promise.reject(unsupportedOnDeviceError('setAccess')),

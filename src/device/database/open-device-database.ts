@@ -22,13 +22,14 @@ import { notSignedInFailure, type SyncLoopStatus, startSyncLoop } from '../sync/
 import type { BrowserTabCoordinator } from '../sync/tab-coordinator.ts';
 import type { createDeviceAccountCalls } from './account-calls.ts';
 import type { followDeviceChanges } from './changes.ts';
-import type { compileDeviceQuery } from './compiled-query.ts';
 import type { followDeviceConflicts, resolvingWriteOf } from './conflicts.ts';
 import { type DeviceDatabaseView, optionTextOf } from './database-views.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 import type { importPouchDbRevisions } from './foreign-revisions.ts';
 import { validateAndSerializeDocument } from './input-checks.ts';
 import { claimAnonymousDatabase, createPendingDatabaseOnServer, databaseNameAfterSignIn } from './pending-databases.ts';
+import type { DeviceQuerySearch, searchDeviceIdRange } from './query-search.ts';
+import type { createDeviceIndex } from './query-table.ts';
 import type { DeviceSharingManager } from './sharing.ts';
 
 /** The parts that all databases of a device share. */
@@ -49,7 +50,9 @@ export interface LazyLoadedDeviceFunctions extends LazyLoadedSyncFunctions {
   readonly adopt: typeof importPouchDbRevisions;
   readonly changes: typeof followDeviceChanges;
   readonly conflicts: typeof followDeviceConflicts;
-  readonly query: typeof compileDeviceQuery;
+  readonly index: typeof createDeviceIndex;
+  readonly list: typeof searchDeviceIdRange;
+  readonly Search: typeof DeviceQuerySearch;
   readonly retry: typeof retryRefusedEdit;
   readonly settle: typeof resolvingWriteOf;
   readonly Sharing: typeof DeviceSharingManager;
@@ -80,6 +83,8 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   name!: string;
   link!: DeviceSyncContext;
   isClosed = false;
+  /** The result of `onDemand`, for calls that do not wait for it. */
+  loadedCode: LazyLoadedDeviceFunctions | undefined;
   readonly #components: DeviceComponents;
   readonly #options: Pick<DatabaseOptions<Body>, (typeof replicaOptionNames)[number]> = {};
   /** The JSON of the selectors that this tab and others have asked for. An empty text stands for all documents. */
@@ -93,7 +98,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
   constructor(components: DeviceComponents, name: string) {
     super();
     this.#components = components;
-    this.onDemand = components.onDemand;
+    this.onDemand = async () => (this.loadedCode = await components.onDemand());
     this.sharing = components.sharing;
     this.givenName = name;
   }
@@ -219,7 +224,14 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     };
   }
 
+  /** A document for the program. */
   documentOf(id: string, version: SyncedRevision): Doc<Body> {
+    const document = this.parseDocument(id, version);
+    this.reads.set(document, version);
+    return document;
+  }
+
+  parseDocument(id: string, version: SyncedRevision): Doc<Body> {
     const { attachments, body, rev } = version;
     const document = { _id: id, _rev: rev, ...JSON.parse(body) };
     if (attachments?.length)
@@ -229,9 +241,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
           { content_type: contentType, digest, length, stub: true },
         ]),
       );
-    const shown = this.#options.upgrade?.(document) ?? document;
-    this.reads.set(shown, version);
-    return shown;
+    return this.#options.upgrade?.(document) ?? document;
   }
 
   /** As {@link documentOf}, for an edit that may be a deletion. */

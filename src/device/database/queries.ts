@@ -1,31 +1,35 @@
 /**
- * Runs an app's `all`, `find` and `live` queries over the in-memory documents of the browser's offline replica.
- * `ofView` is the selector with which the app has opened the database.
+ * Answers an app's `all`, `find` and `live` on the browser's offline replica. query-search.ts finds the rows, and this file makes
+ * documents of them. `ofView` is the selector with which the app has opened the database.
  */
 
 import type { Call, Doc, Found, ListOptions, Query } from '../../client/client-types.ts';
 import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from '../../client/options.ts';
-import { abortableSleep } from '../../client/waiting.ts';
 import { compareCodeUnits } from '../../query/code-units.ts';
-import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
+import type { DeviceReplicaPageIndex } from '../core/pages.ts';
 import { watchChangedDocumentIds } from './changed-document-ids.ts';
-import type { CompiledDeviceQuery, QuerySortKey } from './compiled-query.ts';
 import type { OpenedDeviceDatabase } from './open-device-database.ts';
+import { mapInPageTimeSlices } from './page-time-slices.ts';
+import type { DeviceQueryRow } from './query-table.ts';
 
-interface Row<Body> {
-  readonly key: QuerySortKey;
-  readonly document: Doc<Body>;
+type Row = Pick<DeviceQueryRow, 'id' | 'version'>;
+
+interface Search {
+  rows(pages: DeviceReplicaPageIndex, ids: Iterable<string>): Promise<readonly Row[]> | readonly Row[];
+  keyOf(row: Row): readonly unknown[];
 }
 
-/** A query for all documents needs none of the code that comes on demand. */
-const byId: CompiledDeviceQuery = {
-  compare: ([a], [b]) => compareCodeUnits(a as string, b as string),
-  keyOf: ({ _id }) => [_id],
-};
-
 const pageSize = 200;
-/** A long search lets the page draw after this time. */
-const sliceMs = 12;
+
+/** All documents by id. A page can show them while the code of the searches is on its way, or out of reach. */
+const scanById: Search = {
+  rows: ({ entries }) =>
+    [...entries.values()]
+      .filter(({ sides }) => sides > 0)
+      .map(({ id, versions }) => ({ id, version: versions[0]! }))
+      .sort((a, b) => compareCodeUnits(a.id, b.id)),
+  keyOf: ({ id }) => [id],
+};
 
 export async function* listDeviceDocuments<Body>(
   database: OpenedDeviceDatabase<Body>,
@@ -35,20 +39,17 @@ export async function* listDeviceDocuments<Body>(
   checkCallOptions(options, listCallOptionNames);
   const { descending, endKey, inclusiveEnd = true, limit, skip, startKey } = options;
   const compare = (a: string, b: string) => (descending ? -1 : 1) * compareCodeUnits(a, b);
-  const view = ofView && (await database.onDemand()).query({}, ofView);
-  const entries = [...(await database.loaded()).pages.entries.values()].filter(
-    ({ id, sides, versions }) =>
-      sides > 0 &&
-      compare(id, startKey ?? id) >= 0 &&
-      (endKey === undefined || compare(id, endKey) < Number(inclusiveEnd)) &&
-      (!view || view.keyOf(database.documentOf(id, versions[0]!))),
+  if (ofView) await database.onDemand();
+  const { pages } = await database.loaded();
+  const code = loadedCodeOf(database, pages);
+  const rows = await (code?.list(database, options, ofView) ?? scanById).rows(pages, []);
+  const listed = (descending && !code ? rows.toReversed() : rows).filter(
+    ({ id }) =>
+      compare(id, startKey ?? id) >= 0 && (endKey === undefined || compare(id, endKey) < Number(inclusiveEnd)),
   );
-  for (const { id, versions } of entries
-    .sort((a, b) => compare(a.id, b.id))
-    .slice(skip)
-    .slice(0, limit)) {
+  for (const row of listed.slice(skip).slice(0, limit)) {
     options.signal?.throwIfAborted();
-    yield database.sideReads.noteWhole(database.documentOf(id, versions[0]!));
+    yield documentOf(database, row);
   }
 }
 
@@ -58,18 +59,23 @@ export function findDeviceDocuments<Body>(
   call: Call,
   ofView: object | undefined,
 ): Found<Body> {
-  async function first(limit: number | undefined): Promise<readonly Row<Body>[]> {
-    for await (const rows of matchingRows(database, query, call, ofView)) return rows.slice(0, limit);
+  async function first(limit: number | undefined) {
+    for await (const [rows, search] of matchingRows(database, query, limit, call, ofView)) {
+      const last = rows[limit! - 1];
+      return {
+        documents: await mapInPageTimeSlices(rows.slice(0, limit), (row) => documentOf(database, row)),
+        next: JSON.stringify(last && search.keyOf(last)),
+      };
+    }
     throw call.signal?.reason ?? new Error('The device is closed.');
   }
   return {
     async *[Symbol.asyncIterator]() {
-      for (const { document } of await first(query.limit)) yield document;
+      yield* (await first(query.limit)).documents;
     },
-    async page() {
+    page() {
       const { limit = pageSize } = query;
-      const rows = await first(limit);
-      return { documents: rows.map(({ document }) => document), next: JSON.stringify(rows[limit - 1]?.key) };
+      return first(limit);
     },
   };
 }
@@ -80,70 +86,54 @@ export async function* followDeviceQuery<Body>(
   call: Call,
   ofView: object | undefined,
 ): AsyncIterable<readonly Doc<Body>[]> {
-  let previous: readonly Doc<Body>[] | undefined;
-  for await (const rows of matchingRows(database, query, call, ofView)) {
-    const documents = rows.slice(0, query.limit).map(({ document }) => document);
-    if (previous?.length === documents.length && previous.every((each, at) => each === documents[at])) continue;
-    previous = documents;
-    yield documents;
+  type Shown = readonly [rev: string, document: Doc<Body>, id: string];
+  // The program may change its documents and its array, so the comparisons use neither.
+  let byId = new Map<string, Shown>();
+  let previous: readonly Shown[] | undefined;
+  let previousRows: unknown;
+  let upgrade: unknown;
+  const show = (row: Row): Shown => {
+    const { id, version } = row;
+    if (byId.get(id)?.[0] !== version.rev) byId.set(id, [version.rev, documentOf(database, row), id]);
+    return byId.get(id)!;
+  };
+  for await (const [rows] of matchingRows(database, query, query.limit, call, ofView)) {
+    if (rows === previousRows) continue;
+    previousRows = rows;
+    if (upgrade !== database.link.upgrade) byId.clear();
+    ({ upgrade } = database.link);
+    const shown = await mapInPageTimeSlices(rows.slice(0, query.limit), show);
+    if (byId.size > 2 * shown.length) byId = new Map(shown.map((each) => [each[2], each]));
+    if (previous?.length === shown.length && previous.every((each, at) => each === shown[at])) continue;
+    previous = shown;
+    yield shown.map(([, document]) => document);
   }
 }
 
-/** All rows in their order, again after each change. Only changed documents are parsed and compared again. */
+/** The rows in their order, at least up to the limit, and again after each change. */
 async function* matchingRows<Body>(
   database: OpenedDeviceDatabase<Body>,
   query: Query<Body>,
+  limit: number | undefined,
   call: Call,
   ofView: object | undefined,
-): AsyncIterable<readonly Row<Body>[]> {
+): AsyncIterable<readonly [readonly Row[], Search]> {
   refuseMisplacedOptions(query, 'selector sort limit after');
-  const isPlain = !ofView && query.selector === undefined && !query.sort && !query.after;
-  const { compare, keyOf } = isPlain ? byId : (await database.onDemand()).query(query, ofView);
-  const present = new Map<string, Row<Body>>();
-  const outdated = new Set<Row<Body>>();
-  const added: Row<Body>[] = [];
-  let rows: readonly Row<Body>[] = [];
-  const sortIn = () => {
-    if (outdated.size > 0) rows = rows.filter((row) => !outdated.has(row));
-    if (added.length > 0) rows = withRows(rows, added.splice(0), (a, b) => compare(a.key, b.key));
-    outdated.clear();
-  };
+  if (ofView || query.selector !== undefined || query.sort || query.after) await database.onDemand();
+  let search = scanById;
   for await (const [pages, ids] of watchChangedDocumentIds(database, call)) {
-    let sliceEnd = performance.now() + sliceMs;
-    for (const id of ids) {
-      const [winner] = deviceEntryLiveLeaves(pages.entry(id));
-      const former = present.get(id);
-      if (former?.document._rev === winner?.rev) continue;
-      if (former && present.delete(id)) outdated.add(former);
-      const document = winner && database.documentOf(id, winner);
-      const key = document && keyOf(document);
-      if (key) {
-        added.push({ key, document: database.sideReads.noteWhole(document) });
-        present.set(id, added.at(-1)!);
-      }
-      if (performance.now() < sliceEnd) continue;
-      sortIn();
-      await abortableSleep(0);
-      sliceEnd = performance.now() + sliceMs;
-    }
-    sortIn();
-    yield rows;
+    const code = search === scanById && loadedCodeOf(database, pages);
+    if (code) search = new code.Search(database, { ...query, limit: limit! }, ofView);
+    yield [await search.rows(pages, ids), search];
   }
 }
 
-/** Finds the position of each new row by binary search, because comparing texts is slow. */
-function withRows<Item>(sorted: readonly Item[], added: Item[], compare: (a: Item, b: Item) => number): Item[] {
-  const all: Item[] = [];
-  let copied = 0;
-  for (const item of added.sort(compare)) {
-    let low = copied;
-    for (let high = sorted.length; low < high; ) {
-      const middle = (low + high) >>> 1;
-      if (compare(sorted[middle]!, item) < 0) low = middle + 1;
-      else high = middle;
-    }
-    while (copied < low) all.push(sorted[copied++]!);
-    all.push(item);
-  }
-  return all.concat(sorted.slice(copied));
+/** Asks for the code if a scan is slow, and does not wait for it. */
+function loadedCodeOf<Body>(database: OpenedDeviceDatabase<Body>, { entries }: DeviceReplicaPageIndex) {
+  if (!database.loadedCode && entries.size > 1_000) database.onDemand().catch(database.link.replica.options.onFault);
+  return database.loadedCode;
+}
+
+function documentOf<Body>(database: OpenedDeviceDatabase<Body>, { id, version }: Row): Doc<Body> {
+  return database.sideReads.noteWhole(database.documentOf(id, version));
 }

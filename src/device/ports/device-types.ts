@@ -205,8 +205,8 @@ export interface ForeignRevision {
 }
 
 /**
- * The client's database, on this device. `live` has no limit of 1,000 and keeps the objects of unchanged documents, `sort` needs no
- * index, and design documents are left out. Listeners are called when `sync` changes.
+ * The client's database, on this device. `live` has no limit of 1,000 and keeps the objects of unchanged documents, and design documents
+ * are left out. A query makes the index that it needs, in memory. Listeners are called when `sync` changes.
  */
 export interface DeviceDatabase<Body extends object> extends ClientCallsOnDevice<Body>, Watched {
   /** The status of this database's sync. */

@@ -4,6 +4,7 @@ import { readAttachmentDownload } from '../../client/attachment-transfers.ts';
 import { RequestError, undefinedIfNotFound } from '../../client/client-errors.ts';
 import type { Transfer } from '../../client/client-types.ts';
 import { attachmentUrlPath } from '../../client/url-paths.ts';
+import { onAbort } from '../../client/waiting.ts';
 import type { AttachmentStub } from '../../document/document.ts';
 import { deviceEntryLiveLeaves } from '../core/document-entry.ts';
 import { attachmentCacheBytesMax, sha256OfBlob } from '../storage/attachment-store.ts';
@@ -40,16 +41,26 @@ export async function downloadAttachmentContent(
 /** A function that fetches the attachments of all documents that have changed since its last call, as far as they fit. */
 export function createAttachmentPrefetcher(link: DeviceSyncContext): () => Promise<void> {
   const seen = new Set<string>();
-  let [bytes, through] = [0, 0];
+  const { replica, signal } = link;
+  const changed = new Set(replica.pages.entries.keys());
+  onAbort(
+    signal,
+    replica.subscribe((ids) => {
+      for (const id of ids) changed.add(id);
+    }),
+  );
+  let bytes = 0;
   return async () => {
-    const { entries, facts } = link.replica.pages;
-    for (const entry of facts.sequence === through ? [] : entries.values())
-      for (const stub of deviceEntryLiveLeaves(entry)[0]?.attachments ?? []) {
+    for (const id of changed) {
+      const entry = replica.pages.entries.get(id);
+      for (const stub of (entry && deviceEntryLiveLeaves(entry)[0]?.attachments) ?? []) {
         if (seen.has(stub.blob) || bytes + stub.length > attachmentCacheBytesMax) continue;
-        await undefinedIfNotFound(loadAttachmentContent(link, entry.id, stub));
+        await undefinedIfNotFound(loadAttachmentContent(link, id, stub));
         seen.add(stub.blob);
         bytes += stub.length;
       }
-    through = facts.sequence;
+      // After a failure, or a change during the download, the document is looked at again.
+      if (entry === replica.pages.entries.get(id)) changed.delete(id);
+    }
   };
 }

@@ -13,6 +13,8 @@ import type { createMissingDatabase } from './missing-database.ts';
 export interface DeviceSyncContext extends Pick<DatabaseOptions<unknown>, 'attachments' | 'create' | 'selector'> {
   /** The JSON of the selectors of which `selector` is the union. */
   readonly selectors: readonly string[];
+  /** The option. Queries only ask whether it has changed. */
+  readonly upgrade?: unknown;
   readonly replica: DeviceReplica;
   readonly nodes: DeviceHttpClient;
   /** The database's part of a URL. */

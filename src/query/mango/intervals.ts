@@ -25,8 +25,6 @@ export interface FieldValueInterval {
 /** In order, without overlaps. Empty: no value fits. */
 export type FieldValueIntervals = readonly FieldValueInterval[];
 
-/** Sorts after every string with the same beginning. */
-const last: Readonly<Record<CollationMode, string>> = { collated: '\uffff', code_units: '\u{10ffff}' };
 const firstArray: readonly unknown[] = [];
 const firstObject: JsonObject = {};
 const everything: FieldValueIntervals = [{ low: null, high: undefined }];
@@ -130,7 +128,10 @@ function comparison(operator: string, argument: unknown): FieldValueInterval {
 /** Characters beyond ASCII may combine with the next one and then sort elsewhere. */
 function prefixInterval(prefix: string, order: CollationMode): FieldValueInterval {
   const [start] = asciiStart.exec(prefix) as unknown as readonly [string];
-  return start === '' ? texts : { low: start, high: start + last[order] };
+  if (start === '') return texts;
+  // The collation has a last character. Ids have none that is last both by code units and by the bytes of the store.
+  const next = start.slice(0, -1) + String.fromCharCode(start.charCodeAt(start.length - 1) + 1);
+  return { low: start, high: order === 'collated' ? `${start}\uffff` : next };
 }
 
 function includedIn(list: readonly unknown[], order: CollationMode): FieldValueIntervals {
