@@ -1,5 +1,7 @@
-/** Planted bugs of devices; see ../canaries.ts. Each replaces one function of src/device/core, or the nodes' judgement of visits. */
+/** Planted bugs of devices; see ../canaries.ts. Each replaces one part of src/device/core, or the nodes' judgement of visits. */
 
+import { BatchApplier } from '../../src/device/core/batch-changes.ts';
+import { stepBatchSchedule } from '../../src/device/core/batch-schedule.ts';
 import type { DeviceDocumentEntry } from '../../src/device/core/document-entry.ts';
 import { replicaChangeFromPull } from '../../src/device/core/pulled-batch.ts';
 import {
@@ -17,6 +19,8 @@ export const productionCore = {
   freezeDraftRevisions,
   stepSyncSchedule,
   applyPushAcknowledgement,
+  stepBatchSchedule,
+  BatchApplier,
 };
 
 export type DeviceCore = typeof productionCore;
@@ -64,7 +68,7 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
   'later-edit-taken': {
     explanation: "a node's answer also counts for edits that were made after the offer",
     checker: 'words',
-    seedFirst: 2,
+    seedFirst: 4,
     canary: { applyPushAcknowledgement: (entry) => applyPushAcknowledgement(entry, buildDocumentPushOffer(entry)) },
   },
   'lost-version-dropped': {
@@ -85,7 +89,7 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
   'restore-unnoticed': {
     explanation: 'a device goes on showing versions that its node has lost',
     checker: 'equality',
-    seedFirst: 43,
+    seedFirst: 45,
     canary: {
       replicaChangeFromPull: (pages, pulled, writing) =>
         replicaChangeFromPull(pages, { ...pulled, rewound: false }, writing),
@@ -94,7 +98,7 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
   'lag-unnoticed': {
     explanation: 'a device says `synced` at a node that has not yet got what it saw at another one',
     checker: 'synced',
-    seedFirst: 2,
+    seedFirst: 5,
     canary: {
       decideDeviceSync(trail, found, nowMs) {
         const isOverdue = trail.visits.some(({ ms }, at) => found[at] !== 'here' && ms < nowMs - 10_000);
@@ -116,5 +120,49 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
     checker: 'own-conflict',
     seedFirst: 4,
     canary: { freezeDraftRevisions: (entry) => entry },
+  },
+  'gap-unnoticed': {
+    explanation: 'a device stores a batch although it has missed the one before',
+    checker: 'batch',
+    seedFirst: 14,
+    canary: {
+      stepBatchSchedule: (schedule, event) =>
+        stepBatchSchedule(
+          schedule,
+          event.kind === 'arrived' ? { ...event, batch: { ...event.batch, from: 0 } } : event,
+        ),
+    },
+  },
+  'batch-dropped-in-pull': {
+    explanation: 'a device forgets the batches that arrive during a pull',
+    checker: 'in-step',
+    seedFirst: 6,
+    canary: {
+      stepBatchSchedule: (schedule, event) =>
+        stepBatchSchedule(event.kind === 'pulled' ? { ...schedule, held: [] } : schedule, event),
+    },
+  },
+  'older-batch-covers-edit': {
+    explanation: 'a batch counts as proof of edits that the node took after it',
+    checker: 'batch',
+    seedFirst: 2,
+    canary: {
+      BatchApplier: class extends BatchApplier {
+        override changeFrom(...all: Parameters<BatchApplier['changeFrom']>) {
+          const change = super.changeFrom(...all);
+          return change && { ...change, facts: { ...change.facts, takenFrom: undefined } };
+        }
+      },
+    },
+  },
+  'older-batch-doubted': {
+    explanation: 'a device pulls when a batch lacks an edit that was acknowledged before it arrived',
+    checker: 'in-step',
+    seedFirst: 6,
+    canary: {
+      BatchApplier: class extends BatchApplier {
+        override written() {}
+      },
+    },
   },
 };

@@ -1,7 +1,9 @@
-/** A node as phones see it. It joins, copies and settles as a simulated region does, and answers like `_sync`. */
+/** A node as phones see it. It joins, copies and settles as a simulated region does, and answers like `_sync` and `_news`. */
 
+import { portableDigest128 } from '../../src/client/sha256.ts';
 import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
 import { PeerFeedSequenceMapper } from '../../src/database/feed/peer-feed-positions.ts';
+import type { DocumentDeltaBatch } from '../../src/device/core/batch-schedule.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
 import type { PulledDocumentBatch } from '../../src/device/core/pulled-batch.ts';
 import type { DocumentPushOffer } from '../../src/device/core/push-offers.ts';
@@ -18,6 +20,7 @@ import type {
   DeviceReplicaVisitHistory,
   SessionDataReachability,
 } from '../../src/sync/core/device-visits.ts';
+import { encodeDocumentDelta } from '../../src/sync/core/document-delta.ts';
 import {
   buildSyncedDocument,
   removedSyncedDocument,
@@ -71,6 +74,7 @@ export class SyncNode {
   isCutOff = false;
   #chapters: readonly FeedChapter[] = [{ name: '0', after: 0 }];
   #otherFeeds = new PeerFeedSequenceMapper();
+  #broadcast = emptyContent;
   readonly #cluster: SyncCluster;
 
   constructor(name: string, cluster: SyncCluster) {
@@ -84,7 +88,7 @@ export class SyncNode {
 
   restore({ chapters, content }: Directory): void {
     this.restores += 1;
-    this.content = content;
+    this.content = this.#broadcast = content;
     this.#chapters = appendFeedChapter(chapters, { name: String(this.restores), after: content.sequence });
     this.#otherFeeds = new PeerFeedSequenceMapper();
   }
@@ -125,7 +129,24 @@ export class SyncNode {
       ],
       position: JSON.stringify(next),
       end: pending > 0 ? 'more' : 'all',
+      cursor: pending === 0 && trail.visits.length === 0 ? { stream: this.#stream(), to: end.place } : undefined,
     };
+  }
+
+  /** The changes since the last batch, if there are any. */
+  nextBatch(): DocumentDeltaBatch | undefined {
+    const [former, { documents, sequence: to }] = [this.#broadcast, this.content];
+    if (former.sequence === to) return undefined;
+    this.#broadcast = this.content;
+    const end = this.#positionAt();
+    const position: PhonePosition = {
+      since: [end, ...this.#otherFeeds.seenAt(to)],
+      trail: { visits: [{ feed: end.incarnation, place: to, chapter: end.chapter, ms: this.#cluster.nowMs() }] },
+    };
+    const changes = changesSince(this.content, former.sequence, documents.size).rows.map(({ id }) =>
+      encodeDocumentDelta(this.read(id), this.read(id, undefined, former), portableDigest128),
+    );
+    return { stream: this.#stream(), from: former.sequence, to, position: JSON.stringify(position), changes };
   }
 
   /** A leaderless write also reaches some other replicas, which learn nothing of this node's feed by it. */
@@ -146,8 +167,8 @@ export class SyncNode {
         this.#otherFeeds.record(this.content.sequence, position);
   }
 
-  read(id: string, generations?: number): SyncedDocument {
-    const document = this.content.documents.get(id);
+  read(id: string, generations?: number, content = this.content): SyncedDocument {
+    const document = content.documents.get(id);
     const versionOf = (rev: RevisionId) => {
       const held = document?.bodies.get(rev);
       return held && { rev, body: decodeUtf8(held.body) };
@@ -157,6 +178,10 @@ export class SyncNode {
 
   #positionAt(place = this.content.sequence): FeedPosition {
     return { incarnation: `${this.name}.${this.instance}`, place, chapter: feedChapterAt(this.#chapters, place) };
+  }
+
+  #stream(): string {
+    return `${this.name}.${this.instance}.${this.restores}`;
   }
 
   #inTouch(): readonly SyncNode[] {

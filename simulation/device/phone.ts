@@ -1,14 +1,19 @@
 /** A phone: the cores of src/device, with a simulated line and storage in place of the drivers that need a browser. */
 
 import { portableDigest128 } from '../../src/client/sha256.ts';
-import { awaitsAnswerById, type DeviceWriteContext, hasUnsentRevisions } from '../../src/device/core/document-entry.ts';
+import {
+  awaitsAnswerById,
+  type DeviceEntryChange,
+  type DeviceWriteContext,
+  hasUnsentRevisions,
+} from '../../src/device/core/document-entry.ts';
 import { createFieldMerger } from '../../src/device/core/field-merger.ts';
 import {
   type DeviceReplicaChange,
   DeviceReplicaPageIndex,
   type DeviceStoragePage,
 } from '../../src/device/core/pages.ts';
-import { syncMetadataAfterPush } from '../../src/device/core/pulled-batch.ts';
+import { replicaChangeFromPush } from '../../src/device/core/pulled-batch.ts';
 import { applyPushRefusal } from '../../src/device/core/push-offers.ts';
 import { RecentlyAcknowledgedPushes } from '../../src/device/core/push-receipts.ts';
 import { initialSyncSchedule, type SyncScheduleEvent, syncFailureOf } from '../../src/device/core/sync-schedule.ts';
@@ -16,10 +21,11 @@ import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { DeviceCore } from './canaries.ts';
 import type { SyncNode } from './node.ts';
+import { SimulatedBatchReceiver } from './receiver.ts';
 
 const refusal = { error: 'forbidden', reason: 'This person only reads.' };
 
-/** A node as it was at one of its answers. */
+/** A node as it was at one of its answers or batches. */
 export interface ObservedNodeState extends Pick<SyncNode, 'content' | 'restores'> {
   readonly node: SyncNode;
 }
@@ -33,8 +39,12 @@ export class SyncingPhone {
   isFull = false;
   mayWrite = true;
   requests = 0;
-  /** Is called at each moment at which the phone says `synced`, with the last pull. */
+  /** Only those that have come to their end. */
+  pulls = 0;
+  receiver!: SimulatedBatchReceiver;
+  /** Is called at each moment at which the phone says `synced`, with the last pull or batch. */
   onSynced: (heard: ObservedNodeState) => void = () => {};
+  onBatchStored: (heard: ObservedNodeState) => void = () => {};
   readonly #world: SimulatedWorld;
   readonly #nodes: readonly SyncNode[];
   readonly #core: DeviceCore;
@@ -77,6 +87,7 @@ export class SyncingPhone {
     if (this.#random.chance(0.5)) this.#stored = this.#durable;
     this.pages = new DeviceReplicaPageIndex();
     for (const page of this.#stored) this.pages.apply(page);
+    this.receiver = new SimulatedBatchReceiver(this, this.#world, this.#core, this.#random);
     this.#pace = initialSyncSchedule;
     this.#receipts = new RecentlyAcknowledgedPushes();
     this.#isResumed = true;
@@ -107,11 +118,20 @@ export class SyncingPhone {
     const { added, removed } = this.pages.plan(change, 'first');
     this.#stored = [...this.#stored.filter(({ number }) => !removed.includes(number)), ...added.map(([page]) => page)];
     if (access === 'durable') this.#durable = this.#stored;
-    for (const [page, entries] of added) this.pages.apply(page, entries);
+    for (const [page, entries] of added)
+      for (const id of this.pages.apply(page, entries)) this.receiver.written(this.pages.entry(id));
     if (this.#open().some(hasUnsentRevisions)) this.step({ kind: 'due', work: 'push' });
     if (!this.#isBehind && change.entries?.some(({ cut, unsent }) => cut && unsent))
       this.step({ kind: 'due', work: 'pull' });
     this.#show();
+    return true;
+  }
+
+  storeBatches(change: DeviceReplicaChange, heard: ObservedNodeState): boolean {
+    if (this.isFull) return false;
+    this.#heard = heard;
+    this.store(change, 'relaxed');
+    this.onBatchStored(heard);
     return true;
   }
 
@@ -132,6 +152,8 @@ export class SyncingPhone {
   }
 
   #pull(): void {
+    this.receiver.step({ kind: 'pulling' });
+    if (this.receiver.isStoring) return this.#after(5, () => this.#pull());
     const { position } = this.pages.facts;
     const ids = this.#open().flatMap((entry) => (entry.isStale || awaitsAnswerById(entry) ? entry.id : []));
     this.#ask(
@@ -147,7 +169,11 @@ export class SyncingPhone {
         const isStored = this.store(change, 'relaxed');
         const hasMore = pulled.end === 'more' || (!pulled.lag && this.#open().some(awaitsAnswerById));
         if (hasMore) this.step({ kind: 'due', work: 'pull' });
-        else if (isStored) this.#isResumed = false;
+        else if (isStored) {
+          this.#isResumed = false;
+          this.pulls += 1;
+          this.receiver.pulled(pulled.cursor && { ...pulled.cursor, position: pulled.position });
+        }
         if (isStored && !hasMore && pulled.lag)
           return this.step({ kind: 'ended', failure: { state: 'syncing', reason: pulled.lag } });
         this.#isBehind = hasMore || !isStored;
@@ -175,11 +201,15 @@ export class SyncingPhone {
       },
       (isTaken) => {
         if (isTaken) receipts.add(offers, this.writing.ms);
-        const answered = offers.map((offer) =>
-          (isTaken ? applyPushAcknowledgement : applyPushRefusal)(this.pages.entry(offer.id), offer, refusal),
-        );
-        if (answered.some(({ isStale }) => isStale)) this.step({ kind: 'due', work: 'pull' });
-        this.#end(this.store({ entries: answered, facts: syncMetadataAfterPush(this.pages) }, 'relaxed'));
+        const answers = offers.map((offer) => {
+          const change: DeviceEntryChange = (entry) =>
+            isTaken ? applyPushAcknowledgement(entry, offer) : applyPushRefusal(entry, offer, refusal);
+          return [offer, change] as const;
+        });
+        const change = replicaChangeFromPush(this.pages, answers, this.writing);
+        if (offers.some(({ id }) => this.pages.entry(id).isStale) || change?.entries?.some(({ isStale }) => isStale))
+          this.step({ kind: 'due', work: 'pull' });
+        this.#end(this.store(change, 'relaxed'));
       },
     );
   }

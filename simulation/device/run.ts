@@ -1,7 +1,8 @@
 /**
  * One run of phones from one seed. People type while lines break, batteries die, storages fill and rights change. Phones roam, and
- * the law of `synced` is checked whenever one says so. In every second run nodes are also cut off, and return to older states. Then no word may be missing, every phone must show what the nodes show, and all must be
- * silent.
+ * the law of `synced` is checked whenever one says so, and that of batches after each one. In every second run nodes are also cut off,
+ * and return to older states. Then no word may be missing, every phone must show what the nodes show, and all must be silent. The other runs end
+ * with a time without faults, in which all type at once and no phone may pull.
  */
 
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
@@ -29,6 +30,7 @@ export interface DeviceRunOptions {
 }
 
 const healingRounds = 20;
+const editsAtOnce = 20;
 /** The nodes' clock runs fast, so that their patience ends within a short run. */
 const nodeMsPerMs = 20;
 
@@ -39,6 +41,7 @@ export function strategyOfSeed(seed: number) {
 export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRunOptions): RunSummary {
   const world = new SimulatedWorld(seed);
   const random = world.random.fork('people');
+  const news = world.random.fork('news');
   const rule = random.chance(0.7) ? 'merge' : undefined;
   const core = { ...productionCore, ...deviceBugs[bug]?.canary };
   const strategy = strategyOfSeed(seed);
@@ -51,9 +54,21 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
     nowMs: () => (world.now() / 1_000) * nodeMsPerMs,
     chance: (probability) => random.chance(probability),
     onChange(node) {
-      for (const { phone } of people) if (phone.node === node) phone.step({ kind: 'due', work: 'pull' });
+      world.after(microsecondsOf(news.between(0, 10)), () => broadcast(node));
     },
   };
+  /** The chance that a node names the database in place of a batch. */
+  let naming = news.pick([0, 0.1, 1]);
+
+  function broadcast(node: SyncNode): void {
+    const batch = node.nextBatch();
+    for (const { phone } of people) {
+      if (!batch || phone.node !== node) continue;
+      if (news.chance(naming)) phone.step({ kind: 'due', work: 'pull' });
+      else phone.receiver.send(batch, { node, content: node.content, restores: node.restores });
+    }
+  }
+
   // The replicas of a log answer as one, and a leader that is lost with its last writes is a restore.
   const count = strategy === 'single-leader' ? 1 : random.between(2, 3);
   nodes.push(...['n1', 'n2', 'n3'].slice(0, count).map((name) => new SyncNode(name, cluster)));
@@ -69,7 +84,10 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
   /** The first violation that each checker has found during the run. */
   const early = new Map<string, Violation>();
   const note = (violation: Violation) => early.has(violation.checker) || early.set(violation.checker, violation);
-  for (const { phone } of people) phone.onSynced = (heard) => [...untruthsOf(phone, heard)].forEach(note);
+  for (const { phone } of people) {
+    phone.onSynced = (heard) => [...untruthsOf(phone, heard)].forEach(note);
+    phone.onBatchStored = (heard) => [...differencesOf(phone, heard)].forEach(note);
+  }
 
   /** Puts back one directory, or all of them, or restores the database from a backup into a new one. */
   function restore(): void {
@@ -101,6 +119,32 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
     return [...early.values(), ...people.flatMap((person) => [...violationsOf(person, shown.get(person.phone)!)])];
   }
 
+  /** Each phone begins with a pull, and must get in step while the others type. */
+  function typeAtOnce(): void {
+    naming = 0;
+    // A phone that has roamed sends its last edits again with the next one. No batch shows those.
+    for (const person of people) person.type();
+    wait(3_000);
+    for (const { phone } of people) {
+      // The first edit of a partial entry needs its history.
+      phone.pulls = -[...phone.pages.entries.values()].filter(({ cut }) => cut).length;
+      phone.step({ kind: 'due', work: 'pull' });
+    }
+    for (let edits = 0; edits < editsAtOnce; edits++) {
+      random.pick(people).type();
+      wait(random.between(0, 30));
+      if (random.chance(0.2)) random.pick(nodes).copyFrom(random.pick(nodes));
+    }
+    wait(3_000);
+    // A phone cannot tell a parent that its node lacks from one that a short history leaves out, and asks.
+    if (nodes.some(lacksParents)) return;
+    for (const { name, pages, pulls } of people.map(({ phone }) => phone)) {
+      if (pulls > 1) note({ checker: 'in-step', message: `${name} makes ${pulls - 1} pulls without a reason` });
+      if (pages.facts.takenFrom !== undefined)
+        note({ checker: 'in-step', message: `${name} has edits that its position does not cover` });
+    }
+  }
+
   const failure = findFailure(new Set(['liveness']), () => {
     for (let busyMs = 0; busyMs < seconds * 1_000; ) {
       const ms = random.between(0, 50);
@@ -125,7 +169,10 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
       last.type();
       wait(ms);
     }
-    return found.length > 0 ? found : healAndCheck();
+    if (found.length === 0) found.push(...healAndCheck());
+    if (found.length > 0 || hasRestores) return found;
+    typeAtOnce();
+    return healAndCheck();
   });
   return {
     seed,
@@ -134,6 +181,12 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
     records: people.flatMap(({ typed }) => typed),
     simulatedSeconds: world.now() / 1_000_000,
   };
+}
+
+function lacksParents({ content }: SyncNode): boolean {
+  return [...content.documents.values()].some(({ graph }) =>
+    graph.nodes.some(({ parents }) => parents.some((parent) => !findRevisionGraphNode(graph, parent))),
+  );
 }
 
 /** Only the rights of this phone change. */
@@ -168,6 +221,29 @@ function* untruthsOf(
     for (const side of liveLeafRevisionsOf(graph))
       if (!findRevisionGraphNode(parseRevisionHistory(pages.entry(id).history), side))
         yield untruth(`and lacks ${side} of ${id}`);
+}
+
+/**
+ * After a batch a phone has what a pull at that time would have brought. Any other side is an own edit that it will send, or that it
+ * will ask for when it resumes.
+ */
+function* differencesOf({ name, pages }: SyncingPhone, { content, node }: ObservedNodeState): Iterable<Violation> {
+  const difference = (what: string) => ({
+    checker: 'batch',
+    message: `after a batch of ${node.name}, ${name} ${what}`,
+  });
+  const { takenFrom = Infinity } = pages.facts;
+  for (const id of new Set([...content.documents.keys(), ...pages.entries.keys()])) {
+    const [entry, there] = [pages.entry(id), node.read(id, undefined, content)];
+    if (entry.isStale) continue;
+    for (const { rev } of deviceEntryLiveLeaves(there))
+      if (!entry.history.includes(rev)) yield difference(`lacks ${rev} of ${id}`);
+    for (const { body, rev } of deviceEntryLiveLeaves(entry)) {
+      const isShown = deviceEntryLiveLeaves(there).some((side) => side.rev === rev && side.body === body);
+      const isAhead = entry.unsent?.includes(rev) || (!there.history.includes(rev) && entry.sequence! > takenFrom);
+      if (!isShown && !isAhead) yield difference(`shows ${rev} of ${id}, which its position does not cover`);
+    }
+  }
 }
 
 /** Nothing is lost while all nodes are in touch and keep their data, however slowly they copy. */

@@ -15,8 +15,9 @@
  */
 
 import type { RevisionId } from '../../document/graph/revision.ts';
+import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { type DocumentDelta, decodeDocumentDelta } from '../../sync/core/document-delta.ts';
-import type { SyncedDocument, SyncedRevision } from '../../sync/core/synced-document.ts';
+import { parseRevisionHistory, type SyncedDocument, type SyncedRevision } from '../../sync/core/synced-document.ts';
 import type { BatchStoreWork } from './batch-schedule.ts';
 import {
   type DeviceDocumentEntry,
@@ -146,11 +147,21 @@ function applyDelta(
   // A side from below the history of a partial entry may be one of its ancestors. Only a short history then leaves a gap.
   const cut = earlier.history ? earlier.cut : undefined;
   if (cut && (hasUnsentRevisions(earlier) || !document.cut)) return undefined;
-  const next = applyFeedDocument({ ...earlier, cut }, document, comparison, context);
+  // A document that was created here since the last comparison has nothing that a node could have lost.
+  const isNew = parseRevisionHistory(earlier.history).nodes.length === earlier.unsent?.length;
+  const next = applyFeedDocument({ ...earlier, cut, ...(isNew && { comparison }) }, document, comparison, context);
   if (next.isStale) return undefined;
-  const unshown = before.unshown.filter((revision) => next.unsent?.includes(revision));
-  const entry = unshown.length > 0 ? applyPushAcknowledgement(next, { unsent: unshown }) : next;
+  const implied = next.unsent?.some(looksLikeDerivedTombstone) ? tombstonesImpliedBy(document, context) : [];
+  const unshown = before.unshown.filter((revision) => next.unsent?.includes(revision) && !implied.includes(revision));
+  const taken = [...unshown, ...implied];
+  const entry = taken.length > 0 ? applyPushAcknowledgement(next, { unsent: taken }) : next;
   return { entry, unshown, shown: document.versions };
+}
+
+/** A node has the end of each side that a merge has ended, and never shows it. */
+function tombstonesImpliedBy({ history }: SyncedDocument, { digest }: DeviceWriteContext): RevisionId[] {
+  const sides = parseRevisionHistory(history).nodes.flatMap(({ parents }) => parents.slice(1));
+  return sides.map((side) => derivedTombstoneIdOf(side, digest));
 }
 
 function decode(

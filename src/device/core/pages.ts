@@ -26,7 +26,7 @@ export interface DeviceSyncMetadata
   readonly refillsFrom?: number | undefined;
   /** Counts the occasions on which the node may have lost revisions; see lost-revisions.ts. */
   readonly comparison?: number | undefined;
-  /** The sequence before the first edit that a node has taken since the last complete pull. `position` does not cover those. */
+  /** The sequence before the first edit that a node has taken, and that no complete pull or batch has shown. `position` does not cover it. */
   readonly takenFrom?: number | undefined;
 }
 

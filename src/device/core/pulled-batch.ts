@@ -11,6 +11,7 @@ import {
 import {
   clearDeviceEntryRevisions,
   type DeviceDocumentEntry,
+  type DeviceEntryChange,
   type DeviceWriteContext,
   flagDeviceEntryUnconfirmed,
   hasUnsentRevisions,
@@ -21,6 +22,7 @@ import { reconcileLostRevisions } from './lost-revisions.ts';
 import type { DeviceReplicaChange, DeviceReplicaPageIndex, DeviceSyncMetadata } from './pages.ts';
 import { completePartialEntry } from './partial-entries.ts';
 import { applyPulledDocument } from './pulled-documents.ts';
+import type { DocumentPushOffer } from './push-offers.ts';
 
 export interface PulledDocumentBatch
   extends SyncResponseFirstLine,
@@ -120,8 +122,18 @@ export function replicaChangeFromPull(
   };
 }
 
-export function syncMetadataAfterPush({ facts }: DeviceReplicaPageIndex): Partial<DeviceSyncMetadata> {
-  return { takenFrom: facts.takenFrom ?? facts.sequence };
+/** Undefined when batches have shown all offered revisions before the answer, so that the position covers them. */
+export function replicaChangeFromPush(
+  pages: DeviceReplicaPageIndex,
+  answers: readonly (readonly [DocumentPushOffer, DeviceEntryChange])[],
+  context: DeviceWriteContext,
+): DeviceReplicaChange | undefined {
+  const { sequence, takenFrom = sequence } = pages.facts;
+  const entries = answers.flatMap(([{ id, unsent }, change]) => {
+    const entry = pages.entry(id);
+    return unsent.some((revision) => entry.unsent?.includes(revision)) ? change(entry, context) : [];
+  });
+  return entries[0] && { entries, facts: { takenFrom } };
 }
 
 /** @param isRefill each document that a node has is written again, so that those left over can be told by their sequence */

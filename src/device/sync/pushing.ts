@@ -8,7 +8,7 @@ import {
   neverAcknowledgedRevisions,
 } from '../core/document-entry.ts';
 import type { DeviceReplicaChange, DeviceReplicaPageIndex } from '../core/pages.ts';
-import { syncMetadataAfterPush } from '../core/pulled-batch.ts';
+import { replicaChangeFromPush } from '../core/pulled-batch.ts';
 import type { PushDeltaEncoder } from '../core/push-deltas.ts';
 import {
   applyPushAcknowledgement,
@@ -25,7 +25,7 @@ import { buildPushRequestBody } from './push-body.ts';
 import { type DeviceSyncContext, unfrozenOfferKeyPrefix } from './sync-link.ts';
 
 type Failed = PushRefusal & { readonly id: string; readonly rev?: string };
-type Decide = (pages: DeviceReplicaPageIndex, context: DeviceWriteContext) => DeviceReplicaChange;
+type Decide = (pages: DeviceReplicaPageIndex, context: DeviceWriteContext) => DeviceReplicaChange | undefined;
 
 /** Errors that the same edit would get again. */
 const permanentErrors = /forbidden|unauthorized|doc_validation|bad_request|too_large|illegal_docid|missing_stub/;
@@ -174,10 +174,7 @@ export class UnsentEditPusher {
     }
     const acknowledged = offers.filter(({ id }) => !failed.has(id));
     receipts.add(acknowledged, Date.now());
-    const answer: Decide = (pages, context) => ({
-      entries: [...steps].map(([{ id }, step]) => step(pages.entry(id), context)),
-      facts: syncMetadataAfterPush(pages),
-    });
+    const answer: Decide = (pages, context) => replicaChangeFromPush(pages, [...steps], context);
     if (steps.size > 0 && !(await this.#store(answer, 'relaxed')))
       this.unstored.set(answer, [...steps.keys()].map(unsentEditsFingerprint));
     if (anonymousRefusal) throw new RequestError(401, anonymousRefusal.error, anonymousRefusal.reason, 'unknown');
