@@ -22,7 +22,7 @@ import { subscribeToChanges } from './broadcast/database-broadcast.ts';
 import { sendFirstBatches } from './broadcast/first-batches.ts';
 import { NewsConnection } from './news-connection.ts';
 import { type NewsRequest, readNewsRequest, sharedListName } from './news-request.ts';
-import { initialSyncPosition, isSyncPositionCaughtUp, syncEpochOf } from './sync-position.ts';
+import { initialSyncPosition, isSyncPositionCaughtUp, type StreamTopic, syncEpochOf } from './sync-position.ts';
 
 /** Approximate memory for watching a name that nobody else watches, for a stream of its own, and for each character of a selector. */
 const bytesOf = { name: 512, stream: 1_536, selectorCharacter: 16 };
@@ -61,7 +61,8 @@ async function openConnection(exchange: HttpExchange, stops: (() => void)[]): Pr
     const position = connection.isReaderOf(name) ? ownJsonField(positions, name) : undefined;
     const hasBegun =
       isInTouch && request.wantsFirstBatches && topics && sendFirstBatches(services, connection, name, topics);
-    if (!hasBegun && (position === undefined || !hasReadAll(exchange, name, position))) connection.addName(name);
+    if (!hasBegun && (position === undefined || !hasReadAll(exchange, name, position, topics)))
+      connection.addName(name);
     if (position !== undefined || topics !== undefined) await yieldIfTimeSliceOver(exchange.tenant);
   }
   await feed.flush();
@@ -85,13 +86,19 @@ async function hasLeaders({ services: { cluster, region } }: HttpExchange): Prom
   return leaders.every((leader) => leader?.kind !== 'none' && leader?.kind !== 'removed');
 }
 
-/** Whether `_sync` without a selector would bring nothing from this position, and give no other one that matters. */
-function hasReadAll({ services }: HttpExchange, name: string, position: unknown): boolean {
+/** Whether `_sync` with the first topic's selector would bring nothing from this position, and give no other one that matters. */
+function hasReadAll(
+  { services }: HttpExchange,
+  name: string,
+  position: unknown,
+  topics?: Map<number, StreamTopic>,
+): boolean {
   const { databases, leaderless } = services;
   if (!databases.has(name) || leaderless?.placementOf(name)?.isOwner === false) return false;
   const database = databases.get(name);
   try {
-    const initial = initialSyncPosition(database, syncEpochOf(services, database), undefined);
+    const selector = topics?.values().next().value?.selector;
+    const initial = initialSyncPosition(database, syncEpochOf(services, database), selector && JSON.parse(selector));
     return isSyncPositionCaughtUp(database, position, initial);
   } catch (cause) {
     // The client hears the cause from `_sync`.

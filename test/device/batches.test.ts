@@ -51,6 +51,7 @@ async function follower(name: string, options: DatabaseOptions<Note> = {}, stora
       return write;
     });
   };
+  const connections: TransformStreamDefaultController[] = [];
   const phone = world.phone(name, { ...options, storage: { ...storage, pages } });
   phone.line.fetch = async (url, init) => {
     const isPull = url.endsWith('/_sync');
@@ -58,13 +59,14 @@ async function follower(name: string, options: DatabaseOptions<Note> = {}, stora
     const answer = await world.fetch(url, init);
     if (!url.includes('/_news')) return (isPull ? gates.pulls : gates.answers).passed.then(() => answer);
     const relay = new TransformStream<string, string>({
+      start: (out) => void connections.push(out),
       async transform(text, out) {
         seen.news += text;
         await gates.news.passed;
         out.enqueue(faults.rewrite(text));
       },
     });
-    const lines = answer.body!.pipeThrough(new TextDecoderStream()).pipeThrough(relay, {});
+    const lines = answer.body!.pipeThrough(new TextDecoderStream()).pipeThrough(relay);
     return new Response(lines.pipeThrough(new TextEncoderStream()), answer);
   };
   const { notes } = phone;
@@ -83,7 +85,7 @@ async function follower(name: string, options: DatabaseOptions<Note> = {}, stora
   }
   await inStep();
   notes.subscribe(() => seen.statuses.push(notes.sync.state));
-  return { ...phone, faults, gates, inStep, seen, shows, storage };
+  return { ...phone, connections, faults, gates, inStep, seen, shows, storage };
 }
 
 const batchesIn = (news: string) => news.split('"changes"').length - 1;
@@ -152,6 +154,16 @@ describe('an edit comes without a request', () => {
     await has(['probe']);
     await remote.put({ _id: 'a', title: 'wanted' });
     await has(['a', 'probe']);
+    expect(seen.pulls).toEqual([]);
+  });
+
+  it.each([{}, { selector: { title: 'wanted' } }])('after the connection was renewed, with %j', async (options) => {
+    const { name, remote } = await database();
+    const { connections, seen, shows } = await follower(name, options);
+    connections[0]!.terminate();
+    await expect.poll(() => connections.length, soon).toBe(2);
+    await remote.put({ _id: 'b', title: 'wanted' });
+    await shows('b', {});
     expect(seen.pulls).toEqual([]);
   });
 
