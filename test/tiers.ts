@@ -85,6 +85,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'test/apps/typed-words.',
     'test/client/suite.',
     'test/conformance/many-databases.',
+    'test/conformance/news-batches.',
     'test/conformance/provider-people.',
     'test/conformance/restore.',
     'test/conformance/sharing-removal.',

@@ -3,13 +3,20 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { casesOfRun } from '../cases.ts';
 import { admin, ModelDevice, subscribe } from './news-subscriber.ts';
 import { ask } from './node-requests.ts';
 
 let node: TercetNode;
 let made = 0;
 beforeAll(async () => {
-  node = await openNode({ memory: true, listen: false, admins: { admin: 'secret' }, logLevel: 'error' });
+  node = await openNode({
+    memory: true,
+    listen: false,
+    admins: { admin: 'secret' },
+    passwordIterations: 10,
+    logLevel: 'error',
+  });
 });
 afterAll(() => node.close());
 
@@ -51,12 +58,12 @@ async function perform(name: string, { id, kind, n }: typeof steps extends fc.Ar
   });
 }
 
-test.each([
-  'strategy=multi-leader',
-  'strategy=multi-leader&resolver=merge',
-  'strategy=single-leader',
-  'strategy=leaderless&n=1',
-])('receivers of batches have what requests bring, and seldom need one: %s', async (query) => {
+test.each(
+  casesOfRun(
+    ['strategy=multi-leader&resolver=merge', 'strategy=single-leader'],
+    ['strategy=multi-leader', 'strategy=leaderless&n=1'],
+  ),
+)('receivers of batches have what requests bring, and seldom need one: %s', async (query) => {
   const seen = { applied: 0, known: 0, gap: 0, 'no base': 0, name: 0, deltas: 0, rows: 0 };
   const selectors = [undefined, { n: { $lt: 5 } }];
 
@@ -129,7 +136,7 @@ test.each([
       for (const { close } of followers) close();
     }
   });
-  await fc.assert(property, { numRuns: 2, endOnFailure: true });
+  await fc.assert(property, { numRuns: process.env.TERCET_CASES === 'all' ? 20 : 2, endOnFailure: true });
   expect(seen.gap).toBe(0);
   expect(Math.min(seen.deltas, seen.rows)).toBeGreaterThan(5);
   expect(seen['no base']).toBeLessThan(seen.applied / 10);

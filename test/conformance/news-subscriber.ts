@@ -1,7 +1,6 @@
 /** A plain receiver of `_news`, and a device made of it that knows nothing but the protocol. */
 
 import { readResponseLines } from '../../src/client/failover.ts';
-import type { TercetNode } from '../../src/node.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import type {
   ChangeBatch,
@@ -14,20 +13,24 @@ import { type DocumentDelta, decodeDocumentDelta } from '../../src/sync/core/doc
 import { parseRevisionHistory, type SyncedDocument } from '../../src/sync/core/synced-document.ts';
 import { applyTextDelta } from '../../src/sync/core/text-delta.ts';
 
-export type Login = Record<string, string>;
+interface Address {
+  fetch(path: string, init: RequestInit): Promise<Response>;
+}
+
+type Login = Record<string, string>;
 export const loginOf = (name: string): Login => ({ authorization: `Basic ${btoa(`${name}:secret`)}` });
 export const admin = loginOf('admin');
 
-export type News<Change> = (ChangeBatch<Change> & { readonly bytes: number }) | 'name' | 'end';
+type News<Change> = (ChangeBatch<Change> & { readonly bytes: number }) | 'name' | 'end';
 
-function post(node: TercetNode, path: string, body: object, login: Login, signal: AbortSignal | null = null) {
+function post(node: Address, path: string, body: object, login: Login, signal: AbortSignal | null = null) {
   const headers = { 'content-type': 'application/json', ...login };
   return node.fetch(path, { method: 'POST', headers, body: JSON.stringify(body), signal });
 }
 
 /** Resolves after the first names. */
 export async function subscribe<Change = DocumentDelta>(
-  node: TercetNode,
+  node: Address,
   subscriptions: readonly ChangeSubscription[],
   { login = admin, query = 'heartbeat=true' } = {},
 ) {
@@ -66,7 +69,7 @@ export class ModelDevice {
     this.subscription = { database, format: 'sync', selector };
   }
 
-  async pull(node: TercetNode, login = admin): Promise<void> {
+  async pull(node: Address, login = admin): Promise<void> {
     const { database, selector } = this.subscription;
     const body = { position: this.position, selector, fields: true, deltas: true };
     const answer = await post(node, `/${database}/_sync`, body, login);

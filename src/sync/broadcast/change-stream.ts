@@ -159,6 +159,7 @@ export class ChangeStream {
       const session = this.topic.format === 'changes' && to.session ? `"session":"${to.session}",` : '';
       text += `{"stream":"${line.stream}","to":${line.to},"position":${delta},${session}"changes":[${chosen.join(',')}]}\n`;
     }
+    if (this.#state === 'interrupted') return undefined;
     this.#last = { basis, line };
     return text === '' ? undefined : { from, to: line, bytes: Buffer.from(text) };
   }
