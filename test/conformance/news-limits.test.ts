@@ -6,6 +6,7 @@ import { Database } from '../../src/database/database.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { TimeLimitedSelector } from '../../src/selectors/time-limited-selector.ts';
+import { CommitNotifyingStore } from '../../src/store/commit-notifying-store.ts';
 import { SentDocumentCache } from '../../src/sync/broadcast/sent-documents.ts';
 import type { ChangeSubscription } from '../../src/sync/core/change-batches.ts';
 import { testProvider } from '../../src/testing.ts';
@@ -36,7 +37,9 @@ const text = 'Some words that stay as they are. '.repeat(8);
 
 async function edit(path: string, fields: object = { n: ++made }, at = node, login = admin): Promise<void> {
   const { json, status } = await ask(at, `GET /${path}`, undefined, login);
-  expect((await ask(at, `PUT /${path}`, { ...(status === 200 ? json : { text }), ...fields }, login)).json.ok).toBe(true);
+  expect((await ask(at, `PUT /${path}`, { ...(status === 200 ? json : { text }), ...fields }, login)).json.ok).toBe(
+    true,
+  );
 }
 
 /** A database for the role `staff`, with the document `a`. */
@@ -113,6 +116,25 @@ describe('the cost of a change', () => {
       const batch = await news.batch();
       expect([device.take(batch), batch.bytes < 400]).toEqual(['applied', isDelta]);
     }
+  });
+
+  test('a log applies it without a delay only while a quiet database has subscribers', async () => {
+    const database = await createDatabase(undefined, 'strategy=single-leader');
+    // This read waits until the first write is applied.
+    await send(`GET /${database}`);
+    const commits = vi.spyOn(CommitNotifyingStore.prototype, 'commit');
+    const { monotonic } = systemClock;
+    const news = await followSync(database);
+    vi.spyOn(systemClock, 'monotonic').mockImplementation(() => monotonic() + 50);
+    const delays = () => commits.mock.calls.flatMap(([, options]) => options?.delayMsMax || []);
+    await send(`PUT /${database}/b`, {});
+    await news.batch();
+    expect(delays()).toEqual([]);
+    news.close();
+    await until(async () => {
+      await send(`POST /${database}`, {});
+      return delays().length > 0;
+    });
   });
 
   test('the cache of sent documents is bounded, and ends up without entries and timers', () => {

@@ -50,6 +50,8 @@ import { readPurgedDocumentsRecord } from './removed-documents.ts';
 export class ReplicaChangesFeed {
   /** The pending index: the number of changes in each span of sequences. */
   readonly buckets: Map<number, number>;
+  /** From this time of the monotonic clock on, subscribers wait for the next change, so its commit is not delayed. */
+  awaitedFromMs: number | undefined;
   readonly #context: ServerDatabaseContext;
   readonly #database: Database;
   readonly #incarnation: string;
@@ -82,7 +84,9 @@ export class ReplicaChangesFeed {
     const hasChanges = batch.counters.lastSequence !== lastSequence;
     const chapter = hasChanges ? this.#chapters.next(lastSequence) : undefined;
     const operations = chapter ? [...batch.operations, chapter.operation] : batch.operations;
-    const stored = this.#context.store.commit(operations, options);
+    const { clock, store } = this.#context;
+    const isAwaited = hasChanges && this.awaitedFromMs !== undefined && this.awaitedFromMs <= clock.monotonic();
+    const stored = store.commit(operations, isAwaited ? {} : options);
     if (hasChanges) this.#inFlight = { place: batch.counters.lastSequence, stored };
     try {
       await stored;

@@ -40,6 +40,8 @@ const smallReadLengthMax = 65_536;
 const rowLength = 200;
 /** The first change after a pause leaves at once. Later ones gather, for so long that the writes take a small part of the time. */
 const gatherMs = { min: 5, perReceiver: 0.1, max: 200 };
+/** A log delays what it applies, to share an fsync with later writes. After so long without a change, none is likely to come. */
+const quietMs = 50;
 
 interface NodeBroadcasts {
   readonly byName: Map<string, DatabaseBroadcast>;
@@ -99,7 +101,7 @@ class DatabaseBroadcast {
     this.#services = services;
     this.#node = node;
     this.#name = name;
-    this.#position = this.#unlessFailing(() => readBroadcastPosition(services, name));
+    this.#moveTo(this.#unlessFailing(() => readBroadcastPosition(services, name)));
     this.#stopWatching = updates.watch(name, () => this.#onUpdate());
   }
 
@@ -117,7 +119,14 @@ class DatabaseBroadcast {
     if (this.#streams.size > 0) return 'open';
     this.#stopWatching();
     this.#cancelTimer?.();
+    this.#moveTo(undefined);
     return 'closed';
+  }
+
+  #moveTo(position: BroadcastPosition | undefined): void {
+    if (this.#position) this.#position.database.feed.awaitedFromMs = undefined;
+    if (position) position.database.feed.awaitedFromMs = this.#services.clock.monotonic() + quietMs;
+    this.#position = position;
   }
 
   #onUpdate(): void {
@@ -143,7 +152,7 @@ class DatabaseBroadcast {
       this.#publishAfter(gatherMs.min);
       return;
     }
-    this.#position = to;
+    this.#moveTo(to);
     if (changes === undefined) this.#cacheKey = undefined;
     let receivers = 0;
     for (const stream of this.#streams.values()) {
