@@ -63,8 +63,8 @@ export function decodeRevisionDelta(
 ): RevisionContent | undefined {
   const body = delta.yjs ? applyWithState(base.body, delta.body, delta.yjs) : applyTextDelta(base.body, delta.body);
   if (body === undefined) return undefined;
-  const marks = typeof delta.marks === 'object' ? applyTextDelta(base.marks ?? '', delta.marks) : delta.marks;
-  const content = marks === undefined ? { body } : { body, marks };
+  const fieldVersions = typeof delta.marks === 'object' ? applyTextDelta(base.marks ?? '', delta.marks) : delta.marks;
+  const content = fieldVersions === undefined ? { body } : { body, marks: fieldVersions };
   return checksumOf(content, digest) === delta.checksum ? content : undefined;
 }
 
