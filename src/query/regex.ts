@@ -70,7 +70,24 @@ export function compileCachingRegex(pattern: string): (text: string) => boolean 
   // A look-around depends on the whole text.
   if (program.instructions.some(({ kind }) => kind === 'look')) return compileRegex(pattern);
   const automaton = new LazyAutomaton(program.instructions);
-  return (text) => text.length <= regexInputLengthMax && automaton.matches(text);
+  const start = startOf(program);
+  return (text) => text.length <= regexInputLengthMax && start.test(text) && automaton.matches(text);
+}
+
+/**
+ * The first characters of every match, for the engine's own RegExp, which rules out most texts faster than any code here. It has no
+ * repetition, so it is linear. It accepts all characters beyond ASCII, where the engine has other rules for case.
+ */
+function startOf({ instructions }: Program): RegExp {
+  let source = '';
+  for (const instruction of instructions.slice(0, 8)) {
+    if (instruction.kind === 'assertion') continue;
+    if (instruction.kind !== 'set') break;
+    source += '[\\x80-\\u{10ffff}';
+    for (let code = 0; code < 128; code++) if (accepts(instruction.node, code)) source += `\\u{${code.toString(16)}}`;
+    source += ']';
+  }
+  return new RegExp(source, 'u');
 }
 
 /** Each set of states that a pass has reached gets a number of one byte. 0 stands for a transition that is not known yet. */

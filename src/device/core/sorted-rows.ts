@@ -13,12 +13,12 @@ export type InterruptibleWork<Result> = Generator<undefined, Result, undefined>;
 /** Gives 0 only for one and the same row. */
 export type RowComparator<Row> = (a: Row, b: Row) => number;
 
-/** Reading the time costs as much as a short step. */
-export const rowsPerStep = 64;
+/** A browser takes as long to read the time as to test dozens of rows. */
+export const rowsPerStep = 256;
 /** The engine's own sort is fast, and cannot be interrupted. */
 const sortedAtOnceMax = 512;
-/** Up to here, a search for each pointer is faster than a lookup for each row. */
-const removedSinglyMax = 16;
+/** Up to here, moving the pointers for each change is faster than looking at each row. */
+const splicesMax = 16;
 
 /** The position of the first row for which `isBefore` is false. It has to be true for a beginning of the rows, and only for that. */
 export function partitionPoint<Row>(
@@ -39,20 +39,25 @@ export function partitionPoint<Row>(
 /** @param removed may have rows that `sorted` lacks @param added in any order */
 export function* updateSortedRows<Row>(
   sorted: readonly Row[],
-  { added, removed }: { readonly added: readonly Row[]; readonly removed?: ReadonlySet<Row> },
+  { added, removed = new Set() }: { readonly added: readonly Row[]; readonly removed?: ReadonlySet<Row> },
   compare: RowComparator<Row>,
 ): InterruptibleWork<readonly Row[]> {
-  return yield* merge(removed ? without(sorted, removed) : sorted, yield* sort(added, compare), compare);
-}
-
-function without<Row>(rows: readonly Row[], removed: ReadonlySet<Row>): readonly Row[] {
-  if (removed.size > removedSinglyMax) return rows.filter((row) => !removed.has(row));
-  let kept = rows;
-  for (const row of removed) {
-    const at = kept.indexOf(row);
-    if (at >= 0) kept = kept.toSpliced(at, 1);
+  const changes = added.length + removed.size;
+  if (changes === 0) return sorted;
+  if (changes > splicesMax) {
+    const kept = removed.size > 0 ? sorted.filter((row) => !removed.has(row)) : sorted;
+    return yield* merge(kept, yield* sort(added, compare), compare);
   }
-  return kept;
+  const rows = sorted.slice();
+  for (const row of removed) {
+    const at = rows.indexOf(row);
+    if (at >= 0) rows.splice(at, 1);
+  }
+  for (const row of added) {
+    const at = partitionPoint(rows, (each) => compare(each, row) < 0);
+    rows.splice(at, 0, row);
+  }
+  return rows;
 }
 
 function* sort<Row>(rows: readonly Row[], compare: RowComparator<Row>): InterruptibleWork<readonly Row[]> {

@@ -7,7 +7,12 @@ import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { compileSelectorCondition, type DocumentMatcher } from '../../query/conditions.ts';
-import { fieldsReadBySelector, normalizeSelector } from '../../query/mango/normal-selector.ts';
+import {
+  fieldsReadBySelector,
+  normalizeSelector,
+  selectorConjuncts,
+  selectorRootConditionOf,
+} from '../../query/mango/normal-selector.ts';
 import { compileCachingRegex } from '../../query/regex.ts';
 import {
   compareWithDeviceSortKey,
@@ -49,6 +54,7 @@ export function compileDeviceQuery<Body>({ after, selector, sort }: Query<Body>,
   const bookmark: readonly unknown[] | undefined = after ? JSON.parse(after) : undefined;
   const upToId = order.slice(0, deviceIndexFieldsOf(order).length);
   const normal = normalFormOf(selector);
+  const mayMatch = patternFilterOf(normal ?? {});
   return {
     names: [...namesOf(normal), ...namesOf(normalFormOf(ofView)), ...order.map(({ path }) => path[0]!)],
     order,
@@ -56,11 +62,27 @@ export function compileDeviceQuery<Body>({ after, selector, sort }: Query<Body>,
     plan: planDeviceQuery(normal ?? {}, order),
     isOnEarlierPage: (document) => Boolean(bookmark && compareWithDeviceSortKey(upToId, document, bookmark) < 0),
     matches: (document) =>
+      mayMatch(document) &&
       isSelected(document) &&
       isInView(document) &&
       hasDeviceSortFields(order, document) &&
       !(bookmark && compareWithDeviceSortKey(order, document, bookmark) <= 0),
   };
+}
+
+/** A search for words reads all rows. Its pattern rules out most of them, and takes half the time without the selector around it. */
+function patternFilterOf(normal: JsonObject): (document: JsonObject) => boolean {
+  for (const condition of selectorConjuncts(normal).map(selectorRootConditionOf)) {
+    if (condition.kind !== 'field' || condition.operator !== '$regex') continue;
+    const [name, ...below] = parseFieldPath(condition.field);
+    if (below.length > 0) continue;
+    const matches = compileCachingRegex(condition.argument as string);
+    return (document) => {
+      const value = document[name!];
+      return typeof value === 'string' && matches(value);
+    };
+  }
+  return () => true;
 }
 
 /** Undefined if there is none: an operator tests the whole document, or a name ends with a backslash, which would escape a dot. */

@@ -130,7 +130,7 @@ export class DeviceQueryTable {
   /** Whether the index exists, and a query would have to take in few changes. */
   isNearlyCurrent(fields: readonly DeviceSortField[]): boolean {
     const index = this.#find([], fields);
-    return index !== undefined && index.backlogSize <= rowsPerStep;
+    return index !== undefined && index.backlogSize <= backlogMin / 10;
   }
 
   /** Finds or makes an index that has the fields `equal` in any order, and then `others`. One without fields has all rows by `serial`. */
