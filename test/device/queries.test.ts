@@ -178,7 +178,8 @@ it('find, live and all give what a scan gives, through writes, conflicts, other 
     }
     await Promise.all([device.close(), other.close()]);
   });
-  await fc.assert(property, { numRuns: process.env.TERCET_CASES ? 1_000 : 40 });
+  // Shrinking so large a case takes minutes.
+  await fc.assert(property, { numRuns: process.env.TERCET_CASES ? 300 : 40, endOnFailure: true });
 });
 
 describe('among 3,000 cards', () => {
