@@ -202,6 +202,23 @@ it('waits for news on one connection for each token, and moves a feed whose toke
   await expect.poll(openLines).toEqual([]);
 });
 
+it('gives a feed no batch of its former token after its caller has signed out', async () => {
+  const notes = await created('anna');
+  const anna = signedIn('anna');
+  const paths: string[] = [];
+  const fetch: typeof node.fetch = async (url, init) => {
+    const answer = await node.fetch(url, init);
+    paths.push(new URL(String(url)).pathname.split('/').at(-1)!);
+    return answer;
+  };
+  const changes = connect({ fetch }, { token }).database(notes.name).changes({ live: true, since: 'now', limit: 1 });
+  const feed = requests.run(anna, () => collect(changes));
+  // The feed reads once more when it has joined the connection of its token.
+  await expect.poll(() => paths.slice(0, 3).sort()).toEqual(['_changes', '_changes', '_news']);
+  anna.kept = good.ben;
+  await Promise.all([expect(feed).rejects.toMatchObject({ status: 403 }), notes.add({})]);
+});
+
 it('batches no calls whose login may come from the option fetch, unless it is told to', async () => {
   const { name } = await created('anna');
   const asked: string[] = [];

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { BatchInbox } from '../../src/client/batch-inbox.ts';
 import { type Change, type ClientOptions, connect, type Query } from '../../src/client/client.ts';
 import { readResponseLines } from '../../src/client/failover.ts';
+import { rowsAfterPage } from '../../src/client/live-query-rows.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { ask } from '../conformance/node-requests.ts';
 import { collect } from './scene.ts';
@@ -230,6 +231,44 @@ it('a live query shows no result without a write that its client has made', asyn
   });
   await expect.poll(() => results.map(idsOf), often).toEqual(['a', 'abc']);
 });
+
+it('a live query applies no batch with changes that came while the node ran the query', () => {
+  const feed = 'a'.repeat(16);
+  const start = { seq: `4-${feed}`, through: 5, purges: 0, order: { fields: [], descending: false } };
+  const terms = { query: {}, start, session: undefined, limit: 9, rowsOf: () => [] };
+  const rows = [{ document: { _id: 'a', _rev: '1-a' }, id: 'a', json: '{}' }];
+  const after = (from: number) => {
+    const page = { rows: [], last_seq: `6-${feed}` };
+    return rowsAfterPage(rows, { ...page, batches: { ...page, from, otherIds: ['a'] } }, terms);
+  };
+  expect([after(4), after(5)]).toEqual([undefined, []]);
+});
+
+it.each(['names', 'nothing'])(
+  'a live query works at a node whose `_find` has no `live`, and whose `_news` sends %s',
+  async (news) => {
+    const { call, cards, follow, name } = await openBoard();
+    const fetch: typeof node.fetch = async (url, init) => {
+      if (!String(url).includes('/_news')) return node.fetch(String(url).replace(/(live|purges)=true/, ''), init);
+      if (news === 'nothing') return Response.json({ error: 'illegal_database_name' }, { status: 400 });
+      return node.fetch(url, { ...init, body: JSON.stringify({ databases: [name] }) });
+    };
+    const results = follow(
+      connect({ fetch })
+        .database<Card>(name)
+        .live({ selector: { list: 'open' } }, call),
+    );
+    for (const [id, list, ids] of [
+      ['a', 'open', 'a'],
+      ['b', 'open', 'ab'],
+      ['a', 'done', 'b'],
+    ] as const) {
+      await cards.update(id, () => ({ list }));
+      await expect.poll(() => idsOf(results.at(-1)), often).toBe(ids);
+    }
+    expect(results.at(-1)![0]).toBe(results.at(-2)![1]);
+  },
+);
 
 it('a live query drops a purged document', async () => {
   const { call, cards, connected, follow, name, seen } = await openBoard();
