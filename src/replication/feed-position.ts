@@ -48,7 +48,7 @@ const BETWEEN_FEEDS = /~(?!c[0-9a-f])/;
 const OTHER = /^(\d{1,15})-(.+)$/;
 
 /** More than the nodes of a cluster, and few enough that a token stays a short text. */
-export const feedPositionsPerTokenMax = 8;
+const feedPositionsPerTokenMax = 8;
 
 export function formatFeedPosition(position: FeedPosition, others: readonly FeedPosition[] = []): string {
   return [position, ...others].map(formatOnePosition).join('~');
