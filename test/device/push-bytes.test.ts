@@ -29,9 +29,9 @@ async function newDatabase(settings = {}) {
 }
 
 /** A phone that keeps the bodies of its pushes, and counts the bytes of all other bodies. */
-async function countingPhone(name: string) {
+async function countingPhone(name: string, options: { readonly resolver?: 'merge' } = {}) {
   const faults: unknown[] = [];
-  const phone = world.phone(name, { onFault: (error) => faults.push(error) });
+  const phone = world.phone(name, { ...options, onFault: (error) => faults.push(error) });
   const traffic = { pushes: [] as string[], pulled: 0, answer: (_body: string): Response | undefined => undefined };
   phone.line.fetch = async (url, init) => {
     const body = await new Response(init.body).text();
@@ -122,10 +122,10 @@ describe('a push is short', () => {
 });
 
 describe('a refused delta goes whole, and the person notices nothing', () => {
-  async function scene() {
-    const { name, remote } = await newDatabase({ strategy: 'multi-leader' });
+  async function scene(settings = {}, options = {}) {
+    const { name, remote } = await newDatabase({ strategy: 'multi-leader', ...settings });
     await remote.put({ _id: 'a', text: words(1_000) });
-    const phone = await countingPhone(name);
+    const phone = await countingPhone(name, options);
     const noticed = new Set<string>();
     const { notes } = phone;
     notes.subscribe(() =>
@@ -149,6 +149,12 @@ describe('a refused delta goes whole, and the person notices nothing', () => {
     await notes.synced();
     expect(traffic.pushes.splice(0).map(hasDelta)).toEqual([true, false]);
     expect(await remote.get('a', { conflicts: true })).toMatchObject({ _conflicts: [expect.any(String)] });
+  });
+
+  it('only once where the node drops field versions', async () => {
+    const { edit, traffic } = await scene({ resolver: 'last-write-wins' }, { resolver: 'merge' });
+    for (const n of upTo(8)) await edit(n);
+    expect(traffic.pushes.map(hasDelta).filter((isDelta) => !isDelta)).toHaveLength(1);
   });
 
   it.each([

@@ -17,10 +17,13 @@ const newContentLengthMax = 65_536;
 const refusalsMax = 8;
 /** So many pushes with deltas make up for one refusal. */
 const pushesPerRefusal = 16;
+/** A node may drop field versions, or store others than it got. So they go whole for so many pushes after a refusal. */
+const wholeFieldVersionsPushes = 256;
 
 export class PushDeltaEncoder {
   #refusals = 0;
   #wholePushesLeft = 0;
+  #wholeFieldVersionsLeft = 0;
 
   /** Undefined when the whole push goes without deltas. */
   encode(
@@ -29,14 +32,16 @@ export class PushDeltaEncoder {
   ): readonly DocumentPushOffer[] | undefined {
     if (this.#wholePushesLeft-- > 0) return undefined;
     const { digest } = replica.writeContext();
-    const encoded = offers.map((offer) => offerAsDeltas(offer, replica.pages.entry(offer.id), digest));
+    const options = { digest, trustsFieldVersions: this.#wholeFieldVersionsLeft-- <= 0 };
+    const encoded = offers.map((offer) => offerAsDeltas(offer, replica.pages.entry(offer.id), options));
     if (!encoded.some(Boolean)) return undefined;
     this.#refusals = Math.max(this.#refusals - 1 / pushesPerRefusal, 0);
     return encoded.map((offer, at) => offer ?? offers[at]!);
   }
 
-  /** A single refusal, as for a compacted base, changes nothing. */
+  /** After a single refusal, as for a compacted base, the next push has deltas again. */
   refused(): void {
+    this.#wholeFieldVersionsLeft = wholeFieldVersionsPushes;
     this.#wholePushesLeft = 2 ** Math.round(this.#refusals) - 1;
     this.#refusals = Math.min(this.#refusals + 1, refusalsMax);
   }
@@ -45,7 +50,7 @@ export class PushDeltaEncoder {
 function offerAsDeltas(
   offer: DocumentPushOffer,
   entry: DeviceDocumentEntry,
-  digest: DigestFunction,
+  { digest, trustsFieldVersions }: { readonly digest: DigestFunction; readonly trustsFieldVersions: boolean },
 ): DocumentPushOffer | undefined {
   const unsent = new Set(offer.unsent);
   const offered = new Map(offer.revisions.map((revision) => [revision.rev, revision]));
@@ -58,7 +63,8 @@ function offerAsDeltas(
     const rev = ancestorAt(back);
     const base = offered.get(rev) ?? findRevisionInDeviceEntry(entry, rev);
     // A node stores no field versions of a first revision.
-    const asAtNode = base && { rev, body: base.body, marks: generationOf(rev) > 1 ? base.marks : undefined };
+    const hasFieldVersions = trustsFieldVersions && generationOf(rev) > 1;
+    const asAtNode = base && { rev, body: base.body, marks: hasFieldVersions ? base.marks : undefined };
     const difference = asAtNode && encodeRevisionDelta(asAtNode, { body, marks }, digest);
     // An attachment has no `revpos` until a node has shown it.
     const attached = attachments.reduce((sum, { length, revpos }) => sum + (revpos ? 0 : length), 0);
