@@ -149,7 +149,8 @@ describe('a delta', () => {
     const other = rowOf('2-c', next.replace('Tea', 'Sea'), { rev, body: base.replace('Tea', 'Sea') });
     const rows = [rowOf('2-b', next), other, { _id: 'a', _rev: '1-d' }, { _id: 'b', _rev: '1-b' }];
     expect((await push(rows)).json).toMatchObject([{ id: 'a', error: 'missing_base' }]);
-    expect([replicaOf(name).readSynced('a').history, (await ask(`GET /${name}/b`)).status]).toEqual([rev, 200]);
+    await replicaOf(name).readable('a');
+    expect([(await ask(`GET /${name}/b`)).status, replicaOf(name).readSynced('a').history]).toEqual([200, rev]);
     await ask(`POST /${name}/_purge`, { a: [rev] });
     expect((await push([rowOf('2-b', next)])).json).toMatchObject([{ id: 'a', error: 'missing_base' }]);
   });
