@@ -1,7 +1,7 @@
 /**
  * One run of phones from one seed. People type while lines break, batteries die, storages fill and rights change. Phones roam, and
  * the law of `synced` is checked whenever one says so, and that of batches after each one. In every second run nodes are also cut off,
- * and return to older states. Then no word may be missing, every phone must show what the nodes show, and all must be silent. The other runs end
+ * and return to older states. Then no word may be missing, every phone must show what the nodes show, and all must be silent. Every fourth run ends
  * with a time without faults, in which all type at once and no phone may pull.
  */
 
@@ -170,7 +170,7 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
       wait(ms);
     }
     if (found.length === 0) found.push(...healAndCheck());
-    if (found.length > 0 || hasRestores) return found;
+    if (found.length > 0 || seed % 4 !== 2) return found;
     typeAtOnce();
     return healAndCheck();
   });

@@ -15,6 +15,7 @@ import { openLevelDbStore } from '../../src/store/leveldb-store.ts';
 import type { KeyValueStore } from '../../src/store/store.ts';
 import { openTestCluster } from '../../src/testing.ts';
 import { idsIn, LoneNode } from '../device/lone-node.ts';
+import { cuttable } from '../device/news-relay.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
 import { openCluster, Reader, switchTo } from './switching-world.ts';
@@ -264,8 +265,7 @@ describe('across a switch', { timeout: 90_000 }, () => {
       const device = openDevice([url], {
         storage: memoryStorage(),
         async fetch(address, init) {
-          if (!isOnline) throw new TypeError('no network');
-          const answer = await fetch(address, init);
+          const answer = await cuttable(() => !isOnline)(address, init);
           if (answer.ok && String(address).endsWith('_sync'))
             openings.push(JSON.parse((await answer.clone().text()).split('\n')[0]!));
           return answer;

@@ -9,6 +9,7 @@ import { upTo } from '../client/scene.ts';
 import type { ChromiumTab } from '../engines/chromium.ts';
 import type { Tab } from '../engines/engine.ts';
 import type { TestBrowser } from '../engines/engines.ts';
+import { relayNews } from './news-relay.ts';
 import { DeviceWorld, password } from './world.ts';
 
 const program = `
@@ -62,13 +63,16 @@ export class BrowserWorld extends DeviceWorld {
     beforeAll(async () => {
       const line = new FaultyLine().to(this.cluster.nodes[0]!.fetch);
       this.node = await this.#serve(async (url, init) => {
-        if (this.#isCut && init?.method !== 'DELETE' && init?.method !== 'OPTIONS') throw new TypeError('no network');
+        const checkLine = () => {
+          if (this.#isCut) throw new TypeError('no network');
+        };
+        if (init?.method !== 'DELETE' && init?.method !== 'OPTIONS') checkLine();
         if (init?.method === 'POST') this.requests.push(`${new URL(String(url)).pathname} ${init.body}`);
         if (init?.method === 'POST' && String(url).includes('/_news')) {
           this.waiting += 1;
           init.signal!.addEventListener('abort', () => (this.waiting -= 1));
         }
-        return line(url, init);
+        return relayNews(url, await line(url, init), checkLine);
       });
       const script = pageBundle(program, { minify: true, external: ['*/text-rule.ts'] });
       this.#html = `<meta charset="utf-8"><textarea></textarea><script>${script}</script>`;

@@ -5,6 +5,7 @@ import { connect } from '../../src/client/client.ts';
 import { type DatabaseOptions, type DeviceOptions, memoryStorage, openDevice } from '../../src/device/device.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { collect } from '../client/scene.ts';
+import { relayNews } from './news-relay.ts';
 import { type Note, ofDatabase } from './world.ts';
 
 type Fetch = (url: string, init: RequestInit) => Promise<Response>;
@@ -14,21 +15,21 @@ export class LoneNode {
   readonly fetch: typeof fetch = (url, init) => this.node.fetch(url, init);
   readonly client = connect('http://localhost', { fetch: this.fetch });
 
-  /** `line.fetch` stands between the device and the node. */
+  /** `line.fetch` stands between the device and the node. Each chunk on the waiting connection waits for `line.news`. */
   phone(name: string, options: DatabaseOptions<Note> & DeviceOptions = {}) {
-    const line: { fetch: Fetch } = { fetch: this.fetch };
+    const line: { fetch: Fetch; news?: () => unknown } = { fetch: this.fetch };
     const { attachments, schema, selector, storage = memoryStorage(), ...ofDevice } = options;
     const device = openDevice('http://localhost', {
       ...ofDevice,
       storage,
-      fetch: (url, init = {}) => line.fetch(String(url), init),
+      fetch: async (url, init = {}) => relayNews(url, await line.fetch(String(url), init), () => line.news?.()),
     });
     onTestFinished(() => device.close());
     const offline = async (work: () => Promise<unknown>) => {
-      const before = line.fetch;
-      line.fetch = () => Promise.reject(new TypeError('no network'));
+      const before = { news: () => {}, ...line };
+      line.fetch = line.news = () => Promise.reject(new TypeError('no network'));
       await work();
-      line.fetch = before;
+      Object.assign(line, before);
     };
     return { device, line, offline, storage, notes: device.database<Note>(name, ofDatabase(options)) };
   }

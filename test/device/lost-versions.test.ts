@@ -105,6 +105,7 @@ describe.each([
     await writer.notes.synced();
     // The tab closes before it has pulled its own edit, so its position is older than the loss.
     writer.line.fetch = (url, init) => (url.endsWith('_sync') ? new Promise(() => {}) : world.fetch(url, init));
+    writer.line.news = () => new Promise(() => {});
     await writer.notes.put({ _id: 'unechoed' });
     await writer.notes.sent();
     await expect.poll(() => idsIn(reader.notes)).toContain('unechoed');

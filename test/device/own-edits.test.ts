@@ -60,7 +60,7 @@ const chosen = (all: readonly Way[], ...daily: Way[]) => (isLong ? all : daily);
 const soon = <Value>(read: () => Value, message = '') => expect.poll(read, { interval: 5, message });
 let databases = 0;
 
-/** The card `a` at the node and on the phones of Ann and Ben. Requests of a phone wait until it syncs. */
+/** The card `a` at the node and on the phones of Ann and Ben. Requests and news of a phone wait until it syncs. */
 async function scene(way: Way, first: Card, options?: DatabaseOptions<Card>) {
   const name = `cards${++databases}`;
   await lone.client.createDatabase(name, ways[way]);
@@ -72,6 +72,7 @@ async function scene(way: Way, first: Card, options?: DatabaseOptions<Card>) {
     let [gate, open] = [Promise.resolve(), () => {}];
     line.fetch = (url, init) =>
       (/_sync|_bulk_docs/.test(url) ? gate : Promise.resolve()).then(() => lone.fetch(url, init));
+    line.news = () => gate;
     async function sync() {
       open();
       await soon(async () => {

@@ -11,6 +11,7 @@ import {
 } from '../../src/device/device.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 import { admin, Scene } from '../client/scene.ts';
+import { cuttable } from './news-relay.ts';
 
 export interface Note {
   readonly title?: string;
@@ -64,10 +65,7 @@ export class DeviceWorld {
     const device = openDevice(urls, {
       storage: memoryStorage(),
       ...(user && { credentials: { name: user, password } }),
-      async fetch(url, init) {
-        if (line.cutFrom.some((each) => String(url).startsWith(each))) throw new TypeError('no network');
-        return fetch(url, init);
-      },
+      fetch: cuttable((url) => line.cutFrom.some((each) => url.startsWith(each))),
       ...ofDevice,
     });
     this.#devices.push(device);

@@ -9,6 +9,7 @@ import { getRxStorageMemory } from 'rxdb/plugins/storage-memory';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { connect, RequestError } from '../../src/client/client.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { cuttable } from '../device/news-relay.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { openEditor } from './live-editors.ts';
@@ -105,7 +106,7 @@ async function rxdb(url: string, hear: Hear): Promise<Follower> {
 function device(url: string, hear: Hear, isOnline = () => true): Follower {
   const opened = openDevice(url, {
     storage: memoryStorage(),
-    fetch: (...given) => (isOnline() ? overhearing(hear)(...given) : Promise.reject(new TypeError('no network'))),
+    fetch: cuttable(() => !isOnline(), overhearing(hear)),
   });
   const notes = opened.database('notes');
   return {
