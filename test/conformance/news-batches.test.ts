@@ -75,10 +75,12 @@ test.each(
       await puller.pull(node);
       while (device.cursor?.stream !== puller.cursor?.stream || device.cursor?.to !== puller.cursor?.to) {
         const batch = await news.next();
+        // This device reads its lines late, so it may have pulled past a batch, and past a purge that has ended its stream.
+        if (typeof batch === 'object' && batch.to <= device.cursor!.to) continue;
         const outcome = typeof batch === 'string' ? 'name' : device.take(batch);
         seen[outcome] += 1;
         if (outcome === 'applied' && JSON.stringify(batch).includes('"base"')) seen.deltas += 1;
-        if (outcome !== 'applied' && outcome !== 'known') await device.pull(node);
+        if (outcome !== 'applied') await device.pull(node);
         await puller.pull(node);
       }
       expect(device.state()).toEqual(puller.state());
