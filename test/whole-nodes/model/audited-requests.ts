@@ -76,7 +76,11 @@ const routes: Readonly<Record<string, Describe>> = {
   'PUT /*/_purged_infos_limit': ofFirstName('database.settings'),
   'POST /*/_purge': ofFirstName('database.purge'),
   'PUT /*/_security': describeSecurity,
-  'PUT /*/_invitations/*': ofFirstName('security.invite'),
+  'PUT /*/_invitations/*': (request) => ({
+    ...ofFirstName('security.invite')(request),
+    // The client repeats a request whose outcome is unknown.
+    changesNothing: ({ latestPath }) => latestPath?.endsWith(request.names[1]!) === true,
+  }),
   'DELETE /*/_invitations/*': (request) => ({
     ...ofFirstName('security.withdraw')(request),
     // Lines do not name an invitation, so each later change may have ended it.
