@@ -4,7 +4,7 @@
  */
 
 import { onAbort } from '../../client/waiting.ts';
-import type { ChangeBatch } from '../../sync/core/change-batches.ts';
+import type { ChangeBatch, StreamCursor } from '../../sync/core/change-batches.ts';
 import type { SyncCheckpointLine } from '../../sync/core/synced-document.ts';
 import { BatchApplier, type ChangeFromBatches } from '../core/batch-changes.ts';
 import {
@@ -25,6 +25,8 @@ export interface BatchReceiver {
 }
 
 const clockJumpMsMax = 1_000;
+/** A load balancer may take a pull to a replica that lacks the batch, and no further line tells when it has it. */
+const recheckMs = { first: 100, last: 6_400 };
 
 export function createBatchReceiver(
   { replica, signal }: DeviceSyncContext,
@@ -35,10 +37,18 @@ export function createBatchReceiver(
   let schedule = initialBatchSchedule;
   let storing = Promise.resolve();
   let originMs = 0;
+  /** The latest batch until a cursor has reached it, and the pause before the next pull for it. */
+  let awaited: (StreamCursor & { pauseMs: number }) | undefined;
+  let recheck: ReturnType<typeof setTimeout> | undefined;
+
+  function reach(cursor: StreamCursor | undefined): void {
+    if (cursor && cursor.stream === awaited?.stream && cursor.to >= awaited.to) awaited = undefined;
+  }
 
   function step(event: BatchScheduleEvent): void {
     const { start, ...next } = stepBatchSchedule(schedule, event);
     ({ schedule } = next);
+    reach(schedule.cursor);
     if (start?.kind === 'pull') requestPull();
     else if (start) storing = store(start);
   }
@@ -71,9 +81,14 @@ export function createBatchReceiver(
       for (const id of ids) applier.written(replica.pages.entry(id), ms);
     }),
   );
+  onAbort(signal, () => clearTimeout(recheck));
   return {
-    take: (batch) => step({ kind: 'arrived', batch: batch as DocumentDeltaBatch }),
+    take(batch) {
+      awaited = { stream: batch.stream, to: batch.to, pauseMs: recheckMs.first };
+      step({ kind: 'arrived', batch: batch as DocumentDeltaBatch });
+    },
     pause() {
+      clearTimeout(recheck);
       step({ kind: 'pulling' });
       return storing;
     },
@@ -82,6 +97,10 @@ export function createBatchReceiver(
       originMs = clockOriginMs();
       const isCovered = applier.pulled(replica.pages, Date.now());
       step({ kind: 'pulled', cursor: cursor && isCovered ? { ...cursor, position } : undefined });
+      reach(cursor);
+      if (!awaited || awaited.pauseMs > recheckMs.last || schedule.running || signal.aborted) return;
+      recheck = setTimeout(requestPull, awaited.pauseMs);
+      awaited.pauseMs *= 2;
     },
   };
 }
