@@ -2,16 +2,23 @@
 
 import type { SeededRandom } from '../../simulation/random.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { Traffic } from '../traffic.ts';
 import type { Revision, Write } from './model/documents.ts';
 import { difference } from './replicas.ts';
 import { credentialsOf, type Database, type Person, type World } from './world.ts';
 
-export function deviceOf(world: World, random: SeededRandom, person: Person, database: Database) {
-  const who = `device of ${person} for ${database.name}`;
-  return { who, ...world.keep(who, () => openReplica(world, random, person, database)) };
+/** A selector, and the same condition as a function. */
+interface Part {
+  readonly selector: Record<string, object>;
+  readonly has: (revision: Revision) => boolean;
 }
 
-function openReplica(world: World, random: SeededRandom, person: Person, database: Database) {
+export function deviceOf(world: World, random: SeededRandom, person: Person, database: Database, part?: Part) {
+  const who = `device of ${person} for ${part ? 'a part of ' : ''}${database.name}`;
+  return { who, ...world.keep(who, () => openReplica(world, random, person, database, part)) };
+}
+
+function openReplica(world: World, random: SeededRandom, person: Person, database: Database, part: Part | undefined) {
   let slowestPushMs = 0;
   const timedFetch: typeof fetch = (url, init) => {
     const sentAtMs = world.time.monotonic();
@@ -22,9 +29,11 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
           slowestPushMs = Math.max(slowestPushMs, world.time.monotonic() - sentAtMs);
       });
   };
-  const options = { credentials: credentialsOf(person), fetch: timedFetch, storage: memoryStorage() };
+  const traffic = new Traffic(timedFetch);
+  world.traffic.push(traffic);
+  const options = { credentials: credentialsOf(person), fetch: traffic.fetch, storage: memoryStorage() };
   const device = openDevice(world.cluster.balancers(random), options);
-  const replica = device.database(database.name);
+  const replica = device.database(database.name, part && { selector: part.selector });
   const writes: Write[] = [];
   const client = `the device of ${person}`;
   const untilSynced = () =>
@@ -51,11 +60,11 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
         await untilSynced();
         const all: Revision[] = [];
         for await (const revision of replica.all()) all.push(revision as Revision);
-        return difference(world, database, client, all);
+        return difference(world, database, client, all, part?.has);
       }),
     );
   }
   /** The write counts as acknowledged once the device has synced at the end. */
   const expectSynced = (write: Write) => void writes.push(write);
-  return { replica, expectSynced };
+  return { replica, expectSynced, traffic };
 }

@@ -1,5 +1,6 @@
 /** Reads whole replicas over HTTP, and compares them. */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { Host } from './machines/host.ts';
 import { BrokenPromise } from './model/broken-promise.ts';
 import type { Revision } from './model/documents.ts';
@@ -69,10 +70,27 @@ export async function winnersOf(world: World, { name }: Database): Promise<Revis
   return json.rows.map(({ doc }: { doc: Revision }) => doc);
 }
 
-/** A complaint for `eventually`, unless a client has the winning revisions and no others. */
-export async function difference(world: World, database: Database, client: string, revisions: readonly Revision[]) {
-  const [had, wanted] = [revisions, await winnersOf(world, database)].map((each) => namesOf(each).join(', '));
-  return had === wanted ? undefined : `${client} has ${had}, but ${database.name} has ${wanted}`;
+/** A complaint for `eventually`, unless a client has the winning revisions with their fields, and no others. */
+export async function difference(
+  world: World,
+  database: Database,
+  client: string,
+  revisions: readonly Revision[],
+  isWanted = (_: Revision) => true,
+) {
+  const winners = (await winnersOf(world, database)).filter(isWanted);
+  const [had, wanted] = [revisions, winners].map((each) => namesOf(each).join(', '));
+  if (had !== wanted) return `${client} has ${had}, but ${database.name} has ${wanted}`;
+  const fieldsOf = (revision = {}) => Object.fromEntries(Object.entries(revision).filter(([name]) => name[0] !== '_'));
+  for (const revision of revisions) {
+    const both = [revision, winners.find(({ _id }) => _id === revision._id)].map(fieldsOf);
+    if (!isDeepStrictEqual(both[0], both[1]))
+      throw new BrokenPromise(
+        'contents stay as written',
+        `${client} and ${database.name} have ${JSON.stringify(both)}`,
+      );
+  }
+  return undefined;
 }
 
 /** The leaves that the other end of a replication does not know. It may know later revisions too, as after a restore. */

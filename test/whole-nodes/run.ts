@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SeededRandom } from '../../simulation/random.ts';
+import type { Traffic } from '../traffic.ts';
 import { layoutOf } from './layout.ts';
 import { holdProcess } from './machines/held-process.ts';
 import { HeldTime } from './machines/held-time.ts';
@@ -21,6 +22,7 @@ export interface Outcome {
   readonly excuses: readonly Excuse[];
   /** `a b` for each two kinds of steps that were going on together, in the order of the alphabet. */
   readonly met: ReadonlySet<string>;
+  readonly traffic: readonly Traffic[];
   /** How long the run was for its nodes. */
   readonly passedMs: number;
 }
@@ -46,7 +48,7 @@ export async function runPlan(plan: Plan, { onLine, prelude }: RunOptions = {}):
     world.onLine = undefined;
     await time.run(close(world)).catch(world.fail);
     const broken = await Promise.race([world.broken, undefined]).catch((error: BrokenPromise) => error);
-    return { broken, story, excuses: world.excuses, met, passedMs };
+    return { broken, story, excuses: world.excuses, met, passedMs, traffic: world.traffic };
   } finally {
     process.off('uncaughtException', world.fail).off('unhandledRejection', world.fail);
     for (const release of releases) release();
@@ -78,6 +80,8 @@ async function play(world: World, plan: Plan, met: Set<string>, prelude: RunOpti
   for (const database of world.databases) {
     await acceptQuarantine(world, database.name);
     const leaves = await agreedLeaves(world, database);
+    // A write without an answer may have been on one disk only, in every strategy.
+    if (Operator.of(world).losses === 0) database.documents.acknowledgeBatches();
     database.documents.judge(leaves);
     database.card.judge(leaves);
   }

@@ -1,11 +1,33 @@
-import { it } from 'vitest';
+import { expect, it } from 'vitest';
 import { expectToHold } from './expect-to-hold.ts';
 import { findings } from './findings.ts';
+import { layoutOf } from './layout.ts';
 import { drawPlan, parsePlan } from './plan.ts';
+import { runPlan } from './run.ts';
+import { failureText } from './search/report.ts';
+import { steps } from './steps.ts';
 
-/** Together they have every kind of step, and every strategy with and without `fields`. A new kind of step changes the plans, so choose them anew then. */
-const seeds = [3, 10, 29, 56, 74, 389, 536, 1262, 1843];
+/** A new kind of step changes the plans, so choose them anew when the first test fails. */
+const seeds = [10, 29, 51, 56, 74, 389, 536, 1262, 1843];
 
-it.each(seeds)('keeps the promises of the manual with the seed %i', (seed) => expectToHold(drawPlan(seed)));
+it('has seeds for every kind of step, and for every strategy with and without `fields`', () => {
+  const plans = seeds.map(drawPlan);
+  expect(new Set(plans.flatMap((plan) => plan.steps.map(({ kind }) => kind)))).toEqual(new Set(steps.keys()));
+  const settings = plans.flatMap((plan) => {
+    const hasFields = plan.steps.some(({ kind }) => steps.get(kind)!.needsFields);
+    return layoutOf(plan.seed, hasFields).databases.map(({ replication }) => replication);
+  });
+  expect(new Set(settings.map(({ fields, strategy }) => `${strategy} ${fields !== undefined}`)).size).toBe(6);
+});
+
+it.each(seeds)('keeps the promises of the manual with the seed %i', async (seed) => {
+  const plan = drawPlan(seed);
+  const { broken, traffic } = await runPlan(plan);
+  expect(broken && failureText(plan, broken)).toBeUndefined();
+  // Pulls and whole pushes keep all promises too, so a run must not fall back to them unnoticed.
+  if (plan.steps.filter(({ kind }) => kind === 'edit-together').length < 2) return;
+  expect(traffic.some(({ applied, receivedDeltas }) => applied.size > 0 && receivedDeltas > 0)).toBe(true);
+  expect(traffic.some(({ pushedDeltas }) => pushedDeltas > 0)).toBe(true);
+});
 
 it.each(Object.entries(findings))('does not show this fault: %s', (_, plan) => expectToHold(parsePlan(plan)));

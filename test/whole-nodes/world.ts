@@ -1,6 +1,7 @@
 /** What steps work with: the machines, the databases with their models, and the ways to a node that people and operators have. */
 
 import { SeededRandom } from '../../simulation/random.ts';
+import { batchReader, showingLines, type Traffic } from '../traffic.ts';
 import type { DatabaseLayout, Layout } from './layout.ts';
 import { admin, Cluster } from './machines/cluster.ts';
 import type { HeldTime } from './machines/held-time.ts';
@@ -57,6 +58,8 @@ export class World {
   /** Rejects with the first promise that is broken. */
   readonly broken: Promise<never>;
   readonly offline = new Set<Person>();
+  /** Of each device and live feed. */
+  readonly traffic: Traffic[] = [];
   readonly endings: Readonly<Record<Phase, (() => unknown)[]>> = { send: [], check: [], close: [] };
   readonly #auditLog: AuditLog;
   readonly #kept = new Map<string, unknown>();
@@ -133,8 +136,7 @@ export class World {
   /** The `fetch` of a person's programs. The model sees each answer. */
   fetchOf(who: Person | 'admin'): typeof fetch {
     return async (url, init) => {
-      if (who !== 'admin' && this.offline.has(who))
-        throw new TypeError('fetch failed', { cause: new Error('offline') });
+      this.#requireOnline(who);
       const request = `${init?.method ?? 'GET'} ${url}`;
       const [, name, rest] = new URL(String(url)).pathname.split('/');
       const isGuarded = who !== 'admin' && rest !== '_join';
@@ -150,8 +152,29 @@ export class World {
       } catch (error) {
         this.fail(error);
       }
-      return answer;
+      return name === '_news' && answer.ok ? this.#watchBatches(who, init?.body, answer) : answer;
     };
+  }
+
+  #requireOnline(who: Person | 'admin'): void {
+    if (who !== 'admin' && this.offline.has(who)) throw new TypeError('fetch failed', { cause: new Error('offline') });
+  }
+
+  /** The model judges each batch like the answer to a request of that moment. */
+  #watchBatches(who: Person | 'admin', requestBody: unknown, answer: Response): Response {
+    const read = batchReader(requestBody);
+    return showingLines(answer, (line) => {
+      this.#requireOnline(who);
+      try {
+        const batch = read(line);
+        const database = this.databases.find(({ name }) => name === batch?.database);
+        if (database === undefined) return;
+        if (who !== 'admin') database.rights.watch(who, `read ${line}`)();
+        for (const { doc } of batch!.changes as { doc?: Revision }[]) if (doc) database.documents.seeInBatch(doc);
+      } catch (error) {
+        this.fail(error);
+      }
+    });
   }
 
   /** @param line the method and the path, as in `PUT /shop/lamp` */

@@ -10,6 +10,7 @@
  * 1. An acknowledged edit is in a live leaf, unless a deletion that saw it may have happened.
  * 2. No revision ever shows a refused edit.
  * 3. No live leaf consists only of edits that an acknowledged deletion saw.
+ * 4. An edit that a batch has shown is durable, so it counts as acknowledged.
  */
 
 import { BrokenPromise, type Excuse } from './broken-promise.ts';
@@ -71,6 +72,7 @@ export class Documents {
   readonly #ledger: Ledger;
   readonly #writes = new Map<string, Write>();
   readonly #shown = new Set<string>();
+  readonly #shownInBatches = new Set<string>();
   /** The losses that are going on. They also excuse writes that begin meanwhile. */
   readonly #losses = new Set<(write: Write) => void>();
 
@@ -132,6 +134,16 @@ export class Documents {
       this.#shown.add(token);
       this.#checkRefused(write);
     }
+  }
+
+  seeInBatch(revision: Revision): void {
+    this.see(revision);
+    for (const token of tokensOf(revision)) this.#shownInBatches.add(token);
+  }
+
+  /** Rule 4. It waits for the end of a run, because a refusal of such an edit must still break rule 2. */
+  acknowledgeBatches(): void {
+    for (const token of this.#shownInBatches) this.end(this.#writes.get(token)!, 'acknowledged');
   }
 
   /** Whether only a node can have joined the edits of a revision that {@link see} has passed. Live editors join their texts. */
