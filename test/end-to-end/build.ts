@@ -72,12 +72,13 @@ export function releasedMain(version: string): string | undefined {
   return directory && join(directory, mainName);
 }
 
-/** The module with the device of a release, like {@link releasedMain}. */
-export function releasedDevice(version: string): string | undefined {
-  const directory = buildRelease(version, '-device', (tree) =>
-    bundle({ entryPoints: [join(tree, 'src/device/device.ts')], outfile: join(tree, 'device.js'), format: 'esm' }),
+/** The module with the device or the client of a release, like {@link releasedMain}. */
+export function releasedLibrary(version: string, name: 'client' | 'device'): string | undefined {
+  const file = `${name}.js`;
+  const directory = buildRelease(version, `-${name}`, (tree) =>
+    bundle({ entryPoints: [join(tree, 'src', name, `${name}.ts`)], outfile: join(tree, file), format: 'esm' }),
   );
-  return directory && join(directory, 'device.js');
+  return directory && join(directory, file);
 }
 
 function buildRelease(version: string, suffix: string, compileIn: (tree: string) => void): string | undefined {

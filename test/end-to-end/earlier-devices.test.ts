@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { describe, expect, it, type TestContext } from 'vitest';
 import type { openDevice } from '../../src/device/device.ts';
 import { fields, noNetwork, RuledWorld, shownBy, soon, strategies, vote } from '../device/ruled-world.ts';
-import { releasedDevice } from './build.ts';
+import { releasedLibrary } from './build.ts';
 
 const world = new RuledWorld();
 
@@ -12,7 +12,7 @@ describe.each(process.env.TERCET_CASES === 'all' ? ['0.3.0', '0.4.0'] : ['0.4.0'
   const settings = { strategy: 'multi-leader', fields } as const;
 
   async function earlierPerson(context: TestContext, name: string, options: { resolver?: 'merge' } = {}) {
-    const path = releasedDevice(version);
+    const path = releasedLibrary(version, 'device');
     if (path === undefined)
       return context.skip('git has no history back to that release here: "git fetch --unshallow" brings it');
     const open: typeof openDevice = (await import(pathToFileURL(path).href)).openDevice;
