@@ -63,8 +63,11 @@ describe('the manual', () => {
     expect(manual.filter((page) => !listed.includes(page))).toEqual([join('docs', 'README.md')]);
   });
 
-  it('has fewer than 39,000 words', () => {
-    expect(manual.map(read).join('\n').match(/\S+/g)?.length).toBeLessThan(39_000);
+  it('has fewer than 39,000 words for users, and 2,000 for people who write a client', () => {
+    const protocol = join('docs', 'reference', 'sync-protocol.md');
+    const wordsOf = (some: readonly string[]) => some.map(read).join('\n').match(/\S+/g)?.length;
+    expect(wordsOf(manual.filter((page) => page !== protocol))).toBeLessThan(39_000);
+    expect(wordsOf([protocol])).toBeLessThan(2_000);
   });
 });
 
