@@ -12,6 +12,10 @@ describe('simulation of devices', () => {
     for (const seed of seeds(20)) expect(run(seed).failure, `seed ${seed}`).toBeUndefined();
   });
 
+  it('shows a side that the node has open, because it has got a lost merge back without that parent', () => {
+    expect(run(193).failure).toBeUndefined();
+  });
+
   it('has the same events in the same order when a seed is run again', () => {
     expect(run(2).world.trace.fingerprint()).toBe(run(2).world.trace.fingerprint());
   });

@@ -153,11 +153,8 @@ export function applyFeedDocument(
   comparison: DeviceSyncMetadata['comparison'],
   context: DeviceWriteContext,
 ): DeviceDocumentEntry {
-  if (entry.history && entry.comparison !== comparison) {
-    const theirs = parseRevisionHistory(document.history);
-    if (parseRevisionHistory(entry.history).leaves.some(({ revision }) => !findRevisionGraphNode(theirs, revision)))
-      return flagDeviceEntryUnconfirmed(entry);
-  }
+  if (entry.history && entry.comparison !== comparison && !hasAllLeaves(document, entry))
+    return flagDeviceEntryUnconfirmed(entry);
   const next = applyPulledDocument(entry, document, context);
   if (next.isStale || (!hasUnsentRevisions(next) && liveLeavesKeyOf(next) !== liveLeavesKeyOf(document)))
     return { ...next, isStale: true };
@@ -173,11 +170,18 @@ function applyRequestedDocument(
   const { known, purged, removed, ...document } = answer;
   const entry =
     (stored.isFormer && context.merger?.setApart(stored, answer.history || (known ?? ''), context)) || stored;
-  const mayLack = entry.comparison !== comparison || purged === 'yes' || known === '';
+  // A lost merge may have come back in another revision's path, which names only one parent. Its other sides are then open at the node.
+  const mayLackParents = comparison && !hasUnsentRevisions(entry) && hasAllLeaves(document, entry);
+  const mayLack = entry.comparison !== comparison || purged === 'yes' || known === '' || mayLackParents;
   return {
     ...applyPulledDocument(mayLack ? reconcileLostRevisions(entry, answer) : entry, document, context),
     comparison,
     isFormer: undefined,
     isGoneAtNode: document.sides > 0 ? undefined : known === '',
   };
+}
+
+function hasAllLeaves(document: SyncedDocument, entry: DeviceDocumentEntry): boolean {
+  const theirs = parseRevisionHistory(document.history);
+  return parseRevisionHistory(entry.history).leaves.every(({ revision }) => findRevisionGraphNode(theirs, revision));
 }
