@@ -38,11 +38,11 @@ export class UnsentEditPusher {
   readonly receipts = new RecentlyAcknowledgedPushes();
   /** Answers for which the device has no space yet, each with the keys of its offers. */
   readonly unstored = new Map<Decide, readonly string[]>();
+  /** The sync loop loads it on demand. No edit waits for that. */
+  encoder: PushDeltaEncoder | undefined;
   readonly #link: DeviceSyncContext;
   readonly #onEnd: (error?: unknown) => void;
   #instance: string | undefined;
-  #encoder: PushDeltaEncoder | undefined;
-  #loadingEncoder: Promise<unknown> | undefined;
 
   /** @param onEnd is called at the end of each request, with the error of one that has failed as a whole */
   constructor(link: DeviceSyncContext, onEnd: (error?: unknown) => void) {
@@ -61,15 +61,11 @@ export class UnsentEditPusher {
    */
   async push(isResumed: boolean): Promise<void> {
     const { outbox, receipts, receiver, unstored } = this;
-    const { createIfNew, nodes, onDemand, replica } = this.#link;
+    const { createIfNew, nodes, replica } = this.#link;
     const { url } = nodes;
     const { instance } = replica.pages.facts;
     // Only the first pull tells whether the edits must be made again, under rules of fields. A full device cannot store it.
     if (url === undefined || !(instance || replica.isFull)) return;
-    // No edit waits for this code.
-    this.#loadingEncoder ??= onDemand().then((code) => {
-      this.#encoder = new code.PushDeltaEncoder();
-    }, replica.options.onFault);
     // Edits that a deleted shared database took are not for its successor.
     if (createIfNew && instance !== this.#instance) receipts.moveTo(receiver);
     this.#instance = instance;
@@ -132,7 +128,7 @@ export class UnsentEditPusher {
     const { outbox } = this;
     let failure: unknown;
     try {
-      const encoder = this.#link.nodes.deltasUrl === url ? this.#encoder : undefined;
+      const encoder = this.#link.nodes.deltasUrl === url ? this.encoder : undefined;
       await this.#applyResponse(url, offers, await send(this.#link, url, offers, encoder));
     } catch (error) {
       const isRefusal = error instanceof RequestError;

@@ -138,9 +138,13 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
     return lag ? { state: 'syncing', reason: lag, status: 503, error: 'service_unavailable' } : undefined;
   }
 
+  /** The device syncs without batches and deltas while their code fails to load. Each pull tries again. */
   async function resumeBatches(): Promise<void> {
-    const create = !batches && (await link.onDemand()).batches;
-    if (create && !signal.aborted) batches ??= create(link, requestPull, requestPrefetch);
+    const code = !batches && (await link.onDemand());
+    if (code && !signal.aborted) {
+      batches ??= code.batches(link, requestPull, requestPrefetch);
+      pusher.encoder ??= new code.PushDeltaEncoder();
+    }
     if (pulled) batches?.resume(pulled);
   }
 
