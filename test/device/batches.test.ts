@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Settings } from '../../src/client/client-types.ts';
 import { type DatabaseOptions, type DeviceStorage, memoryStorage, StorageFullError } from '../../src/device/device.ts';
+import { lazyDeviceFunctions } from '../../src/device/on-demand.ts';
 import { openNode } from '../../src/node.ts';
 import { upTo } from '../client/scene.ts';
 import { idsIn, LoneNode } from './lone-node.ts';
@@ -180,6 +181,28 @@ describe('an edit comes without a request', () => {
     expect(await remote.get('a', { conflicts: true })).toEqual(await notes.get('a'));
   });
 
+  it('and leaves as a delta, although the code for both could not be loaded at first', async () => {
+    const { name, remote } = await database({}, { n: 0, text: 'tea '.repeat(100) });
+    // Node loads a module only once, so the promise of its export rejects instead.
+    Reflect.set(lazyDeviceFunctions, 'then', (_: unknown, reject: (error: Error) => void) => reject(new TypeError()));
+    const allowLoading = () => void Reflect.deleteProperty(lazyDeviceFunctions, 'then');
+    onTestFinished(allowLoading);
+    const { line, notes } = world.phone(name);
+    await notes.synced();
+    await notes.update('a', patch({ n: 1 })).then(() => notes.synced());
+    allowLoading();
+    const fetched = vi.spyOn(line, 'fetch');
+    let n = 1;
+    const requestsOfTwoEdits = async () => {
+      fetched.mockClear();
+      await remote.update('a', patch({ n: ++n }));
+      await expect.poll(() => notes.get('a'), soon).toMatchObject({ n });
+      await notes.update('a', patch({ n: ++n })).then(() => notes.sent());
+      return Promise.all(fetched.mock.calls.map(([, { body }]) => new Response(body).text()));
+    };
+    await expect.poll(requestsOfTwoEdits, soon).toEqual([expect.stringContaining('"_delta"')]);
+  });
+
   it('with its attachment, on a device that keeps all', async () => {
     const { name, remote } = await database();
     const { line, seen } = await follower(name, { attachments: 'all' });
@@ -253,6 +276,28 @@ describe('a batch', () => {
     await expect.poll(() => seen.pulls.length, soon).toBe(1);
     await notes.synced();
     await shows('a', {});
+  });
+
+  it('that is merged with an edit on its way does not put off the refusal of that edit', async () => {
+    const { name, remote } = await database(merging, { n: 0, title: 'tea' });
+    const refuse = 'function (doc) { if (doc.title === "gin") throw { forbidden: "No gin." }; }';
+    await world.post(`/${name}`, { _id: '_design/rules', validate_doc_update: refuse });
+    const { line, notes, shows } = await follower(name);
+    const send = line.fetch;
+    let pushes = 0;
+    line.fetch = async (url, init) => {
+      // Somebody else edits the document during each push.
+      if (url.endsWith('/_bulk_docs') && ++pushes < 10) {
+        await remote.update('a', patch({ n: pushes }));
+        await shows('a', { n: pushes });
+      }
+      return send(url, init);
+    };
+    const { _rev: rev } = (await notes.update('a', patch({ title: 'gin' })))!;
+    await expect.poll(() => notes.sync.refused.length, soon).toBe(1);
+    expect([pushes, notes.sync.refused]).toMatchObject([1, [{ rev, document: { n: 0, title: 'gin' } }]]);
+    await notes.synced();
+    expect(await notes.get('a', { conflicts: true })).toEqual(await remote.get('a'));
   });
 
   it('waits for a slow storage with those behind it, and all are stored at once', async () => {

@@ -329,6 +329,28 @@ describe.each(engines)('%s', (engine) => {
       await shown(page, 'count()').toBe(2);
     }, 120_000);
 
+  // The tabs agree as in the tests above, so one engine is enough.
+  it.runIf(engine === 'chromium')('stores the batches that reach another tab, and makes no request', async () => {
+    const { syncedTab, tab } = await app();
+    // This tab holds the connection, and does not open the second tab's database.
+    await syncedTab();
+    await expect.poll(() => world.waiting).toBe(1);
+    const { name, remote } = await world.database();
+    const second = await tab(`&own=${name}`);
+    await second.evaluate('notes.synced()');
+    let n = 0;
+    const pullsForAnEdit = async () => {
+      world.requests.length = 0;
+      await remote.update('b', patch({ n: ++n }));
+      await shown(second, "notes.get('b').then((note) => note?.n)").toBe(n);
+      return world.requests.filter((request) => request.startsWith(`/${name}/_sync`)).length;
+    };
+    await expect.poll(pullsForAnEdit).toBe(0);
+    for (const _ of upTo(3)) expect(await pullsForAnEdit()).toBe(0);
+    const opened = "performance.getEntriesByType('resource').filter(({ name }) => name.includes('/_news')).length";
+    expect([world.waiting, await second.evaluate(opened)]).toEqual([1, 0]);
+  });
+
   it('gives up a write that waits for a storage which another page holds, and stores nothing of it', async () => {
     const { name, syncedTab } = await app();
     const page = await syncedTab();

@@ -81,10 +81,15 @@ export function applyPushRefusal(
   offer: DocumentPushOffer,
   { error, reason }: PushRefusal,
 ): DeviceDocumentEntry {
+  const own = new Set(offer.unsent);
+  // While others edit the document, their batches add merges during every push. Those go with the edit.
+  const isLaterMerge = (revision: RevisionId) =>
+    !own.has(revision) && entry.unsent?.includes(revision) && findRevisionInDeviceEntry(entry, revision)?.isMerge;
   // A later edit may have removed the cause. It is offered next.
-  if (String(entry.unsent) !== String(offer.unsent)) return entry;
-  const graph = parseRevisionHistory(entry.history);
-  const own = new Set(entry.unsent);
+  if (String(entry.unsent?.filter((revision) => !isLaterMerge(revision))) !== String(offer.unsent)) return entry;
+  const graph = buildRevisionGraph(
+    parseRevisionHistory(entry.history).nodes.filter(({ revision }) => !isLaterMerge(revision)),
+  );
   const refused = entry.refused?.filter(({ rev }) => !own.has(rev)) ?? [];
   for (const leaf of graph.leaves) {
     const { deleted, revision } = leaf;
