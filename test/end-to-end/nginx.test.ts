@@ -33,9 +33,11 @@ afterAll(() => harness.close());
 async function startNginx(upstream: readonly TestNode[]): Promise<string> {
   const [directory, [port]] = await Promise.all([harness.temporaryDirectory(), freePorts(1)]);
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path ${kind};`);
+  // As root, some builds look for a group `nobody`, which Debian lacks.
+  const user = process.getuid?.() === 0 ? 'user root;' : '';
   writeFileSync(
     join(directory, 'nginx.conf'),
-    `daemon off; master_process off; pid nginx.pid; events {}
+    `${user} daemon off; master_process off; pid nginx.pid; events {}
     http {
       access_log off; ${temporary.join(' ')}
       upstream tercet { ${upstream.map((node) => `server 127.0.0.1:${node.port};`).join(' ')} }
