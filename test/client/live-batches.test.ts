@@ -1,12 +1,14 @@
 /** Live feeds and live queries that get their changes in the batches of `_news`. */
 
 import fc from 'fast-check';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { BatchInbox } from '../../src/client/batch-inbox.ts';
 import { type Change, type ClientOptions, connect, type Query } from '../../src/client/client.ts';
 import { readResponseLines } from '../../src/client/failover.ts';
 import { rowsAfterPage } from '../../src/client/live-query-rows.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { systemClock } from '../../src/runtime/system-clock.ts';
+import { CommitNotifyingStore } from '../../src/store/commit-notifying-store.ts';
 import { ask } from '../conformance/node-requests.ts';
 import { collect } from './scene.ts';
 
@@ -20,6 +22,7 @@ let node: TercetNode;
 beforeAll(async () => {
   node = await openNode({ memory: true, listen: false, logLevel: 'error' });
 });
+afterEach(() => void vi.restoreAllMocks());
 afterAll(() => node.close());
 
 const often = { interval: 2, timeout: 10_000 };
@@ -230,6 +233,41 @@ it('a live query shows no result without a write that its client has made', asyn
     await seen.put({ _id: 'c' });
   });
   await expect.poll(() => results.map(idsOf), often).toEqual(['a', 'abc']);
+});
+
+it('a live query shows no result without its own write while the log still applies that', async () => {
+  const { call, cards, connected, follow, line, seen } = await openBoard();
+  await cards.put({ _id: 'a' });
+  const results = follow(seen.live({}, call));
+  await connected();
+  await cards.put({ _id: 'b' });
+  await expect.poll(() => results.length, often).toBe(2);
+  // The clock goes back, so the broadcast gathers the next change until the test ends its timer.
+  const { after, monotonic } = systemClock;
+  let publish: (() => void) | undefined;
+  vi.spyOn(systemClock, 'after').mockImplementation((ms, work) => {
+    if (!new Error().stack!.includes('database-broadcast')) return after(ms, work);
+    publish = work;
+    return () => {};
+  });
+  const clock = vi.spyOn(systemClock, 'monotonic').mockReturnValue(monotonic() - 10_000);
+  await cards.put({ _id: 'c' });
+  await expect.poll(() => publish, often).toBeDefined();
+  clock.mockRestore();
+  const { commit } = CommitNotifyingStore.prototype;
+  let apply: (() => void) | undefined;
+  const commits = vi.spyOn(CommitNotifyingStore.prototype, 'commit');
+  commits.mockImplementation(async function (this: CommitNotifyingStore, ...given) {
+    if (new Error().stack!.includes('replica-feed')) await new Promise<void>((resume) => (apply = resume));
+    return commit.apply(this, given);
+  });
+  await seen.put({ _id: 'd' });
+  await expect.poll(() => apply, often).toBeDefined();
+  publish!();
+  await expect.poll(() => line.requests.includes('_find') || results.length > 2, often).toBe(true);
+  commits.mockRestore();
+  apply!();
+  await expect.poll(() => results.map(idsOf), often).toEqual(['a', 'ab', 'abcd']);
 });
 
 it('a live query applies no batch with changes that came while the node ran the query', () => {

@@ -232,14 +232,20 @@ export function readBroadcastPosition(services: NodeServices, name: string): Bro
   };
 }
 
-/** The `Tercet-Position` that a read of the feed gets now. */
+/**
+ * A `Tercet-Position` that stands for the replica as it is now. That of a read would include the entries that the log is still
+ * applying, and a live query would take the batch to have its own write.
+ */
 function sessionPositionOf(
   { cluster, databases, node, sessions }: NodeServices,
   database: Database,
 ): string | undefined {
   const replication = databases.replication(database.name);
-  if (cluster && replication.reference !== undefined && usesLogReplication(replication))
-    return formatGroupPosition(cluster.visiblePosition());
+  if (cluster && replication.reference !== undefined && usesLogReplication(replication)) {
+    const index = database.lastEntry ?? 0;
+    const term = cluster.status().epochs.findLast(({ firstIndex }) => firstIndex <= index)?.term ?? 0;
+    return formatGroupPosition({ index, term });
+  }
   const issuer = sessions && { database: sessionIdentityOf(replication), node: node.name, stamp: sessions.stamp };
   return issuer && formatSessionPositions([database.feed.visiblePosition()], issuer);
 }

@@ -40,7 +40,7 @@ export interface StreamStartLine extends StreamCursor {
  * a batch without changes, in place of the database's name.
  */
 export interface ChangesBatchFields {
-  /** The `Tercet-Position` that a request for these changes would have got. */
+  /** A `Tercet-Position` that includes these changes, and no later one. */
   readonly session?: string | undefined;
   /** Only in a connection's first batch: the replica's number of purges. */
   readonly purges?: number | undefined;
