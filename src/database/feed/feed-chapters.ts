@@ -46,13 +46,17 @@ export class ReplicaFeedChapters {
     return this.#context.isLogged === true ? none : this.#all;
   }
 
-  /** A visit now. It is later than every chapter, also when the clock was set back. */
+  /**
+   * A visit now. It is not earlier than any chapter, also when the clock was set back. Only the replicas of a log compare it with the runs
+   * of other nodes. Elsewhere the beginning of this run says as much, and keeps the deltas of positions short.
+   */
   visit(feed: string, place: number): DeviceReplicaVisit {
+    const { clock, isLogged = false } = this.#context;
     return {
       feed,
       place,
-      chapter: this.#context.isLogged === true ? undefined : feedChapterAt(this.#coming ?? this.#all, place),
-      ms: this.#all.reduce((latest, { ms = 0 }) => Math.max(latest, ms), this.#context.clock.now()),
+      chapter: isLogged ? undefined : feedChapterAt(this.#coming ?? this.#all, place),
+      ms: this.#all.reduce((latest, { ms = 0 }) => Math.max(latest, ms), isLogged ? clock.now() : this.#openedMs),
     };
   }
 
