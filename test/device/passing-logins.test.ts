@@ -91,6 +91,22 @@ it('after a sign-out a device asks for no token, although the provider has one',
   expect([notes.sync.state, device.user, asked]).toEqual(['signed-out', undefined, 0]);
 });
 
+it('a device that connects again with the cookie of another member takes no batches', async () => {
+  const remote = await created();
+  await remote.put({ _id: 'first' });
+  const { device, line, notes } = lone.phone(remote.name);
+  let connections = 0;
+  line.fetch = (url, init) => {
+    if (url.includes('/_news')) connections += 1;
+    return lone.fetch(url.replace(/timeout=\d+/, 'timeout=10'), init);
+  };
+  await device.signIn('cleo', 'a long password');
+  await expect.poll(() => [notes.sync.state, connections > 2]).toEqual(['synced', true]);
+  const headers = { 'content-type': 'application/json' };
+  await device.request('/_session', { method: 'POST', headers, body: JSON.stringify(admin) });
+  await expect.poll(() => notes.sync.state).toBe('signed-out');
+});
+
 it.each(['before', 'after'])("a proxy's cookie %s the node's leaves the login alone", async (place) => {
   const remote = await created();
   const { device, line, notes } = lone.phone(remote.name, { headers: { cookie: 'gate=open' } });

@@ -68,9 +68,9 @@ export class DeviceHttpClient {
         // A node leaves out the first line of a database that has not changed since its position.
         positions: Object.fromEntries(databases.map((name) => [name, ifFits(this.#positions.get(name)?.())])),
       };
-      const { url } = this;
+      const { url, user } = this;
       const hasMoved = () => this.url !== url;
-      return this.#stream(newsPath, { body, signal, silenceMs: newsSilenceMs }, async function* (chunks) {
+      return this.#stream(newsPath, { body, signal, silenceMs: newsSilenceMs, user }, async function* (chunks) {
         // Each database has to pull at a node that it has not asked yet.
         if (hasMoved()) yield* databases.map((name) => ({ db_name: name }));
         yield* read(chunks);
