@@ -20,7 +20,9 @@ export function showingLines(answer: Response, see: (line: string) => void): Res
 
 /** @returns a function that gives the database and the changes of each line of one connection. A name or a heartbeat has none */
 export function batchReader(requestBody: unknown) {
-  const subscriptions: readonly ChangeSubscription[] = JSON.parse(String(requestBody)).subscriptions;
+  const subscriptions: readonly ChangeSubscription[] = JSON.parse(
+    JSON.parse(String(requestBody)).subscriptions ?? '[]',
+  );
   const databases = new Map<string, string>();
   return (text: string) => {
     const line: NewsLine | undefined = text === '' ? undefined : JSON.parse(text);

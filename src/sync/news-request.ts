@@ -38,10 +38,12 @@ export async function readNewsRequest(exchange: HttpExchange): Promise<NewsReque
     throw failure('bad_request', `\`databases\` must be a list of at most ${databasesMax} names.`);
   const names = new Set<string>(listed);
   const positions = requireJsonObject(ownJsonField(body, 'positions') ?? {}, '`positions` must be a JSON object.');
-  // Nodes of 0.4.0 refuse a body with objects in a list. So a client that may meet one sends this list as a JSON text.
-  const given = ownJsonField(body, 'subscriptions') ?? [];
-  const subscriptions = typeof given === 'string' ? parseRequestJson(Buffer.from(given), depthMax) : given;
-  const wantsFirstBatches = ownJsonField(body, 'first_batches') === true;
+  // This list is a JSON text, because nodes of 0.4.0 refuse a body with objects in a list.
+  const text = ownJsonField(body, 'subscriptions') ?? '[]';
+  if (typeof text !== 'string')
+    throw failure('bad_request', '`subscriptions` must be a string with the JSON of a list.');
+  const subscriptions = parseRequestJson(Buffer.from(text), depthMax);
+  const wantsFirstBatches = booleanField(body, 'first_batches');
   return { names: [...names], positions, topics: parseSubscriptions(subscriptions, names), wantsFirstBatches };
 }
 
@@ -65,25 +67,29 @@ function parseSubscriptions(subscriptions: unknown, names: ReadonlySet<string>):
 
 function parseSubscription(value: unknown, path: string, names: ReadonlySet<string>) {
   const subscription = requireJsonObject(value, `\`${path}\` must be a JSON object.`);
-  const [database, format, includeDocuments = false, selector] = ['database', 'format', 'include_docs', 'selector'].map(
-    (field) => ownJsonField(subscription, field),
+  const [database, format, selector] = ['database', 'format', 'selector'].map((field) =>
+    ownJsonField(subscription, field),
   );
   if (typeof database !== 'string' || !names.has(database))
     throw failure('bad_request', `\`${path}.database\` must be one of \`databases\`.`);
   if (format !== undefined && format !== 'changes' && format !== 'sync')
     throw failure('bad_request', `\`${path}.format\` must be "changes" or "sync".`);
-  if (typeof includeDocuments !== 'boolean')
-    throw failure('bad_request', `\`${path}.include_docs\` must be true or false.`);
+  const includesDocuments = booleanField(subscription, 'include_docs', `${path}.`) && format === 'changes';
+  const includesOtherIds = booleanField(subscription, 'other_ids', `${path}.`) && format === 'changes';
   // Hooks show each person other documents of a system database, and a batch is the same for all.
   if (format === undefined || isSystemDatabase(database) || database === sharedListName) return { database };
   const text = selector === undefined ? undefined : selectorTextOf(selector);
   if (selector !== undefined && text === undefined) return { database };
-  const includesDocuments = format === 'changes' && includeDocuments;
-  const includesOtherIds = format === 'changes' && ownJsonField(subscription, 'other_ids') === true;
   return {
     database,
     topic: { database, format, includesDocuments, includesOtherIds, selector: text } satisfies StreamTopic,
   };
+}
+
+function booleanField(object: JsonObject, name: string, prefix = ''): boolean {
+  const value = ownJsonField(object, name) ?? false;
+  if (typeof value !== 'boolean') throw failure('bad_request', `\`${prefix}${name}\` must be true or false.`);
+  return value;
 }
 
 /** Undefined if the node does not keep this selector. The client's own request says what is wrong with it, if anything is. */

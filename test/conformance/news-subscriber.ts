@@ -17,7 +17,7 @@ interface Address {
   fetch(path: string, init: RequestInit): Promise<Response>;
 }
 
-type Login = Record<string, string>;
+export type Login = Record<string, string>;
 export const loginOf = (name: string): Login => ({ authorization: `Basic ${btoa(`${name}:secret`)}` });
 export const admin = loginOf('admin');
 
@@ -36,7 +36,8 @@ export async function subscribe<Change = DocumentDelta>(
 ) {
   const stop = new AbortController();
   const databases = [...new Set(subscriptions.map(({ database }) => database))];
-  const answer = await post(node, `/_news?${query}`, { databases, subscriptions }, login, stop.signal);
+  const body = { databases, subscriptions: JSON.stringify(subscriptions) };
+  const answer = await post(node, `/_news?${query}`, body, login, stop.signal);
   const lines = readResponseLines(answer.body!)[Symbol.asyncIterator]();
   const streams = new Map<string, StreamStartLine>();
   async function next(): Promise<News<Change>> {

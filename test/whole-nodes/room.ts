@@ -101,7 +101,7 @@ export async function listenAt(
       method: 'POST',
       headers: { authorization: `Basic ${btoa(`${name}:${password}`)}`, 'content-type': 'application/json' },
       // Everybody may read `_shared`, so the node keeps the connection open.
-      body: JSON.stringify({ databases: [database, '_shared'], subscriptions }),
+      body: JSON.stringify({ databases: [database, '_shared'], subscriptions: JSON.stringify(subscriptions) }),
       signal: stop.signal,
     })
     .catch((error) => world.say(`${person} cannot listen at ${url}: ${error}`));
