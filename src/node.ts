@@ -54,6 +54,7 @@ import { TlsCertificates } from './runtime/tls-certificates.ts';
 import { checkNodeJsVersion } from './runtime/version.ts';
 import type { ReplicationStrategies } from './services/strategy.ts';
 import { SessionConsistencyManager } from './sessions/session-consistency.ts';
+import { createSignOutService } from './sessions/sign-outs.ts';
 import type { DatabaseSharing } from './sharing/database-sharing.ts';
 import { SingleLeaderStrategy } from './single-leader/single-leader.ts';
 import { readDiskSpace } from './store/disk-space.ts';
@@ -327,13 +328,14 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
     onDefect: (error) => log.error({ err: error }, 'a defect in live editing'),
   });
   const sessions = parts.add(new SessionConsistencyManager({ ...base, leaderless, peers: peerNames }));
+  const signOuts = createSignOutService({ ...base, peers: peerNames });
   const app = createNodeHttpApp(
     settings,
     { ...base, certificates, written },
     {
       ...{ databases, access, functions, indexes, collaboration, replications, roamingClients, sessions },
       ...{ cluster, region, leaderless, strategies, owners, readiness, userDatabases, traces },
-      ...{ departures, copyProgress, sharing, switches, startupCatchUp },
+      ...{ departures, copyProgress, sharing, signOuts, switches, startupCatchUp },
     },
   );
 

@@ -169,6 +169,7 @@ export async function createAccessControl(context: AccessControlContext): Promis
     providers: tokens && (() => tokens.states()),
     sessionMs: context.sessionMs,
     closedSessionCookie: cookies.expiredCookie,
+    userOfSessionCookie: (cookieHeader) => cookies.read(cookieHeader, clock.now())?.name,
     renewedSessionCookie(credentials) {
       const cookieLogin = cookieLoginOf(credentials);
       if (cookieLogin === undefined || !cookies.needsRenewal(cookieLogin, clock.now())) return undefined;

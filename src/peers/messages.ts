@@ -106,6 +106,8 @@ export const peerMessageRegistry = {
   sessionPositions: { kind: 90, form: 'request', body: 'json', by: 'sessions/session-peer-requests.ts' },
   /** Asks for the leaves of documents, before a write that may be a repetition is refused. */
   sessionLeafRevisions: { kind: 91, form: 'request', body: 'json', by: 'sessions/session-peer-requests.ts' },
+  /** A browser has given up the cookie of a user. */
+  signOut: { kind: 92, form: 'request', body: 'json', by: 'sessions/sign-outs.ts' },
 
   /** Asks for the status and the health of a node, for the overview. */
   report: { kind: 110, form: 'request', body: 'json', by: 'overview/overview-collector.ts' },

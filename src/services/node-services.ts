@@ -23,7 +23,7 @@ import type { LeaderlessServices } from './leaderless-services.ts';
 import type { LiveEditingService, LiveEditorTokenService } from './live-editing.ts';
 import type { ClusterMonitoringService, WriteTraceService } from './monitoring.ts';
 import type { ReadinessService, StartupCatchUpService } from './readiness.ts';
-import type { SessionConsistencyService } from './sessions.ts';
+import type { SessionConsistencyService, SignOutService } from './sessions.ts';
 import type { DatabaseSharingServices } from './sharing.ts';
 import type { ReplicationStrategies } from './strategy.ts';
 import type { StrategySwitchServices } from './switching.ts';
@@ -101,6 +101,8 @@ export interface AccessControl {
   readonly signUpByOption?: boolean | undefined;
   /** The Set-Cookie value that ends a session. */
   closedSessionCookie(): string;
+  /** The user for whom a node has signed this cookie. It looks at no account, and so cannot fail. */
+  userOfSessionCookie?(cookieHeader: string | undefined): string | undefined;
   /** For how long a new cookie counts. */
   readonly sessionMs?: number;
   /** The Set-Cookie value that renews a session whose cookie is some time old; undefined when none is needed. */
@@ -462,6 +464,7 @@ export interface NodeServices {
   readonly cluster?: ClusterServices;
   readonly leaderless?: LeaderlessServices;
   readonly sessions?: SessionConsistencyService;
+  readonly signOuts?: SignOutService;
   readonly switches?: StrategySwitchServices;
   readonly strategies?: ReplicationStrategies;
   /** Absent in a node without peers. */

@@ -1,4 +1,4 @@
-/** The interface by which HTTP gets read-your-writes and safe retries across replicas; src/sessions implements it. */
+/** The interfaces by which HTTP gets read-your-writes, safe retries and sign-outs across nodes; src/sessions implements them. */
 
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit } from '../database/model.ts';
@@ -30,4 +30,11 @@ export interface SessionConsistencyService {
     database: Database,
     edits: readonly Pick<DocumentEdit, 'id' | 'base'>[],
   ): Promise<ReadonlySet<string>>;
+}
+
+export interface SignOutService {
+  /** Tells all nodes that a browser has given up this user's cookie. It waits for none of them. */
+  announce(user: string): void;
+  /** Calls back after each sign-out of the user, until the returned function is called. */
+  watch(user: string, listener: () => void): () => void;
 }

@@ -33,7 +33,8 @@ export class NewsConnection implements BatchConnection {
   readonly #elsewhere = new Set<string>();
   readonly #ticker: Ticker;
   /** After this time the credentials of the request do not count for batches. Undefined: they do not expire. */
-  readonly #loginEndMs: number | undefined;
+  #loginEndMs: number | undefined;
+  readonly #stopWatchingSignOuts: (() => void) | undefined;
   #wake: (() => void) | undefined;
   /** The results of earlier checks: the account after so many changes of rights, and the `_security` objects that let it read. */
   #checked: { changes: number; readonly principal: Principal; readonly allowed: WeakSet<SecurityObject> } | undefined;
@@ -50,6 +51,10 @@ export class NewsConnection implements BatchConnection {
     const { sessionMs } = services.access;
     this.#loginEndMs =
       principal.by === 'cookie' && sessionMs ? services.clock.now() + sessionMs / 2 : principal.untilMs;
+    if (principal.by === 'cookie')
+      this.#stopWatchingSignOuts = services.signOuts?.watch(principal.name!, () => {
+        this.#loginEndMs = -Infinity;
+      });
     for (const name of names) if (this.#mayRead(name)) this.#recordReadable(name);
     feed.waitSignal.addEventListener('abort', () => this.#wake?.());
   }
@@ -124,6 +129,7 @@ export class NewsConnection implements BatchConnection {
   }
 
   close(): void {
+    this.#stopWatchingSignOuts?.();
     this.#ticker.close();
     this.#feed.release();
   }

@@ -14,8 +14,9 @@ export const inRegions = ['east', 'west', 'west'].map((region) => ({ region }));
 /** Opens a node for each of the options, and creates the database at `path`. */
 export async function openNodes(
   { onTestFinished }: TestContext,
-  options: readonly Pick<OpenOptions, 'region' | 'topology'>[],
+  options: readonly Pick<OpenOptions, 'admins' | 'region' | 'topology'>[],
   path: string,
+  login: Record<string, string> = {},
 ) {
   const ports = await freePorts(options.length);
   const peers = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `http://127.0.0.1:${port}`]));
@@ -35,12 +36,12 @@ export async function openNodes(
     const size = options.filter(({ region }) => region !== undefined && region === options[at]!.region).length;
     if (size > 1) await until(async () => (await ask(node, 'GET /_cluster')).json.region?.nodes.length === size);
   }
-  await create(nodes, path);
+  await create(nodes, path, login);
   return nodes as [TercetNode, TercetNode, TercetNode];
 }
 
-export async function create(nodes: readonly TercetNode[], path: string): Promise<void> {
-  await until(async () => (await ask(nodes[0]!, `PUT ${path}`)).status === 201);
+export async function create(nodes: readonly TercetNode[], path: string, login = {}): Promise<void> {
+  await until(async () => (await ask(nodes[0]!, `PUT ${path}`, undefined, login)).status === 201);
   for (const node of nodes)
-    await until(async () => (await ask(node, `GET ${path.split('?')[0]}`)).json.doc_count === 0);
+    await until(async () => (await ask(node, `GET ${path.split('?')[0]}`, undefined, login)).json.doc_count === 0);
 }

@@ -12,8 +12,8 @@ import type { ChangeSubscription } from '../../src/sync/core/change-batches.ts';
 import { testProvider } from '../../src/testing.ts';
 import { TestClock } from '../support/test-clock.ts';
 import { startTestApp } from './http-app.ts';
-import { alone, create, openNodes, until } from './linked-nodes.ts';
-import { admin, loginOf, ModelDevice, subscribe } from './news-subscriber.ts';
+import { alone, create, inRegions, openNodes, until } from './linked-nodes.ts';
+import { admin, type Login, loginOf, ModelDevice, subscribe } from './news-subscriber.ts';
 import { ask } from './node-requests.ts';
 
 const { providers, tokenFor } = testProvider();
@@ -288,8 +288,8 @@ describe('no batch follows the end of a right', () => {
     expect(await news.next().catch(() => 'end')).toBeTypeOf('string');
   });
 
-  async function cookieOf(name: string) {
-    const { headers } = await ask(node, 'POST /_session', { name, password: 'secret' });
+  async function cookieOf(name: string, former: Login = {}, at = node) {
+    const { headers } = await ask(at, 'POST /_session', { name, password: 'secret' }, former);
     return { cookie: headers.get('set-cookie')!.split(';')[0]! };
   }
 
@@ -306,6 +306,33 @@ describe('no batch follows the end of a right', () => {
     expect([await news.next(), await news.next()]).toEqual(['name', 'end']);
   });
 
+  test.each([
+    ['a sign-out', (login: Login) => ask(node, 'DELETE /_session', undefined, login)],
+    ['the sign-in of another person', async (login: Login) => cookieOf(await createUser(), login)],
+  ])('%s ends the connections of that cookie, and no others', async (_, end) => {
+    const [user, database] = [await createUser(), await createDatabase()];
+    const login = await cookieOf(user);
+    const news = await followSync(database, { login });
+    const logins = [loginOf(user), await cookieOf(await createUser())];
+    const others = await Promise.all(logins.map((other) => followSync(database, { login: other })));
+    await end(login);
+    await edit(`${database}/a`);
+    expect(await news.next()).toBe('name');
+    expect(await news.next()).toBe('end');
+    for (const other of others) await other.batch();
+  });
+
+  test('a sign-out at one node ends the connection at another one', async (context) => {
+    const admins = { admins: { admin: 'secret' }, passwordIterations: 10 };
+    const [first, second] = await openNodes(context, [admins, admins], '/notes', admin);
+    const login = await cookieOf('admin', {}, first);
+    const news = await follow([{ database: 'notes', format: 'changes' }], { login }, second);
+    await ask(first, 'DELETE /_session', undefined, login);
+    // The answer does not wait for the other node.
+    const editUntilEnd = () => edit('notes/a', undefined, first).then(news.next);
+    await expect.poll(editUntilEnd, { timeout: 10_000 }).toBe('end');
+  });
+
   test('batches do not put off the `timeout`', async () => {
     const database = await createDatabase();
     const news = await followSync(database, { query: 'timeout=50' });
@@ -315,14 +342,24 @@ describe('no batch follows the end of a right', () => {
 });
 
 test.each([
+  [{ subscriptions: [] }, '`subscriptions` must be a string'],
+  [{ subscriptions: '[' }, 'JSON'],
+  [{ first_batches: 1 }, '`first_batches` must be'],
+])('a wrong request is refused (%#)', async (fields, reason) => {
+  const { json } = await ask(node, 'POST /_news', { databases: ['a'], ...fields });
+  expect(json).toEqual({ error: 'bad_request', reason: expect.stringContaining(reason) });
+});
+
+test.each([
   [{}, 'must be a list'],
   [Array(1_001).fill({ database: 'a' }), 'at most 1000'],
   [['a'], '`subscriptions[0]` must be a JSON object'],
   [[{ database: 'a' }, { database: 'b' }], '`subscriptions[1].database` must be one of `databases`'],
   [[{ database: 'a', format: 'rows' }], '.format` must be'],
   [[{ database: 'a', include_docs: 1 }], '.include_docs` must be'],
+  [[{ database: 'a', other_ids: 'yes' }], '.other_ids` must be'],
 ])('wrong subscriptions are refused (%#)', async (subscriptions, reason) => {
-  const { json } = await ask(node, 'POST /_news', { databases: ['a'], subscriptions });
+  const { json } = await ask(node, 'POST /_news', { databases: ['a'], subscriptions: JSON.stringify(subscriptions) });
   expect(json).toEqual({ error: 'bad_request', reason: expect.stringContaining(reason) });
 });
 
@@ -356,5 +393,18 @@ test('three nodes: a cursor fits all replicas of a log and no other, and a merge
     const batch = await news.batch();
     sizes.push(batch.bytes + 'fff\r\n\r\n'.length);
   }
-  expect(Math.max(...sizes)).toBeLessThanOrEqual(400);
+  // The rest is for the name of a user.
+  expect(Math.max(...sizes)).toBeLessThanOrEqual(375);
+});
+
+test('regions: a cursor fits the nodes of its region, and batches bring the edits of another one', async (context) => {
+  const [east, ...west] = await openNodes(context, inRegions, '/notes?strategy=multi-leader');
+  await edit('notes/a', { n: 1 }, east, {});
+  for (const at of west) await until(async () => (await ask(at, 'GET /notes/a')).status === 200);
+  const device = new ModelDevice('notes');
+  await device.pull(west[0], {});
+  const all = await Promise.all([east, ...west].map((at) => follow([device.subscription], { login: {} }, at)));
+  await edit('notes/a', { n: 2 }, east, {});
+  const batches = await Promise.all(all.map((news) => news.batch()));
+  expect(batches.toReversed().map((batch) => device.take(batch))).toEqual(['applied', 'known', 'gap']);
 });

@@ -9,7 +9,7 @@ import { sendJsonResponse } from '../exchange/respond.ts';
 import { parseQueryString } from '../input/query-parameters.ts';
 import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
 import { setCookieHeaderFor } from '../request/access-control.ts';
-import { proxyPathPrefixOf, warnOfCrossSiteCookie } from '../request/browser-guard.ts';
+import { cookiesIfOriginTrusted, proxyPathPrefixOf, warnOfCrossSiteCookie } from '../request/browser-guard.ts';
 
 const signInBytesMax = 8_192;
 const signInDepthMax = 4;
@@ -44,14 +44,23 @@ export async function handleLogin(exchange: HttpExchange): Promise<void> {
   const { principal, setCookie } = await exchange.services.access.openSession(name, password, remoteAddress);
   const body = { ok: true, name: principal.name ?? null, roles: effectiveRolesOf(principal) };
   warnOfCrossSiteCookie(exchange);
+  announceSignOut(exchange, principal.name);
   sendJsonResponse(exchange, 200, body, ['Set-Cookie', setCookieHeaderFor(exchange, setCookie)]);
 }
 
 export function handleLogout(exchange: HttpExchange): void {
+  announceSignOut(exchange);
   const closed = exchange.services.access.closedSessionCookie();
   // A browser may still have a cookie for the whole host from an earlier release, which would keep the user signed in.
   const ofHost = proxyPathPrefixOf(exchange) === undefined ? [] : ['Set-Cookie', closed];
   sendJsonResponse(exchange, 200, { ok: true }, ['Set-Cookie', setCookieHeaderFor(exchange, closed), ...ofHost]);
+}
+
+/** @param nextUser the user whose cookie replaces that of the request */
+function announceSignOut(exchange: HttpExchange, nextUser?: string): void {
+  const { access, signOuts } = exchange.services;
+  const user = access.userOfSessionCookie?.(cookiesIfOriginTrusted(exchange));
+  if (user !== undefined && user !== nextUser) signOuts?.announce(user);
 }
 
 function credentialsOf(contentType: string | undefined, bytes: Buffer): { name: string; password: string } {
