@@ -329,7 +329,7 @@ describe.each(engines)('%s', (engine) => {
       await shown(page, 'count()').toBe(2);
     }, 120_000);
 
-  // The tabs agree as in the tests above, so one engine is enough.
+  // skip: the messages between tabs do not depend on the engine.
   it.runIf(engine === 'chromium')('stores the batches that reach another tab, and makes no request', async () => {
     const { syncedTab, tab } = await app();
     // This tab holds the connection, and does not open the second tab's database.
