@@ -129,9 +129,15 @@ function comparison(operator: string, argument: unknown): FieldValueInterval {
 function prefixInterval(prefix: string, order: CollationMode): FieldValueInterval {
   const [start] = asciiStart.exec(prefix) as unknown as readonly [string];
   if (start === '') return texts;
-  // The collation has a last character. Ids have none that is last both by code units and by the bytes of the store.
-  const next = start.slice(0, -1) + String.fromCharCode(start.charCodeAt(start.length - 1) + 1);
-  return { low: start, high: order === 'collated' ? `${start}\uffff` : next };
+  // No ending such as U+FFFF would do, because a text can go on behind it.
+  return { low: start, high: start.slice(0, -1) + characterAfter(start.at(-1)!, order) };
+}
+
+/** For an ASCII character. The collation has signs, then digits, then Latin letters whatever their case, then Greek ones. */
+function characterAfter(character: string, order: CollationMode): string {
+  if (order === 'code_units' || /[0-8a-y]/i.test(character)) return String.fromCharCode(character.charCodeAt(0) + 1);
+  if (character === '9') return 'a';
+  return /z/i.test(character) ? '\u03b1' : '0';
 }
 
 function includedIn(list: readonly unknown[], order: CollationMode): FieldValueIntervals {

@@ -6,11 +6,11 @@ import { parseFieldPath, valueAtFieldPath } from '../../document/json/field-path
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { loadCollationTable } from '../../indexes/thread/collation.ts';
 import { compareCodeUnits } from '../code-units.ts';
-import { compareCollatedWithTieBreak } from '../collation.ts';
+import { compareCollated, compareCollatedWithTieBreak } from '../collation.ts';
 import { compileSelector } from '../selector.ts';
 import { SortKeyEncoder } from '../sort-key.ts';
 import { TextCollationEncoder } from '../text-collation.ts';
-import type { FieldValueIntervals } from './intervals.ts';
+import { type FieldValueIntervals, selectorIntervalsForField } from './intervals.ts';
 import type { IndexKeyRange } from './key-ranges.ts';
 import { normalizeSelector } from './normal-selector.ts';
 import {
@@ -162,6 +162,23 @@ describe('a plan', () => {
       }),
       { numRuns: 3_000 },
     );
+  });
+
+  it('reads all texts with a prefix, in the order of a node and in that of a device', () => {
+    // The first and last characters of the collation, marks, characters without weight, and halves of contractions.
+    const ends = ['', ...'z\uffff\ufffe\u{10ffff}\u0301\u0338\u0000\u200d\u00b7\u0e40\u4e00'];
+    const missed: string[] = [];
+    for (let code = 0x20; code < 0x7f; code++) {
+      const prefix = `a${String.fromCharCode(code)}`;
+      const { high, low } = selectorIntervalsForField({ a: { $beginsWith: prefix } }, 'a', 'collated')[0]!;
+      const isRead = (text: string) =>
+        isWithin([text], { low: [low], high: [high] }) &&
+        compareCollated(low, text) <= 0 &&
+        compareCollated(text, high) <= 0;
+      missed.push(...ends.flatMap((one) => ends.map((other) => prefix + one + other)).filter((text) => !isRead(text)));
+      expect(isRead('b'), prefix).toBe(false);
+    }
+    expect(missed).toEqual([]);
   });
 
   const planOf = (selector: JsonObject, indexes: readonly MangoIndex[], more: Partial<QueryPlannerInput> = {}) => {
