@@ -64,8 +64,8 @@ describe('a regular expression', () => {
       { numRuns: 1_000 },
     );
     // This pattern has more sets of states than the cache holds.
-    const numbers = Array.from({ length: 500 }, (_, n) => (n * 7_919).toString(2));
-    expect(numbers.map(compileCachingRegex('1.{13}0$'))).toEqual(numbers.map((text) => /1.{13}0$/.test(text)));
+    const numbers = Array.from({ length: 500 }, (_, n) => (n * 7_919).toString(2) + (n % 3 ? '' : '\n'));
+    expect(numbers.map(compileCachingRegex('1.{13}0$'))).toEqual(numbers.map((text) => /1.{13}0$/m.test(text)));
   });
 
   it.each([

@@ -71,27 +71,31 @@ export function compileCachingRegex(pattern: string): (text: string) => boolean 
   if (program.instructions.some(({ kind }) => kind === 'look')) return compileRegex(pattern);
   const automaton = new LazyAutomaton(program.instructions);
   const start = startOf(program);
-  return (text) => text.length <= regexInputLengthMax && start.test(text) && automaton.matches(text);
+  return (text) =>
+    text.length <= regexInputLengthMax &&
+    start.test(text) &&
+    (automaton.matches(text) ?? search(program, text, () => true));
 }
 
 /**
  * The first characters of every match, for the engine's own RegExp, which rules out most texts faster than any code here. It has no
- * repetition, so it is linear. It accepts all characters beyond ASCII, where the engine has other rules for case.
+ * repetition, so it is linear. It lists the characters of one byte, with which an engine can skip through a text. It accepts all others,
+ * where the engine has other rules for case.
  */
 function startOf({ instructions }: Program): RegExp {
   let source = '';
   for (const instruction of instructions.slice(0, 8)) {
     if (instruction.kind === 'assertion') continue;
     if (instruction.kind !== 'set') break;
-    source += '[\\x80-\\u{10ffff}';
-    for (let code = 0; code < 128; code++) if (accepts(instruction.node, code)) source += `\\u{${code.toString(16)}}`;
+    source += '[\\u{100}-\\u{10ffff}';
+    for (let code = 0; code < 256; code++) if (accepts(instruction.node, code)) source += `\\u{${code.toString(16)}}`;
     source += ']';
   }
   return new RegExp(source, 'u');
 }
 
-/** Each set of states that a pass has reached gets a number of one byte. 0 stands for a transition that is not known yet. */
-const [matchedSet, failedSet, firstSet, lastSet] = [1, 2, 3, 255];
+/** Each set of states that a pass has reached gets a number of one byte, as long as there are numbers. */
+const [unknownSet, matchedSet, failedSet, firstSet, lastSet] = [0, 1, 2, 3, 255];
 const rareTransitionsMax = 50_000;
 /** In place of a code point. */
 const endOfText = 0x110000;
@@ -108,19 +112,22 @@ class LazyAutomaton {
     this.#instructions = instructions;
   }
 
-  matches(text: string): boolean {
+  /** Undefined if the text leads to a set without a number. To name ever new sets would be slower than a plain pass. */
+  matches(text: string): boolean | undefined {
     const common = this.#common;
     // `$` also holds before a line break that ends the text, so that one has no cached transition.
     const end = text.length - Number(text.charCodeAt(text.length - 1) === 10);
     let set = firstSet;
     for (let index = 0; index < end; index++) {
       const unit = text.charCodeAt(index);
-      const known = unit < 128 ? common[(set << 7) | unit]! : 0;
+      const known = unit < 128 ? common[(set << 7) | unit]! : unknownSet;
       set = known || this.#transition(set, text, index);
       if (set === matchedSet) return true;
+      if (set === unknownSet) return undefined;
       if (unit >= 0xd800 && text.codePointAt(index)! > 0xffff) index++;
     }
     if (end < text.length) set = this.#follow(set, text, end);
+    if (set === unknownSet) return undefined;
     return set === matchedSet || this.#transition(set, text, text.length) === matchedSet;
   }
 
@@ -129,10 +136,7 @@ class LazyAutomaton {
     const key = (code << 8) | set;
     const known = this.#rare.get(key);
     if (known) return known;
-    const count = this.#sets.length;
     const next = this.#follow(set, text, index);
-    // The cache has begun anew, and `set` means nothing any more.
-    if (this.#sets.length < count) return next;
     if (code < 128) this.#common[(set << 7) | code] = next;
     else if (this.#rare.size < rareTransitionsMax) this.#rare.set(key, next);
     return next;
@@ -149,12 +153,7 @@ class LazyAutomaton {
     // Assertions ask for the kind of the character before them.
     const name = `${code === 10 ? 'line' : isWord(code)} ${states}`;
     if (this.#numbers.has(name)) return this.#numbers.get(name)!;
-    if (this.#sets.length > lastSet) {
-      this.#sets.length = firstSet + 1;
-      this.#common.fill(0);
-      this.#rare.clear();
-      this.#numbers.clear();
-    }
+    if (this.#sets.length > lastSet) return unknownSet;
     this.#numbers.set(name, this.#sets.length);
     return this.#sets.push(states) - 1;
   }
