@@ -268,7 +268,7 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     const answered = new Set(this.#loopStatus.answered);
     const open = replica.pending();
     const unsent = open.filter(
-      (entry) => hasUnsentRevisions(entry) && !answered.has(unsentEditsFingerprint(entry)),
+      (entry) => hasUnsentRevisions(entry) && !(answered.size > 0 && answered.has(unsentEditsFingerprint(entry))),
     ).length;
     const delayed = this.#loopStatus.delayed?.filter(({ id }) => hasUnsentRevisions(replica.pages.entry(id))) ?? [];
     const reason = this.#loopStatus.reason ?? delayed[0]?.reason;
@@ -278,20 +278,22 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
     const differs = unsent > 0 || refillsFrom !== undefined || open.some(({ isStale }) => isStale);
     const isBusy =
       state === 'synced' ? differs || isPart || !isFilled : state === 'connecting' && position && !isFilled;
-    const refused = open.flatMap(({ id, refused = [] }) =>
-      refused.map((version) => {
-        const { error, reason, rev } = version;
-        const publicRefused = this.#refused.get(version) ?? {
-          id,
-          rev,
-          document: this.editOf(id, version),
-          error,
-          reason,
-        };
-        this.#refused.set(version, publicRefused);
-        return publicRefused;
-      }),
-    );
+    const refused = open
+      .filter((entry) => entry.refused)
+      .flatMap(({ id, refused }) =>
+        refused!.map((version) => {
+          const { error, reason, rev } = version;
+          const publicRefused = this.#refused.get(version) ?? {
+            id,
+            rev,
+            document: this.editOf(id, version),
+            error,
+            reason,
+          };
+          this.#refused.set(version, publicRefused);
+          return publicRefused;
+        }),
+      );
     return {
       state: replica.lost ? 'needs-reload' : replica.isFull ? 'full' : isBusy ? 'syncing' : state,
       reason: replica.lost?.message ?? reason,
