@@ -14,7 +14,7 @@ import type { DocumentWriteQueue } from './document-write-queue.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
 import { generateAscendingId } from './random-ids.ts';
 import { documentUrlPath } from './url-paths.ts';
-import { awaitWithDeadline, backOffAfterConflict, type CallOptionsWithDeadline } from './waiting.ts';
+import { awaitWithDeadline, backOffAfterConflict, type CallOptionsWithDeadline, nextTask } from './waiting.ts';
 
 interface TransactionRun<Body, Result>
   extends DatabaseNameAndCallExecutor,
@@ -162,14 +162,4 @@ async function runWork<Body, Result>({ checked, get, work }: TransactionRun<Body
   } catch (reason) {
     return { reads: new Map(reads), edits: [], outcome: { status: 'rejected', reason } as const };
   }
-}
-
-/** Resolves after all promises that wait for nothing outside. A hidden page would delay a timer, and a test may have faked it. */
-function nextTask(): Promise<void> {
-  const { port1, port2 } = new MessageChannel();
-  return new Promise((resolve) => {
-    port1.addEventListener('message', () => resolve(port1.close()));
-    port1.start();
-    port2.postMessage(0);
-  });
 }

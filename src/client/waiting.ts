@@ -37,6 +37,18 @@ export function abortableSleep(ms: number, signal?: AbortSignal, listen?: (wake:
   });
 }
 
+/** Resolves after all promises that wait for nothing outside. A hidden page would delay a timer, and a test may have faked it. */
+export function nextTask(): Promise<void> {
+  // jsdom has no channels.
+  if (!globalThis.MessageChannel) return abortableSleep(0);
+  const { port1, port2 } = new MessageChannel();
+  return new Promise((resolve) => {
+    port1.addEventListener('message', () => resolve(port1.close()));
+    port1.start();
+    port2.postMessage(0);
+  });
+}
+
 /** The promise's result, if it comes in time. @throws NoAnswerError, the signal's reason */
 export async function awaitWithDeadline<Result>(
   promise: Promise<Result>,

@@ -1,7 +1,7 @@
 /** The law of a device's queries: whatever indexes exist, the result is that of a scan. Work is counted in calls of `upgrade`. */
 
 import fc from 'fast-check';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Doc, ListOptions, Query } from '../../src/client/client-types.ts';
 import { type DatabaseOptions, memoryStorage, openDevice } from '../../src/device/device.ts';
 import { parseFieldPath, valueAtFieldPath } from '../../src/document/json/field-paths.ts';
@@ -68,7 +68,7 @@ function list(all: readonly Row[], { descending, endKey, inclusiveEnd = true, li
 
 const ids = ['a', 'a\uff01', 'a\u{1f600}', 'ab', 'B', 'b', '\u00fc', 'u\u0308', ...upTo(16).map((n) => `c${n}`)];
 const id = fc.constantFrom(...ids);
-const text = fc.constantFrom('', 'a', 'A', 'ab', 'a\u0301', 'B', '\u00fc', 'u\u0308', '차', 'huge');
+const text = fc.constantFrom('', 'a', 'A', 'ab', 'a\u0301', 'a\uffffb', 'B', '\u00fc', 'u\u0308', '차', 'huge');
 const number = fc.constantFrom(-1, 0, 1, 2, 2.5, 2 ** 53, 1e21);
 const common = fc.constantFrom<unknown>(1, 2, 'a');
 const primitive = fc.oneof({ arbitrary: common, weight: 4 }, text, number, fc.constantFrom(null, true, false));
@@ -256,18 +256,51 @@ describe('among 3,000 cards', () => {
     await fc.assert(property, { numRuns: 40 });
   });
 
+  /** Asks for so many indexes that are all different, and empty. */
+  async function askInShapes(cards: ReturnType<typeof tab>['cards'], count: number) {
+    for (const n of upTo(count)) await cards.find({ selector: { [`order.${n}`]: 1 } }).page();
+  }
+
   it('createIndex does the work ahead, and its index outlasts those that queries make', async () => {
     const { cards, workOf } = await board();
     await cards.createIndex(['col', 'type', 'order']);
     expect(await workOf(() => cards.find(column).page())).toBe(5);
-    const byProbe = { sort: ['probe.n', 'col'], selector: { _id: { $lt: 'card1010' } }, limit: 1 };
     const made = { selector: { 'probe.n': 0 } };
     await cards.createIndex(['probe.n', 'type']);
     await cards.find(made).page();
     expect(await workOf(() => cards.find(made).page())).toBeLessThan(50);
-    for (const n of upTo(16)) await cards.find({ ...byProbe, selector: { [`order.${n}`]: 1 } }).page();
+    await askInShapes(cards, 120);
     expect(await workOf(() => cards.find({ ...made, sort: ['type'] }).page())).toBeLessThan(50);
-    expect(await workOf(() => cards.find(made).page())).toBeGreaterThan(3_000);
+    expect(await workOf(() => cards.find(made).page())).toBeGreaterThanOrEqual(3_000);
+  });
+
+  it('with more kinds of queries than indexes, the others scan until an index falls out of use', async () => {
+    const { cards, workOf } = await board();
+    const probed = { selector: { 'probe.n': { $exists: true }, col: 1 }, sort: ['order'], limit: 5 };
+    const ask = () => cards.find(probed).page();
+    const expected = await ask();
+    await askInShapes(cards, 20);
+    expect(await workOf(ask)).toBeLessThan(20);
+    const late = () => cards.find({ ...probed, selector: { ...probed.selector, type: 'card' } }).page();
+    expect((await late()).next).toEqual(expected.next);
+    expect(await workOf(late)).toBe(3_000);
+    for (const _ of upTo(100)) await ask();
+    await late();
+    expect(await workOf(late)).toBeLessThan(20);
+  });
+
+  it('a long query needs no timer, which a hidden tab delays and a test may fake', async () => {
+    const { cards } = tab({
+      upgrade(row) {
+        // This document uses up a time slice.
+        if (row._id === 'card2000') for (const end = performance.now() + 12; performance.now() < end; );
+        return row;
+      },
+    });
+    await cards.bulk(upTo(3_000).map(card));
+    vi.useFakeTimers({ toFake: ['setTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    expect(await collect(cards.find(column))).toHaveLength(5);
   });
 
   it('a live query keeps its unchanged rows, is silent about other edits, and survives a program that changes its rows', async () => {
@@ -351,4 +384,13 @@ it('an index from before a first sync is built after it, and has long numbers as
   await expect.poll(() => parsed.size).toBe(numbers.length);
   const found = await collect(cards.find({ selector: { n: { $gte: 2 ** 53 } }, sort: ['n'] }));
   expect(found.map(({ _id }) => _id)).toEqual(['n0', 'n1', 'n3', 'n2']);
+});
+
+it('createIndex tells onFault of fields that it cannot index, and the program goes on', async () => {
+  const faults: unknown[] = [];
+  const device = openDevice([], { storage: memoryStorage(), onFault: (fault) => faults.push(fault) });
+  onTestFinished(() => device.close());
+  for (const fields of [[], [{ year: 'desc' }], ['a..b'], { index: { fields: ['year'] } }])
+    await device.database('cards').createIndex(fields as never);
+  expect(faults).toContainEqual(expect.objectContaining({ reason: 'Invalid field name: a..b' }));
 });

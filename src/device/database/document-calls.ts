@@ -136,8 +136,11 @@ export function createDeviceDocumentCalls<Body extends object>(
     async createIndex(fields, options) {
       database.checkUsable();
       checkDeviceCallOptions(options);
-      // An index only saves time, so a page that cannot load the code goes on.
-      await database.onDemand().then((code) => code.index(database, fields), database.link.replica.options.onFault);
+      // An index only saves time, so the program goes on if the code does not load or the fields make no index.
+      await database
+        .onDemand()
+        .then((code) => code.index(database, fields))
+        .catch(database.link.replica.options.onFault);
     },
     transact: () => Promise.reject(unsupportedOnDeviceError('transact')),
     setAccess: () => Promise.reject(unsupportedOnDeviceError('setAccess')),

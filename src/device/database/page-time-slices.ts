@@ -1,6 +1,6 @@
 /** Lets a page draw during the long work of a device's queries. All queries share a time slice, because they share the thread. */
 
-import { abortableSleep } from '../../client/waiting.ts';
+import { nextTask } from '../../client/waiting.ts';
 import type { InterruptibleWork } from '../core/sorted-rows.ts';
 
 const sliceMs = 10;
@@ -15,7 +15,7 @@ export async function runInPageTimeSlices<Result>(work: InterruptibleWork<Result
     if (step.done) return step.value;
     if (!pause) {
       sliceEnd = performance.now() + sliceMs;
-      pause = abortableSleep(0).then(() => (pause = undefined));
+      pause = nextTask().then(() => (pause = undefined));
     }
     if (performance.now() > sliceEnd) await pause;
   }

@@ -92,19 +92,21 @@ export class DeviceQuerySearch<Body> {
     const readAll = async (rows: Rows) =>
       (await runInPageTimeSlices(this.#collect(table, rows, [{ from: 0, to: rows.length, direction: 0 }])))!;
     if (plan.kind === 'ids') return readAll(plan.ids.flatMap((id) => table.row(id) ?? []));
-    let [rows, spans] = await this.#locate(table, plan.narrow);
-    const unordered = lengthOf(spans.filter(({ direction }) => direction === 0));
+    let located = await this.#locate(table, plan.narrow);
+    const unordered = located ? lengthOf(located[1].filter(({ direction }) => direction === 0)) : 0;
     // In the order of the query, about one of `size / unordered` rows matches.
     if (plan.ordered && unordered > 2 * fewRows && (this.#count * size) / unordered < unordered)
-      [rows, spans] = await this.#locate(table, plan.ordered);
-    const found = await runInPageTimeSlices(this.#collect(table, rows, spans, size / scanSpeedup));
+      located = (await this.#locate(table, plan.ordered)) ?? located;
+    const found = located && (await runInPageTimeSlices(this.#collect(table, ...located, size / scanSpeedup)));
     return found ?? readAll(await table.index([], []).rows());
   }
 
-  async #locate(table: DeviceQueryTable, read: DeviceIndexRead): Promise<readonly [Rows, readonly Span[]]> {
+  /** Undefined if the table has no capacity for the index. */
+  async #locate(table: DeviceQueryTable, read: DeviceIndexRead): Promise<readonly [Rows, readonly Span[]] | undefined> {
     const { equal, isReversed, others, rangesOf } = read;
     const { isOnEarlierPage } = this.#query;
-    const index = table.index(equal, others);
+    const index = table.indexForQuery(equal, others);
+    if (!index) return undefined;
     const rows = await index.rows();
     const spanOf = ({ high, isOrdered, low }: DeviceIndexRange): Span => {
       const from = partitionPoint(rows, ({ fields }) => compareWithDeviceSortKey(index.fields, fields, low) < 0);

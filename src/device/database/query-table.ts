@@ -36,8 +36,10 @@ export interface DeviceQueryRow {
 
 /** Stands for all fields among the names. No field has an empty name. */
 export const allFieldNames = '';
-/** Beside those of `createIndex`. The one that has been unused for the longest time goes first. */
+/** Beside those of `createIndex`, and the one for scans. */
 const indexesMax = 16;
+/** An index gives way after so many queries without it. A build costs dozens of scans, so queries must not take turns to build. */
+const idleQueriesMin = 100;
 /** An index goes when it lags by so many changes and an eighth of the rows, because its backlog holds on to old revisions. */
 const backlogMin = 1_000;
 
@@ -86,9 +88,9 @@ export class DeviceQueryTable {
   readonly #pages: DeviceReplicaPageIndex;
   readonly #names = new Set(['_id']);
   readonly #rows = new Map<string, DeviceQueryRow>();
-  /** In the order of their last use. */
   readonly #indexes = new Set<DeviceQueryIndex>();
   #rowsMade = 0;
+  #queries = 0;
 
   constructor(database: OpenedDeviceDatabase<unknown>, pages: DeviceReplicaPageIndex) {
     this.#database = database;
@@ -135,18 +137,31 @@ export class DeviceQueryTable {
 
   /** Finds or makes an index that has the fields `equal` in any order, and then `others`. One without fields has all rows by `serial`. */
   index(equal: readonly DeviceSortField[], others: readonly DeviceSortField[]): DeviceQueryIndex {
-    const indexes = this.#indexes;
-    const found = this.#find(equal, others);
-    const index: DeviceQueryIndex =
-      found ??
-      new DeviceQueryIndex(this, [...equal, ...others], this.#pages.entries.keys(), () => indexes.delete(index));
-    indexes.delete(index);
-    indexes.add(index);
-    if (found) return index;
-    this.addNames(index.fields.map(({ path }) => path[0]!));
+    const index = this.#find(equal, others) ?? this.#add([...equal, ...others]);
+    index.lastQuery = this.#queries;
+    return index;
+  }
+
+  /** As {@link index}. Undefined if the table has no capacity for a new one. */
+  indexForQuery(equal: readonly DeviceSortField[], others: readonly DeviceSortField[]): DeviceQueryIndex | undefined {
+    this.#queries += 1;
+    return this.#find(equal, others) || this.#freeCapacity() ? this.index(equal, others) : undefined;
+  }
+
+  #freeCapacity(): boolean {
     const kept = keptIndexes.get(this.#database)?.map(textOf);
-    const evictable = [...indexes].filter(({ fields }) => !kept?.includes(textOf(fields)));
-    for (const each of evictable.slice(0, -indexesMax)) indexes.delete(each);
+    const evictable = [...this.#indexes].filter(({ fields }) => fields.length > 0 && !kept?.includes(textOf(fields)));
+    if (evictable.length < indexesMax) return true;
+    const oldest = evictable.reduce((a, b) => (b.lastQuery < a.lastQuery ? b : a));
+    return this.#queries - oldest.lastQuery > idleQueriesMin && this.#indexes.delete(oldest);
+  }
+
+  #add(fields: readonly DeviceSortField[]): DeviceQueryIndex {
+    const index: DeviceQueryIndex = new DeviceQueryIndex(this, fields, this.#pages.entries.keys(), () =>
+      this.#indexes.delete(index),
+    );
+    this.#indexes.add(index);
+    this.addNames(fields.map(({ path }) => path[0]!));
     return index;
   }
 
@@ -183,6 +198,8 @@ export class DeviceQueryTable {
 /** An index that the table has dropped still serves the queries that wait for it: it knows of all changes from before they began. */
 class DeviceQueryIndex {
   readonly fields: readonly DeviceSortField[];
+  /** The table's count of queries when one last asked for this index. */
+  lastQuery = 0;
   readonly #table: DeviceQueryTable;
   readonly #drop: () => void;
   /** The ids that have changed, each with the row that the index may have for it. */
