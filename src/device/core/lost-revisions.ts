@@ -7,6 +7,7 @@
  * documents again. For those that differ or do not come, the device asks by id, and then decides on each leaf that the node lacks:
  *
  *     purged, outside the selector, or a forgotten deletion   →  it goes
+ *     the end of a side that added nothing to another one     →  it goes, and the rule decides anew
  *     made on this device                                     →  it is sent again
  *     made by somebody else                                   →  it is kept in `refused` as `lost`, until a node has it or the app decides
  *
@@ -47,15 +48,18 @@ export function reconcileLostRevisions(
   const lacks = (revision: RevisionId) => !findRevisionGraphNode(theirs, revision) && generationOf(revision) > stemmed;
   const own: RevisionId[] = [];
   const refused = [...(entry.refused ?? [])];
+  let { isParty } = entry;
   for (const leaf of ours.leaves) {
     const { deleted, revision: rev } = leaf;
     if (entry.unsent?.includes(rev) || !lacks(rev) || (removed?.includes(rev) ?? purged === 'yes')) continue;
     // A descendant is kept as lost already.
     if (entry.refused?.some(({ history }) => history?.split(' ').includes(rev))) continue;
     const version = findRevisionInDeviceEntry(entry, rev);
-    if (version?.isOwn && !purged) own.push(rev);
+    // The side that has its content may be lost too. Alone, this tombstone would delete the document.
+    if (looksLikeDerivedTombstone(rev)) isParty ||= version?.isOwn;
+    else if (version?.isOwn && !purged) own.push(rev);
     // A deletion matters only while the node shows the document.
-    else if (!deleted || (sides > 0 && !looksLikeDerivedTombstone(rev))) {
+    else if (!deleted || sides > 0) {
       const history = encodeLeafHistory(ours, leaf);
       const base = (history.split(' ').slice(1) as RevisionId[]).find((each) => !lacks(each));
       refused.push({
@@ -70,8 +74,10 @@ export function reconcileLostRevisions(
       });
     }
   }
-  const next = requeueLostRevisions({ ...entry, refused }, own);
-  const graph = pathsOf(ours, new Set(next.unsent), stemmed);
+  const graph = pathsOf(ours, new Set([...(entry.unsent ?? []), ...own]), stemmed);
+  // The person stops seeing these values. If they return, a save that was made without them must not replace them.
+  const ownWrites = entry.ownWrites?.filter(([, { rev }]) => !lacks(rev) || findRevisionGraphNode(graph, rev));
+  const next = requeueLostRevisions({ ...entry, isParty, ownWrites, refused }, own);
   return history ? { ...next, history: formatRevisionHistory(graph.nodes) } : replaceDeviceEntryGraph(next, graph);
 }
 

@@ -122,12 +122,16 @@ export function discardUnsentRevisions(entry: DeviceDocumentEntry): DeviceDocume
   return replaceDeviceEntryGraph(flagDeviceEntryUnconfirmed({ ...entry, versions, isParty: undefined }), rest);
 }
 
-/** Offers revisions once more, because the node that took them may have failed before it passed them on. */
+/**
+ * Offers revisions once more, because the node that took them may have failed before it passed them on. The end of a side is left
+ * out: the next node may lack the side that has its content; see lost-revisions.ts.
+ */
 export function requeuePushedRevisions(
   entry: DeviceDocumentEntry,
   revisions: readonly RevisionId[],
 ): DeviceDocumentEntry {
-  return replaceDeviceEntryGraph(requeueLostRevisions(entry, revisions), parseRevisionHistory(entry.history));
+  const again = revisions.filter((revision) => !looksLikeDerivedTombstone(revision));
+  return replaceDeviceEntryGraph(requeueLostRevisions(entry, again), parseRevisionHistory(entry.history));
 }
 
 export function dismissRefusedEdit(entry: DeviceDocumentEntry, rev: string): DeviceDocumentEntry {
