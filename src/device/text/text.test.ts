@@ -119,6 +119,21 @@ it('has every letter of two people once, wherever they type and whenever they me
   fc.assert(property, { numRuns: 40 });
 });
 
+it.each([500, 5_000])('stores no copies of a paragraph of %i words in which two people type at once', (words) => {
+  const ann = open('Ann');
+  ann.replace(Array.from({ length: words }, (_, at) => `w${at}`).join(' '));
+  const ben = open('Ben', ann.draft.value);
+  const bytes = () => atob(ann.draft.value!.yjs!).length;
+  const [atFirst, keys] = [bytes(), 'and so we type on '];
+  for (const [at, key] of [...keys].entries()) {
+    ann.shared.insert(at, key);
+    ben.shared.insert(ben.shared.length, key);
+    meet(undefined, ann, ben);
+  }
+  expect(ann.clashes.size).toBeGreaterThan(0);
+  expect((bytes() - atFirst) / keys.length).toBeLessThan(250);
+});
+
 /** Both people have the text, and have seen a word come and go at its end. */
 function apart(text: string) {
   const ann = open('Ann');

@@ -51,6 +51,19 @@ it.each([
   expect(clashes).toEqual([]);
 });
 
+it('keeps only the changes of a long line and what surrounds them, in whole characters', () => {
+  const tea = (count: number) => '🍵'.repeat(count);
+  const { clashes } = meet(
+    `${tea(1_500)} at noon ${tea(1_500)}`,
+    (text) => text.insert(3_004, 'high '),
+    (text) => {
+      text.insert(text.length, ' end');
+      text.insert(0, 'begin ');
+    },
+  );
+  expect(clashes).toEqual([{ sides: [`…${tea(26)} at high noon ${tea(25)}…`, `begin ${tea(30)}…${tea(30)} end`] }]);
+});
+
 it('records a clash in a text of very many lines', () => {
   const before = Array.from({ length: 25_000 }, (_, line) => `line ${line}`).join('\n');
   const { clashes } = meet(

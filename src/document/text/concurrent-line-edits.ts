@@ -6,11 +6,14 @@
  *     before   Lunch at noon
  *     sides    Lunch at one │ Lunch at two          merged   Lunch at one two
  *     record   {"sides": ["Lunch at one", "Lunch at two"]}
+ *
+ * People who type in one paragraph cause a record with each merge, and the state keeps removed ones too. So a record grows with
+ * the changes, and not with the paragraph.
  */
 
 import type { Doc } from 'yjs';
 import type { DigestFunction } from '../graph/revision.ts';
-import { applyTextDiff, diffTextByLines, splitTextIntoLines, type TextDiffHunk } from './text-diff.ts';
+import { applyTextDiff, diffTextByLines, diffTextByWords, splitTextIntoLines, type TextDiffHunk } from './text-diff.ts';
 import { writeAsDeterministicYjsClient } from './yjs-snapshots.ts';
 
 /** The name of the map in Yjs. Its keys follow from the records, so two nodes that find the same clash record it once. */
@@ -19,11 +22,14 @@ const clashesName = 'clashes';
 /** A text with more records is not compared any more. */
 const recordsMax = 100;
 const excerptLengthMax = 2_000;
+const wholeLinesLengthMax = 200;
+/** Of longer lines, so many characters stay on each side of a change. */
+const contextLength = 30;
 const keyLength = 16;
 const encoder = new TextEncoder();
 
 export interface ConcurrentLineEdit {
-  /** The lines as each side left them. */
+  /** The lines as each side left them. In long ones, `…` stands for words that are far from its changes. */
   readonly sides: readonly string[];
 }
 
@@ -73,7 +79,8 @@ function clashingLines(before: string, sides: readonly string[]): readonly Concu
     const [from, to] = [group[0]!.index, group.reduce((end, hunk) => Math.max(end, endOf(hunk)), 0)];
     const excerpts = [...changers].sort().map((side) => {
       const own = group.filter((hunk) => hunk.side === side).map((hunk) => ({ ...hunk, index: hunk.index - from }));
-      return shortened(applyTextDiff(before.slice(from, to), own));
+      const lines = before.slice(from, to);
+      return excerptOf(lines.slice(0, -1), applyTextDiff(lines, own).slice(0, -1));
     });
     return new Set(excerpts).size < 2 ? [] : [{ sides: excerpts }];
   });
@@ -106,7 +113,20 @@ function endOf({ index, remove }: TextDiffHunk): number {
   return index + remove.length;
 }
 
-function shortened(lines: string): string {
-  const text = lines.slice(0, -1);
-  return text.length > excerptLengthMax ? `${text.slice(0, excerptLengthMax)}…` : text;
+function excerptOf(before: string, after: string): string {
+  if (after.length <= wholeLinesLengthMax) return after;
+  let [excerpt, at] = ['', 0];
+  for (const [count, change] of diffTextByWords(before, after).entries()) {
+    excerpt += elided(before.slice(at, change.index), count > 0 ? contextLength : 0, contextLength) + change.insert;
+    at = endOf(change);
+  }
+  excerpt += elided(before.slice(at), contextLength, 0);
+  return elided(excerpt, excerptLengthMax, 0);
+}
+
+/** Keeps so many characters at each end, and splits no surrogate pair. */
+function elided(text: string, first: number, last: number): string {
+  const head = [...text.slice(0, 2 * first)].slice(0, first).join('');
+  const tail = last > 0 ? [...text.slice(-2 * last)].slice(-last).join('') : '';
+  return head.length + tail.length < text.length ? `${head}…${tail}` : text;
 }
