@@ -187,7 +187,7 @@ export type Field<Body> = '_id' | (Body extends unknown ? `${keyof Body & string
 export interface Query<Body> {
   /** A Mango selector, such as `{ year: { $gt: 1800 } }`. Default: all documents. */
   readonly selector?: { readonly [Name in Field<Body> | `$${string}`]?: unknown };
-  /** A node needs an index of these fields. A device makes one. */
+  /** A node needs an index of these fields. A device makes one. Without `sort`, the order is undefined. */
   readonly sort?: readonly (Field<Body> | { readonly [Name in Field<Body>]?: 'asc' | 'desc' })[];
   /** Default: all documents for a loop, and 200 for a page. */
   readonly limit?: number;
