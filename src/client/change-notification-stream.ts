@@ -10,6 +10,7 @@ import { readResponseLines } from './failover.ts';
 import { abortableSleep, jitteredBackoffMs } from './waiting.ts';
 
 interface NotificationTransport {
+  /** The lines may go on after the signal, until the next connection takes over. */
   open(
     body: { readonly databases: readonly string[]; readonly subscriptions: readonly ChangeSubscription[] },
     signal: AbortSignal,
@@ -31,6 +32,10 @@ export class ChangeNotificationStream {
 
   constructor(transport: NotificationTransport) {
     this.#transport = transport;
+  }
+
+  get hasListeners(): boolean {
+    return this.#listeners.size > 0;
   }
 
   /** Calls back until the returned function is called. @param topic the JSON of a {@link ChangeSubscription} */
@@ -69,7 +74,7 @@ export class ChangeNotificationStream {
             const former = streams.get(line.stream)!;
             const topic = topics[former.subscription]!;
             // The node would go on sending changes that nobody reads.
-            if (!this.#listeners.has(topic)) return void (signal.aborted || this.#connect());
+            if (!this.#listeners.has(topic) && !signal.aborted) void this.#connect();
             const position = applyTextDelta(former.position, line.position);
             streams.set(line.stream, { ...former, position, to: line.to });
             this.#notify(topic, { ...line, position, from: former.to });

@@ -10,6 +10,7 @@ import { BatchInbox, type MergedBatches } from './batch-inbox.ts';
 import { type ChangeListener, ChangeNotificationStream } from './change-notification-stream.ts';
 import type { ClientCallExecutor } from './client-call-executor.ts';
 import { hasHttpStatus, isTransientError } from './client-errors.ts';
+import { ConnectionHandover } from './connection-handover.ts';
 import { CrossTabNotifier, type TopicNotificationSource } from './cross-tab-connection.ts';
 import { rowsAfterPage, touchingSelector } from './live-query-rows.ts';
 import { type AuthHeaderAcrossRetries, getBearerAuthorization } from './tokens.ts';
@@ -173,21 +174,30 @@ export class DatabaseChangeWatcher {
   #open(authorization: string): Connection {
     const calls = this.#calls;
     const { token } = calls.options;
+    const handover = new ConnectionHandover();
     const notifications = new ChangeNotificationStream({
-      open({ databases, subscriptions: all }, signal, read) {
+      open({ databases, subscriptions: all }, replaced, read) {
         // As a text, because nodes of 0.4.0 refuse a body with objects in a list.
         const subscriptions = JSON.stringify(all);
         const fits = all.length <= subscriptionsMax.count && subscriptions.length <= subscriptionsMax.length;
         const body = { databases, ...(fits && { subscriptions, first_batches: true }) };
         const query = { heartbeat: calls.heartbeatMs({}), timeout: quietMsMax };
         const headers = token && { authorization };
-        return calls.stream({ path: '/_news', query, headers, body, signal, isLong: true }, read);
+        return handover.open(replaced, (signal) =>
+          calls.stream({ path: '/_news', query, headers, body, signal, isLong: true }, read),
+        );
       },
       // The failure wakes the feeds, which renew their token and move to its connection.
       mayRetry: (error) => isTransientError(error) || (authorization !== '' && hasHttpStatus(error, 401)),
     });
     const alone: TopicNotificationSource = {
-      listen: (topic, notify) => notifications.listen(topic, notify),
+      listen(topic, notify) {
+        const stop = notifications.listen(topic, notify);
+        return () => {
+          stop();
+          if (!notifications.hasListeners) handover.close();
+        };
+      },
       works: () => notifications.isSupported,
     };
     // The tabs of one person share a connection. A tab whose person is unknown waits alone.

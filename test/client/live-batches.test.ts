@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { BatchInbox } from '../../src/client/batch-inbox.ts';
 import { type Change, type ClientOptions, connect, type Query } from '../../src/client/client.ts';
+import { ConnectionHandover } from '../../src/client/connection-handover.ts';
 import { readResponseLines } from '../../src/client/failover.ts';
 import { rowsAfterPage } from '../../src/client/live-query-rows.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
@@ -61,6 +62,7 @@ async function openBoard(options: ClientOptions = {}, strategy: 'multi-leader' |
   return {
     name,
     line,
+    fetch,
     tercet,
     close,
     call: { signal: stop.signal },
@@ -192,6 +194,73 @@ it('a search field makes no other feed read again', async () => {
   await cards.put({ _id: 'b' });
   await expect.poll(() => got.length, often).toBe(2);
   expect(line.requests).toEqual(['_find', '_find', '_find']);
+});
+
+it('a live query that begins or ends during edits makes no other one read', async () => {
+  const { call, cards, connected, fetch: send, follow, name } = await openBoard();
+  await cards.put({ _id: 'a', list: 'open', n: 0 });
+  const connections: AbortSignal[] = [];
+  const readers: string[] = [];
+  let edits = 0;
+  const edit = async () => {
+    await cards.update('a', (now) => ({ ...now, n: ++edits }));
+    await expect.poll(() => steady.results.at(-1)?.[0]?.n, often).toBeGreaterThanOrEqual(edits);
+  };
+  const fetch: typeof node.fetch = async (url, init) => {
+    if (!String(url).includes('/_news')) readers.push(String(init?.body));
+    // An edit comes right before the second and the third connection.
+    else if ([2, 3].includes(connections.push(init!.signal!))) await edit();
+    return send(url, init);
+  };
+  const seen = connect({ fetch }).database<Card>(name);
+  const mount = (list: string) => {
+    const stop = new AbortController();
+    const results = follow(seen.live({ selector: { list } }, { signal: AbortSignal.any([stop.signal, call.signal]) }));
+    return { results, stop };
+  };
+  const [first, steady] = [mount('first'), mount('open')];
+  const settle = async (count: number) => {
+    await expect.poll(() => connections.map(({ aborted }) => aborted).indexOf(false), often).toBe(count - 1);
+    await edit();
+  };
+  await connected();
+  await settle(1);
+  readers.length = 0;
+  const last = mount('last');
+  await settle(2);
+  first.stop.abort();
+  await edit();
+  await settle(3);
+  expect(readers.filter((body) => body.includes('"open"'))).toEqual([]);
+
+  // The queries end while a connection waits for its successor.
+  const brief = mount('brief');
+  await expect.poll(() => brief.results.length, often).toBe(1);
+  for (const { stop } of [steady, last, brief]) stop.abort();
+  await expect.poll(() => connections.every(({ aborted }) => aborted), often).toBe(true);
+});
+
+it('a connection goes on for a moment after the first line of its successor, and ends if that one fails', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const handover = new ConnectionHandover();
+  const signals: AbortSignal[] = [];
+  const open = (failure?: Error) => {
+    const lines = handover.open(new AbortController().signal, async function* (signal) {
+      if (failure) throw failure;
+      yield signals.push(signal);
+    });
+    return lines[Symbol.asyncIterator]().next();
+  };
+  await open();
+  const second = open();
+  await vi.advanceTimersByTimeAsync(0);
+  expect(signals.map(({ aborted }) => aborted)).toEqual([false, false]);
+  await vi.advanceTimersToNextTimerAsync();
+  await second;
+  expect(signals.map(({ aborted }) => aborted)).toEqual([true, false]);
+  await expect(open(new Error('refused'))).rejects.toThrow('refused');
+  expect(signals[1]!.aborted).toBe(true);
 });
 
 it('a slow loop keeps few batches, and then reads', async () => {
