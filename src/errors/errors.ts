@@ -45,7 +45,10 @@ const table = {
   request_timeout: { status: 408, reason: 'The request took too long to arrive.' },
   conflict: { status: 409, reason: 'Document update conflict.' },
   file_exists: { status: 412, reason: 'The database could not be created, the file already exists.' },
-  missing_base: { status: 412, reason: 'The node lacks the base of this delta. Send the revision whole.' },
+  missing_base: {
+    status: 412,
+    reason: 'The node lacks the base of this delta, or the checksum does not match. Send the revision whole.',
+  },
   missing_stub: { status: 412, reason: 'Invalid attachment stub.' },
   precondition_failed: { status: 412, reason: 'A precondition was not met.' },
   too_large: { status: 413, reason: 'The request entity is too large.' },

@@ -62,6 +62,7 @@ const ancestorsMax = 100;
 const stepsMax = 100_000;
 const restNames = ['_deleted', '_attachments'];
 const rowNames = ['_id', '_rev', '_revisions', '_delta', ...restNames];
+const deltaNames = ['base', 'body', 'marks', 'yjs', 'checksum', 'age'];
 const decoder = new TextDecoder();
 
 /** Undefined for a push without deltas. @throws TercetError `bad_request`, `too_large`, `service_unavailable` */
@@ -186,6 +187,11 @@ function parseDeltaRow(value: JsonObject): DeltaRow {
 
 function parseDelta(value: unknown): PushedDelta {
   if (!isJsonObject(value)) throw malformedError('must be an object');
+  // Otherwise a `_deleted` in the wrong place would store a live revision under the id of a deletion.
+  if (!keysInSourceOrder(value).every((name) => deltaNames.includes(name)))
+    throw malformedError(
+      `has only the fields ${deltaNames.join(', ')}. \`_deleted\` and \`_attachments\` stand beside it`,
+    );
   const { age, body, checksum, marks, yjs } = value;
   const base = revisionIn(value.base);
   if (base === undefined) throw malformedError('needs a revision as its `base`');

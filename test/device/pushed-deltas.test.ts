@@ -189,6 +189,7 @@ describe('a delta', () => {
     const row = rowOf('2-b', next);
     const inside = [
       ...[{ base: 'x' }, { base: 1 }, { age: '1' }, { checksum: undefined }, { marks: {} }, { yjs: 'a' }],
+      { _deleted: true },
       ...[[0.5], [null], [[1]], Array(100_001).fill(1), undefined, '', '[]', '{', '{"a":1},{"b":1}'].map((body) => ({
         body,
       })),
