@@ -87,7 +87,8 @@ export class LightDevice {
           return false;
         },
       });
-      this.close = notifications.listen(JSON.stringify({ database, format: 'sync' }), (batch) => {
+      this.close = notifications.listen(JSON.stringify({ database, format: 'sync' }), (news) => {
+        const batch = news && 'changes' in news ? news : undefined;
         if (this.#isPullQueued && !batch) return;
         this.#isPullQueued ||= !batch;
         this.#work = this.#work.then(() => this.#take(batch)).catch(onError);

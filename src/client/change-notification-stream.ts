@@ -4,7 +4,13 @@
  * A new connection names every database once, so a lost line delays a change and never hides it.
  */
 
-import type { ChangeBatch, ChangeSubscription, NewsLine, StreamStartLine } from '../sync/core/change-batches.ts';
+import type {
+  ChangeBatch,
+  ChangeSubscription,
+  NewsLine,
+  StreamCursor,
+  StreamStartLine,
+} from '../sync/core/change-batches.ts';
 import { applyTextDelta } from '../sync/core/text-delta.ts';
 import { readResponseLines } from './failover.ts';
 import { abortableSleep, jitteredBackoffMs } from './waiting.ts';
@@ -20,8 +26,8 @@ interface NotificationTransport {
   mayRetry(error: unknown): boolean;
 }
 
-/** Without a batch, the database may have changed in any way. */
-export type ChangeListener = (batch?: ChangeBatch) => void;
+/** Without a batch, the database may have changed in any way. In the format `sync`, a cursor may then say where the node is. */
+export type ChangeListener = (news?: ChangeBatch | StreamCursor) => void;
 
 export class ChangeNotificationStream {
   /** False with CouchDB. Each feed then waits on a connection of its own. */
@@ -68,7 +74,7 @@ export class ChangeNotificationStream {
           round = 2;
           if ('db_name' in line) {
             for (const [at, topic] of topics.entries())
-              if (subscriptions[at]!.database === line.db_name) this.#notify(topic);
+              if (subscriptions[at]!.database === line.db_name) this.#notify(topic, line.cursors?.[at]);
           } else if ('subscription' in line) streams.set(line.stream, line);
           else {
             const former = streams.get(line.stream)!;
@@ -91,8 +97,8 @@ export class ChangeNotificationStream {
     }
   }
 
-  #notify(topic: string, batch?: ChangeBatch): void {
-    for (const listener of this.#listeners.get(topic) ?? []) listener(batch);
+  #notify(topic: string, news?: ChangeBatch | StreamCursor): void {
+    for (const listener of this.#listeners.get(topic) ?? []) listener(news);
   }
 }
 

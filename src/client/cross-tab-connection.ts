@@ -8,14 +8,14 @@
  * 3. A tab asks for its topics again and again. The holder drops a topic for which no tab has asked for some minutes.
  */
 
-import type { ChangeBatch } from '../sync/core/change-batches.ts';
+import type { ChangeBatch, StreamCursor } from '../sync/core/change-batches.ts';
 import type { ChangeListener } from './change-notification-stream.ts';
 
 /** Tabs of other releases read these kinds. `question` asks the holder to serve topics, and `news` notifies of one. */
 type Message =
   | { readonly kind: 'claim'; readonly sinceMs: number }
-  | { readonly kind: 'question'; readonly topics: readonly string[] }
-  | { readonly kind: 'news'; readonly topic: string; readonly batch: ChangeBatch | undefined }
+  | { readonly kind: 'question'; readonly topics: readonly string[]; readonly joined?: readonly string[] }
+  | { readonly kind: 'news'; readonly topic: string; readonly batch: ChangeBatch | StreamCursor | undefined }
   | { readonly kind: 'farewell' };
 
 export interface TopicNotificationSource {
@@ -23,6 +23,8 @@ export interface TopicNotificationSource {
   listen(topic: string, notify: ChangeListener): () => void;
   /** A holder whose source has failed falls silent, so that each tab finds that out for itself. */
   works?(): boolean;
+  /** The latest cursor of a topic. A tab that begins to listen gets it, because the connection has no first line for that tab. */
+  cursorOf?(topic: string): StreamCursor | undefined;
 }
 
 const renewalMs = 1_500;
@@ -50,7 +52,7 @@ export class CrossTabNotifier {
   /** Calls back when the topic may have changed, until the returned function is called. */
   listen(topic: string, listener: ChangeListener): () => void {
     this.#listeners.set(listener, topic);
-    if (this.#channel) this.#requestTopics();
+    if (this.#channel) this.#requestTopics([topic]);
     else this.#join();
     return () => {
       if (this.#listeners.delete(listener) && this.#listeners.size === 0) this.#leave();
@@ -90,7 +92,7 @@ export class CrossTabNotifier {
     else if (message.kind === 'claim' && !(this.#holds && this.#sinceMs < message.sinceMs))
       this.#follow(message.sinceMs);
     else if (this.#holds) {
-      if (message.kind === 'question') this.#serve(message.topics);
+      if (message.kind === 'question') this.#serve(message.topics, message.joined);
       this.#post({ kind: 'claim', sinceMs: this.#sinceMs });
     } else if (message.kind === 'farewell') this.#claim();
   }
@@ -104,27 +106,27 @@ export class CrossTabNotifier {
 
   #follow(sinceMs: number): void {
     this.#release();
-    if (sinceMs !== this.#sinceMs) this.#requestTopics();
+    if (sinceMs !== this.#sinceMs) this.#requestTopics([...this.#listeners.values()]);
     this.#sinceMs = sinceMs;
     this.#wasAnswered = true;
   }
 
-  #requestTopics(): void {
+  /** @param joined the topics of which this tab may have missed the latest line */
+  #requestTopics(joined: readonly string[] = []): void {
     const topics = [...new Set(this.#listeners.values())];
     this.#wasAnswered = false;
-    if (this.#holds) this.#serve(topics);
-    else this.#post({ kind: 'question', topics });
+    if (this.#holds) this.#serve(topics, joined);
+    else this.#post({ kind: 'question', topics, joined });
   }
 
-  #serve(topics: readonly string[]): void {
+  #serve(topics: readonly string[], joined: readonly string[] = []): void {
+    for (const topic of joined) {
+      const cursor = this.#source.cursorOf?.(topic);
+      if (cursor) this.#publish(topic, cursor);
+    }
     const nowMs = performance.now();
     for (const topic of topics) {
-      const stop =
-        this.#served.get(topic)?.stop ??
-        this.#source.listen(topic, (batch) => {
-          this.#post({ kind: 'news', topic, batch });
-          this.#notify(topic, batch);
-        });
+      const stop = this.#served.get(topic)?.stop ?? this.#source.listen(topic, (batch) => this.#publish(topic, batch));
       this.#served.set(topic, { stop, askedMs: nowMs });
     }
     for (const [topic, { askedMs, stop }] of this.#served)
@@ -137,7 +139,12 @@ export class CrossTabNotifier {
     this.#served.clear();
   }
 
-  #notify(topic: string, batch: ChangeBatch | undefined): void {
+  #publish(topic: string, batch: ChangeBatch | StreamCursor | undefined): void {
+    this.#post({ kind: 'news', topic, batch });
+    this.#notify(topic, batch);
+  }
+
+  #notify(topic: string, batch: ChangeBatch | StreamCursor | undefined): void {
     for (const [listener, wanted] of this.#listeners) if (wanted === topic) listener(batch);
   }
 

@@ -85,7 +85,7 @@ export class DatabaseChangeWatcher {
     let leave = () => {};
     let wake = () => {};
     const listener: ChangeListener = (batch) => {
-      mustRead ||= !(batch && inbox.add(batch));
+      mustRead ||= !(batch && 'changes' in batch && inbox.add(batch));
       wake();
     };
     const hasNews = () => mustRead || !inbox.isEmpty;

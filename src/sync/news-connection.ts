@@ -17,7 +17,9 @@ import { Ticker } from '../runtime/ticker.ts';
 import { queueForNextTimeSlice, type Tenant } from '../runtime/time-slices.ts';
 import type { Principal } from '../services/node-services.ts';
 import type { BatchConnection } from './broadcast/change-stream.ts';
-import { sharedListName } from './news-request.ts';
+import type { NameLine } from './core/change-batches.ts';
+import { announcedCursorsOf } from './name-cursors.ts';
+import { type NewsRequest, sharedListName } from './news-request.ts';
 
 /** Changes within this time share a name. */
 const gatherMs = 10;
@@ -27,6 +29,7 @@ const nonOwnerNotifyMs = 500;
 export class NewsConnection implements BatchConnection {
   readonly #exchange: HttpExchange;
   readonly #feed: ChangesFeedResponse;
+  readonly #topics: NewsRequest['topics'];
   /** The databases that the client could read at their last name. */
   readonly #readable = new Set<string>();
   readonly #changed = new Set<string>();
@@ -39,10 +42,11 @@ export class NewsConnection implements BatchConnection {
   /** The results of earlier checks: the account after so many changes of rights, and the `_security` objects that let it read. */
   #checked: { changes: number; readonly principal: Principal; readonly allowed: WeakSet<SecurityObject> } | undefined;
 
-  constructor(exchange: HttpExchange, feed: ChangesFeedResponse, names: readonly string[]) {
+  constructor(exchange: HttpExchange, feed: ChangesFeedResponse, { names, topics }: NewsRequest) {
     const { principal, services } = exchange;
     this.#exchange = exchange;
     this.#feed = feed;
+    this.#topics = topics;
     this.#ticker = new Ticker(services.clock, nonOwnerNotifyMs, () => {
       this.#elsewhere.forEach(this.notify);
       return 'again';
@@ -101,7 +105,9 @@ export class NewsConnection implements BatchConnection {
   }
 
   addName(name: string): void {
-    this.#feed.row(null, JSON.stringify({ db_name: name }));
+    const topics = this.#readable.has(name) ? this.#topics.get(name) : undefined;
+    const cursors = topics && announcedCursorsOf(this.#exchange.services, name, topics);
+    this.#feed.row(null, JSON.stringify({ db_name: name, cursors } satisfies NameLine));
   }
 
   /** Ends the answer when the feed's time is over. A client that may read nothing gets no lasting connection. */

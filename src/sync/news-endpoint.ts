@@ -48,7 +48,7 @@ async function openConnection(exchange: HttpExchange, stops: (() => void)[]): Pr
     throw failure('not_implemented', 'This node is a witness and hears of no changes: ask another node.');
   const feed = startFeedResponse(exchange, new Map([...query, ['feed', 'continuous']]));
   if (feed === undefined) return undefined;
-  const connection = new NewsConnection(exchange, feed, request.names);
+  const connection = new NewsConnection(exchange, feed, request);
   stops.push(connection.close.bind(connection), watchRights(exchange, connection, request.names));
   const bytes = estimateInventedBytes(connection, request);
   if (bytes > freeBytesMax) stops.push(shared.responseMemory.keep(exchange.request.socket, bytes));

@@ -65,9 +65,7 @@ describe.each([
     for (const { url } of nodes)
       await waitUntil(`${name} exists`, async () => {
         await ask('PUT', `${url}/${name}?strategy=${strategy}`, {}, { authorization });
-        // A replica tells its first write by a name, after which a device pulls only once, perhaps from a replica that lags.
-        await ask('PUT', `${url}/${name}/first`, {}, { authorization });
-        return (await ask('GET', `${url}/${name}/first`, undefined, { authorization }))?.status === 200;
+        return (await ask('GET', `${url}/${name}`, undefined, { authorization }))?.status === 200;
       });
     const member = { url: await startNginx(nodes.slice(0, count)), credentials };
     const { takeTurns, traffic } = await openEditingGroup(name, [member, member]);

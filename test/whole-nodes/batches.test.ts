@@ -2,14 +2,12 @@
 
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import { Operator } from './operator.ts';
 import { roomOf } from './room.ts';
 import { createShared } from './setup.ts';
 import { editTogether } from './steps/edit-together.ts';
 import { steps } from './steps.ts';
-import { credentialsOf } from './world.ts';
 
 it.each([
   [{ strategy: 'single-leader', resolver: 'keep' }, ['outstay', 'restart', 'set-back']],
@@ -43,32 +41,3 @@ it.each([
     }
   }),
 );
-
-it('brings an edit to a device whose balancer takes its pulls to a replica that lags, and then lets it rest', () =>
-  expectToHoldOn([undefined, undefined, undefined], async (world) => {
-    const [ahead, behind] = world.cluster.members;
-    await world.insist('admin', 'PUT /notes?strategy=multi-leader');
-    // The first write of a feed is told by the database's name.
-    await world.insist('admin', 'PUT /notes/first', {});
-    await Operator.of(world).untilCalm();
-    let pulls = 0;
-    const balanced: typeof fetch = (url, init) => {
-      const { pathname, search } = new URL(String(url));
-      if (pathname.endsWith('/_sync')) pulls += 1;
-      return world.fetchOf('admin')((pathname === '/_news' ? ahead : behind)!.url + pathname + search, init);
-    };
-    const options = { credentials: credentialsOf('admin'), fetch: balanced, storage: memoryStorage() };
-    const device = openDevice('http://balancer.test', options);
-    world.endings.close.push(() => device.close());
-    const notes = device.database('notes');
-    await world.time.wait(2_000);
-    const heal = world.network.cut((from, to) => [from, to].includes(new URL(behind!.url).hostname));
-    await world.ask('admin', ahead!, 'PUT /notes/tea', {});
-    await world.time.wait(500);
-    heal();
-    await world.time.wait(15_000);
-    expect(await notes.get('tea')).toBeDefined();
-    const before = pulls;
-    await world.time.wait(30_000);
-    expect(pulls).toBe(before);
-  }));

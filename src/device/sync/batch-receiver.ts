@@ -5,7 +5,7 @@
 
 import { onAbort } from '../../client/waiting.ts';
 import type { ChangeBatch, StreamCursor } from '../../sync/core/change-batches.ts';
-import type { SyncCheckpointLine } from '../../sync/core/synced-document.ts';
+import type { SyncCheckpointLine, SyncResponseFirstLine } from '../../sync/core/synced-document.ts';
 import { BatchApplier, type ChangeFromBatches } from '../core/batch-changes.ts';
 import {
   type BatchScheduleEvent,
@@ -14,41 +14,41 @@ import {
   initialBatchSchedule,
   stepBatchSchedule,
 } from '../core/batch-schedule.ts';
+import { LaggingReplicaGuard } from './lagging-replicas.ts';
 import type { DeviceSyncContext } from './sync-link.ts';
 
 export interface BatchReceiver {
-  take(batch: ChangeBatch): void;
+  /** @param news a batch, or the cursor that came with the database's name */
+  take(news: ChangeBatch | StreamCursor): void;
   /** Holds the batches back for a pull. Resolves when the replica's position stands still. */
   pause(): Promise<void>;
+  /** Whether the pull has to drop the answer that begins with this line, and ask again. */
+  rejects(line: SyncResponseFirstLine, isResumed: boolean): Promise<boolean>;
   /** @param last the last line of a pull that has left nothing to ask for */
   resume(last: SyncCheckpointLine): void;
 }
 
 const clockJumpMsMax = 1_000;
-/** A load balancer may take a pull to a replica that lacks the batch, and no further line tells when it has it. */
-const recheckMs = { first: 100, last: 6_400 };
 
+/** @param announced the latest cursor that has arrived before this code */
 export function createBatchReceiver(
-  { replica, signal }: DeviceSyncContext,
+  link: DeviceSyncContext,
   requestPull: () => void,
   onStored: () => void,
+  announced: StreamCursor | undefined,
 ): BatchReceiver {
+  const { replica, signal } = link;
+  const guard = new LaggingReplicaGuard(link, requestPull);
   const applier = new BatchApplier();
   let schedule = initialBatchSchedule;
   let storing = Promise.resolve();
   let originMs = 0;
-  /** The latest batch until a cursor has reached it, and the pause before the next pull for it. */
-  let awaited: (StreamCursor & { pauseMs: number }) | undefined;
-  let recheck: ReturnType<typeof setTimeout> | undefined;
-
-  function reach(cursor: StreamCursor | undefined): void {
-    if (cursor && cursor.stream === awaited?.stream && cursor.to >= awaited.to) awaited = undefined;
-  }
+  if (announced) guard.announce(announced);
 
   function step(event: BatchScheduleEvent): void {
     const { start, ...next } = stepBatchSchedule(schedule, event);
     ({ schedule } = next);
-    reach(schedule.cursor);
+    if (!schedule.running) guard.reach(schedule.cursor);
     if (start?.kind === 'pull') requestPull();
     else if (start) storing = store(start);
   }
@@ -81,14 +81,15 @@ export function createBatchReceiver(
       for (const id of ids) applier.written(replica.pages.entry(id), ms);
     }),
   );
-  onAbort(signal, () => clearTimeout(recheck));
   return {
-    take(batch) {
-      awaited = { stream: batch.stream, to: batch.to, pauseMs: recheckMs.first };
-      step({ kind: 'arrived', batch: batch as DocumentDeltaBatch });
+    take(news) {
+      guard.announce(news);
+      if ('changes' in news) step({ kind: 'arrived', batch: news as DocumentDeltaBatch });
+      else requestPull();
     },
+    rejects: (line, isResumed) => guard.rejects(line, isResumed),
     pause() {
-      clearTimeout(recheck);
+      guard.cancelRecheck();
       step({ kind: 'pulling' });
       return storing;
     },
@@ -97,10 +98,8 @@ export function createBatchReceiver(
       originMs = clockOriginMs();
       const isCovered = applier.pulled(replica.pages, Date.now());
       step({ kind: 'pulled', cursor: cursor && isCovered ? { ...cursor, position } : undefined });
-      reach(cursor);
-      if (!awaited || awaited.pauseMs > recheckMs.last || schedule.running || signal.aborted) return;
-      recheck = setTimeout(requestPull, awaited.pauseMs);
-      awaited.pauseMs *= 2;
+      guard.reach(cursor);
+      if (!schedule.running) guard.scheduleRecheck();
     },
   };
 }

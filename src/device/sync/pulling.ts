@@ -6,11 +6,13 @@ import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '
 import { awaitsAnswerById } from '../core/document-entry.ts';
 import type { DeviceSyncMetadata } from '../core/pages.ts';
 import { fieldRulesFromPull, replicaChangeFromPull } from '../core/pulled-batch.ts';
+import type { BatchReceiver } from './batch-receiver.ts';
 import { type DeviceSyncContext, unfrozenOfferKeyPrefix } from './sync-link.ts';
 
 export interface PullProgress {
   /** No pull has come to its end since the tab was opened, the connection broke, or another node answered. */
   isResumed: boolean;
+  readonly batches?: BatchReceiver | undefined;
   /** The node's reason why the device has to ask again; see SyncResponseFirstLine. */
   lag?: string | undefined;
   /** How far the pull has come: a node has begun to answer, or the replica has a new position. */
@@ -112,6 +114,7 @@ async function store(
       length += text.length;
       if ('id' in line) arrived.push(line);
       else if ('instance' in line) {
+        if (await progress.batches?.rejects(line, progress.isResumed)) return 'more';
         opening = { ...line, ...fieldRulesFromPull(replica.pages.facts, line, [askedMs, Date.now()]) };
         progress.reached = 'answer';
         progress.lag = line.lag;

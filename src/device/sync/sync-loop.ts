@@ -1,8 +1,9 @@
 /** Runs the pulls, pushes and retries that keep a browser replica in sync, for `OpenedDeviceDatabase` in one tab. */
 
+import type { ChangeListener } from '../../client/change-notification-stream.ts';
 import { hasHttpStatus, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import { onAbort } from '../../client/waiting.ts';
-import type { ChangeBatch } from '../../sync/core/change-batches.ts';
+import type { StreamCursor } from '../../sync/core/change-batches.ts';
 import type { SyncCheckpointLine } from '../../sync/core/synced-document.ts';
 import { awaitsAnswerById, hasUnsentRevisions } from '../core/document-entry.ts';
 import {
@@ -52,6 +53,8 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
   let node: string | undefined;
   let progress: PullProgress = { isResumed: true };
   let batches: BatchReceiver | undefined;
+  /** The latest cursor on the waiting connection, for `batches` when it has loaded. */
+  let announced: StreamCursor | undefined;
   /** The last line of a complete pull, until the next pull begins. */
   let pulled: SyncCheckpointLine | undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -59,7 +62,11 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
   let listening: { readonly url: string | undefined; stop(): void } | undefined;
   const wake = () => step({ kind: 'wake' });
   const requestPull = () => step({ kind: 'due', work: 'pull' });
-  const onChange = (batch?: ChangeBatch) => (batch && batches ? batches.take(batch) : requestPull());
+  const onChange: ChangeListener = (news) => {
+    if (news && batches) return batches.take(news);
+    announced = news ?? announced;
+    requestPull();
+  };
   const requestPush = () =>
     (replica.pending().some(hasUnsentRevisions) || receipts.resend(pusher.receiver)) &&
     step({ kind: 'due', work: 'push' });
@@ -122,7 +129,7 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
     }
     pulled = undefined;
     await batches?.pause();
-    progress = { isResumed: progress.isResumed };
+    progress = { isResumed: progress.isResumed, batches };
     const onAnswer = () => detectNodeChange() && reportStatus();
     isBehind = await nodes.pulls.run(
       () => pullDocumentsIntoDevice(link, progress, onAnswer),
@@ -142,7 +149,7 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
   async function resumeBatches(): Promise<void> {
     const code = !batches && (await link.onDemand());
     if (code && !signal.aborted) {
-      batches ??= code.batches(link, requestPull, requestPrefetch);
+      batches ??= code.batches(link, requestPull, requestPrefetch, announced);
       pusher.encoder ??= new code.PushDeltaEncoder();
     }
     if (pulled) batches?.resume(pulled);

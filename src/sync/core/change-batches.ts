@@ -1,7 +1,7 @@
 /**
  * The lines in which `_news` carries changes to a device or a client that has subscribed to them.
  *
- *     {"db_name":"tea"}                                                     read by an ordinary request
+ *     {"db_name":"tea","cursors":{"0":{"stream":"5f1c09a2b3d4","to":41}}}   read by an ordinary request
  *     {"subscription":0,"stream":"5f1c09a2b3d4","to":41,"position":"…"}     a stream begins, or begins again
  *     {"stream":"5f1c09a2b3d4","to":42,"position":[15,-1,"2"],"changes":[…]}
  *
@@ -52,7 +52,13 @@ export interface StreamBatchLine extends StreamCursor, ChangesBatchFields {
   readonly changes: readonly unknown[];
 }
 
-export type NewsLine = StreamBatchLine | StreamStartLine | { readonly db_name: string };
+export interface NameLine {
+  readonly db_name: string;
+  /** Where the node is, by the index of each subscription in the format `sync`. Absent if the node keeps no replica. */
+  readonly cursors?: Readonly<Record<number, StreamCursor>> | undefined;
+}
+
+export type NewsLine = NameLine | StreamBatchLine | StreamStartLine;
 
 /** A batch line, completed from the lines before it. It has all changes after `from`. */
 export interface ChangeBatch<Change = unknown> extends StreamCursor, ChangesBatchFields {
