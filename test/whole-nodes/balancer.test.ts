@@ -1,7 +1,7 @@
 /** A device ends up with all that the node at which it waits has announced, whichever replicas answer its pulls. */
 
 import { expect, it } from 'vitest';
-import { type DatabaseOptions, memoryStorage, openDevice } from '../../src/device/device.ts';
+import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { expectToHoldOn } from './expect-to-hold.ts';
 import { Operator } from './operator.ts';
 import { credentialsOf, type World } from './world.ts';
@@ -15,12 +15,7 @@ interface Route {
   connectionMs?: number;
 }
 
-async function openScene(
-  world: World,
-  strategy: string,
-  route: Route,
-  options: DatabaseOptions<{ isWanted?: boolean }> = {},
-) {
+async function openScene(world: World, strategy: string, route: Route) {
   const { members } = world.cluster;
   await world.insist('admin', `PUT /notes?strategy=${strategy}`);
   await Operator.of(world).untilCalm();
@@ -37,7 +32,7 @@ async function openScene(
   const credentials = credentialsOf('admin');
   const device = openDevice('http://balancer.test', { credentials, fetch: balanced, storage: memoryStorage() });
   world.endings.close.push(() => device.close());
-  const notes = device.database('notes', options);
+  const notes = device.database('notes');
   await world.time.wait(2_000);
   /** Asks the node that is ahead, and lets the device hear of it. */
   async function change(line: string, body: object = {}) {
@@ -113,25 +108,6 @@ it.each(['a purge', 'a new database'])('does not let a replica that lags undo %s
     heal();
   }),
 );
-
-it('keeps a document that a replica that lags has outside the selector', () =>
-  onThreeNodes(async (world) => {
-    const route = { news: [ahead], pulls: [ahead] };
-    const { change, has, holdBack } = await openScene(world, 'multi-leader', route, { selector: { isWanted: true } });
-    await change('POST /notes/_bulk_docs', written(revision('a')));
-    const heal = holdBack();
-    await change(
-      'POST /notes/_bulk_docs',
-      written({ _id: 'a', _revisions: { start: 2, ids: ['b', 'a'] }, isWanted: true }),
-    );
-    route.pulls = [behind];
-    await change('PUT /notes/large', { isWanted: true, text: 'tea '.repeat(70_000) });
-    await world.time.wait(5_000);
-    route.pulls = [ahead];
-    await world.time.wait(10_000);
-    expect([await has('a'), await has('large')]).toEqual([true, true]);
-    heal();
-  }));
 
 it('costs one pull for a name at one node, and at most one for the new connection of an idle device behind a balancer', () =>
   onThreeNodes(async (world) => {

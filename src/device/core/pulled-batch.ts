@@ -91,11 +91,10 @@ export function replicaChangeFromPull(
     const before = changed.get(document.id) ?? pages.entry(document.id);
     // A node that lags cannot tell that a version is lost, so the entry stays stale.
     if (lag && at < asked && !document.history) continue;
-    // Nor can it tell that a document is outside the selector, which it may have entered since.
     const entry =
       at < asked && !lag
         ? applyRequestedDocument(completePartialEntry(before, document, context), document, comparison, context)
-        : (before.cut && (before.history || lag)) || (lag && before.history && !document.history)
+        : before.cut && (before.history || lag)
           ? { ...before, isStale: true }
           : applyFeedDocument({ ...before, cut: undefined }, document, comparison, context);
     if (isDeviceEntryChanged(before, entry, refillsFrom !== undefined)) changed.set(entry.id, entry);
