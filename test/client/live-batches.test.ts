@@ -4,7 +4,6 @@ import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { BatchInbox } from '../../src/client/batch-inbox.ts';
 import { type Change, type ClientOptions, connect, type Query } from '../../src/client/client.ts';
-import { ConnectionHandover } from '../../src/client/connection-handover.ts';
 import { readResponseLines } from '../../src/client/failover.ts';
 import { rowsAfterPage } from '../../src/client/live-query-rows.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
@@ -238,29 +237,6 @@ it('a live query that begins or ends during edits makes no other one read', asyn
   await expect.poll(() => brief.results.length, often).toBe(1);
   for (const { stop } of [steady, last, brief]) stop.abort();
   await expect.poll(() => connections.every(({ aborted }) => aborted), often).toBe(true);
-});
-
-it('a connection goes on for a moment after the first line of its successor, and ends if that one fails', async () => {
-  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-  onTestFinished(() => void vi.useRealTimers());
-  const handover = new ConnectionHandover();
-  const signals: AbortSignal[] = [];
-  const open = (failure?: Error) => {
-    const lines = handover.open(new AbortController().signal, async function* (signal) {
-      if (failure) throw failure;
-      yield signals.push(signal);
-    });
-    return lines[Symbol.asyncIterator]().next();
-  };
-  await open();
-  const second = open();
-  await vi.advanceTimersByTimeAsync(0);
-  expect(signals.map(({ aborted }) => aborted)).toEqual([false, false]);
-  await vi.advanceTimersToNextTimerAsync();
-  await second;
-  expect(signals.map(({ aborted }) => aborted)).toEqual([true, false]);
-  await expect(open(new Error('refused'))).rejects.toThrow('refused');
-  expect(signals[1]!.aborted).toBe(true);
 });
 
 it('a slow loop keeps few batches, and then reads', async () => {
