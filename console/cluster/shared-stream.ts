@@ -34,7 +34,8 @@ function listen(url: string, tell: () => void): () => void {
   let timer = setTimeout(open, 50);
   function open(): void {
     source = new EventSource(url, { withCredentials: true });
-    for (const kind of kinds) source.addEventListener(kind, tell);
+    // An argument would be posted to the other tabs.
+    for (const kind of kinds) source.addEventListener(kind, () => tell());
     source.onerror = () => {
       source?.close();
       timer = setTimeout(open, reopenMs);
