@@ -69,11 +69,12 @@ export class LightDevice {
     const positions = () => ({ [database]: this.#position });
     await new Promise<void>((resolve, reject) => {
       const notifications = new ChangeNotificationStream({
-        async *open(body, signal, read) {
+        async *open({ databases, subscriptions }, signal, read) {
           const path = '/_news?heartbeat=20000&timeout=300000';
           const headers = { 'content-type': 'application/json' };
           const sent = request({ ...pool.address, method: 'POST', path, headers, signal, agent: false });
-          const [response] = await once(sent.end(JSON.stringify({ ...body, positions: positions() })), 'response');
+          const body = { databases, subscriptions: JSON.stringify(subscriptions), positions: positions() };
+          const [response] = await once(sent.end(JSON.stringify(body)), 'response');
           if (response.statusCode !== 200)
             throw new Error(`_news was answered ${response.statusCode}: ${await readResponseText(response)}`);
           // The response fails with the same error.
