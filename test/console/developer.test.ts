@@ -312,7 +312,8 @@ test('rules of fields are set, changed and removed, and outlast other settings a
     votes: 2 + ids.length,
   }));
   for (const doc of docs) await site.call('POST', '/board/_bulk_docs', { new_edits: false, docs: [doc] }, 2);
-  await follow('Conflicts');
+  // The database's tab gains a count when the page learns of the conflict.
+  await follow(/^Conflicts/);
   await follow('milk');
   await see('even where the values are equal');
   await textsOf(page, '.sides ins').toEqual(['4', '4']);

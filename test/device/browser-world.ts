@@ -68,7 +68,8 @@ export class BrowserWorld extends DeviceWorld {
         };
         if (init?.method !== 'DELETE' && init?.method !== 'OPTIONS') checkLine();
         if (init?.method === 'POST') this.requests.push(`${new URL(String(url)).pathname} ${init.body}`);
-        if (init?.method === 'POST' && String(url).includes('/_news')) {
+        // A tab that gives up its claim may be gone before its request is read.
+        if (init?.method === 'POST' && String(url).includes('/_news') && !init.signal!.aborted) {
           this.waiting += 1;
           init.signal!.addEventListener('abort', () => (this.waiting -= 1));
         }

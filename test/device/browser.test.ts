@@ -347,8 +347,8 @@ describe.each(engines)('%s', (engine) => {
     };
     await expect.poll(pullsForAnEdit).toBe(0);
     for (const _ of upTo(3)) expect(await pullsForAnEdit()).toBe(0);
-    const opened = "performance.getEntriesByType('resource').filter(({ name }) => name.includes('/_news')).length";
-    expect([world.waiting, await second.evaluate(opened)]).toEqual([1, 0]);
+    // A new tab has a connection until it hears of the older claim.
+    await expect.poll(() => world.waiting).toBe(1);
   });
 
   it('gives up a write that waits for a storage which another page holds, and stores nothing of it', async () => {
