@@ -10,6 +10,7 @@ import { buffer } from 'node:stream/consumers';
 import fc from 'fast-check';
 import type { Clock } from '../src/runtime/ports.ts';
 import { systemClock } from '../src/runtime/system-clock.ts';
+import type { NodePlatform } from '../src/wiring/host-machine.ts';
 import { createProxyServer } from './proxy-server.ts';
 
 /** The request does not reach the server. `429` has no `Retry-After`, and the other two ask for a second. */
@@ -64,6 +65,8 @@ export interface FaultyProxyOptions {
   readonly rules?: ProxyRules;
   /** The clock of the node under test, if that is not the system's. */
   readonly clock?: Clock;
+  /** A machine in a simulated network, in place of the sockets of the system. */
+  readonly machine?: { readonly url: string } & NonNullable<NodePlatform['network']>;
 }
 
 const statusTexts: Readonly<Record<number, string>> = {
@@ -73,13 +76,16 @@ const statusTexts: Readonly<Record<number, string>> = {
   504: 'Gateway Time-out',
 };
 
-/** `upstream` is the origin of a server. */
-export async function startFaultyProxy(upstream: string, options: FaultyProxyOptions = {}): Promise<FaultyProxy> {
-  const { clock = systemClock, seed = 1 } = options;
+/** `upstream` is the origin of a server, or gives one for each request. */
+export async function startFaultyProxy(
+  upstream: string | (() => string),
+  options: FaultyProxyOptions = {},
+): Promise<FaultyProxy> {
+  const { clock = systemClock, machine, seed = 1 } = options;
   const draws = fc.sample(fc.noBias(fc.nat(999_999)), { seed, numRuns: 1_009 });
   let drawn = 0;
   const draw = () => draws[drawn++ % draws.length]! / 1e6;
-  const agent = new Agent({ keepAlive: true });
+  const agent = machine?.agent ?? new Agent({ keepAlive: true });
   const requests: ProxiedRequest[] = [];
   let passedAt: number[] = [];
 
@@ -111,7 +117,8 @@ export async function startFaultyProxy(upstream: string, options: FaultyProxyOpt
     }
     seen.sentBytes = body.byteLength;
     const { 'transfer-encoding': _, ...headers } = request.headers;
-    const forwarded = httpRequest(upstream, { agent, headers, method: seen.method, path: seen.path }).end(body);
+    const origin = typeof upstream === 'string' ? upstream : upstream();
+    const forwarded = httpRequest(origin, { agent, headers, method: seen.method, path: seen.path }).end(body);
     const cancel = clock.after(rules.answerMsMax ?? 3_600_000, () => {
       seen.fault = '504';
       forwarded.destroy();
@@ -137,12 +144,14 @@ export async function startFaultyProxy(upstream: string, options: FaultyProxyOpt
 
   // A request fails here only when its client has gone.
   const server = createProxyServer((request, response) => handle(request, response).catch(() => response.destroy()));
-  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const closePort = machine?.listen((socket) => server.emit('connection', socket));
+  if (machine === undefined) await once(server.listen(0, '127.0.0.1'), 'listening');
   const proxy: FaultyProxy = {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    url: machine?.url ?? `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     rules: options.rules ?? {},
     requests,
     async close() {
+      closePort?.();
       server.close().closeAllConnections();
       agent.destroy();
       await once(server, 'close');

@@ -1,6 +1,7 @@
 /** A remote Tercet, CouchDB or PouchDB database as the source or target of a `ReplicationJob`, over HTTP. */
 
 import { limits } from '../config/config.ts';
+import { exchangesOrigins } from '../database/writing/foreign-origin.ts';
 import { parseRevision } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
@@ -86,8 +87,8 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
     const settings = parseMergeSettings(found.body);
     this.#isTercet = settings !== undefined;
     this.#pusher.takesMultipart = !isPouch;
-    this.#pusher.takesOrigins = settings?.fields !== undefined;
-    this.#fetcher.givesOrigins = settings?.fields !== undefined;
+    this.#pusher.takesOrigins = exchangesOrigins(settings?.resolver);
+    this.#fetcher.givesOrigins = exchangesOrigins(settings?.resolver);
     return settings;
   }
 

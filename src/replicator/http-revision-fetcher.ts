@@ -35,7 +35,7 @@ const bulkGetUnsupportedStatuses: ReadonlySet<number> = new Set([404, 405, 400, 
 type WantedRevision = { readonly id: string; readonly rev: string };
 
 export class HttpRevisionFetcher {
-  /** Whether the source has `fields`; see database/writing/foreign-origin.ts. */
+  /** Whether the source merges by field; see database/writing/foreign-origin.ts. */
   givesOrigins = false;
   readonly #client: ReplicatorHttpClient;
   #revisionsPerChunk = chunkRevisionsFirst;

@@ -29,7 +29,7 @@ const streamedBulkBytesMax = 0.7 * limits.attachedBodyBytesMax;
 export class HttpRevisionPusher {
   /** PouchDB's server crashes on a multipart body, so it gets large attachments inline. */
   takesMultipart = true;
-  /** Whether the target has `fields`; see database/writing/foreign-origin.ts. */
+  /** Whether the target merges by field; see database/writing/foreign-origin.ts. */
   takesOrigins = false;
   readonly #client: ReplicatorHttpClient;
 

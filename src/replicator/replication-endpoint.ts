@@ -21,7 +21,7 @@ export interface RevisionInTransit {
   readonly parents?: readonly RevisionId[] | undefined;
   /** The field versions, under their key in messages. Only a replica of this cluster reports them. */
   readonly marks?: string | undefined;
-  /** The stamp and the field versions for another database. Only a source with `fields` reports them. */
+  /** The stamp and the field versions for another database. Only a source that merges by field reports them. */
   readonly origin?: RevisionOrigin | undefined;
 }
 

@@ -5,7 +5,7 @@ import { batchReader, showingLines, type Traffic } from '../traffic.ts';
 import type { DatabaseLayout, Layout } from './layout.ts';
 import { admin, Cluster } from './machines/cluster.ts';
 import type { HeldTime } from './machines/held-time.ts';
-import type { Host } from './machines/host.ts';
+import type { Host, Surroundings } from './machines/host.ts';
 import { Network } from './machines/network.ts';
 import { type AuditLine, AuditLog } from './model/audit-log.ts';
 import { BrokenPromise, type Excuse, type Law } from './model/broken-promise.ts';
@@ -47,6 +47,7 @@ export function credentialsOf(who: Person | 'admin') {
 export class World {
   readonly time: HeldTime;
   readonly network: Network;
+  readonly surroundings: Surroundings;
   readonly cluster: Cluster;
   readonly databases: Database[] = [];
   /** For the files of commands. */
@@ -75,7 +76,7 @@ export class World {
     });
     this.#auditLog = new AuditLog(admin.name);
     this.network = new Network(time, random.fork('network'));
-    this.cluster = new Cluster(regions, {
+    this.surroundings = {
       time,
       directory,
       network: this.network,
@@ -90,7 +91,8 @@ export class World {
           this.fail(error);
         }
       },
-    });
+    };
+    this.cluster = new Cluster(regions, this.surroundings);
   }
 
   say(line: string): void {

@@ -1,7 +1,9 @@
 /**
- * Carries the field versions and the time of a revision between two databases with `fields`, whose rules count a revision only
- * by these. The replicator and the handlers of `_bulk_get` and `_bulk_docs` call it. An origin has the form that a backup gives
- * it, and travels beside its document, where CouchDB, PouchDB and earlier releases do not look:
+ * Carries the field versions of a revision between two databases that merge by field. Without them, a merge of the other database would
+ * look like an edit of every field that it took from its other sides. The rules of `fields` also need the time of the revision.
+ *
+ * The replicator and the handlers of `_bulk_get` and `_bulk_docs` call it. An origin has the form that a backup gives it, and travels
+ * beside its document, where CouchDB, PouchDB and earlier releases do not look:
  *
  *     _bulk_get?origins=true    {"ok":{…},"origin":{"stamp":…,"marks":…}}
  *     _bulk_docs                {"new_edits":false,"docs":[…],"origins":[{"stamp":…,"marks":…},null,…]}
@@ -22,10 +24,17 @@ export interface RevisionOrigin {
   readonly marks?: string | undefined;
 }
 
-/** Undefined without `fields`. Call it in the tick that has read the revision: a compaction shortens the field versions. */
+/** Whether a database with this resolver gives and takes origins. A database with `fields` has such a resolver. */
+export function exchangesOrigins(resolver: string | undefined): boolean {
+  return resolver === 'merge' || resolver === 'text';
+}
+
+/** Call it in the tick that has read the revision: a compaction shortens the field versions. */
 export function readRevisionOrigin(source: Database, document: DocumentRevision): RevisionOrigin | undefined {
-  if (source.fieldRules() === undefined || looksLikeDerivedTombstone(document.revision)) return undefined;
-  return { stamp: document.stamp, marks: source.fieldVersionsOf(document) };
+  if (!exchangesOrigins(source.resolver()) || looksLikeDerivedTombstone(document.revision)) return undefined;
+  const fieldVersions = source.fieldVersionsOf(document);
+  if (source.fieldRules() !== undefined) return { stamp: document.stamp, marks: fieldVersions };
+  return fieldVersions === undefined ? undefined : { marks: fieldVersions };
 }
 
 /** Leaves out a malformed part. The revision then arrives as it would from PouchDB. */
@@ -42,7 +51,9 @@ export function withForeignOrigin(
   revision: ReplicatedRevision,
   origin: RevisionOrigin | undefined,
 ): ReplicatedRevision {
-  if (origin === undefined || target.fieldRules() === undefined) return revision;
+  if (origin === undefined || !exchangesOrigins(target.resolver())) return revision;
+  const fieldVersions = generationOf(revision.revision) > 1 ? origin.marks : undefined;
+  if (target.fieldRules() === undefined) return { ...revision, marks: fieldVersions };
   const user = revision.from?.user;
   const stamp = target.arrivalStamp(user);
   const isTimeKnown = origin.stamp !== undefined && !parseHlcStampAuthor(origin.stamp).isArrivalTime;
@@ -55,6 +66,6 @@ export function withForeignOrigin(
     ageMs: madeMs === undefined || revision.deleted ? undefined : stamp.ms - madeMs,
     parents: undefined,
     isRecorded: true,
-    marks: generationOf(revision.revision) > 1 ? origin.marks : undefined,
+    marks: fieldVersions,
   };
 }

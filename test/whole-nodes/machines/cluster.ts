@@ -11,6 +11,7 @@ export class Cluster {
   readonly members: Host[];
   readonly #hosts: Host[] = [];
   readonly #surroundings: Surroundings;
+  readonly #prefix: string;
   isClosed = false;
   /** For the nodes that start from now on. */
   secrets: { readonly secret: string } & Pick<NodeOptions, 'endLogins' | 'oldSecret'> = {
@@ -18,7 +19,9 @@ export class Cluster {
   };
   options: Pick<NodeOptions, 'oldRevisionsBytesMax' | 'topology'> = {};
 
-  constructor(regions: readonly (string | undefined)[], surroundings: Surroundings) {
+  /** @param prefix begins the names of the machines, and differs between the clusters of one network */
+  constructor(regions: readonly (string | undefined)[], surroundings: Surroundings, prefix = 'n') {
+    this.#prefix = prefix;
     this.#surroundings = surroundings;
     this.members = regions.map((region) => this.newHost(region));
   }
@@ -34,7 +37,7 @@ export class Cluster {
   }
 
   newHost(region: string | undefined): Host {
-    const host = new Host(`n${this.#hosts.length + 1}`, region, this.#surroundings);
+    const host = new Host(`${this.#prefix}${this.#hosts.length + 1}`, region, this.#surroundings);
     this.#hosts.push(host);
     return host;
   }
