@@ -52,7 +52,7 @@ export async function startImport(db: string): Promise<void> {
       }
     }
   }
-  const none = { created: 0, unchanged: 0, replaced: 0, bad: 0 };
+  const none = { created: 0, unchanged: 0, replaced: 0, updated: 0, bad: 0 };
   present.value = { file, options, run: { state: 'running', bytes, counts: none, remarks: [] } };
   try {
     const { rows } = await openImportFile(counted(), options);

@@ -30,7 +30,7 @@ const description = `Writes the present documents of a database into a file, whi
 complete; "-" is standard output. "tercet backup" also keeps histories, conflicts and settings.`;
 
 const epilog = `  tercet export orders orders.jsonl.gz
-  tercet export orders open.csv --selector '{"state": "open"}' --fields _id,customer.name,total
+  tercet export orders open.csv --selector '{"state": "open"}' --fields _id,_rev,customer.name,total
 
 docs/operating/import-export.md says more.`;
 
@@ -61,6 +61,8 @@ async function writeFile({ node, operands, progress, values }: CliCommandContext
     if (path === '-') await pipeline(text, process.stdout, { end: false });
     else await writeFileAtomically(path, write, (cause) => new OptionsError(`Cannot write ${path}: ${cause.message}.`));
     progress.print(`Exported ${formatCountWithNoun(documents, 'document')} of ${name}.`);
+    if (options.fields?.includes('_id') && !options.fields.includes('_rev'))
+      progress.print('To edit this file, add _rev to --fields: "tercet import --update" then keeps newer changes.');
     return 0;
   } catch (error) {
     // main.ts reports a failure of standard output, unless its reader has merely left.

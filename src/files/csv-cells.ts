@@ -18,7 +18,7 @@ const numbers: Readonly<Record<DecimalSeparator, RegExp>> = {
   ',': /^[-−]?(?:0|[1-9]\d*|[1-9]\d{0,2}(?:[.'’\u00a0\u202f]\d{3})+)(?:,\d+)?(?:e[+-]\d+)?$/i,
 };
 /** People and programs write these for a missing value. They stay text, and do not decide the type of their column. */
-const noValue = /^(?:[-–?]|n\/?a|nan|null|none|-?inf(?:inity)?|\\N|#[A-Z/0]+[!?]?)$/i;
+export const missingValueWords = /^(?:[-–?]|n\/?a|nan|null|none|-?inf(?:inity)?|\\N|#[A-Z/0]+[!?]?)$/i;
 /** A spreadsheet would run these as formulas. The apostrophes make the escape reversible. */
 const formula = /^'*\s*[=+\-@＝＋－＠]|^'*[\t\r]/;
 /** A spreadsheet would make a number, a date or a truth value of these. None has a quotation mark. */
@@ -52,7 +52,7 @@ export function parseCsvCell(cell: string, type: CsvColumnType, decimal: Decimal
 
 /** @param cells none is empty */
 export function inferCsvColumnType(cells: readonly string[], decimal: DecimalSeparator): CsvColumnType {
-  const known = cells.filter((cell) => !noValue.test(cell.trim()));
+  const known = cells.filter((cell) => !missingValueWords.test(cell.trim()));
   const fits = (type: CsvColumnType) => known.every((cell) => parseCsvCell(cell, type, decimal) !== undefined);
   return (known.length > 0 && (['number', 'boolean', 'json'] as const).find(fits)) || 'text';
 }

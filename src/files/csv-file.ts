@@ -20,6 +20,7 @@ import {
   unescapeCsvCell,
   valueMatchesCsvCell,
 } from './csv-cells.ts';
+import { editsOfCsvRow } from './csv-edits.ts';
 import { type CsvDialect, type CsvRecord, csvRecordLineCount, parseCsvRecords } from './csv-records.ts';
 import {
   ImportExportError,
@@ -98,6 +99,7 @@ function recordReader(layout: CsvLayout, options: ImportFileOptions, knownDecima
   const paths = pathsOf(columns.map(({ name }) => name));
   // An export has the ids, and points in its numbers. Other files must be able to correct the types of an earlier import.
   const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
+  const revisionAt = columns.findIndex(({ name }) => name === '_rev');
   const warned = new Set<string | RegExp>();
   const lostZeros = columns.map(() => createCsvVersionNumberDetector(decimal));
   return function* ({ cells, line }: CsvRecord): Generator<RawImportRowOrDiagnostic> {
@@ -142,7 +144,9 @@ function recordReader(layout: CsvLayout, options: ImportFileOptions, knownDecima
     const over = (stored: JsonObject) =>
       buildDocumentFromFieldPaths(fieldsOverStored(stored, cells, paths, layout, options));
     const value = buildDocumentFromFieldPaths(fields);
-    yield { kind: 'value', line, value, identity, over: mayBeExport ? over : undefined };
+    const editsTo = (stored: JsonObject) => editsOfCsvRow(cells, { columns, paths, decimal, options }, stored);
+    const revision = revisionAt < 0 ? undefined : unescapeCsvCell(cells[revisionAt] ?? '').trim();
+    yield { kind: 'value', line, value, identity, over: mayBeExport ? over : undefined, editsTo, revision };
   };
 }
 

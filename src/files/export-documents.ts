@@ -99,6 +99,8 @@ async function csvWriter(post: PostJsonToDatabase, options: ExportOptions): Prom
     if (columns.size > columnsMax)
       throw new ImportExportError(`The documents have more than ${columnsMax} different fields.`, 'fields');
   }
+  // By the revision, an import tells whether a document has changed since. As the last column, it moves no other one.
+  if (fields === undefined) columns.set('_rev', ['_rev']);
   const names = [...columns.keys()];
   const line = (values: readonly unknown[]) =>
     // Where Excel expects semicolons, it would begin a cell, and perhaps a formula, behind one that is not in quotes.
@@ -118,6 +120,7 @@ async function csvWriter(post: PostJsonToDatabase, options: ExportOptions): Prom
         `A document got the new field ${quoteForImportMessage(late)} during the export.`,
         'fields',
       );
+    leaves.set('_rev', document._rev);
     return line(names.map((name) => leaves.get(name)));
   };
   // Excel takes a file without the byte-order mark for the local encoding.

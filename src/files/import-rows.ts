@@ -1,76 +1,106 @@
 /**
  * Writes the rows of an import file into a database in batches, for `tercet import` and the admin console. It keeps no
- * state between runs: the ids tell what is there already.
- *
- *     the database has                     the row is
- *     nothing under the id, or a deletion  created
- *     the same content                     unchanged
- *     another content                      bad; with `overwrite`, replaced
- *
+ * state between runs: the ids tell what is there already, and import-plans.ts decides what becomes of each row.
  * A row with `_revisions` is joined with its history, as replication does it.
  */
 
-import { attachmentContentTypeDefault } from '../document/attachment-input.ts';
-import { canonicalJson } from '../document/json/canonical-json.ts';
-import { valueAtFieldPath } from '../document/json/field-paths.ts';
-import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { sendBisectingOnRefusal } from './batch-bisection.ts';
+import {
+  type ImportPlan,
+  type ImportWriteOptions,
+  type PlannedWrite,
+  planImportRows,
+  plannedCreation,
+  plannedRejection,
+} from './import-plans.ts';
 import {
   type ImportDocumentOrDiagnostic,
   type ImportDocumentRow,
   ImportExportError,
   type ImportRowDiagnostic,
+  importRowWarning,
   quoteForImportMessage,
-  rejectedImportRow,
 } from './rows.ts';
-import { type PostJsonToDatabase, readJsonResponseBody, streamDocumentsFromAllDocs } from './stored-documents.ts';
+import { type PostJsonToDatabase, readJsonResponseBody } from './stored-documents.ts';
 
-export type ImportCounts = Readonly<Record<'created' | 'unchanged' | 'replaced' | 'bad', number>>;
+export type ImportCounts = Readonly<Record<ImportPlan['kind'], number>>;
+
+/** How many documents lost fields by a replacement, were newer than the rows that replaced them, or had been deleted. */
+export type ImportLosses = Readonly<Record<'fields' | 'change' | 'deletion', number>>;
 
 export interface ImportProgress {
   /** Since the beginning. */
   readonly counts: ImportCounts;
+  /** Since the beginning. */
+  readonly losses: ImportLosses;
   /** Since the last step, in the order of their lines. */
   readonly remarks: readonly ImportRowDiagnostic[];
+  /** Since the last step. */
+  readonly writes: readonly PlannedWrite[];
 }
 
-export interface ImportOptions {
-  readonly overwrite?: boolean | undefined;
+export interface ImportOptions extends ImportWriteOptions {
+  /** Only reads, and tells what an import would do unless the node refuses it. */
+  readonly dryRun?: boolean | undefined;
   readonly batchRowsMax?: number;
 }
 
-const batchLengthMax = 2_000_000;
+type BatchOptions = ImportOptions & { readonly hasRevisions: boolean };
 
-type Outcome = 'created' | 'unchanged' | 'replaced' | ImportRowDiagnostic;
+const batchLengthMax = 2_000_000;
+const noteTopicsMax = 50;
 
 interface SerializedRow extends ImportDocumentRow {
   readonly json: string;
 }
 
-interface Refusal {
-  readonly error: string;
-  readonly reason: string;
+/** The node's answer for one document. */
+interface WriteResult {
+  readonly rev?: string;
+  readonly error?: string;
+  readonly reason?: string;
 }
 
 /** Gives a step after each batch, and at least one. Leaving the loop stops the import. @throws ImportExportError, and what `post` throws */
 export async function* importRows(
   rows: AsyncIterable<ImportDocumentOrDiagnostic>,
   post: PostJsonToDatabase,
-  { batchRowsMax = 1_000, overwrite = false }: ImportOptions = {},
+  options: ImportOptions = {},
 ): AsyncGenerator<ImportProgress> {
-  const counts = { created: 0, unchanged: 0, replaced: 0, bad: 0 };
-  for await (const { documents, remarks } of batchesOf(rows, batchRowsMax)) {
-    const revisions = documents.filter(hasHistory);
+  const counts = { created: 0, unchanged: 0, replaced: 0, updated: 0, bad: 0 };
+  const losses = { fields: 0, change: 0, deletion: 0 };
+  const topics = new Set<string>();
+  let hasRevisions = false;
+  for await (const { documents, remarks } of batchesOf(rows, options.batchRowsMax ?? 1_000)) {
     const edits = documents.filter((row) => !hasHistory(row));
-    const outcomes = [...(await writeAsRevisions(post, revisions)), ...(await writeAsEdits(post, edits, overwrite))];
-    for (const outcome of outcomes) {
-      if (typeof outcome === 'string') counts[outcome] += 1;
-      else remarks.push(outcome);
-    }
+    hasRevisions ||= edits.some(({ revision }) => revision !== undefined);
+    const plans = [
+      ...(await writeAsRevisions(post, documents.filter(hasHistory), options)),
+      ...(await writeAsEdits(post, edits, { ...options, hasRevisions })),
+    ];
     counts.bad += remarks.filter(({ kind }) => kind === 'bad').length;
-    yield { counts: { ...counts }, remarks: remarks.sort((one, other) => one.line - other.line) };
+    for (const plan of plans) {
+      counts[plan.kind] += 1;
+      if (!isWrite(plan) && plan.remark) remarks.push(plan.remark);
+      for (const { option, text, topic } of plan.notes ?? []) {
+        if (topics.has(topic) || topics.size >= noteTopicsMax) continue;
+        topics.add(topic);
+        remarks.push(importRowWarning(plan.row.line, text, option));
+      }
+    }
+    const writes = plans.filter(isWrite);
+    for (const { fields, kind, undoes } of writes) {
+      if (undoes !== undefined) losses[undoes] += 1;
+      if (kind === 'replaced' && fields.some(({ after }) => after === undefined)) losses.fields += 1;
+    }
+    remarks.sort((one, other) => one.line - other.line);
+    yield { counts: { ...counts }, losses: { ...losses }, remarks, writes };
   }
+}
+
+function isWrite(plan: ImportPlan): plan is PlannedWrite {
+  return 'document' in plan;
 }
 
 function hasHistory({ document }: ImportDocumentRow): boolean {
@@ -114,57 +144,69 @@ async function* batchesOf(rows: AsyncIterable<ImportDocumentOrDiagnostic>, rowsM
 async function writeAsEdits(
   post: PostJsonToDatabase,
   rows: readonly SerializedRow[],
-  overwrite: boolean,
-): Promise<Outcome[]> {
-  const refusals = await write(post, rows, true);
-  const conflicting = new Map(
-    rows.flatMap((row) => (refusals.get(row.id)?.error === 'conflict' ? [[row.id, row]] : [])),
-  );
-  const outcomes = new Map<string, Outcome>();
-  const replacing: SerializedRow[] = [];
-  const attachments = [...conflicting.values()].some(({ document }) => '_attachments' in document);
-  for await (const stored of streamDocumentsFromAllDocs(post, { attachments, keys: [...conflicting.keys()] })) {
-    const row = conflicting.get(stored._id as string)!;
-    const document = row.over?.(stored) ?? row.document;
-    if (isSame(document, stored)) outcomes.set(row.id, 'unchanged');
-    else if (overwrite) replacing.push({ ...row, json: stringifyLosslessJson(replacementFor(stored, document)) });
-    else
-      outcomes.set(
-        row.id,
-        rejectedImportRow(row.line, `Another document has the id ${quoteForImportMessage(row.id)}.`, 'overwrite'),
-      );
-  }
-  const late = await write(post, replacing, true);
-  for (const row of replacing) outcomes.set(row.id, refusalOf(row, late) ?? 'replaced');
-  return rows.map((row) => outcomes.get(row.id) ?? refusalOf(row, refusals) ?? 'created');
+  options: BatchOptions,
+): Promise<ImportPlan[]> {
+  if (options.dryRun) return planImportRows(post, rows, options);
+  if (options.update) return carryOut(post, await planImportRows(post, rows, options), options);
+  // Most imports bring new documents, so only the ids that are taken are read.
+  const results = await write(post, rows, true);
+  const isTaken = ({ id }: SerializedRow) => results.get(id)?.error === 'conflict';
+  const others = rows.filter((row) => !isTaken(row)).map((row) => outcomeOf(plannedCreation(row), results));
+  return [...others, ...(await carryOut(post, await planImportRows(post, rows.filter(isTaken), options), options))];
 }
 
-async function writeAsRevisions(post: PostJsonToDatabase, rows: readonly SerializedRow[]): Promise<Outcome[]> {
+/** A conflict comes from another writer, or from this write itself if it was repeated for a lost answer. A second look tells. */
+async function carryOut(
+  post: PostJsonToDatabase,
+  plans: readonly ImportPlan[],
+  options: BatchOptions,
+): Promise<ImportPlan[]> {
+  const writes = plans.filter(isWrite);
+  const sent = writes.map(({ document, row }) => ({ id: row.id, json: stringifyLosslessJson(document) }));
+  const results = await write(post, sent, true);
+  const conflicting = writes.map(({ row }) => row).filter(({ id }) => results.get(id)?.error === 'conflict');
+  const again = new Map((await planImportRows(post, conflicting, options)).map((plan) => [plan.row, plan]));
+  return plans.map((plan) => {
+    if (!isWrite(plan)) return plan;
+    const second = again.get(plan.row);
+    if (second === undefined) return outcomeOf(plan, results);
+    if (!isWrite(second)) return second.kind === 'unchanged' ? plan : second;
+    return plannedRejection(
+      plan.row,
+      `The document ${quoteForImportMessage(plan.row.id)} has changed during the import.`,
+    );
+  });
+}
+
+async function writeAsRevisions(
+  post: PostJsonToDatabase,
+  rows: readonly SerializedRow[],
+  { dryRun }: ImportOptions,
+): Promise<ImportPlan[]> {
   if (rows.length === 0) return [];
   const named = rows.filter(({ document }) => /^[1-9]\d*-./.test(String(document._rev)));
   const asked = Object.fromEntries(named.map(({ document, id }) => [id, [document._rev]]));
   const missing = await readJsonResponseBody<object>(await post('/_revs_diff', JSON.stringify(asked)));
   const isNew = ({ id }: SerializedRow) => Object.hasOwn(missing, id) || !Object.hasOwn(asked, id);
-  const refusals = await write(post, rows.filter(isNew), false);
-  return rows.map((row) => refusalOf(row, refusals) ?? (isNew(row) ? 'created' : 'unchanged'));
+  const results = await write(post, dryRun ? [] : rows.filter(isNew), false);
+  return rows.map((row) => (isNew(row) ? outcomeOf(plannedCreation(row), results) : { kind: 'unchanged', row }));
 }
 
-/** The refusals by id. When the node refuses the whole request for the sake of one row, halving finds that row. */
+/** The results by id. When the node refuses the whole request for the sake of one row, halving finds that row. */
 async function write(
   post: PostJsonToDatabase,
-  rows: readonly SerializedRow[],
+  rows: readonly Pick<SerializedRow, 'id' | 'json'>[],
   newEdits: boolean,
-): Promise<Map<string, Refusal>> {
-  const send = async (some: readonly SerializedRow[]): Promise<[string, Refusal][]> => {
+): Promise<Map<string, WriteResult>> {
+  const send = async (some: typeof rows): Promise<[string, WriteResult][]> => {
     const body = `{"new_edits":${newEdits},"docs":[${some.map(({ json }) => json).join(',')}]}`;
     const answer = await post('/_bulk_docs?bad_rows_alone=true', body);
-    const results = await readJsonResponseBody<readonly (Partial<Refusal> & { readonly id: string })[]>(answer);
+    const results = await readJsonResponseBody<readonly (WriteResult & { readonly id: string })[]>(answer);
     // The answer to edits has a row for each one, in order. The answer to revisions has only the refused ones.
-    const idAt = (at: number) => (newEdits ? some : results)[at]!.id;
-    return results.flatMap(({ error, reason = '' }, at) => (error ? [[idAt(at), { error, reason }]] : []));
+    return results.map((result, at) => [(newEdits ? some : results)[at]!.id, result]);
   };
   return new Map(
-    await sendBisectingOnRefusal<SerializedRow, [string, Refusal]>(rows, {
+    await sendBisectingOnRefusal<(typeof rows)[number], [string, WriteResult]>(rows, {
       send,
       isCausedByRows: (error) => [400, 413].includes((error as { readonly status?: number }).status ?? 0),
       onRowRefused: ({ id }, { message }) => [[id, { error: 'bad_request', reason: message }]],
@@ -172,34 +214,11 @@ async function write(
   );
 }
 
-function refusalOf(
-  { id, line }: SerializedRow,
-  refusals: ReadonlyMap<string, Refusal>,
-): ImportRowDiagnostic | undefined {
-  const refusal = refusals.get(id);
-  return (
-    refusal &&
-    rejectedImportRow(line, `The node refuses ${quoteForImportMessage(id)}: ${refusal.reason.replace(/\.?$/, '.')}`)
-  );
-}
-
-/** A row that names no attachments leaves those of the stored document alone: CSV cannot carry them. */
-function isSame(document: JsonObject, stored: JsonObject): boolean {
-  const comparable = ({ _attachments, _rev, ...fields }: JsonObject) => {
-    const files = '_attachments' in document && isJsonObject(_attachments) ? _attachments : {};
-    const contents = Object.entries(files).map(([name, file]) => [
-      name,
-      [
-        valueAtFieldPath(file, ['content_type']) ?? attachmentContentTypeDefault,
-        valueAtFieldPath(file, ['data']) ?? null,
-      ],
-    ]);
-    return canonicalJson([fields, Object.fromEntries(contents)], Number.POSITIVE_INFINITY);
-  };
-  return comparable(document) === comparable(stored);
-}
-
-function replacementFor({ _attachments, _rev }: JsonObject, document: JsonObject): JsonObject {
-  const kept = Object.keys(_attachments ?? {}).map((name) => [name, { stub: true }]);
-  return { _rev, _attachments: Object.fromEntries(kept), ...document };
+function outcomeOf(plan: PlannedWrite, results: ReadonlyMap<string, WriteResult>): ImportPlan {
+  const { id } = plan.row;
+  const { error, reason = '', rev = '1-' } = results.get(id) ?? {};
+  if (error)
+    return plannedRejection(plan.row, `The node refuses ${quoteForImportMessage(id)}: ${reason.replace(/\.?$/, '.')}`);
+  // A new document that does not begin with the first generation continues a deleted one.
+  return plan.kind === 'created' && !rev.startsWith('1-') ? { ...plan, undoes: 'deletion' } : plan;
 }

@@ -125,7 +125,7 @@ interface ConvertedRow {
 }
 
 function documentOf(
-  { identity, line, over, value }: RawImportRow,
+  { editsTo, identity, line, over, revision, value }: RawImportRow,
   options: ImportFileOptions,
   idOfContent: (content: JsonObject) => string,
 ): ConvertedRow {
@@ -180,5 +180,6 @@ function documentOf(
     const { row } = documentOf({ kind: 'value', line, value: { ...over!(stored), ...own } }, options, () => id);
     return row.kind === 'document' && row.id === id ? row.document : document;
   };
-  return { row: { kind: 'document', line, id, document, over: over && documentOver }, hasId, renamed };
+  const edited = { editsTo, revision: revision ?? (typeof given._rev === 'string' ? given._rev : undefined) };
+  return { row: { kind: 'document', line, id, document, over: over && documentOver, ...edited }, hasId, renamed };
 }

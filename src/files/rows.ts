@@ -1,5 +1,6 @@
 /** The options, rows, warnings and error that the JSON and CSV readers share with the CLI's and console's import. */
 
+import type { FieldPathAndValue } from '../document/json/field-paths.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 
 /** A row is in memory as a whole. Attachments make rows this long, because they stand in them as base64. */
@@ -27,7 +28,7 @@ export interface ImportFileOptions {
   readonly shortRows?: boolean | undefined;
 }
 
-export type ImportExportOptionName = keyof ImportFileOptions | 'overwrite' | 'fields';
+export type ImportExportOptionName = keyof ImportFileOptions | 'update' | 'removeMissing' | 'fields';
 
 /** A sentence for the person. The command adds the flag of `option`, and the console shows its field. */
 export interface ImportRowDiagnostic {
@@ -39,8 +40,22 @@ export interface ImportRowDiagnostic {
   readonly option?: ImportExportOptionName | undefined;
 }
 
+/** A note that many rows may cause. An import gives one for each topic. */
+export interface RowEditNote extends Pick<ImportRowDiagnostic, 'text' | 'option'> {
+  readonly topic: string;
+}
+
+/** What a person has changed in a row, if the row was exported from a certain document. */
+export interface RowEdits {
+  /** In the order in which they apply. Undefined removes the field. */
+  readonly edits: readonly FieldPathAndValue[];
+  readonly notes: readonly RowEditNote[];
+  /** Why the row cannot be applied to the document. */
+  readonly refusal?: Pick<ImportRowDiagnostic, 'text' | 'option'>;
+}
+
 /** A value as the file has it. */
-export interface RawImportRow {
+export interface RawImportRow extends Pick<ImportDocumentRow, 'revision' | 'editsTo'> {
   readonly kind: 'value';
   readonly line: number;
   readonly value: unknown;
@@ -60,6 +75,10 @@ export interface ImportDocumentRow {
   readonly document: JsonObject;
   /** What takes the place of a stored document with this id. Default: `document`. */
   readonly over?: ((stored: JsonObject) => JsonObject) | undefined;
+  /** The `_rev` that the row was exported from. It is empty if the row has no value in such a column. */
+  readonly revision?: string | undefined;
+  /** Default: the fields of `document` that differ. */
+  readonly editsTo?: ((stored: JsonObject) => RowEdits) | undefined;
 }
 
 export type ImportDocumentOrDiagnostic = ImportDocumentRow | ImportRowDiagnostic;

@@ -1,5 +1,6 @@
 /** Streams documents from a node over HTTP with exact numbers, for exports and for an import's comparisons. */
 
+import { valueAtFieldPath } from '../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { iterateByteStream } from './byte-streams.ts';
 import { parseJsonItemStream } from './json-items.ts';
@@ -11,17 +12,37 @@ import { ImportExportError, importRowBytesMax, quoteForImportMessage } from './r
  */
 export type PostJsonToDatabase = (path: string, json: string) => Promise<Response>;
 
-/** @param keys undefined: all documents. Missing and deleted ones are left out */
+interface AllDocsOptions {
+  readonly attachments: boolean;
+  /** Undefined: all documents. Missing ones are left out. */
+  readonly keys?: readonly string[];
+  /** Gives deleted documents too, with `_deleted`. */
+  readonly deleted?: boolean;
+}
+
 export async function* streamDocumentsFromAllDocs(
   post: PostJsonToDatabase,
-  { attachments, keys }: { readonly attachments: boolean; readonly keys?: readonly string[] },
+  { attachments, deleted, keys }: AllDocsOptions,
 ): AsyncGenerator<JsonObject> {
   if (keys?.length === 0) return;
-  const path = `/_all_docs?include_docs=true&attachments=${attachments}`;
-  for await (const { doc, error, id } of parseJsonResponseItems(await post(path, JSON.stringify({ keys })), 'rows')) {
+  const answer = await post(`/_all_docs?include_docs=true&attachments=${attachments}`, JSON.stringify({ keys }));
+  for await (const { doc, error, id, value } of parseJsonResponseItems(answer, 'rows')) {
     if (isJsonObject(doc)) yield doc;
     else if (typeof id === 'string' && error !== undefined)
       throw new ImportExportError(`The node cannot read the document ${quoteForImportMessage(id)}: ${String(error)}.`);
+    else if (deleted && isJsonObject(value) && value.deleted) yield { _id: id, _rev: value.rev, _deleted: true };
+  }
+}
+
+/** Leaves out deletions, the contents of attachments, and revisions that the node cannot give. */
+export async function* streamStoredRevisions(
+  post: PostJsonToDatabase,
+  docs: readonly { readonly id: string; readonly rev: string }[],
+): AsyncGenerator<JsonObject> {
+  if (docs.length === 0) return;
+  for await (const result of parseJsonResponseItems(await post('/_bulk_get', JSON.stringify({ docs })), 'results')) {
+    const found = valueAtFieldPath(result, ['docs', '0', 'ok']);
+    if (isJsonObject(found) && !found._deleted) yield found;
   }
 }
 

@@ -56,7 +56,7 @@ async function stored(post: PostJsonToDatabase): Promise<string> {
 
 const linesOf = (rows: readonly unknown[]) => rows.map((row) => `${stringifyLosslessJson(row)}\n`).join('');
 const attached = { 'a.txt': { content_type: 'text/plain', data: 'aGk=' } };
-const none = { created: 0, unchanged: 0, replaced: 0, bad: 0, said: [] };
+const none = { created: 0, unchanged: 0, replaced: 0, updated: 0, bad: 0, said: [] };
 
 it('gives the same documents after an export and an import of JSON', () => {
   const value = fc.oneof(
@@ -192,10 +192,10 @@ it('writes CSV in which text stays text, and reads it back', async () => {
   ];
   const post = await database([...documents, { _id: '_design/a' }]);
   const file = await exported(post, { format: 'csv' });
-  expect(file.split('\r\n')).toEqual([
-    '\ufeff_id,at.city,n,ok,tags,text,day',
-    '"=""007""","서울; =1",-1.5,true,"[""x""]","\'=HYPERLINK(""x"")",',
-    'b,,2,,,"two\nlines","=""1-2"""',
+  expect(file.replace(/1-[0-9a-f]{32}/g, 'REV').split('\r\n')).toEqual([
+    '\ufeff_id,at.city,n,ok,tags,text,day,_rev',
+    '"=""007""","서울; =1",-1.5,true,"[""x""]","\'=HYPERLINK(""x"")",,REV',
+    'b,,2,,,"two\nlines","=""1-2""",REV',
     '',
   ]);
   expect(await imported(post, file)).toEqual({ ...none, unchanged: 2 });

@@ -1,0 +1,176 @@
+/**
+ * Tells which cells of a CSV row a person has edited, for csv-file.ts and an import that updates. CSV has no types, and a
+ * spreadsheet rewrites cells that nobody touched. So each cell is compared with the stored value, whose type it keeps.
+ */
+
+import { type FieldPathAndValue, formatFieldPath, valueAtFieldPath } from '../document/json/field-paths.ts';
+import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
+import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
+import {
+  type CsvColumnType,
+  type DecimalSeparator,
+  flattenedFieldPaths,
+  isNumberOrExactNumber,
+  missingValueWords,
+  parseCsvCell,
+  unescapeCsvCell,
+  valueMatchesCsvCell,
+} from './csv-cells.ts';
+import { isItemOf, isSameFieldValue, withFieldEdits } from './field-edits.ts';
+import { type ImportFileOptions, quoteForImportMessage, type RowEditNote, type RowEdits } from './rows.ts';
+
+export interface EditedTable {
+  readonly columns: readonly { readonly name: string; readonly type: CsvColumnType }[];
+  /** Where each column lies in a new document. */
+  readonly paths: readonly (readonly string[])[];
+  readonly decimal: DecimalSeparator;
+  readonly options: ImportFileOptions;
+}
+
+interface Cell {
+  readonly name: string;
+  readonly type: CsvColumnType;
+  readonly path: readonly string[];
+  readonly text: string;
+  readonly before: unknown;
+}
+
+type CellResult =
+  | { readonly kind: 'same' }
+  | { readonly kind: 'edited'; readonly value: unknown }
+  | { readonly kind: 'kept'; readonly note: RowEditNote }
+  | { readonly kind: 'mistyped'; readonly expected: string };
+
+/** Excel cuts a longer text. */
+const cellLengthMax = 32_767;
+/** Excel saves a number as it shows it, in about this many characters. */
+const shownNumberLength = 10;
+const typeNames = { number: 'a number', boolean: 'true or false', json: 'JSON' };
+
+export function editsOfCsvRow(texts: readonly string[], table: EditedTable, stored: JsonObject): RowEdits {
+  const cells = cellsOf(texts, table, stored);
+  const edits: FieldPathAndValue[] = [];
+  const notes: RowEditNote[] = [];
+  for (const cell of cells) {
+    const result = cell.text.trim() === '' ? readEmptyCell(cell, cells, stored) : readFilledCell(cell, table);
+    if (result.kind === 'kept') notes.push(result.note);
+    if (result.kind === 'edited') edits.push([cell.path, result.value]);
+    if (result.kind !== 'mistyped') continue;
+    const text = `The field ${quoteForImportMessage(cell.name)} holds ${result.expected}, but its cell has ${quoteForImportMessage(cell.text)}.`;
+    return { edits: [], notes: [], refusal: { text, option: 'text' } };
+  }
+  // Removals go first, so that an emptied `a` makes place for `a.b`.
+  const removals = edits.filter(([, value]) => value === undefined);
+  const writes = edits.filter(([, value]) => value !== undefined);
+  const emptied = withFieldEdits(stored, removals);
+  const blocked = writes.find(([path]) => isBlocked(path, cells, withFieldEdits(emptied, writesBefore(path, writes))));
+  if (blocked === undefined) return { edits: [...removals, ...writes], notes };
+  const text = `The field ${quoteForImportMessage(formatFieldPath(blocked[0]))} has no place beside the other values of the document.`;
+  return { edits: [], notes: [], refusal: { text } };
+}
+
+/** Only items of one array depend on each other: `tags.2` needs `tags.1`. */
+function writesBefore(path: readonly string[], writes: readonly FieldPathAndValue[]): readonly FieldPathAndValue[] {
+  const at = path.some((name) => /^\d+$/.test(name)) ? writes.findIndex(([other]) => other === path) : 0;
+  return writes.slice(0, at);
+}
+
+/** Whether a write would replace a value that holds the field, or contradict another cell. */
+function isBlocked(path: readonly string[], cells: readonly Cell[], document: JsonObject): boolean {
+  const hasNoPlace = path.some((name, at) => {
+    const parent = valueAtFieldPath(document, path.slice(0, at)) ?? {};
+    return !isJsonObject(parent) && !isItemOf(parent, name);
+  });
+  const overlaps = (other: Cell) => isBelow(other.path, path) || isBelow(path, other.path);
+  return hasNoPlace || cells.some((other) => overlaps(other) && other.text.trim() !== '');
+}
+
+function isBelow(path: readonly string[], above: readonly string[]): boolean {
+  return path.length > above.length && above.every((name, at) => name === path[at]);
+}
+
+/** The name `a.b c` may be one field or two. The stored document decides, and an export always means two. */
+function cellsOf(texts: readonly string[], { columns, paths }: EditedTable, stored: JsonObject): Cell[] {
+  const leaves = new Map(flattenedFieldPaths(stored).map((path) => [formatFieldPath(path).trim(), path]));
+  const isExport = columns.some(({ name }) => name === '_rev');
+  return columns.flatMap(({ name, type }, at) => {
+    // No field begins with an underscore: `_id` and `_rev` describe the document, and `__v` is stored as `v__`.
+    if (/^_(?:id|rev|revisions|deleted|attachments|conflicts)(?:\.|$)|^_+$/.test(name)) return [];
+    const [first = '', ...below] = paths[at]!;
+    const given = [first.replace(/^(_+)(.*)$/s, '$2$1'), ...below];
+    const split = name.split(/(?<!\\)\./).map((part) => part.replaceAll('\\.', '.'));
+    const isNested =
+      below.length === 0 &&
+      !name.startsWith('_') &&
+      valueAtFieldPath(stored, given) === undefined &&
+      (isJsonObject(valueAtFieldPath(stored, split.slice(0, 1))) || (isExport && !/\.(?:\s|\.|$)|^\./.test(name)));
+    const path = leaves.get(name) ?? (isNested ? split : given);
+    return [{ name, type, path, text: texts[at] ?? '', before: valueAtFieldPath(stored, path) }];
+  });
+}
+
+/** An export also leaves the cell `a` empty if the document has `a.b`, and the cell `a.0` if `a` is an array. */
+function readEmptyCell({ before, name, path }: Cell, cells: readonly Cell[], stored: JsonObject): CellResult {
+  if (before === undefined || before === null || (typeof before === 'string' && before.trim() === ''))
+    return { kind: 'same' };
+  const isBranch = isJsonObject(before) && Object.keys(before).length > 0;
+  const isInArray = path.some((_, at) => Array.isArray(valueAtFieldPath(stored, path.slice(0, at))));
+  if (!isBranch && !isInArray) return { kind: 'edited', value: undefined };
+  if (cells.some((other) => (isBranch && isBelow(other.path, path)) || (isInArray && isBelow(path, other.path))))
+    return { kind: 'same' };
+  const text = `An empty cell removes no ${isBranch ? 'object' : 'part of an array'}, so ${quoteForImportMessage(name)} stays.`;
+  return { kind: 'kept', note: { topic: text, text } };
+}
+
+function readFilledCell({ before, name, text, type }: Cell, { decimal, options }: EditedTable): CellResult {
+  const result = (value: unknown): CellResult =>
+    isSameFieldValue(value, before) ? { kind: 'same' } : { kind: 'edited', value };
+  const bare = unescapeCsvCell(text);
+  // A person who names the comma corrects an earlier import, which read `1.234` with a point.
+  const isCorrected = options.decimal === ',' && isNumberOrExactNumber(before);
+  if (options.text?.includes(name) && !isCorrected && typeof before !== 'string') return result(bare);
+  if (!isCorrected && valueMatchesCsvCell(before, text)) return { kind: 'same' };
+  if (options.text?.includes(name)) return result(bare);
+  const storedType = typeOf(before);
+  const value =
+    storedType === undefined ? (parseCsvCell(text, type, decimal) ?? bare) : readAs(storedType, text, decimal);
+  if (!isSameFieldValue(value, before) && isRewrittenBySpreadsheet(before, text, decimal)) {
+    const said = `${quoteForImportMessage(text)} in the column ${quoteForImportMessage(name)} is how a spreadsheet saves the stored value, so such values stay.`;
+    return { kind: 'kept', note: { topic: `rewritten ${name}`, text: said, option: 'text' } };
+  }
+  return value === undefined ? { kind: 'mistyped', expected: typeNames[storedType as 'json'] } : result(value);
+}
+
+function readAs(type: CsvColumnType, text: string, decimal: DecimalSeparator): unknown {
+  // An export guards a long number like a text.
+  return parseCsvCell(type === 'number' ? unescapeCsvCell(text) : text, type, decimal);
+}
+
+/** Undefined: the value tells no type. */
+function typeOf(value: unknown): CsvColumnType | undefined {
+  if (value === undefined || value === null) return undefined;
+  if (typeof value === 'string') return value.trim() === '' || missingValueWords.test(value) ? undefined : 'text';
+  return isNumberOrExactNumber(value) ? 'number' : typeof value === 'boolean' ? 'boolean' : 'json';
+}
+
+/** A spreadsheet saves `007` as `7`, `true` as `TRUE`, and 1700000000123 as `1.7E+12`. */
+function isRewrittenBySpreadsheet(before: unknown, cell: string, decimal: DecimalSeparator): boolean {
+  if (before === undefined) return false;
+  const stored = typeof before === 'string' ? before : stringifyLosslessJson(before);
+  if (cell.length === cellLengthMax && stored.startsWith(cell)) return true;
+  if (/^(?:TRUE|FALSE)$/.test(cell)) return stored.toUpperCase() === cell;
+  const shown = /^-?([\d.]+)(E[+-]\d+)?$/.exec(cell.replace(decimal, '.'));
+  if (shown === null || !/^[+-]?[\d.]+(?:e[+-]?\d+)?$/i.test(stored)) return false;
+  const [whole, digits = '', exponent] = shown;
+  if (String(Number(stored)) === whole && whole.length < stored.length) return true;
+  const significant = digits.replace('.', '').replace(/^0+/, '').length;
+  // Zeros at the end are not shown. A whole number is rounded to 15 digits, and a shorter one only with an exponent.
+  const isFraction = digits.includes('.') && digits.length >= shownNumberLength;
+  const precision = exponent ? Math.max(significant, 6) : isFraction ? significant : 15;
+  const isShortened = exponent !== undefined || isFraction || stored.replace(/\D/g, '').length > precision;
+  if (!isShortened || precision < 1 || precision > 15) return false;
+  const cut = /^-?\d{16,}$/.test(stored) ? stored.replace(/(?<=\d{15})\d/g, '0') : undefined;
+  return (
+    whole === cut || (!/^-?\d{16,}$/.test(whole) && Number(Number(stored).toPrecision(precision)) === Number(whole))
+  );
+}

@@ -1,0 +1,223 @@
+/**
+ * Decides what an import does with each row, from what the database has under its id. It only reads: import-rows.ts
+ * carries the plans out, or shows them in a dry run.
+ *
+ *     the database has      create      overwrite   update
+ *     nothing               created     created     created; bad if the row has a `_rev`
+ *     a deletion            created     created     left alone
+ *     the row's values      unchanged   unchanged   unchanged
+ *     other values          bad         replaced    updated; left alone if the row has another `_rev`
+ *
+ * A row that is left alone gets a note if it equals the revision that it names, or if the document has its edits already.
+ * Otherwise the person's edits are not in the database, and the row is bad.
+ */
+
+import { formatFieldPath } from '../document/json/field-paths.ts';
+import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
+import { changedFields, editsOfJsonRow, type ImportFieldChange, withFieldEdits } from './field-edits.ts';
+import {
+  type ImportDocumentRow,
+  type ImportExportOptionName,
+  type ImportRowDiagnostic,
+  importRowWarning,
+  quoteForImportMessage,
+  type RowEditNote,
+  type RowEdits,
+  rejectedImportRow,
+} from './rows.ts';
+import { type PostJsonToDatabase, streamDocumentsFromAllDocs, streamStoredRevisions } from './stored-documents.ts';
+
+export interface ImportWriteOptions {
+  /** Replaces a document that differs from its row. */
+  readonly overwrite?: boolean | undefined;
+  /** Changes the edited fields of a document. It goes before `overwrite`. */
+  readonly update?: boolean | undefined;
+  /** With `update`: a JSON row is a whole document. */
+  readonly removeMissing?: boolean | undefined;
+}
+
+export interface PlannedWrite {
+  readonly kind: 'created' | 'replaced' | 'updated';
+  readonly row: ImportDocumentRow;
+  /** With the `_rev` that was compared, so the node refuses it after any other change. */
+  readonly document: JsonObject;
+  readonly fields: readonly ImportFieldChange[];
+  /** What has happened to the document since the row was made. */
+  readonly undoes?: 'change' | 'deletion' | undefined;
+  readonly notes?: readonly RowEditNote[];
+}
+
+export interface PlannedSkip {
+  readonly kind: 'unchanged' | 'bad';
+  readonly row: ImportDocumentRow;
+  readonly remark?: ImportRowDiagnostic;
+  readonly notes?: readonly RowEditNote[];
+}
+
+export type ImportPlan = PlannedWrite | PlannedSkip;
+
+const namedFieldsMax = 8;
+
+/** @param hasRevisions the file names revisions, so a row without one was added as a new document */
+export async function planImportRows(
+  post: PostJsonToDatabase,
+  rows: readonly ImportDocumentRow[],
+  options: ImportWriteOptions & { readonly hasRevisions: boolean },
+): Promise<ImportPlan[]> {
+  const byId = new Map(rows.map((row) => [row.id, row]));
+  const plans = new Map<string, ImportPlan>();
+  const outdated = new Map<string, JsonObject>();
+  const attachments = rows.some(({ document }) => '_attachments' in document);
+  for await (const stored of streamDocumentsFromAllDocs(post, { attachments, deleted: true, keys: [...byId.keys()] })) {
+    const row = byId.get(stored._id as string)!;
+    if (!options.update) plans.set(row.id, planWholeDocument(row, stored, options));
+    else if (row.revision && row.revision !== stored._rev) outdated.set(row.id, stored);
+    else plans.set(row.id, planUpdate(row, stored, options));
+  }
+  const asked = [...outdated.keys()].map((id) => ({ id, rev: byId.get(id)!.revision! }));
+  for await (const base of streamStoredRevisions(post, asked)) {
+    const row = byId.get(base._id as string)!;
+    plans.set(row.id, planOutdatedRow(row, { stored: outdated.get(row.id)!, base }, options));
+  }
+  return rows.map((row) => {
+    const stored = outdated.get(row.id);
+    return plans.get(row.id) ?? (stored ? planOutdatedRow(row, { stored }, options) : planMissing(row, options));
+  });
+}
+
+export function plannedCreation(row: ImportDocumentRow): PlannedWrite {
+  return { kind: 'created', row, document: row.document, fields: [] };
+}
+
+export function plannedRejection(row: ImportDocumentRow, text: string, option?: ImportExportOptionName): PlannedSkip {
+  return { kind: 'bad', row, remark: rejectedImportRow(row.line, text, option) };
+}
+
+/** A purge leaves no trace, so only the `_rev` tells an erased document from a new one. */
+function planMissing(row: ImportDocumentRow, { update }: ImportWriteOptions): ImportPlan {
+  if (!update || !row.revision) return plannedCreation(row);
+  return plannedRejection(
+    row,
+    `The row has a _rev, but the database has no document ${quoteForImportMessage(row.id)}. Remove the _rev to create it.`,
+  );
+}
+
+function planWholeDocument(row: ImportDocumentRow, stored: JsonObject, { overwrite }: ImportWriteOptions): ImportPlan {
+  if (stored._deleted) return { ...plannedCreation(row), undoes: 'deletion' };
+  const replacement = replacementOf(row, stored);
+  const fields = changedFields(stored, replacement);
+  if (fields.length === 0) return { kind: 'unchanged', row };
+  if (!overwrite)
+    return plannedRejection(row, `Another document has the id ${quoteForImportMessage(row.id)}.`, 'update');
+  const undoes = row.revision && row.revision !== stored._rev ? 'change' : undefined;
+  return { kind: 'replaced', row, document: writeOver(stored, replacement), fields, undoes };
+}
+
+/** A row that names no attachments leaves those of the stored document alone: CSV cannot carry them. */
+function replacementOf(row: ImportDocumentRow, stored: JsonObject): JsonObject {
+  return { _attachments: stored._attachments, ...(row.over?.(stored) ?? row.document) };
+}
+
+function writeOver(stored: JsonObject, { _attachments = {}, ...fields }: JsonObject): JsonObject {
+  const own = new Set(Object.values(stored._attachments ?? {}));
+  const stubbed = isJsonObject(_attachments)
+    ? Object.fromEntries(
+        Object.entries(_attachments).map(([name, one]) => [name, own.has(one!) ? { stub: true } : one]),
+      )
+    : _attachments;
+  return { ...fields, _rev: stored._rev, _attachments: stubbed };
+}
+
+function editsOf(row: ImportDocumentRow, stored: JsonObject, { removeMissing }: ImportWriteOptions): RowEdits {
+  if (row.editsTo !== undefined) return row.editsTo(stored);
+  return editsOfJsonRow(row.document, stored, removeMissing === true);
+}
+
+function planUpdate(
+  row: ImportDocumentRow,
+  stored: JsonObject,
+  options: ImportWriteOptions & { readonly hasRevisions: boolean },
+): ImportPlan {
+  if (stored._deleted) return rejectionOfDeleted(row);
+  const { edits, notes, refusal } = editsOf(row, stored, options);
+  if (refusal !== undefined) return plannedRejection(row, refusal.text, refusal.option);
+  const edited = withFieldEdits(stored, edits);
+  const fields = changedFields(stored, edited);
+  if (fields.length === 0) return { kind: 'unchanged', row, notes };
+  if (!row.revision && options.hasRevisions)
+    return plannedRejection(
+      row,
+      `The row has no _rev, but the document ${quoteForImportMessage(row.id)} exists, and differs in ${namesOf(fields)}.`,
+    );
+  const all = row.revision ? notes : [unknownAgeNote, ...notes];
+  return { kind: 'updated', row, document: writeOver(stored, edited), fields, notes: all };
+}
+
+const unknownAgeNote: RowEditNote = {
+  topic: 'age',
+  text: 'The file has no _rev, so the import cannot tell whether a document has changed since the file was made: its values replace newer ones. To have that checked, export _rev as a field too.',
+};
+
+function rejectionOfDeleted(row: ImportDocumentRow): PlannedSkip {
+  return plannedRejection(
+    row,
+    `The document ${quoteForImportMessage(row.id)} has been deleted. Only an import that does not update creates it again.`,
+  );
+}
+
+/** @param base the revision that the row names. Undefined: compaction has removed it, or it is of another database */
+function planOutdatedRow(
+  row: ImportDocumentRow,
+  { base, stored }: { readonly stored: JsonObject; readonly base?: JsonObject },
+  options: ImportWriteOptions,
+): PlannedSkip {
+  const subject = `The document ${quoteForImportMessage(row.id)}`;
+  const noted = (text: string): PlannedSkip => ({ kind: 'unchanged', row, remark: importRowWarning(row.line, text) });
+  const own = base && editsOf(row, withContentsOf(stored, base), options);
+  if (own?.refusal !== undefined) return plannedRejection(row, own.refusal.text, own.refusal.option);
+  if (stored._deleted)
+    return own?.edits.length === 0
+      ? noted(`${subject} has been deleted since the export. The row has no edits.`)
+      : rejectionOfDeleted(row);
+  if (base === undefined || own === undefined) {
+    const { edits, refusal } = editsOf(row, stored, options);
+    if (edits.length === 0 && refusal === undefined)
+      return noted(`${subject} has changed since the export, and has the values of the row.`);
+    const differing = refusal
+      ? ''
+      : ` They differ in ${namesOf(changedFields(stored, withFieldEdits(stored, edits)))}.`;
+    return plannedRejection(
+      row,
+      `${subject} has changed since the export. The database lacks the exported revision, so the import cannot tell whether the row was edited.${differing}`,
+    );
+  }
+  const wanted = withFieldEdits(base, own.edits);
+  const theirs = changedFields(wanted, stored);
+  // This is the second run, or the first one has lost an answer.
+  if (theirs.length === 0) return { kind: 'unchanged', row };
+  if (changedFields(stored, withFieldEdits(stored, own.edits)).length === 0)
+    return noted(
+      `${subject} has changed in ${namesOf(theirs)} since the export. ${own.edits.length === 0 ? 'The row has no edits.' : 'It has the edits of the row already.'}`,
+    );
+  const since = changedFields(base, stored);
+  return plannedRejection(
+    row,
+    `${subject} has changed${since.length === 0 ? '' : ` in ${namesOf(since)}`} since the export, so the row's edit of ${namesOf(changedFields(base, wanted))} is not written. Export it again.`,
+  );
+}
+
+/** An old revision is read without its attachments, which may have left the disk. Most of them are still the present ones. */
+function withContentsOf({ _attachments: present }: JsonObject, base: JsonObject): JsonObject {
+  if (!isJsonObject(present) || !isJsonObject(base._attachments)) return base;
+  const differing = new Set(changedFields(base, { ...base, _attachments: present }).map(({ path }) => path[1]));
+  const files = Object.entries(base._attachments).map(([name, one]) => [
+    name,
+    differing.has(name) ? one : present[name],
+  ]);
+  return { ...base, _attachments: Object.fromEntries(files) };
+}
+
+function namesOf(fields: readonly ImportFieldChange[]): string {
+  const names = fields.slice(0, namedFieldsMax).map(({ path }) => quoteForImportMessage(formatFieldPath(path)));
+  return names.join(', ') + (fields.length > namedFieldsMax ? ` and ${fields.length - namedFieldsMax} more` : '');
+}
