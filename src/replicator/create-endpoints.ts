@@ -6,6 +6,7 @@ import type { ReplicationStrategyChoice } from '../database/model.ts';
 import { defaultReplicationStrategy } from '../database/replication-default.ts';
 import { deposedLeaderRevisionsHeader } from '../database/writing/late-revision.ts';
 import type { DigestFunction } from '../document/graph/revision.ts';
+import type { Clock } from '../runtime/ports.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import type { DesignFunctionService } from '../services/design-functions.ts';
 import type { ReadinessService } from '../services/readiness.ts';
@@ -21,9 +22,11 @@ import {
   type ReplicationRequest,
   replicationEndpointIdentityOf,
 } from './replication-request.ts';
+import { RequestRetrier } from './request-retrier.ts';
 
 export interface ReplicationEndpointsContext {
   readonly databases: Databases;
+  readonly clock: Clock;
   readonly digest: DigestFunction;
   readonly functions: DesignFunctionService;
   /** The name of this node among all clusters. It is part of every replication id. */
@@ -35,6 +38,8 @@ export interface ReplicationEndpointsContext {
   /** Databases that the group leads. Absent: this node writes all its databases itself. */
   readonly led?: LeaderRoutedDatabases;
   readonly readiness?: Pick<ReadinessService, 'admit'>;
+  /** Repeats the requests to remote servers. Absent: no request waits. */
+  readonly retrier?: RequestRetrier;
 }
 
 export interface ReplicationEndpoints {
@@ -93,10 +98,16 @@ async function admit(request: ReplicationRequest, context: ReplicationEndpointsC
   if (source.kind === 'local' && isMove(request, context)) {
     if (target.kind !== 'local') return;
     const [replica, address] = [databases.get(target.name), ledAddressOf(target.name, true, context)];
-    return movePurges(databases.get(source.name), { replica, address, connectionsMax, idleMs, tlsOptions }, signal);
+    const options = { replica, address, connectionsMax, idleMs, tlsOptions, retrier: briefRetrier(context) };
+    return movePurges(databases.get(source.name), options, signal);
   }
   if (source.kind === 'local') await readiness?.admit(source.name, 'read');
   if (target.kind === 'local') await readiness?.admit(target.name, 'write');
+}
+
+/** A request to a node of this cluster never waits, because the next attempt looks again where the database takes its writes. */
+function briefRetrier({ clock }: ReplicationEndpointsContext): RequestRetrier {
+  return new RequestRetrier({ clock, mode: 'brief' });
 }
 
 function isMove({ source }: ReplicationRequest, { databases }: ReplicationEndpointsContext): boolean {
@@ -126,10 +137,10 @@ function createEndpoint(
   const create = isTarget && request.createTarget;
   const { connectionsMax, idleMs } = request;
   const { databases, functions, led, tlsOptions } = context;
-  const overHttp = (address: RemoteDatabaseAddress) =>
-    new HttpReplicationEndpoint({ address, identity, selection, create, idleMs, connectionsMax, tlsOptions });
+  const overHttp = (address: RemoteDatabaseAddress, retrier = briefRetrier(context)) =>
+    new HttpReplicationEndpoint({ address, identity, selection, create, idleMs, connectionsMax, tlsOptions, retrier });
   // A replication uses only the given credentials, even when the URL is that of a peer.
-  if (spec.kind === 'remote') return overHttp({ url: spec.url, headers: spec.headers });
+  if (spec.kind === 'remote') return overHttp({ url: spec.url, headers: spec.headers }, context.retrier);
   const isMoved = (isTarget && isMove(request, context)) || undefined;
   const address = ledAddressOf(spec.name, isMoved === true, context);
   if (address !== undefined) return overHttp(address);

@@ -1,6 +1,5 @@
 /** Tests the names, passwords and rules for conflicts of a replication's source and target, for `POST /_scheduler/trial`. */
 
-import type { Clock } from '../runtime/ports.ts';
 import { withTimeoutSignal } from '../runtime/timeouts.ts';
 import { createReplicationEndpoints, type ReplicationEndpointsContext } from './create-endpoints.ts';
 import { requireCompatibleMergeSettings } from './merge-settings.ts';
@@ -12,7 +11,7 @@ export const replicationEndpointProbeMsMax = 10_000;
 /** Copies and creates nothing. The result has the error of each endpoint that cannot be opened. */
 export async function probeReplicationEndpoints(
   request: ReplicationRequest,
-  context: ReplicationEndpointsContext & { readonly clock: Clock },
+  context: ReplicationEndpointsContext,
 ): Promise<object> {
   const endpoints = createReplicationEndpoints({ ...request, createTarget: false }, context);
   const faultOf = (endpoint: ReplicationEndpoint, signal: AbortSignal, work = endpoint.open(signal)) =>

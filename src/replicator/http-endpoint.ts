@@ -6,12 +6,8 @@ import { parseRevision } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { parseReplicationCheckpoint, type ReplicationCheckpoint } from './core/checkpoint.ts';
-import {
-  type RemoteDatabaseAddress,
-  type RemoteJsonResponse,
-  ReplicatorHttpClient,
-  type ReplicatorHttpClientOptions,
-} from './http-client.ts';
+import type { RemoteJsonResponse } from './error-responses.ts';
+import { type RemoteDatabaseAddress, ReplicatorHttpClient, type ReplicatorHttpClientOptions } from './http-client.ts';
 import { HttpRevisionFetcher } from './http-revision-fetcher.ts';
 import { HttpRevisionPusher } from './http-revision-pusher.ts';
 import { parseMergeSettings } from './merge-settings.ts';
@@ -117,7 +113,12 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
       body: Buffer.from(JSON.stringify(body)),
       signal,
     });
-    if (response.status === 409) throw checkpointChangedError(this.displayName);
+    if (response.status === 409) {
+      // The request may have been repeated after its answer was lost. It then conflicts with itself.
+      const found = knownCheckpoint(await this.#readLocal(id, signal));
+      if (found?.text !== knownCheckpoint(body)?.text) throw checkpointChangedError(this.displayName);
+      return void this.#knownCheckpoints.set(id, found);
+    }
     this.#client.requireSuccess(response, 'writing the checkpoint');
     const revision = isJsonObject(response.body) ? response.body.rev : undefined;
     this.#knownCheckpoints.set(id, knownCheckpoint({ ...body, _rev: revision }));
@@ -148,11 +149,12 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
   async readChanges(request: SourceChangesRequest, signal: AbortSignal): Promise<SourceChangesPage> {
     const { selection, address } = this.#options;
     const { path, body } = changesRequest(this.#options, request);
-    const response = await this.#client.json(
-      body === undefined
-        ? { method: 'GET', path, signal }
-        : { method: 'POST', path, body: Buffer.from(JSON.stringify(body)), signal },
-    );
+    const response = await this.#client.json({
+      ...(body === undefined ? { method: 'GET' } : { method: 'POST', body: Buffer.from(JSON.stringify(body)) }),
+      path,
+      pathWithoutWaiting: request.wait ? changesRequest(this.#options, { ...request, wait: false }).path : undefined,
+      signal,
+    });
     if (response.status === 404 && selection.filter !== undefined) {
       throw missingReplicationFilterError(address.url, selection.filter.name);
     }
@@ -165,12 +167,13 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
     const fields = [...named].map(([id, revisions]) => `${JSON.stringify(id)}:${JSON.stringify(revisions)}`);
     const body = Buffer.from(`{${fields.join(',')}}`);
     const response = await this.#client.json({ method: 'POST', path: '/_revs_diff', body, signal });
-    if (response.status === 400 && named.size > 0) return this.#findMissingByBisection(named, response, signal);
+    const isRefused = response.status === 400 || response.status === 413;
+    if (isRefused && named.size > 0) return this.#findMissingByBisection(named, response, signal);
     this.#client.requireSuccess(response, 'comparing revisions');
     return readRevsDiff(response.body, named);
   }
 
-  /** Finds the document whose name the target refuses. It counts as missing, so that the later write refuses it. */
+  /** Halves a request that is too large, or has a name that the target refuses. That document counts as missing, so that the later write refuses it. */
   async #findMissingByBisection(
     named: RevisionsByDocumentId,
     refusal: RemoteJsonResponse,

@@ -5,14 +5,11 @@
 
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { toRevisionsByDocument } from './document-retries.ts';
-import {
-  describeErrorResponse,
-  type RemoteJsonResponse,
-  type ReplicatorHttpClient,
-  ResponseTooLargeError,
-} from './http-client.ts';
+import { describeErrorResponse, isDatabaseErrorBody, type RemoteJsonResponse } from './error-responses.ts';
+import { type ReplicatorHttpClient, ResponseTooLargeError } from './http-client.ts';
 import {
   AttachmentReadError,
+  DocumentTransferError,
   type FetchedRevisionsChunk,
   isPermanentDocumentError,
   isReplicationEndpointWideError,
@@ -70,24 +67,30 @@ export class HttpRevisionFetcher {
       const fetched = await this.#bulkGet(chunk, signal);
       if (fetched !== undefined) return fetched;
     } catch (error) {
+      // One document may have caused the failure, so the documents are then read one by one.
+      if (error instanceof DocumentTransferError) return this.#getEach(chunk, signal);
       if (!(error instanceof ResponseTooLargeError)) throw error;
       return chunk.length > 1 ? 'too_large' : { ...emptyChunk, refused: chunk.map(skippedBecause(error.message)) };
     }
     return this.#getEach(chunk, signal);
   }
 
-  async #bulkGet(chunk: readonly WantedRevision[], signal: AbortSignal): Promise<FetchedRevisionsChunk | undefined> {
+  async #bulkGet(
+    chunk: readonly WantedRevision[],
+    signal: AbortSignal,
+  ): Promise<FetchedRevisionsChunk | 'too_large' | undefined> {
     const response = await this.#client.json({
       method: 'POST',
       path: `/_bulk_get?revs=true&latest=true&attachments=false&att_encoding_info=true${this.givesOrigins ? '&origins=true' : ''}`,
       body: Buffer.from(JSON.stringify({ docs: chunk })),
       signal,
+      // A GET would bring the revisions without their origins.
+      carries: this.givesOrigins ? undefined : 'documents',
+      findPassingRowError,
     });
-    // A GET would bring the revisions without their origins.
-    if (this.givesOrigins) this.#client.requireSuccess(response, 'reading documents');
-    if (bulkGetUnsupportedStatuses.has(response.status)) this.#hasBulkGet = false;
-    // One document may have caused the status 500, so the documents are then read one by one.
-    if (!this.#hasBulkGet || response.status === 500) return undefined;
+    if (response.status === 413 && chunk.length > 1) return 'too_large';
+    this.#hasBulkGet = this.givesOrigins || !bulkGetUnsupportedStatuses.has(response.status);
+    if (!this.#hasBulkGet) return undefined;
     this.#client.requireSuccess(response, 'reading documents');
     return readBulkGet(response.body, this.#openAttachment);
   }
@@ -108,12 +111,20 @@ export class HttpRevisionFetcher {
 
   async #openRevisions(id: string, revisions: readonly string[], signal: AbortSignal): Promise<FetchedRevisionsChunk> {
     const path = openRevisionsPath(id, revisions);
-    const response = await this.#client.json({ method: 'GET', path, signal });
-    if (response.status === 404) return emptyChunk;
     const wanted = revisions.map((rev) => ({ id, rev }));
-    const toSkipped = skippedBecause(`reading the document was answered ${response.status}`);
-    if (documentRefusalStatuses.has(response.status)) return { ...emptyChunk, refused: wanted.map(toSkipped) };
-    if (response.status === 500) return { ...emptyChunk, failed: wanted.map(toSkipped) };
+    let response: RemoteJsonResponse;
+    try {
+      response = await this.#client.json({ method: 'GET', path, signal, carries: 'documents' });
+    } catch (error) {
+      if (!(error instanceof DocumentTransferError)) throw error;
+      return { ...emptyChunk, failed: wanted.map(skippedBecause(error.message)) };
+    }
+    if (isGone(response)) return emptyChunk;
+    if (documentRefusalStatuses.has(response.status))
+      return {
+        ...emptyChunk,
+        refused: wanted.map(skippedBecause(describeErrorResponse(response, 'reading the document'))),
+      };
     this.#client.requireSuccess(response, 'reading a document');
     if (!Array.isArray(response.body)) throw malformedResponseError('open_revs is not answered by an array');
     const found = response.body.filter((row) => isJsonObject(row) && row.ok !== undefined);
@@ -122,18 +133,22 @@ export class HttpRevisionFetcher {
 
   readonly #openAttachment: SourceAttachmentStreamOpener = ({ id, revision, name, form }, signal) => {
     const path = `/${encodeDocumentIdForUrl(id)}/${name.split('/').map(encodeSegment).join('/')}?rev=${revision}`;
-    const request = { method: 'GET', path, signal } as const;
+    const request = { method: 'GET', path, signal, carries: 'large' } as const;
     const encoding = form === 'gzip' ? form : 'identity';
-    return this.#client.stream(request, (response) => this.#refuse(name, response), encoding);
+    return this.#client.stream(request, { encoding, refuse: (response) => this.#refuse(name, response) });
   };
 
-  /** Only a 404 with a JSON body is about the attachment. One without comes from a proxy in between. */
-  #refuse(name: string, { status, body }: RemoteJsonResponse): never {
-    const isGone = (status === 404 || status === 410) && isJsonObject(body);
-    if (!isGone && status !== 500 && !documentRefusalStatuses.has(status))
-      this.#client.requireSuccess({ status, body }, `reading attachment ${name}`);
-    throw new AttachmentReadError(describeErrorResponse({ status, body }, `reading attachment ${name}`));
+  #refuse(name: string, response: RemoteJsonResponse): never {
+    const action = `reading attachment ${name}`;
+    if (!isGone(response) && !documentRefusalStatuses.has(response.status))
+      this.#client.requireSuccess(response, action);
+    throw new AttachmentReadError(describeErrorResponse(response, action));
   }
+}
+
+/** The 404 of a proxy says nothing about a document. */
+function isGone({ status, body }: RemoteJsonResponse): boolean {
+  return (status === 404 || status === 410) && isDatabaseErrorBody(body);
 }
 
 /** Statuses by which a source refuses a request because of its content. */
@@ -179,6 +194,14 @@ function nextChunkSize(documents: readonly RevisionInTransit[], current: number)
   return Math.max(1, Math.min(fitting, current * 2, chunkRevisionsMax));
 }
 
+function findPassingRowError(body: unknown): unknown {
+  const results = isJsonObject(body) && Array.isArray(body.results) ? body.results : [];
+  return results
+    .flatMap((result) => (isJsonObject(result) && Array.isArray(result.docs) ? result.docs : []))
+    .map((row) => (isJsonObject(row) ? row.error : undefined))
+    .find((row) => isJsonObject(row) && row.error !== 'not_found' && isReplicationEndpointWideError(String(row.error)));
+}
+
 function readBulkGet(body: unknown, openAttachment: SourceAttachmentStreamOpener): FetchedRevisionsChunk {
   if (!isJsonObject(body) || !Array.isArray(body.results))
     throw malformedResponseError('_bulk_get is answered without results');
@@ -208,7 +231,6 @@ function readErrorRow(
   if (code === 'not_found' || code === 'missing' || code === undefined) return;
   const message = `reading the document was answered ${String(code)}, ${String(reason)}`.slice(0, 500);
   const isNamed = typeof id === 'string' && typeof rev === 'string';
-  if (!isNamed || typeof code !== 'string' || isReplicationEndpointWideError(code))
-    throw malformedResponseError(message);
+  if (!isNamed || typeof code !== 'string') throw malformedResponseError(message);
   (isPermanentDocumentError(code) ? lists.refused : lists.failed).push({ id, revision: rev, reason: message });
 }

@@ -6,11 +6,14 @@
 import { randomUUID } from 'node:crypto';
 import { limits } from '../config/config.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { describeErrorResponse, type ReplicatorHttpClient } from './http-client.ts';
+import { describeErrorResponse, type RemoteJsonResponse } from './error-responses.ts';
+import type { RemoteDatabaseRequest, ReplicatorHttpClient } from './http-client.ts';
 import { encodeDocumentIdForUrl } from './http-revision-fetcher.ts';
 import {
   type AttachmentInTransit,
+  DocumentTransferError,
   isPermanentDocumentError,
+  isReplicationEndpointWideError,
   malformedResponseError,
   type ReplicationTargetWriteReport,
   type RevisionInTransit,
@@ -64,30 +67,39 @@ export class HttpRevisionPusher {
     return results.report(documents.length);
   }
 
-  /** Halves a request that is refused as a whole, until the refused document is alone. */
+  /** Halves a request that is refused or fails as a whole, until the refused document is alone. */
   async #pushBulk(
     rows: readonly BulkRow[],
     results: ReplicationWriteFailureCollector,
     signal: AbortSignal,
   ): Promise<void> {
     const body = bulkBody(rows, this.takesOrigins);
-    const response = await this.#client.json({ method: 'POST', path: '/_bulk_docs', body, signal });
-    if (!contentRefusalStatuses.has(response.status) || (response.status !== 413 && (await this.#refusesAll(signal)))) {
-      this.#client.requireSuccess(response, 'writing documents');
-      readRows(response.body, rows, results);
-    } else if (rows.length === 1) {
-      results.refuse(rows[0]!.document, describeErrorResponse(response, writeAction));
-    } else {
-      const half = rows.length >> 1;
-      await this.#pushBulk(rows.slice(0, half), results, signal);
-      await this.#pushBulk(rows.slice(half), results, signal);
+    const carries = body.byteLength > inlineBytesMax ? 'large' : undefined;
+    const { document } = rows[0]!;
+    try {
+      const response = await this.#postBulk({ body, carries, signal });
+      const { status } = response;
+      if (!contentRefusalStatuses.has(status) || (status !== 413 && (await this.#refusesAll(signal)))) {
+        this.#client.requireSuccess(response, 'writing documents');
+        return readRows(response.body, rows, results);
+      }
+      if (rows.length === 1) return results.refuse(document, describeErrorResponse(response, writeAction));
+    } catch (error) {
+      if (!(error instanceof DocumentTransferError)) throw error;
+      if (rows.length === 1) return results.fail(document, error.message);
     }
+    const half = rows.length >> 1;
+    await this.#pushBulk(rows.slice(0, half), results, signal);
+    await this.#pushBulk(rows.slice(half), results, signal);
+  }
+
+  #postBulk(request: Pick<RemoteDatabaseRequest, 'body' | 'carries' | 'signal'>): Promise<RemoteJsonResponse> {
+    return this.#client.json({ ...request, method: 'POST', path: '/_bulk_docs', findPassingRowError });
   }
 
   /** A target that refuses even an empty list of documents does not refuse because of their content. */
   async #refusesAll(signal: AbortSignal): Promise<boolean> {
-    const body = bulkBody([], false);
-    const response = await this.#client.json({ method: 'POST', path: '/_bulk_docs', body, signal });
+    const response = await this.#postBulk({ body: bulkBody([], false), signal });
     return contentRefusalStatuses.has(response.status);
   }
 
@@ -102,9 +114,7 @@ export class HttpRevisionPusher {
       yield* inlineBody(document, signal);
       yield Buffer.from(']}');
     }
-    const response = await results.unlessUnreadable(document, () =>
-      this.#client.json({ method: 'POST', path: '/_bulk_docs', body: body(), signal }),
-    );
+    const response = await results.unlessUnreadable(document, () => this.#postBulk({ body, carries: 'large', signal }));
     if (response === undefined) return;
     if (contentRefusalStatuses.has(response.status))
       return results.refuse(document, describeErrorResponse(response, writeAction));
@@ -123,7 +133,8 @@ export class HttpRevisionPusher {
       this.#client.json({
         method: 'PUT',
         path: `/${encodeDocumentIdForUrl(document.id)}?new_edits=false`,
-        body: isMultipart ? multipartBody(document, boundary, signal) : inlineBody(document, signal),
+        body: () => (isMultipart ? multipartBody(document, boundary, signal) : inlineBody(document, signal)),
+        carries: 'large',
         headers: isMultipart ? multipartHeaders(document, boundary) : {},
         signal,
       }),
@@ -133,7 +144,6 @@ export class HttpRevisionPusher {
     const wasRefused = response.status !== 401 && typeof error === 'string' && isPermanentDocumentError(error);
     if (contentRefusalStatuses.has(response.status) || wasRefused)
       results.refuse(document, describeErrorResponse(response, writeAction));
-    else if (response.status === 500) results.fail(document, describeErrorResponse(response, writeAction));
     else this.#client.requireSuccess(response, 'writing a document');
   }
 }
@@ -167,6 +177,11 @@ function bulkBody(rows: readonly BulkRow[], withOrigins: boolean): Buffer {
   }
   parts.push(Buffer.from(']}'));
   return Buffer.concat(parts);
+}
+
+function findPassingRowError(body: unknown): unknown {
+  if (!Array.isArray(body)) return undefined;
+  return body.find((row) => isJsonObject(row) && isReplicationEndpointWideError(String(row.error)));
 }
 
 function readRows(

@@ -49,10 +49,11 @@ export function toSchedulerJobRow(job: ListedReplication, node: string): object 
 
 /**
  * The state of a job in CouchDB's words for /_scheduler/docs. A job is `crashing` until an attempt succeeds: an attempt at a silent
- * server takes long, and an alert must not begin anew with each one.
+ * server takes long, and an alert must not begin anew with each one. A job whose request waits long is `crashing` too.
  */
-export function schedulerDocStateOf({ errorCount, job, state }: ScheduledReplicationJob): ReplicationJobState {
+export function schedulerDocStateOf({ errorCount, job, retrier, state }: ScheduledReplicationJob): ReplicationJobState {
   if (job === undefined) return state;
+  if (retrier.stalledBy !== undefined) return 'crashing';
   const { failures, phase } = job.state;
   return failures > 0 || (errorCount > 0 && phase.kind !== 'running') ? 'crashing' : state;
 }
@@ -60,7 +61,8 @@ export function schedulerDocStateOf({ errorCount, job, state }: ScheduledReplica
 /** The `info` of a job: its counters, or the reason of its crash. */
 export function schedulerJobInfoOf(job: ScheduledReplicationJob): object {
   const isCrashing = schedulerDocStateOf(job) === 'crashing';
-  if (isCrashing && job.lastFault !== undefined) return { error: `${job.lastFault.error}: ${job.lastFault.reason}` };
+  const fault = job.retrier.stalledBy ?? job.lastFault;
+  if (isCrashing && fault !== undefined) return { error: `${fault.error}: ${fault.reason}` };
   return job.job === undefined ? {} : { ...counters(job.job.state), ...refusalsView(job) };
 }
 

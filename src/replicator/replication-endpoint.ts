@@ -183,8 +183,11 @@ export function missingReplicationFilterError(displayName: string, filter: strin
   return new ReplicationEndpointError('fatal', 'bad_request', `${displayName} has no filter ${filter}`);
 }
 
+/** A request fails because of a document in it, although its server works otherwise. */
+export class DocumentTransferError extends Error {}
+
 /** The content of one attachment cannot be read, although its source works otherwise. */
-export class AttachmentReadError extends Error {}
+export class AttachmentReadError extends DocumentTransferError {}
 
 /** Without the check, a source that ends early would leave a shorter attachment. */
 export async function* readAttachmentCheckingLength(

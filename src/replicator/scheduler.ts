@@ -6,12 +6,13 @@
  * end a job: a one-shot replication is over, and a continuous one is started again later.
  */
 
-import type { Clock, RandomSource } from '../runtime/ports.ts';
+import type { RandomSource } from '../runtime/ports.ts';
 import { computeReplicationCheckpointIds } from './checkpoint-id.ts';
 import { createReplicationEndpoints, type ReplicationEndpointsContext } from './create-endpoints.ts';
 import type { ClassifiedReplicationError, RevisionSkippedByReplication } from './replication-endpoint.ts';
 import { ReplicationJob, type ReplicationJobResult } from './replication-job.ts';
 import { type ReplicationRequest, replicationIdOf } from './replication-request.ts';
+import { createRequestPacers, RequestRetrier } from './request-retrier.ts';
 
 export type ReplicationJobOrigin = { readonly kind: 'request' } | { readonly kind: 'document'; readonly id: string };
 
@@ -38,6 +39,7 @@ export interface ScheduledReplicationJob {
   /** The number of crashes in a row. */
   readonly errorCount: number;
   readonly lastFault: ClassifiedReplicationError | undefined;
+  readonly retrier: RequestRetrier;
   /** The last revisions that were skipped, newest first. */
   readonly refusals: readonly RevisionSkippedByReplication[];
 }
@@ -49,7 +51,6 @@ type MutableJob = { -readonly [Field in keyof ScheduledReplicationJob]: Schedule
 };
 
 export interface ReplicationSchedulerOptions extends ReplicationEndpointsContext {
-  readonly clock: Clock;
   readonly random: RandomSource;
   readonly onDefect: (error: unknown) => void;
   /** Called for skipped revisions, for the log. When a job skips many, only for the first ones. */
@@ -70,6 +71,10 @@ const backOffOf = { document: { firstMs: 1_000, maxMs: 300_000 }, request: { fir
 /** A client waits for the end of a one-shot request, so such a job does not wait through long pauses. */
 const requestFailuresMax = 4;
 
+function isAwaited({ origin, request }: Pick<ScheduledReplicationJob, 'origin' | 'request'>): boolean {
+  return origin.kind === 'request' && !request.continuous;
+}
+
 export type RecentSkippedRevisions = Pick<MutableJob, 'refusals' | 'refusalCount'>;
 
 /** Records a skipped revision, and returns whether the log should name it. A repeated attempt may report the same one again. */
@@ -84,6 +89,7 @@ export function recordSkippedRevision(recent: RecentSkippedRevisions, refusal: R
 export class ReplicationScheduler {
   readonly #options: ReplicationSchedulerOptions;
   readonly #jobs = new Map<string, MutableJob>();
+  readonly #pacers = createRequestPacers();
   #cancelRotation: (() => void) | undefined;
   #closed = false;
 
@@ -121,7 +127,9 @@ export class ReplicationScheduler {
   ): ScheduledReplicationJob {
     createReplicationEndpoints(request, this.#options).close(); // An invalid request fails here, so that the caller gets the error.
     const id = this.jobIdOf(request);
-    const now = this.#options.clock.now();
+    const { clock } = this.#options;
+    const now = clock.now();
+    const mode = isAwaited({ request, origin }) ? 'awaited' : 'lasting';
     const job: MutableJob = {
       id,
       request,
@@ -134,6 +142,7 @@ export class ReplicationScheduler {
       updatedAt: now,
       errorCount: 0,
       lastFault: undefined,
+      retrier: new RequestRetrier({ clock, mode, pacers: this.#pacers }),
       refusals: [],
       refusalCount: 0,
       cancelRetry: undefined,
@@ -204,10 +213,9 @@ export class ReplicationScheduler {
   #start(job: MutableJob): void {
     const { clock, random, onDefect } = this.#options;
     const { request, origin } = job;
-    const isAwaited = origin.kind === 'request' && !request.continuous;
     const running = new ReplicationJob({
       checkpointIds: (source, signal) => computeReplicationCheckpointIds(request, this.#options, source, signal),
-      createEndpoints: () => createReplicationEndpoints(request, this.#options),
+      createEndpoints: () => createReplicationEndpoints(request, { ...this.#options, retrier: job.retrier }),
       replicator: {
         continuous: request.continuous,
         batchRows: request.batchRows,
@@ -218,7 +226,7 @@ export class ReplicationScheduler {
         useCheckpoints: request.useCheckpoints,
         since: request.since,
         backOff: backOffOf[origin.kind],
-        failuresMax: isAwaited ? requestFailuresMax : undefined,
+        failuresMax: isAwaited(job) ? requestFailuresMax : undefined,
         formatTime: (wallMs) => new Date(wallMs).toUTCString(),
       },
       clock,

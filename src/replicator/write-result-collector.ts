@@ -1,9 +1,8 @@
 /** Collects which documents the target of a replication refused or failed to write, for local and HTTP endpoints. */
 
 import {
-  AttachmentReadError,
+  DocumentTransferError,
   isPermanentDocumentError,
-  isReplicationEndpointWideError,
   ReplicationEndpointError,
   type ReplicationTargetWriteReport,
   type RevisionInTransit,
@@ -23,13 +22,8 @@ export class ReplicationWriteFailureCollector {
     this.#failed.push({ id, revision, reason });
   }
 
-  /**
-   * Records a target's error for one of several documents.
-   * @throws ReplicationEndpointError when the error shows a problem of the whole target
-   */
+  /** Records a target's error for one of several documents. */
   rowFailed(document: RevisionInTransit, error: string, reason: string): void {
-    if (isReplicationEndpointWideError(error))
-      throw new ReplicationEndpointError('transient', 'failed', `the target could not write a document: ${reason}`);
     if (isPermanentDocumentError(error)) {
       this.refuse(document, reason);
     } else {
@@ -52,7 +46,7 @@ export class ReplicationWriteFailureCollector {
     this.#rowsFailed = 0;
   }
 
-  /** Runs work that reads a document's attachments. Returns undefined and records a failure when one cannot be read. */
+  /** Runs work that reads a document's attachments. Returns undefined and records a failure when one cannot be read or sent. */
   async unlessUnreadable<Result>(
     document: RevisionInTransit,
     work: () => Promise<Result>,
@@ -60,7 +54,7 @@ export class ReplicationWriteFailureCollector {
     try {
       return await work();
     } catch (error) {
-      if (!(error instanceof AttachmentReadError)) throw error;
+      if (!(error instanceof DocumentTransferError)) throw error;
       this.fail(document, error.message);
       return undefined;
     }

@@ -1,0 +1,49 @@
+/** Tells what a remote server means by an error status, and who sent it, for the replicator's HTTP client and its callers. */
+
+import type { IncomingHttpHeaders } from 'node:http';
+import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
+import { PassingRequestError } from './request-retrier.ts';
+
+export interface RemoteJsonResponse {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: unknown;
+}
+
+/** A database names its error in JSON. Any other error comes from a proxy in between. */
+export function isDatabaseErrorBody(body: unknown): body is JsonObject {
+  return isJsonObject(body) && typeof body.error === 'string';
+}
+
+export function describeErrorResponse({ status, headers, body }: RemoteJsonResponse, action: string): string {
+  const wait = headers['retry-after'] === undefined ? '' : ` (Retry-After: ${headers['retry-after']})`;
+  const answered = `${action} was answered ${status}${wait}`;
+  if (isDatabaseErrorBody(body)) return `${answered}: ${String(body.error)}, ${String(body.reason)}`.slice(0, 500);
+  const name = headers.server === undefined ? '' : ` (${headers.server})`;
+  const advice = status === 413 ? "; raise the proxy's limit on the size of a request" : '';
+  return `${answered} by a proxy${name}, not by the database${advice}`.slice(0, 500);
+}
+
+/** 501 says that the server lacks a feature. */
+export function isPassingStatus(status: number): boolean {
+  return status === 408 || status === 425 || status === 429 || (status >= 500 && status !== 501);
+}
+
+/** For a reply with a passing status, or with such an error in one of its rows as `body`. */
+export function passingResponseError(response: RemoteJsonResponse, action: string, nowMs: number): PassingRequestError {
+  const { status, headers, body } = response;
+  const isLimited = status === 429 || (isJsonObject(body) && body.error === 'too_many_requests');
+  return new PassingRequestError({
+    kind: isLimited ? 'rate_limited' : 'failed',
+    error: 'failed',
+    reason: describeErrorResponse(response, action),
+    retryAfterMs: parseRetryAfterMs(headers, nowMs),
+    response,
+  });
+}
+
+/** A date is compared with the server's own `Date`, because the two clocks may differ. */
+function parseRetryAfterMs({ date = '', 'retry-after': text = '' }: IncomingHttpHeaders, nowMs: number): number {
+  const ms = Number.isNaN(Number(text)) ? Date.parse(text) - (Date.parse(date) || nowMs) : Number(text) * 1_000;
+  return ms > 0 ? ms : 0;
+}
