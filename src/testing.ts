@@ -84,22 +84,26 @@ export async function openTestCluster({ nodes: count = 3, ...options }: TestClus
 }
 
 /**
- * An identity provider that needs no server, because its option contains its key.
+ * An identity provider that needs no server, because its option contains its key. It can take `claims` and `issuer` from the settings
+ * of a real one. Its tokens name the first issuer.
  * @example
  * const { providers, tokenFor } = testProvider();
  * const cluster = await openTestCluster({ admins: { admin: 'secret' }, providers });
  * const anna = connect(cluster.urls, { token: () => tokenFor('anna', ['staff']) }); // her name is test:anna
  */
-export function testProvider(label = 'test'): TestProvider {
+export function testProvider(
+  label = 'test',
+  { claims: required, issuer = `urn:tercet:${label}` }: Partial<Pick<ProviderOptions, 'claims' | 'issuer'>> = {},
+): TestProvider {
   const { privateKey, publicKey } = cloneKeyPairForSafeExport(generateKeyPairSync('ed25519'));
-  const [issuer, audience] = [`urn:tercet:${label}`, 'tercet'];
+  const [iss, audience] = [[issuer].flat()[0], 'tercet'];
   const keys = { keys: [publicKey.export({ format: 'jwk' })] };
   const encode = (part: object) => Buffer.from(JSON.stringify(part)).toString('base64url');
   return {
-    providers: { [label]: { issuer, audience, keys, roles: '/roles' } },
+    providers: { [label]: { issuer, audience, keys, roles: '/roles', ...(required && { claims: required }) } },
     tokenFor(sub, roles = [], claims = {}) {
       const exp = Math.floor(Date.now() / 1_000) + 3_600;
-      const signed = `${encode({ alg: 'EdDSA' })}.${encode({ iss: issuer, aud: audience, sub, roles, exp, ...claims })}`;
+      const signed = `${encode({ alg: 'EdDSA' })}.${encode({ iss, aud: audience, sub, roles, exp, ...claims })}`;
       return `${signed}.${sign(null, Buffer.from(signed), privateKey).toString('base64url')}`;
     },
   };

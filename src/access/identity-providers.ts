@@ -6,6 +6,7 @@
 import { OptionsError, type ProviderOptions, refuseUnknownConfigKeys } from '../config/config.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { isHttpsOrLoopbackUrl, type JwksSource, type ParsedJwks, parseJwks } from './jwks.ts';
+import { type ClaimCondition, parseClaimCondition } from './required-claims.ts';
 
 /** The steps of a JSON Pointer, and its text for messages. */
 export interface JwtClaimPointer {
@@ -15,15 +16,20 @@ export interface JwtClaimPointer {
 
 export interface IdentityProvider {
   readonly label: string;
-  readonly issuer: string;
+  readonly issuers: readonly string[];
+  /** Whether the issuers were given as a list, whose one key set may hold keys that are meant for only some of them. */
+  readonly hasIssuerList: boolean;
   readonly audience: readonly string[];
   readonly keys: JwksSource | ParsedJwks;
   readonly name: JwtClaimPointer;
   readonly roles: JwtClaimPointer | undefined;
   readonly hasPlainNames: boolean;
+  readonly requiredClaims: readonly (JwtClaimPointer & ClaimCondition)[];
 }
 
-const optionFields = ['issuer', 'audience', 'keys', 'roles', 'name', 'plain_names'];
+const optionFields = ['issuer', 'audience', 'keys', 'roles', 'name', 'plain_names', 'claims'];
+/** Clerk signs tokens for a session that still owes a step, such as a second factor, and its own library takes them for nobody's. */
+const defaultClaims = { '/sts': { not: ['pending'] } };
 const example = '{"auth": {"issuer": "https://login.example/", "audience": ["tercet"]}}';
 const safeAddress = 'an https:// URL without a password (http:// only on loopback)';
 
@@ -37,9 +43,9 @@ export function parseIdentityProviders(
   const providers = Object.entries(given).map(([label, options]) => parseIdentityProvider(label, options));
   if (providers.length > 0 && !hasAdmin)
     throw new OptionsError('Without an admin everybody may do everything: add --admin to --providers.');
-  const twice = providers.find(({ issuer }, at) => providers.findIndex((each) => each.issuer === issuer) < at);
+  const twice = providers.flatMap(({ issuers }) => issuers).find((issuer, at, all) => all.indexOf(issuer) < at);
   if (twice !== undefined)
-    throw new OptionsError(`Two providers have the issuer ${twice.issuer}: keep one, with both audiences.`);
+    throw new OptionsError(`Two providers have the issuer ${twice}: keep one, with both audiences.`);
   const plain = providers.filter(({ hasPlainNames }) => hasPlainNames);
   if (plain.length > 1)
     throw new OptionsError('Two providers could give the same name: keep "plain_names" for one of them.');
@@ -54,7 +60,7 @@ function parseIdentityProvider(label: string, options: ProviderOptions): Identit
   if (!/^[a-z0-9]{1,32}$/.test(label))
     throw new OptionsError(`"${label}" cannot be a provider's label: use 1 to 32 lower-case letters and digits.`);
   refuseUnknownConfigKeys(`field of the provider ${label} called`, options, optionFields);
-  const { issuer, keys, name = '/sub', plain_names: hasPlainNames = false, roles } = options;
+  const { claims = {}, issuer, keys, name = '/sub', plain_names: hasPlainNames = false, roles } = options;
   const invalidField = (field: string, rule: string) =>
     new OptionsError(`"${field}" of the provider ${label} must be ${rule}.`);
   const claim = (field: string, pointer: unknown): JwtClaimPointer => {
@@ -65,6 +71,9 @@ function parseIdentityProvider(label: string, options: ProviderOptions): Identit
   };
   const source = (): IdentityProvider['keys'] => {
     if (keys === undefined) {
+      // Issuers with keys of their own also choose their subjects, so one of them could take the names of another's people.
+      if (typeof issuer !== 'string')
+        throw invalidField('keys', 'given for a list of issuers. Issuers that share no keys need a label each');
       if (isHttpsOrLoopbackUrl(issuer)) return { issuer };
       throw invalidField('issuer', `${safeAddress}, unless "keys" says where the keys are`);
     }
@@ -78,19 +87,30 @@ function parseIdentityProvider(label: string, options: ProviderOptions): Identit
       throw invalidField('keys', `a URL or a key set, but ${(error as Error).message}`);
     }
   };
-  if (!isText(issuer)) throw invalidField('issuer', 'the text that its tokens have as "iss"');
+  const requiredClaim = ([pointer, given]: [string, unknown]) => {
+    const condition = parseClaimCondition(given);
+    if (condition === undefined)
+      throw invalidField(pointer, 'a list of allowed values such as ["active", null], or {"not": ["anonymous"]}');
+    return { ...claim(pointer, pointer), ...condition };
+  };
+  const issuers = [...new Set([issuer].flat())];
+  if (issuers.length === 0 || !issuers.every(isText))
+    throw invalidField('issuer', 'the text that its tokens have as "iss", or a list of such texts');
+  if (!isJsonObject(claims)) throw invalidField('claims', 'an object such as {"/email_verified": [true]}');
   const audience = [options.audience].flat();
   if (audience.length === 0 || !audience.every(isText))
     throw invalidField('audience', 'a list of texts, one of which its tokens have as "aud"');
   if (typeof hasPlainNames !== 'boolean') throw invalidField('plain_names', 'true or false');
   return {
     label,
-    issuer,
+    issuers,
+    hasIssuerList: Array.isArray(issuer),
     audience,
     keys: source(),
     name: claim('name', name),
     roles: roles === undefined ? undefined : claim('roles', roles),
     hasPlainNames,
+    requiredClaims: Object.entries({ ...defaultClaims, ...claims }).map(requiredClaim),
   };
 }
 

@@ -51,13 +51,13 @@ export class JwksCache extends BackgroundTask {
 
   /** The node does not wait for the provider: it serves passwords meanwhile. */
   override start(): void {
-    if (!('find' in this.#provider.keys)) this.wake();
+    if (!('finderFor' in this.#provider.keys)) this.wake();
   }
 
   /** The same object for as long as the keys stay the same. Undefined without a set, and when the last one is too old. */
   get current(): ParsedJwks | undefined {
     const { keys } = this.#provider;
-    if ('find' in keys) return keys;
+    if ('finderFor' in keys) return keys;
     return this.#ageMs() < setAgeMsMax ? this.#last?.set : undefined;
   }
 
@@ -80,7 +80,7 @@ export class JwksCache extends BackgroundTask {
       return set !== undefined && (await hasKey(set)) ? set : undefined;
     };
     const known = await findInCurrent();
-    if (known !== undefined || 'find' in this.#provider.keys) return known;
+    if (known !== undefined || 'finderFor' in this.#provider.keys) return known;
     await this.idle();
     const arrived = await findInCurrent();
     if (arrived !== undefined) return arrived;
@@ -116,7 +116,7 @@ export class JwksCache extends BackgroundTask {
 
   async #renew(): Promise<void> {
     const { keys, label } = this.#provider;
-    if ('find' in keys) return;
+    if ('finderFor' in keys) return;
     const { clock, fetch, log } = this.#context;
     const deadline = new AbortController();
     const stopTimer = clock.after(fetchMsMax, () => deadline.abort());

@@ -5,11 +5,14 @@ import { createLocalJWKSet } from 'jose/jwks/local';
 import { isLoopbackHost, limits } from '../config/config.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 
+/** Finds the key that the header of a token names. */
+type KeyFinder = ReturnType<typeof createLocalJWKSet>;
+
 export interface ParsedJwks {
   /** Equal for two sets with the same keys. */
   readonly text: string;
-  /** Finds the key that the header of a token names. */
-  readonly find: ReturnType<typeof createLocalJWKSet>;
+  /** With an issuer, the finder passes over the keys that name another one. */
+  readonly finderFor: (issuer: string | undefined) => KeyFinder;
 }
 
 /** The address of the set, or the issuer whose OpenID configuration has that address. */
@@ -37,7 +40,20 @@ export function parseJwks(value: unknown): ParsedJwks {
   if (keys.length === 0)
     throw new Error(`the set has no public key for signatures: RSA from ${rsaBitsMin} bits, EC or Ed25519`);
   const texts = [...new Set(keys.map((key) => JSON.stringify(key)))].sort();
-  return { text: texts.join(), find: createLocalJWKSet({ keys: texts.map((text) => JSON.parse(text)) }) };
+  const finders = new Map<string | undefined, KeyFinder>();
+  const finderFor = (issuer: string | undefined) => {
+    const own = () => texts.map((text) => JSON.parse(text)).filter((key) => isKeyOfIssuer(key, issuer));
+    const finder = finders.get(issuer) ?? createLocalJWKSet({ keys: own() });
+    finders.set(issuer, finder);
+    return finder;
+  };
+  return { text: texts.join(), finderFor };
+}
+
+/** Entra's set for all tenants says whose tokens each key signs: those of one tenant, or with `{tenantid}` those of any. */
+function isKeyOfIssuer(key: { readonly issuer?: unknown }, issuer: string | undefined): boolean {
+  if (issuer === undefined || typeof key.issuer !== 'string') return true;
+  return key.issuer.replace(/\{tenantid\}/i, () => issuer.split('/')[3] ?? '') === issuer;
 }
 
 /** The key with only the fields that a check needs, so that no other field can make its import fail. */
@@ -50,7 +66,8 @@ function publicSigningKey(key: unknown): object | undefined {
     const isStrong =
       (read.asymmetricKeyDetails?.modulusLength ?? 0) >= rsaBitsMin || curves.includes(material.crv ?? '');
     // Ed25519 has two names, and a key may have the other one than its tokens.
-    return isStrong ? { ...material, kid: key.kid, alg: material.kty === 'OKP' ? undefined : key.alg } : undefined;
+    const alg = material.kty === 'OKP' ? undefined : key.alg;
+    return isStrong ? { ...material, kid: key.kid, alg, issuer: key.issuer } : undefined;
   } catch {
     // Node cannot read a shared secret or a damaged key as a public key.
     return undefined;

@@ -6,11 +6,12 @@
 import type { JWSHeaderParameters } from 'jose';
 import { decodeProtectedHeader } from 'jose/decode/protected_header';
 import { decodeJwt } from 'jose/jwt/decode';
-import { limits } from '../config/config.ts';
+import { type AdjustableLimits, limits } from '../config/config.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import { failure, type TercetError } from '../errors/errors.ts';
 import type { Principal } from '../services/node-services.ts';
 import type { IdentityProvider, JwtClaimPointer } from './identity-providers.ts';
+import { meetsClaimCondition } from './required-claims.ts';
 import { isGrantableRole } from './user-documents.ts';
 
 /** With a shared secret, everybody who can check a token could make one. */
@@ -23,6 +24,8 @@ export const allowedJwtAlgorithms = [
 const toleranceMs = 60_000;
 const claimTextLengthMax = 120;
 
+export type TokenLimits = Pick<AdjustableLimits, 'tokenBytesMax' | 'tokenLifeMsMax' | 'tokenRolesBytesMax'>;
+
 export interface JwtIdentity {
   readonly principal: Principal & { readonly name: string; readonly untilMs: number };
   /** The time before which the token cannot exist. */
@@ -33,16 +36,19 @@ export function invalidTokenError(reason: string): TercetError {
   return failure('unauthorized', `The token is not valid: ${reason}.`, { subcode: 'invalid_token' });
 }
 
-/** For a claim that names no person. Anybody can send one of any length. */
+/** For the answer to the token's sender. Anybody can send a claim of any length. */
 export function formatJwtClaim(value: unknown): string {
   const text = JSON.stringify(value) ?? 'missing';
   return text.length > claimTextLengthMax ? `${text.slice(0, claimTextLengthMax).toWellFormed()}…` : text;
 }
 
 /** @throws TercetError `unauthorized` */
-export function decodeUnverifiedJwt(token: string): { header: JWSHeaderParameters; claims: JsonObject } {
-  if (token.length > limits.tokenBytesMax)
-    throw invalidTokenError(`it has more than ${limits.tokenBytesMax} bytes (tokenBytesMax)`);
+export function decodeUnverifiedJwt(
+  token: string,
+  { tokenBytesMax }: TokenLimits,
+): { header: JWSHeaderParameters; claims: JsonObject } {
+  if (token.length > tokenBytesMax)
+    throw invalidTokenError(`it has ${token.length} bytes, more than ${tokenBytesMax} (raise tokenBytesMax)`);
   const parts = partsOf(token);
   if (!allowedJwtAlgorithms.includes(parts.header.alg ?? ''))
     throw invalidTokenError(`its "alg" must be one of ${allowedJwtAlgorithms.join(', ')}`);
@@ -59,18 +65,23 @@ function partsOf(token: string) {
 }
 
 /** @throws TercetError `unauthorized` */
-export function identityFromJwtClaims(claims: JsonObject, provider: IdentityProvider): JwtIdentity {
+export function identityFromJwtClaims(
+  claims: JsonObject,
+  provider: IdentityProvider,
+  tokenLimits: TokenLimits,
+): JwtIdentity {
   const party = ['aud', 'azp', 'client_id'].find((name) => claims[name] !== undefined) ?? 'aud';
   if (![claims[party]].flat().some((each) => provider.audience.includes(each as string)))
     throw invalidTokenError(
       `its "${party}" is ${formatJwtClaim(claims[party])}, and names no audience of the provider ${provider.label}`,
     );
+  checkRequiredClaims(claims, provider);
   const timeMs = (name: string, fallback?: number): number => {
     const seconds = claims[name] ?? fallback;
     if (typeof seconds !== 'number') throw invalidTokenError(`its "${name}" must be a time in seconds`);
     return seconds * 1_000;
   };
-  const [name, roles] = [nameOf(claims, provider), rolesOf(claims, provider)];
+  const [name, roles] = [nameOf(claims, provider), rolesOf(claims, provider, tokenLimits)];
   return {
     principal: createJwtPrincipal(name, roles, timeMs('exp')),
     fromMs: Math.max(timeMs('nbf', 0), timeMs('iat', 0)),
@@ -89,13 +100,14 @@ export function checkJwtLifetime(
   { fromMs, principal: { untilMs } }: JwtIdentity,
   nowMs: number,
   provider: { readonly clockAheadMs: number },
+  { tokenLifeMsMax }: TokenLimits,
 ): void {
   if (fromMs > nowMs + toleranceMs)
     throw failure('service_unavailable', 'By the clock of this node, the token\'s "nbf" or "iat" is in the future.');
   const faultAt = (atMs: number): string | undefined => {
     if (atMs >= untilMs + toleranceMs) return 'its "exp" has passed';
-    return untilMs > atMs + limits.tokenLifeMsMax + toleranceMs
-      ? 'its "exp" is more than a day ahead (tokenLifeMsMax)'
+    return untilMs > atMs + tokenLifeMsMax + toleranceMs
+      ? `its "exp" is more than ${tokenLifeMsMax} ms ahead (raise tokenLifeMsMax)`
       : undefined;
   };
   const fault = faultAt(nowMs);
@@ -108,6 +120,16 @@ export function checkJwtLifetime(
     'service_unavailable',
     `The clocks of this node and the provider differ by ${seconds} s: set them (NTP).`,
   );
+}
+
+function checkRequiredClaims(claims: JsonObject, { label, requiredClaims }: IdentityProvider): void {
+  for (const required of requiredClaims) {
+    const value = valueAt(claims, required);
+    if (!meetsClaimCondition(required.pointer, value, required))
+      throw invalidTokenError(
+        `its ${required.pointer} is ${formatJwtClaim(value)}, which "claims" of the provider ${label} does not allow`,
+      );
+  }
 }
 
 function nameOf(claims: JsonObject, { hasPlainNames, label, name: claim }: IdentityProvider): string {
@@ -124,15 +146,20 @@ function nameOf(claims: JsonObject, { hasPlainNames, label, name: claim }: Ident
   return name;
 }
 
-function rolesOf(claims: JsonObject, { roles: claim }: IdentityProvider): readonly string[] {
+function rolesOf(
+  claims: JsonObject,
+  { roles: claim }: IdentityProvider,
+  { tokenRolesBytesMax }: TokenLimits,
+): readonly string[] {
   if (claim === undefined) return [];
   const given = [valueAt(claims, claim) ?? []].flat();
   if (!given.every((role) => typeof role === 'string'))
     throw invalidTokenError(`its ${claim.pointer} must be a text or a list of texts`);
   const roles = given.filter(isGrantableRole);
-  if (Buffer.byteLength(JSON.stringify(roles)) > limits.tokenRolesBytesMax)
+  const bytes = Buffer.byteLength(JSON.stringify(roles));
+  if (bytes > tokenRolesBytesMax)
     throw invalidTokenError(
-      `its ${claim.pointer} has more than ${limits.tokenRolesBytesMax} bytes (tokenRolesBytesMax)`,
+      `its ${claim.pointer} has ${bytes} bytes, more than ${tokenRolesBytesMax} (raise tokenRolesBytesMax)`,
     );
   return roles;
 }

@@ -26,8 +26,10 @@ import {
   identityFromJwtClaims,
   invalidTokenError,
   type JwtIdentity,
+  type TokenLimits,
 } from './jwt-claims.ts';
 
+/** With the default limit on roles. A higher limit lowers the number, so that the memory stays bounded. */
 const rememberedMax = 20_000;
 
 interface VerifiedToken extends JwtIdentity {
@@ -38,9 +40,11 @@ interface VerifiedToken extends JwtIdentity {
 export class JwtVerifier {
   readonly hasPlainNames: boolean;
   readonly #clock: Clock;
+  readonly #limits: TokenLimits;
+  readonly #keyCaches: readonly JwksCache[];
   readonly #byIssuer: ReadonlyMap<unknown, { readonly provider: IdentityProvider; readonly keys: JwksCache }>;
   /** By the token's digest. */
-  readonly #verified = new BoundedMap<string, VerifiedToken>(rememberedMax);
+  readonly #verified: BoundedMap<string, VerifiedToken>;
   /** An app sends many requests at once with its new token. */
   readonly #verifying = new Map<string, Promise<Principal>>();
   /** A signature takes a thread of the pool that the store needs too. */
@@ -51,24 +55,28 @@ export class JwtVerifier {
     limit: 'tokensWaitingMax',
   });
 
-  constructor(providers: readonly IdentityProvider[], context: JwksCacheContext) {
+  constructor(providers: readonly IdentityProvider[], tokenLimits: TokenLimits, context: JwksCacheContext) {
     this.hasPlainNames = providers.some(({ hasPlainNames }) => hasPlainNames);
     this.#clock = context.clock;
-    this.#byIssuer = new Map(
-      providers.map((provider) => [provider.issuer, { provider, keys: new JwksCache(provider, context) }]),
+    this.#limits = tokenLimits;
+    const entries = providers.map((provider) => ({ provider, keys: new JwksCache(provider, context) }));
+    this.#keyCaches = entries.map(({ keys }) => keys);
+    this.#byIssuer = new Map(entries.flatMap((entry) => entry.provider.issuers.map((issuer) => [issuer, entry])));
+    this.#verified = new BoundedMap(
+      rememberedMax * Math.min(1, limits.tokenRolesBytesMax / tokenLimits.tokenRolesBytesMax),
     );
   }
 
   start(): void {
-    for (const { keys } of this.#byIssuer.values()) keys.start();
+    for (const keys of this.#keyCaches) keys.start();
   }
 
   async close(): Promise<void> {
-    for (const { keys } of this.#byIssuer.values()) await keys.close();
+    for (const keys of this.#keyCaches) await keys.close();
   }
 
   states(): readonly IdentityProviderState[] {
-    return [...this.#byIssuer.values()].map(({ keys }) => keys.state());
+    return this.#keyCaches.map((keys) => keys.state());
   }
 
   /**
@@ -79,7 +87,7 @@ export class JwtVerifier {
     const digest = hash('sha256', token, 'base64');
     const known = this.#verified.get(digest);
     if (known !== undefined && known.set === known.keys.current) {
-      checkJwtLifetime(known, this.#clock.now(), known.keys);
+      checkJwtLifetime(known, this.#clock.now(), known.keys, this.#limits);
       return known.principal;
     }
     const verifying =
@@ -90,20 +98,21 @@ export class JwtVerifier {
 
   /** The claims come first, so that a token that is wrong anyway costs no signature and no fetch. */
   async #verify(token: string, digest: string, address: string): Promise<Principal> {
-    const { claims, header } = decodeUnverifiedJwt(token);
+    const { claims, header } = decodeUnverifiedJwt(token, this.#limits);
     const issuer = this.#byIssuer.get(claims.iss);
     if (issuer === undefined)
       throw invalidTokenError(`its "iss" is ${formatJwtClaim(claims.iss)}, the issuer of no provider of this node`);
     const { keys, provider } = issuer;
-    const identity = identityFromJwtClaims(claims, provider);
-    checkJwtLifetime(identity, this.#clock.now(), keys);
-    const hasKey = ({ find }: ParsedJwks) => find(header).then(() => true, falseIfNoKey);
+    const identity = identityFromJwtClaims(claims, provider, this.#limits);
+    checkJwtLifetime(identity, this.#clock.now(), keys, this.#limits);
+    const finderIn = (set: ParsedJwks) => set.finderFor(provider.hasIssuerList ? (claims.iss as string) : undefined);
+    const hasKey = (set: ParsedJwks) => finderIn(set)(header).then(() => true, falseIfNoKey);
     const named = await keys.findSetWithKey(header.kid, hasKey);
     if (named === undefined)
       throw invalidTokenError(`its "kid" and "alg" fit no key of the provider ${provider.label}`);
-    const hasSigned = ({ find }: ParsedJwks) =>
+    const hasSigned = (set: ParsedJwks) =>
       this.#authWork.run({ kind: 'stranger', who: address }, () =>
-        compactVerify(token, find, { algorithms: allowedJwtAlgorithms }).then(() => true, falseIfInvalid),
+        compactVerify(token, finderIn(set), { algorithms: allowedJwtAlgorithms }).then(() => true, falseIfInvalid),
       );
     // A provider may change a key and keep its `kid`. Then only the token itself tells which key is sought.
     const set = (await hasSigned(named))

@@ -38,7 +38,7 @@ export const limits = {
   /** For one address or user. An address may be that of a proxy, with a whole class behind it. */
   passwordsWaitingMax: 200,
   /** A token of an identity provider, the time until its end, and the name and the roles (as JSON) that it gives. */
-  tokenBytesMax: 8_192,
+  tokenBytesMax: 16_384,
   tokenLifeMsMax: 86_400_000,
   /** A longer name would not fit into the name of a private database. */
   tokenNameBytesMax: 115,
@@ -148,6 +148,9 @@ export const adjustableLimitNames = [
   'headerBytesMax',
   'headerTimeMsMax',
   'requestTimeMsMax',
+  'tokenBytesMax',
+  'tokenLifeMsMax',
+  'tokenRolesBytesMax',
 ] as const satisfies readonly (keyof typeof limits)[];
 
 /** Reads and writes wait this long for a leader. An election takes a second or two, even if it needs a second vote. */
@@ -155,6 +158,12 @@ export const leaderWaitTimeoutMs = 5_000;
 
 /** Deeper JSON would overflow the stack of the functions that walk through it, whatever an operator allows. */
 export const jsonDepthHardMax = 1_000;
+
+/** A node that forwards a request names the roles to its peer, in a header or in a field whose length has 16 bits. */
+const tokenRolesBytesHardMax = 16_384;
+
+/** The target and the other headers of a request with the largest token. */
+const headerBytesBesideToken = 8_192;
 
 export type AdjustableLimits = { readonly [Name in (typeof adjustableLimitNames)[number]]: number };
 
@@ -172,8 +181,8 @@ export type ReplicationTopology = 'all' | 'ring' | `star:${string}`;
 
 /** An identity provider whose tokens (JWT) sign people in. */
 export interface ProviderOptions {
-  /** Equals the `iss` of its tokens. */
-  readonly issuer: string;
+  /** Equals the `iss` of its tokens. The issuers of a list share `keys`, which must be given, and their equal subjects are one person. */
+  readonly issuer: string | readonly string[];
   /** A token must have one of these in `aud`. A token without `aud` is judged by `azp` or `client_id`. */
   readonly audience: string | readonly string[];
   /** The URL of its JSON Web Key Set, or the set. Default: `jwks_uri` of the issuer's `/.well-known/openid-configuration`. */
@@ -184,7 +193,15 @@ export interface ProviderOptions {
   readonly name?: string;
   /** Names do not begin with the label, so they are those of the users with passwords. It closes the sign-up. Default false. */
   readonly plain_names?: boolean;
+  /**
+   * By JSON Pointer, the values of which a claim must have one, or with `not` none. `null` stands for an absent claim. A claim that is a
+   * list has the values of its items, as have `scope` and `scp`. Without an entry for `/sts`, its value `pending` is refused.
+   * @example { '/hd': ['acme.example'], '/firebase/sign_in_provider': { not: ['anonymous'] } }
+   */
+  readonly claims?: Readonly<Record<string, ClaimValues | { readonly not: ClaimValues }>>;
 }
+
+type ClaimValues = readonly (string | number | boolean | null)[];
 
 /** The options of `openNode`. All but the data directory have a default. */
 export interface NodeOptions extends PerUserDatabaseOptions {
@@ -675,5 +692,20 @@ function resolveLimits(overrides: Partial<AdjustableLimits>): AdjustableLimits {
     resolved[name] = value;
   }
   const { jsonDepthMax = limits.jsonDepthMax } = resolved;
-  return { ...resolved, jsonDepthMax: Math.min(jsonDepthMax, jsonDepthHardMax) } as AdjustableLimits;
+  const all = { ...resolved, jsonDepthMax: Math.min(jsonDepthMax, jsonDepthHardMax) } as AdjustableLimits;
+  checkTokenLimits(all);
+  return all;
+}
+
+/** A token that passes a raised limit must also pass the other places where it travels. */
+function checkTokenLimits({ headerBytesMax, tokenBytesMax, tokenRolesBytesMax }: AdjustableLimits): void {
+  const headerBytes = tokenBytesMax + headerBytesBesideToken;
+  if (tokenBytesMax > limits.tokenBytesMax && headerBytesMax < headerBytes)
+    throw new OptionsError(
+      `A token travels in a header: with this tokenBytesMax, raise the limit headerBytesMax to ${headerBytes}.`,
+    );
+  if (tokenRolesBytesMax > tokenRolesBytesHardMax)
+    throw new OptionsError(
+      `The limit tokenRolesBytesMax can be ${tokenRolesBytesHardMax} at most: let the provider put fewer roles into a token.`,
+    );
 }

@@ -45,14 +45,14 @@ interface AccessContext {
 
 /** Undefined on a node without identity providers. @throws OptionsError */
 export function createJwtVerifier(
-  { admins, providers, signUpByOption }: NodeSettings,
+  { admins, limits, providers, signUpByOption }: NodeSettings,
   { clock, log }: Omit<JwksCacheContext, 'fetch'>,
   tlsOptions: TlsConnectOptionsSource,
 ): JwtVerifier | undefined {
   const checked = parseIdentityProviders(providers, { hasAdmin: admins.size > 0, hasSignUp: signUpByOption === true });
   return checked.length === 0
     ? undefined
-    : new JwtVerifier(checked, { clock, log, fetch: createFetchWithCustomCa(tlsOptions) });
+    : new JwtVerifier(checked, limits, { clock, log, fetch: createFetchWithCustomCa(tlsOptions) });
 }
 
 export function createNodeAccessControl(

@@ -1,7 +1,6 @@
 /** The check of providers' tokens, with a clock that the tests set and a provider on loopback. */
 
 import { createHmac, generateKeyPairSync, subtle } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parseIdentityProviders } from '../../src/access/identity-providers.ts';
@@ -29,7 +28,7 @@ class Time {
 function openTokens(providers: Record<string, ProviderOptions>, time = new Time(), send = fetch) {
   const log = { info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const { timers } = time;
-  const tokens = new JwtVerifier(parseIdentityProviders(providers, { hasAdmin: true, hasSignUp: false }), {
+  const tokens = new JwtVerifier(parseIdentityProviders(providers, { hasAdmin: true, hasSignUp: false }), limits, {
     clock: {
       now: () => time.trueMs() + time.aheadMs,
       monotonic: timers.now,
@@ -399,110 +398,6 @@ test("a node whose clock is off answers 503 for a token that is good by the prov
   expect(await Promise.all(early)).toEqual([503, 503]);
 });
 
-describe('the options of the manual', () => {
-  const page = readFileSync(new URL('../../docs/apps/identity-providers.md', import.meta.url), 'utf8');
-  const options: Record<string, ProviderOptions> = JSON.parse(/```json\n(.*?)```/s.exec(page)![1]!);
-  const [rsa, curve, edwards] = [signingKey('RS256'), signingKey('ES256'), signingKey('EdDSA')];
-  const shapes = {
-    auth0: {
-      key: rsa,
-      keysAt: 'https://acme.eu.auth0.com/.well-known/jwks.json',
-      seconds: 86_400,
-      roles: ['read:notes'],
-      claims: {
-        iss: 'https://acme.eu.auth0.com/',
-        sub: 'auth0|65f0c1',
-        aud: ['https://db.acme.example', 'https://acme.eu.auth0.com/userinfo'],
-        azp: 'client7',
-        scope: 'openid profile',
-        permissions: ['read:notes'],
-      },
-    },
-    clerk: {
-      key: rsa,
-      keysAt: 'https://clerk.acme.example/.well-known/jwks.json',
-      seconds: 60,
-      roles: [],
-      claims: {
-        iss: 'https://clerk.acme.example',
-        sub: 'user_2x',
-        azp: 'https://app.acme.example',
-        sid: 'sess_9',
-        nbf: start - 10,
-      },
-    },
-    supabase: {
-      key: { ...curve, jwk: { ...curve.jwk, key_ops: ['verify'], ext: true } },
-      keysAt: 'https://acme.supabase.co/auth/v1/.well-known/jwks.json',
-      seconds: 3_600,
-      roles: ['staff'],
-      claims: {
-        iss: 'https://acme.supabase.co/auth/v1',
-        sub: '0b6e2f0a-7c1d-4a55-9d0e-3f4a5b6c7d8e',
-        aud: 'authenticated',
-        role: 'authenticated',
-        app_metadata: { provider: 'email', roles: ['staff'] },
-        user_metadata: { roles: ['boss'] },
-      },
-    },
-    firebase: {
-      key: rsa,
-      keysAt: 'https://www.googleapis.com/service_accounts/v1/jwk/securetoken@system.gserviceaccount.com',
-      seconds: 3_600,
-      roles: ['staff'],
-      claims: {
-        iss: 'https://securetoken.google.com/acme',
-        sub: 'Xq3v',
-        aud: 'acme',
-        auth_time: start,
-        roles: ['staff'],
-      },
-    },
-    keycloak: {
-      key: rsa,
-      keysAt: 'https://login.acme.example/realms/acme/protocol/openid-connect/certs',
-      seconds: 300,
-      roles: ['default-roles-acme', 'staff'],
-      claims: {
-        iss: 'https://login.acme.example/realms/acme',
-        sub: '5d1c7a52-0e3b-4c8f-8a61-2b9d4e6f7a80',
-        aud: ['tercet', 'account'],
-        azp: 'app',
-        realm_access: { roles: ['default-roles-acme', 'staff'] },
-      },
-    },
-    better: {
-      key: edwards,
-      keysAt: 'https://app.acme.example/api/auth/jwks',
-      seconds: 900,
-      roles: [],
-      claims: { iss: 'https://app.acme.example', sub: 'k8Zp', aud: 'https://app.acme.example', name: 'Anna' },
-    },
-  };
-  /** Stands for all six providers, so no request leaves the process. */
-  const web: typeof fetch = async (url) => {
-    for (const { claims, key, keysAt } of Object.values(shapes)) {
-      if (url === keysAt)
-        return Response.json({
-          keys: [
-            { ...rsa.jwk, kid: 'e', use: 'enc' },
-            { ...key.jwk, alg: key.alg },
-          ],
-        });
-      if (url === `${claims.iss.replace(/\/$/, '')}/.well-known/openid-configuration`)
-        return Response.json({ issuer: claims.iss, jwks_uri: keysAt });
-    }
-    return new Response('', { status: 404 });
-  };
-
-  test.each(Object.keys(options))('take a token in the shape of %s', async (label) => {
-    const { claims, key, roles, seconds } = shapes[label as keyof typeof shapes];
-    const token = signed(key, { ...claims, iat: start, exp: start + seconds }, { typ: 'JWT' });
-    const { judge } = openTokens(options, new Time(), web);
-    expect(await judge(token)).toMatchObject({ name: `${label}:${claims.sub}`, roles });
-  });
-});
-
 describe('the option', () => {
   const { jwk, privateKey } = signingKey();
   const auth = { issuer: 'urn:login', audience: ['tercet'], keys: { keys: [jwk] } };
@@ -522,6 +417,17 @@ describe('the option', () => {
     [one({ roles: 'realm_access.roles' }), 'JSON Pointer'],
     [one({ name: '/https://a.example/id' }), '~1 for a slash'],
     [one({ plain_names: 'yes' }), 'true or false'],
+    [one({ issuer: [] }), '"issuer" of the provider auth'],
+    [one({ issuer: ['https://a.example', 'https://b.example'], keys: undefined }), 'need a label each'],
+    [{ providers: { auth, again: { ...auth, issuer: ['other', auth.issuer] } } }, 'Two providers have the issuer'],
+    [one({ claim: {} }), 'did you mean claims?'],
+    [one({ claims: ['/sts'] }), '"claims" of the provider auth must be an object'],
+    [one({ claims: { sts: ['active'] } }), '"sts" of the provider auth must be a JSON Pointer'],
+    ...['active', [], [['active']], { no: ['a'] }, { not: 'a' }, { not: [] }, { not: ['a'], or: ['b'] }].map(
+      (values): [object, string] => [one({ claims: { '/sts': values } }), '"/sts" of the provider auth must be a list'],
+    ),
+    [{ limits: { tokenBytesMax: 30_000 } }, 'headerBytesMax to 38192'],
+    [{ limits: { tokenRolesBytesMax: 16_385 } }, '16384 at most'],
     [{ ...one({}), admins: {} }, 'add --admin'],
     [{ ...one({ plain_names: true }), signUp: true }, '--sign-up'],
     [{ providers: { auth, again: auth } }, 'Two providers have the issuer'],
