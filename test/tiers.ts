@@ -130,6 +130,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'src/document/merge/field-rules.',
     'test/apps/series-law.',
   ],
+  TERCET_PROVIDER_LIBRARIES: ['yes', 'test/end-to-end/provider-libraries.'],
   TERCET_ROUNDS: [
     '10',
     'test/end-to-end/leaderless-failures.',
