@@ -87,6 +87,11 @@ groups:
         for: 15m
         annotations:
           summary: "{{ $value }} replications keep failing: see tercet status and /_scheduler/docs"
+      - alert: TercetReplicationLacksDocuments
+        expr: sum without (instance) (tercet_replication_missing_documents) > 0
+        for: 15m
+        annotations:
+          summary: "Replications could not copy {{ $value }} documents: see /_scheduler/docs"
       - alert: TercetDiskNearlyFull
         expr: tercet_disk_free_bytes / tercet_disk_size_bytes < 0.1
         for: 5m

@@ -43,7 +43,7 @@ export function Headline() {
         <strong>{what}</strong> {effect}{' '}
         <span>
           <WithCommands text={action} /> {failure.value && <WaysOut />}
-          {cause === 'replications' && <FailingReplications />}
+          {(cause === 'replications' || cause === 'missingDocuments') && <FailingReplications />}
         </span>
       </p>
     </div>
@@ -60,7 +60,7 @@ function FailingReplications() {
   return (
     <>
       {nodes
-        .filter(({ health }) => health?.failing_replications)
+        .filter(({ health }) => health?.failing_replications || health?.missing_documents)
         .map(({ name, url }) => (
           <a key={name} href={`${name === asked ? '' : `${url}/_console/`}#/replications`}>
             {words().replicationsOf(name)}

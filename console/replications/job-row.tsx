@@ -14,12 +14,15 @@ const tones = {
   completed: 'good',
   running: '',
   initializing: '',
+  incomplete: 'warn',
   pending: 'warn',
   paused: 'warn',
   crashing: 'bad',
   failed: 'bad',
 };
 type State = keyof typeof tones;
+
+type SkippedDocuments = readonly { readonly id: string; readonly reason: string }[];
 
 /** A row of `/_scheduler/docs` or `/_scheduler/jobs`. */
 export interface Job {
@@ -36,7 +39,8 @@ export interface Job {
     readonly changes_pending?: number | null;
     readonly docs_written?: number;
     readonly doc_write_failures?: number;
-    readonly refused_docs?: readonly { readonly id: string; readonly reason: string }[];
+    readonly refused_docs?: SkippedDocuments;
+    readonly missing?: { readonly count: number; readonly documents: SkippedDocuments };
   } | null;
 }
 
@@ -46,10 +50,12 @@ interface JobProps {
 }
 
 function stateOf({ state, info, pid }: Job): State {
+  if (state === 'completed' && info?.missing) return 'incomplete';
   if (state !== undefined && state !== 'running') return state;
   if (info?.error !== undefined) return 'crashing';
   if (pid === null) return 'pending';
-  return info?.changes_pending === 0 ? 'current' : 'running';
+  if (info?.changes_pending !== 0) return 'running';
+  return info.missing ? 'incomplete' : 'current';
 }
 
 export function JobRow({
@@ -68,18 +74,7 @@ export function JobRow({
           <Owner key={owner} name={owner} />
         ))}
         {info?.error && <p class="error">{info.error}</p>}
-        {Boolean(info?.doc_write_failures) && (
-          <details>
-            <summary class="error">
-              {words().refused}: {shownCount(info?.doc_write_failures)}
-            </summary>
-            {info?.refused_docs?.map((refused) => (
-              <p key={refused}>
-                <code>{refused.id}</code> {refused.reason}
-              </p>
-            ))}
-          </details>
-        )}
+        <Skipped job={job} />
       </th>
       <td>
         <span class={`badge ${tones[state]}`}>{words().states[state]}</span>
@@ -89,6 +84,26 @@ export function JobRow({
       <td class="number wide-only">{shownCount(info?.docs_written)}</td>
       <td>{peer === undefined && <JobActions job={job} onChange={onChange} />}</td>
     </tr>
+  );
+}
+
+/** A replication knows which documents are missing now. A link between nodes only counts those that it has skipped. */
+function Skipped({ job: { info, peer } }: Pick<JobProps, 'job'>) {
+  const isLink = peer !== undefined;
+  const count = isLink ? info?.doc_write_failures : info?.missing?.count;
+  if (!count) return null;
+  return (
+    <details>
+      <summary class="error">
+        {isLink ? words().refused : words().missing}: {shownCount(count)}
+      </summary>
+      {(isLink ? info?.refused_docs : info?.missing?.documents)?.map(({ id, reason }, at) => (
+        <p key={at}>
+          <code>{id}</code> {reason}
+        </p>
+      ))}
+      {!isLink && <p class="quiet">{words().aboutMissing}</p>}
+    </details>
   );
 }
 

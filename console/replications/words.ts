@@ -20,6 +20,7 @@ export const words = dictionary({
     actions: 'Actions',
     states: {
       current: 'up to date',
+      incomplete: 'documents missing',
       running: 'copying',
       pending: 'waits for its turn',
       initializing: 'starting',
@@ -29,6 +30,8 @@ export const words = dictionary({
       paused: 'paused',
     },
     refused: 'Refused documents',
+    missing: 'Missing documents',
+    aboutMissing: 'They are tried again from time to time, and at once when the replication starts again.',
     pause: 'Pause',
     resume: 'Resume',
     again: 'Run again',
@@ -76,6 +79,7 @@ export const words = dictionary({
     actions: '작업',
     states: {
       current: '최신',
+      incomplete: '문서 누락',
       running: '복사 중',
       pending: '차례 대기',
       initializing: '시작 중',
@@ -85,6 +89,8 @@ export const words = dictionary({
       paused: '일시 정지됨',
     },
     refused: '거절된 문서',
+    missing: '누락된 문서',
+    aboutMissing: '주기적으로 다시 시도하며, 복제를 다시 시작하면 곧바로 시도합니다.',
     pause: '일시 정지',
     resume: '재개',
     again: '다시 실행',

@@ -4,6 +4,7 @@ import type { ReplicationJobCoreOptions } from '../../src/replicator/core/replic
 
 export const replicatorOptions: ReplicationJobCoreOptions = {
   continuous: true,
+  onlyMissing: false,
   batchRows: 2,
   batchesInFlightMax: 6,
   atWorkMax: { comparing: 1, fetching: 2, writing: 2 },
@@ -11,6 +12,7 @@ export const replicatorOptions: ReplicationJobCoreOptions = {
   useCheckpoints: true,
   since: undefined,
   backOff: { firstMs: 100, maxMs: 800 },
+  retryBackOff: { firstMs: 100, maxMs: 800 },
   failuresMax: undefined,
   formatTime: String,
 };

@@ -121,7 +121,7 @@ export class SimulatedReplication {
             batch: effect.batch,
             documentsRead: answer.revisions.length,
             documentsWritten: 0,
-            documentWriteFailures: 0,
+            skipped: [],
           };
         });
       case 'write': {
@@ -132,10 +132,12 @@ export class SimulatedReplication {
             kind: 'written',
             batch: effect.batch,
             documentsWritten: revisions.length,
-            documentWriteFailures: 0,
+            skipped: [],
           };
         });
       }
+      case 'retry':
+        throw new Error('no end refuses a document here');
       case 'commit':
         return this.#ask(effect, target, { kind: 'commit' }, (answer) =>
           answer.kind === 'done' ? { kind: 'committed' } : undefined,
@@ -188,7 +190,8 @@ export class SimulatedReplication {
         lastSequence: String(through),
         pending,
         goalReached: false,
-        documentWriteFailures: 0,
+        ids: rows.map(({ id }) => id),
+        skipped: [],
       };
     });
   }

@@ -56,6 +56,7 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
       secret_fingerprints: node.secretFingerprints ?? [],
       hints: hints.reduce((sum, counts) => sum + counts.hints, 0),
       failing_replications: replications.states?.().crashing ?? 0,
+      missing_documents: replications.countMissing?.() ?? 0,
       ...switchesOf(services),
       ...countDatabases(services),
       placements: placementsOf(services),

@@ -3,8 +3,8 @@
  *
  * One document must never stop the replication of a whole database, because everybody who may write a document could
  * then stop it. A document that is refused for good is logged, counted and skipped. When reading or writing it merely
- * fails, that is tried a few times again before the document is skipped. The next edit of a skipped document replicates
- * it.
+ * fails, that is tried a few times again before the document is skipped. A `ReplicationJob` then records it as
+ * missing (core/missing-documents.ts).
  */
 
 import type { Clock } from '../runtime/ports.ts';
@@ -15,25 +15,25 @@ import type {
   RevisionsByDocumentId,
 } from './replication-endpoint.ts';
 
-const triesMax = 4;
+const triesMaxDefault = 4;
 
 export interface ReplicationDocumentRetryContext {
   readonly source: Pick<ReplicationEndpoint, 'fetchDocuments'>;
   readonly target: Pick<ReplicationEndpoint, 'writeDocuments'>;
   readonly clock: Clock;
   readonly pauses: { readonly firstMs: number; readonly maxMs: number };
+  readonly triesMax?: number;
   readonly onRefused: (refusal: RevisionSkippedByReplication) => void;
   readonly signal: AbortSignal;
 }
 
-/** Writes all documents that can be written. Returns how many were written and how many were skipped. */
+/** Writes all documents that can be written. Returns their number. */
 export async function writeDocumentsWithRetries(
   documents: readonly RevisionInTransit[],
   retryContext: ReplicationDocumentRetryContext,
-): Promise<{ readonly written: number; readonly refused: number }> {
-  const { target, onRefused, signal } = retryContext;
+): Promise<{ readonly written: number }> {
+  const { target, onRefused, signal, triesMax = triesMaxDefault } = retryContext;
   let written = 0;
-  let refused = 0;
   let waiting = documents;
   for (let tries = 1; waiting.length > 0; tries++) {
     const report = await target.writeDocuments(waiting, signal);
@@ -42,17 +42,15 @@ export async function writeDocumentsWithRetries(
     const skipped = isLast ? [...report.refused, ...report.failed] : report.refused;
     for (const refusal of skipped) onRefused(refusal);
     written += report.written;
-    refused += skipped.length;
     waiting = [];
     if (isLast || report.failed.length === 0) break;
     await pauseBeforeRetry(tries, retryContext);
     // The documents are read again: a missing content may have belonged to a revision that was replaced in the meantime.
     for await (const chunk of fetchDocumentsWithRetries(toRevisionsByDocument(report.failed), retryContext)) {
       waiting = [...waiting, ...chunk.documents];
-      refused += chunk.refused;
     }
   }
-  return { written, refused };
+  return { written };
 }
 
 /** Fetches all revisions that can be fetched, in chunks. Each chunk has the number of skipped revisions. */
@@ -60,7 +58,7 @@ export async function* fetchDocumentsWithRetries(
   wanted: RevisionsByDocumentId,
   retryContext: ReplicationDocumentRetryContext,
 ): AsyncIterable<{ readonly documents: readonly RevisionInTransit[]; readonly refused: number }> {
-  const { source, onRefused, signal } = retryContext;
+  const { source, onRefused, signal, triesMax = triesMaxDefault } = retryContext;
   let waiting = wanted;
   for (let tries = 1; waiting.size > 0; tries++) {
     const isLast = tries === triesMax;

@@ -17,6 +17,7 @@ import {
   type MergeSettings,
   malformedResponseError,
   missingReplicationFilterError,
+  narrowReplicationFilter,
   type ReplicationEndpoint,
   ReplicationEndpointError,
   type ReplicationFilterOptions,
@@ -229,7 +230,7 @@ function changesRequest(
   options: HttpReplicationEndpointOptions,
   request: SourceChangesRequest,
 ): { readonly path: string; readonly body: object | undefined } {
-  const { selection } = options;
+  const selection = narrowReplicationFilter(options.selection, request);
   const query = new URLSearchParams({
     feed: request.wait ? 'longpoll' : 'normal',
     style: selection.winningRevisionsOnly === true ? 'main_only' : 'all_docs',

@@ -2,6 +2,7 @@
 
 import type { MultiLeaderCopyProgress, ReplicationLinkMetrics } from '../replication/stream-progress.ts';
 import type { ReplicationStateCounts } from '../services/node-services.ts';
+import { countMissingDocuments, type MissingDocuments } from './core/missing-documents.ts';
 import { replicationAttemptStateOf } from './core/replicator-attempt.ts';
 import type { ReplicationJobCoreState } from './core/replicator-model.ts';
 import type { ReplicationEndpointSpec } from './replication-request.ts';
@@ -58,12 +59,29 @@ export function schedulerDocStateOf({ errorCount, job, retrier, state }: Schedul
   return failures > 0 || (errorCount > 0 && phase.kind !== 'running') ? 'crashing' : state;
 }
 
-/** The `info` of a job: its counters, or the reason of its crash. */
+/** The `info` of a job: its counters or the reason of its crash, and its missing documents. */
 export function schedulerJobInfoOf(job: ScheduledReplicationJob): object {
-  const isCrashing = schedulerDocStateOf(job) === 'crashing';
-  const fault = job.retrier.stalledBy ?? job.lastFault;
-  if (isCrashing && fault !== undefined) return { error: `${fault.error}: ${fault.reason}` };
-  return job.job === undefined ? {} : { ...counters(job.job.state), ...refusalsView(job) };
+  const missing = missingDocumentsView(missingDocumentsOfJob(job));
+  const fault = schedulerDocStateOf(job) === 'crashing' ? (job.retrier.stalledBy ?? job.lastFault) : undefined;
+  if (fault !== undefined) return { error: `${fault.error}: ${fault.reason}`, ...missing };
+  // The counters of a completed replication are in its document.
+  if (job.job === undefined || job.request.remainder !== undefined) return missing;
+  return { ...counters(job.job.state), ...refusalsView(job), ...missing };
+}
+
+function missingDocumentsOfJob({ job, missing }: ScheduledReplicationJob): MissingDocuments | undefined {
+  return job === undefined ? missing : job.state.missing;
+}
+
+/** The field `missing` of a response; left out when no document is missing. */
+export function missingDocumentsView(missing: MissingDocuments | undefined) {
+  return missing === undefined
+    ? {}
+    : { missing: { count: countMissingDocuments(missing), documents: missing.documents } };
+}
+
+export function countMissingDocumentsOfJobs(jobs: readonly ScheduledReplicationJob[]): number {
+  return jobs.reduce((sum, job) => sum + countMissingDocuments(missingDocumentsOfJob(job)), 0);
 }
 
 /** The last documents that `doc_write_failures` counts; left out when there are none. */
@@ -82,7 +100,7 @@ function counters(state: ReplicationJobCoreState): object {
     docs_written: statistics.documentsWritten,
     doc_write_failures: statistics.documentWriteFailures,
     changes_pending: run?.pending ?? null,
-    checkpointed_source_seq: run?.saved ?? null,
+    checkpointed_source_seq: run?.saved?.sequence ?? null,
     source_seq: run?.readThrough ?? null,
     through_seq: run?.finishedThrough ?? null,
   };
@@ -154,7 +172,8 @@ export function countReplicationStates(
   stranded: number,
 ): ReplicationStateCounts {
   const states = { pending: 0, running: 0, crashing: stranded };
-  for (const scheduled of jobs) states[schedulerDocStateOf(scheduled)] += 1;
+  // A replication that only tries its missing documents is `completed`.
+  for (const job of jobs) if (job.request.remainder === undefined) states[schedulerDocStateOf(job)] += 1;
   return states;
 }
 

@@ -31,6 +31,7 @@ import {
   isDesignFunctionError,
   type MergeSettings,
   missingReplicationFilterError,
+  narrowReplicationFilter,
   type ReplicationEndpoint,
   ReplicationEndpointError,
   type ReplicationFilterOptions,
@@ -130,10 +131,11 @@ export class LocalReplicationEndpoint implements ReplicationEndpoint {
     let lastSequence = request.since;
     let pending: number | undefined;
     const database = this.#database();
-    const filter = await localFilter(database, this.#options);
+    const selection = narrowReplicationFilter(this.#options.selection, request);
+    const filter = await localFilter(database, { ...this.#options, selection });
     const batches = database.changes({
       since: request.since,
-      style: this.#options.selection.winningRevisionsOnly === true ? 'main_only' : 'all_docs',
+      style: selection.winningRevisionsOnly === true ? 'main_only' : 'all_docs',
       limit: request.limit,
       live: request.wait,
       signal,

@@ -9,8 +9,10 @@ import type { ReplicationLinkMetrics } from '../replication/stream-progress.ts';
 import type { ActiveTask, Principal, ReplicatorService } from '../services/node-services.ts';
 import { probeReplicationEndpoints, replicationEndpointProbeMsMax } from './endpoint-probe.ts';
 import {
+  countMissingDocumentsOfJobs,
   countReplicationStates,
   type MultiLeaderStreamJobStatus,
+  missingDocumentsView,
   replicationEndpointDisplayName,
   sortLinksByBacklog,
   toActiveTaskRow,
@@ -154,6 +156,7 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
     },
     activeTasks: async () => [...(await rowsFromPeers('tasks')), ...tasksOf(allJobs())],
     states: () => countReplicationStates(scheduler.jobs(), documents.countStranded()),
+    countMissing: () => countMissingDocumentsOfJobs(scheduler.jobs()),
     links: () => sortLinksByBacklog(linkMetrics()),
     close: async () => {
       await documents.close();
@@ -217,14 +220,23 @@ async function cancel(
 
 function oneShotResponse(
   { selection }: ReplicationRequest,
-  { outcome, error, report }: ReplicationJobResult,
+  { outcome, error, missing, report }: ReplicationJobResult,
 ): ReplicateResponse {
   if (outcome.kind === 'completed') {
     const entry = report?.history[0];
-    const isQuiet = entry !== undefined && entry.start_last_seq === entry.end_last_seq;
+    const isQuiet = entry !== undefined && entry.start_last_seq === entry.end_last_seq && entry.missing_found === 0;
     // For named documents, CouchDB's clients look for the counts at the top.
     const counts = selection.documentIds && entry;
-    return { status: 200, body: { ok: true, ...(isQuiet ? { no_changes: true } : {}), ...counts, ...report } };
+    return {
+      status: 200,
+      body: {
+        ok: true,
+        ...(isQuiet ? { no_changes: true } : {}),
+        ...counts,
+        ...report,
+        ...missingDocumentsView(missing),
+      },
+    };
   }
   if (outcome.kind === 'stopped') throw failure('service_unavailable', 'The replication was cancelled.');
   switch (error) {

@@ -67,6 +67,8 @@ export interface SourceChangesRequest {
   readonly limit: number;
   /** Whether to answer only when there is a change, or with an empty page after a while. */
   readonly wait: boolean;
+  /** Only the changes of these documents are needed. The page may have others, too. */
+  readonly ids?: readonly string[] | undefined;
 }
 
 /** Selects the wanted changes of the source. At most one field is given. */
@@ -75,6 +77,15 @@ export interface ReplicationFilterOptions {
   readonly selector?: Readonly<Record<string, unknown>>;
   readonly filter?: { readonly name: string; readonly parameters: Readonly<Record<string, string>> };
   readonly winningRevisionsOnly?: boolean;
+}
+
+/** A feed takes one filter. So it can leave out the changes that a request does not need only if the replication has none. */
+export function narrowReplicationFilter(
+  selection: ReplicationFilterOptions,
+  { ids }: SourceChangesRequest,
+): ReplicationFilterOptions {
+  if (ids === undefined || selection.selector !== undefined || selection.filter !== undefined) return selection;
+  return { ...selection, documentIds: selection.documentIds?.filter((id) => ids.includes(id)) ?? ids };
 }
 
 /** A revision that one endpoint cannot read or the other does not accept, with a reason for people. */

@@ -3,8 +3,11 @@
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import { TimerGroup } from '../runtime/timer-group.ts';
 import type { ReplicationCheckpointIds } from './checkpoint-id.ts';
-import type { ReplicationCheckpoint } from './core/checkpoint.ts';
+import { compareChangeRows, copyChangeRowsAgain, fetchLackingRevisions } from './copy-revisions.ts';
+import { checkpointForTarget, type ReplicationCheckpoint } from './core/checkpoint.ts';
+import type { MissingDocuments } from './core/missing-documents.ts';
 import { buildReplicationReport, createReplicationJobCoreState, stepReplicationJob } from './core/replicator.ts';
+import { replicationAttemptStateOf } from './core/replicator-attempt.ts';
 import type {
   ReplicationEndReason,
   ReplicationJobCoreEvent,
@@ -14,14 +17,11 @@ import type {
   ReplicationJobEffectResult,
 } from './core/replicator-model.ts';
 import type { ReplicationEndpoints } from './create-endpoints.ts';
-import {
-  fetchDocumentsWithRetries,
-  type ReplicationDocumentRetryContext,
-  writeDocumentsWithRetries,
-} from './document-retries.ts';
+import { type ReplicationDocumentRetryContext, writeDocumentsWithRetries } from './document-retries.ts';
 import {
   type ClassifiedReplicationError,
   classifyReplicationError,
+  type ReplicationCheckpointStore,
   type ReplicationEndpoint,
   ReplicationEndpointError,
   type RevisionInTransit,
@@ -30,8 +30,6 @@ import {
 } from './replication-endpoint.ts';
 import { hasSequenceReached } from './sequences.ts';
 
-/** When a batch holds this many bytes of documents, some of them are written early. */
-const batchBytesMax = 8_000_000;
 /**
  * A one-shot replication ends at the end of its source. A source that gets changes faster than they are read has no end.
  * So the job ends after it has reached the newest sequence this many times, each time as it was when it set out. Once is
@@ -39,11 +37,16 @@ const batchBytesMax = 8_000_000;
  */
 const goalsMax = 3;
 /**
- * A continuous replication writes no checkpoint while its source is quiet. So it checks the target's checkpoint this
- * often: a target that was created again or restored lacks everything, and no change would show that. It checks
- * the source's filter function, too.
+ * A continuous replication writes no checkpoint while its source is quiet. So it checks both checkpoints this often:
+ * an end may have been created again or restored, and no change would show that. It checks the source's filter function, too.
  */
 const targetCheckMs = 30_000;
+
+/**
+ * Some servers forget checkpoints, or have others on each node behind one address. A one-shot replication with such an end
+ * would begin anew for ever. So it ends without a checkpoint after this many were lost in a row.
+ */
+const lostCheckpointsMax = 3;
 
 export interface ReplicationJobOptions {
   /** The id of the `_local` documents. It changes with the source's filter function. */
@@ -51,6 +54,8 @@ export interface ReplicationJobOptions {
   /** Called for every attempt, because the place where a database takes its writes may have changed. */
   readonly createEndpoints: () => ReplicationEndpoints;
   readonly replicator: ReplicationJobCoreOptions;
+  /** The record that an earlier job of this replication has left. */
+  readonly missing: MissingDocuments | undefined;
   readonly clock: Clock;
   readonly random: RandomSource;
   /** Called with errors that are mistakes of this program. The job then ends as failed. */
@@ -66,11 +71,12 @@ export interface ReplicationJobResult {
   readonly error: string | undefined;
   /** A summary of the session; undefined when it never read changes. */
   readonly report: ReplicationCheckpoint | undefined;
+  readonly missing: MissingDocuments | undefined;
 }
 
 interface BatchContent {
   readonly rows: readonly SourceChangeRow[];
-  missing: ReadonlyMap<string, readonly string[]>;
+  lacking: ReadonlyMap<string, readonly string[]>;
   documents: readonly RevisionInTransit[];
 }
 
@@ -91,10 +97,13 @@ export class ReplicationJob {
   /** For a one-shot job: the sequence up to which it must at least read. It stays the same in later attempts. */
   #goal: string | undefined;
   #goalsReached = 0;
+  #checkpointsLost = 0;
+  #cancelTick: (() => void) | undefined;
 
   constructor(options: ReplicationJobOptions) {
     this.#options = options;
-    this.#state = createReplicationJobCoreState(options.replicator, options.random.hex(16), options.clock.now());
+    const { clock, missing, random, replicator } = options;
+    this.#state = createReplicationJobCoreState(replicator, random.hex(16), clock.now(), missing);
     this.ended = new Promise((resolve) => {
       this.#resolveEnded = resolve;
     });
@@ -125,7 +134,8 @@ export class ReplicationJob {
         this.#abandon();
         return;
       case 'tick_after':
-        this.#timers.after(clock, effect.delayMs, () => this.#dispatch({ kind: 'tick', now: clock.now() }));
+        this.#cancelTick?.();
+        this.#cancelTick = clock.after(effect.delayMs, () => this.#dispatch({ kind: 'tick', now: clock.now() }));
         return;
       case 'end':
         this.#finish(effect.outcome);
@@ -181,6 +191,8 @@ export class ReplicationJob {
         return this.#fetch(effect.batch, signal);
       case 'write':
         return this.#write(effect.batch, signal);
+      case 'retry':
+        return this.#retry(effect, signal);
       case 'commit':
         return this.#openEndpoints.target.ensureFullCommit(signal).then(() => ({ kind: 'committed' }));
       case 'write_checkpoint':
@@ -217,12 +229,12 @@ export class ReplicationJob {
     this.#timers.after(this.#options.clock, targetCheckMs, async () => {
       if (attempt !== this.#state.attempt || this.#state.phase.kind !== 'running') return;
       try {
-        await this.#openEndpoints.checkpoints.target.verifyCheckpoint(this.#checkpointId, this.#abort.signal);
+        for (const store of this.#checkpointStores)
+          await store.verifyCheckpoint(this.#checkpointId, this.#abort.signal);
         await this.#verifyFilter(this.#abort.signal);
       } catch (error) {
         // Other faults will show when they hinder the work.
-        const isChanged = error instanceof ReplicationEndpointError && error.error === 'checkpoint_changed';
-        if (isChanged && !this.#isSaving) this.#fail(attempt, error);
+        if (isCheckpointChanged(error) && !this.#isSaving) this.#fail(attempt, error);
       }
       if (attempt === this.#state.attempt && this.#state.phase.kind === 'running') this.#checkTargetLater(attempt);
     });
@@ -256,7 +268,7 @@ export class ReplicationJob {
     signal.throwIfAborted();
     for (const refusal of page.refused) onRefused(refusal);
     if (page.rows.length > 0) {
-      this.#batches.set(effect.batch, { rows: page.rows, missing: new Map(), documents: [] });
+      this.#batches.set(effect.batch, { rows: page.rows, lacking: new Map(), documents: [] });
     }
     return {
       kind: 'changes_read',
@@ -265,7 +277,8 @@ export class ReplicationJob {
       lastSequence: page.lastSequence,
       pending: page.pending,
       goalReached,
-      documentWriteFailures: page.refused.length,
+      ids: page.rows.map(({ id }) => id),
+      skipped: page.refused,
     };
   }
 
@@ -280,64 +293,91 @@ export class ReplicationJob {
 
   async #compare(number: number, signal: AbortSignal): Promise<ReplicationJobEffectResult> {
     const batch = this.#batch(number);
-    const named = new Map<string, readonly string[]>();
-    for (const { id, revisions } of batch.rows) named.set(id, [...(named.get(id) ?? []), ...revisions]);
-    const { target, verifyMergeSettings } = this.#openEndpoints;
-    const [missing] = await Promise.all([target.missingRevisions(named, signal), verifyMergeSettings?.(signal)]);
-    signal.throwIfAborted();
-    batch.missing = missing;
-    const revisionsMissing = countRevisions(missing);
-    if (revisionsMissing === 0) this.#batches.delete(number);
-    return { kind: 'compared', batch: number, revisionsChecked: countRevisions(named), revisionsMissing };
+    const { lacking, ...counts } = await compareChangeRows(batch.rows, this.#openEndpoints, signal);
+    batch.lacking = lacking;
+    if (counts.revisionsMissing === 0) this.#batches.delete(number);
+    return { kind: 'compared', batch: number, ...counts };
   }
 
   async #fetch(number: number, signal: AbortSignal): Promise<ReplicationJobEffectResult> {
     const batch = this.#batch(number);
-    const found = { documentsRead: 0, documentsWritten: 0, documentWriteFailures: 0 };
-    let held: RevisionInTransit[] = [];
-    let bytes = 0;
-    for await (const chunk of fetchDocumentsWithRetries(batch.missing, this.#retryContext(signal))) {
-      found.documentsRead += chunk.documents.length + chunk.refused;
-      found.documentWriteFailures += chunk.refused;
-      held.push(...chunk.documents);
-      for (const document of chunk.documents) bytes += document.body.byteLength;
-      if (bytes < batchBytesMax) continue;
-      const { written, refused } = await writeDocumentsWithRetries(held, this.#retryContext(signal));
-      found.documentsWritten += written;
-      found.documentWriteFailures += refused;
-      held = [];
-      bytes = 0;
-    }
-    signal.throwIfAborted();
-    batch.documents = held;
-    batch.missing = new Map();
-    return { kind: 'fetched', batch: number, ...found };
+    const { context, skipped } = this.#collectSkipped(signal);
+    const { documents, ...counts } = await fetchLackingRevisions(batch.lacking, context);
+    batch.documents = documents;
+    batch.lacking = new Map();
+    return { kind: 'fetched', batch: number, ...counts, skipped };
   }
 
   async #write(number: number, signal: AbortSignal): Promise<ReplicationJobEffectResult> {
-    const { documents } = this.#batch(number);
-    const { written, refused } = await writeDocumentsWithRetries(documents, this.#retryContext(signal));
+    const { context, skipped } = this.#collectSkipped(signal);
+    const { written } = await writeDocumentsWithRetries(this.#batch(number).documents, context);
     signal.throwIfAborted();
     this.#batches.delete(number);
-    return { kind: 'written', batch: number, documentsWritten: written, documentWriteFailures: refused };
+    return { kind: 'written', batch: number, documentsWritten: written, skipped };
   }
 
-  #retryContext(signal: AbortSignal): ReplicationDocumentRetryContext {
+  async #retry(
+    { ids, limit, since, through }: Extract<ReplicationJobEffect, { readonly kind: 'retry' }>,
+    signal: AbortSignal,
+  ): Promise<ReplicationJobEffectResult> {
+    const endpoints = this.#openEndpoints;
+    const { context, skipped } = this.#collectSkipped(signal);
+    const { lastSequence, pending, refused, rows } = await endpoints.source.readChanges(
+      { ids, limit, since, wait: false },
+      signal,
+    );
+    const isWanted = ({ id }: { readonly id: string }) => ids?.includes(id) ?? true;
+    for (const refusal of refused.filter(isWanted)) context.onRefused(refusal);
+    const counts = await copyChangeRowsAgain(rows.filter(isWanted), endpoints, context);
+    const goalReached = through !== undefined && hasSequenceReached(lastSequence, through);
+    return { kind: 'retried', rows: rows.length, lastSequence, pending, goalReached, ...counts, skipped };
+  }
+
+  /** A context for copying, and the list into which it puts the revisions that are skipped. */
+  #collectSkipped(signal: AbortSignal) {
     const { source, target } = this.#openEndpoints;
-    const { clock, onRefused, replicator } = this.#options;
-    return { source, target, clock, onRefused, pauses: replicator.backOff, signal };
+    const { clock, replicator } = this.#options;
+    const skipped: RevisionSkippedByReplication[] = [];
+    const onRefused = (refusal: RevisionSkippedByReplication) => {
+      skipped.push(refusal);
+      this.#options.onRefused(refusal);
+    };
+    const context: ReplicationDocumentRetryContext = {
+      source,
+      target,
+      clock,
+      onRefused,
+      pauses: replicator.backOff,
+      signal,
+    };
+    return { context, skipped };
   }
 
   /** The target comes first. After a crash in between it is ahead, and the next comparison uses the lower entry. */
   async #writeCheckpoint(checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<ReplicationJobEffectResult> {
-    const { checkpoints, source, target } = this.#openEndpoints;
+    const [onTarget, onSource] = this.#checkpointStores;
     const checkpointId = this.#checkpointId;
     await this.#verifyFilter(signal);
     signal.throwIfAborted();
-    await checkpoints.target.writeCheckpoint(checkpointId, checkpoint, signal);
-    // A database that is replicated into itself has only one checkpoint.
-    if (source.identity !== target.identity) await checkpoints.source.writeCheckpoint(checkpointId, checkpoint, signal);
+    const isFirst = replicationAttemptStateOf(this.#state)?.saved === undefined;
+    try {
+      await onTarget.writeCheckpoint(checkpointId, checkpointForTarget(checkpoint), signal);
+      await onSource?.writeCheckpoint(checkpointId, checkpoint, signal).catch((error: unknown) => {
+        if (!isReadOnlySource(error, isFirst)) throw error;
+      });
+      if (!isFirst) this.#checkpointsLost = 0;
+    } catch (error) {
+      if (!isCheckpointChanged(error)) throw error;
+      this.#checkpointsLost += 1;
+      if (this.#options.replicator.continuous || this.#checkpointsLost < lostCheckpointsMax) throw error;
+    }
     return { kind: 'checkpoint_written' };
+  }
+
+  /** The target's store, and the source's. A database that is replicated into itself has only one checkpoint. */
+  get #checkpointStores(): readonly [ReplicationCheckpointStore, ...ReplicationCheckpointStore[]] {
+    const { checkpoints, source, target } = this.#openEndpoints;
+    return source.identity === target.identity ? [checkpoints.target] : [checkpoints.target, checkpoints.source];
   }
 
   /** Every attempt begins by opening the endpoints. */
@@ -361,15 +401,25 @@ export class ReplicationJob {
   #finish(outcome: ReplicationEndReason): void {
     const { clock } = this.#options;
     this.#timers.cancelAll();
+    this.#cancelTick?.();
     this.#abort.abort();
     this.#endpoints?.close();
     const error = outcome.kind === 'failed' ? this.#lastFault?.error : undefined;
-    this.#resolveEnded({ outcome, error, report: buildReplicationReport(this.#state, clock.now()) });
+    const report = buildReplicationReport(this.#state, clock.now());
+    this.#resolveEnded({ outcome, error, report, missing: this.#state.missing });
   }
 }
 
-function countRevisions(revisions: ReadonlyMap<string, readonly string[]>): number {
-  let count = 0;
-  for (const ofOne of revisions.values()) count += ofOne.length;
-  return count;
+function isCheckpointChanged(error: unknown): boolean {
+  return error instanceof ReplicationEndpointError && error.error === 'checkpoint_changed';
+}
+
+/**
+ * A source that takes no checkpoint can still be copied. Each attempt then compares everything, which also finds missing documents.
+ * The first checkpoint comes before all documents, so even a full disk at the source must not stop it.
+ */
+function isReadOnlySource(error: unknown, isFirst: boolean): boolean {
+  const { error: name, isDefect } = classifyReplicationError(error);
+  if (name === 'forbidden' || name === 'unauthorized') return true;
+  return isFirst && !isDefect && name !== 'checkpoint_changed' && name !== 'unreachable';
 }

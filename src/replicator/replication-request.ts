@@ -7,6 +7,7 @@ import { canonicalJson } from '../document/json/canonical-json.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import { computeReplicationId } from './core/checkpoint.ts';
+import type { MissingDocuments } from './core/missing-documents.ts';
 import type { ReplicationFilterOptions } from './replication-endpoint.ts';
 
 export type ReplicationEndpointSpec =
@@ -42,6 +43,8 @@ export interface ReplicationRequest {
    * of which may have run it as its own.
    */
   readonly ofCluster?: { readonly nodeIdentities: readonly string[] };
+  /** Present when the one-shot replication of this `_replicator` document has completed, and only its missing documents are to be copied. */
+  readonly remainder?: { readonly documentId: string; readonly missing: MissingDocuments };
 }
 
 export const replicationDefaults = {

@@ -8,19 +8,25 @@
  * `completed` or `failed` is not run again, even after a restart, until somebody removes that field. While the disk
  * fails, reading the documents and writing the state are repeated every few seconds.
  *
+ * A replication that has completed with missing documents lists them in `_replication_stats`. A job then tries only these,
+ * and removes the list when they have arrived.
+ *
  * A user who writes `paused` into that field stops the replication in the same way, and keeps its checkpoints.
  */
 
 import { limits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { ChangeRow, DocumentEdit, DocumentRevision, EditOutcome } from '../database/model.ts';
+import { generationOf, type RevisionId } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { parseLosslessJson } from '../document/json/lossless-json.ts';
 import { failure, TercetError } from '../errors/errors.ts';
+import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { TimerGroup } from '../runtime/timer-group.ts';
 import {
   formatIsoSeconds,
+  missingDocumentsView,
   replicationEndpointDisplayName,
   schedulerDocStateOf,
   schedulerJobInfoOf,
@@ -34,33 +40,27 @@ import {
   replicationRunnerRoleOf,
   replicatorDatabaseName,
 } from './replication-assignment.ts';
-import type { ReplicationJobResult } from './replication-job.ts';
 import {
   parseReplicationRequest,
   type ReplicationRequest,
   toClusterReplicationRequest,
   tryParseReplicationRequest,
 } from './replication-request.ts';
-import type { ReplicationScheduler } from './scheduler.ts';
-
-const stateFields = [
-  '_replication_state',
-  '_replication_state_time',
-  '_replication_state_reason',
-  '_replication_stats',
-  '_replication_id',
-] as const;
+import {
+  parseReplicationDocumentEnd,
+  type ReplicationDocumentEnd,
+  replicationDocumentEndOf,
+  replicationRequestJsonOf,
+  withReplicationDocumentEnd,
+} from './replicator-document-state.ts';
+import type { ReplicationScheduler, ScheduledReplicationJob } from './scheduler.ts';
 
 const retryMs = 5_000;
-
-type EndedState = 'completed' | 'failed' | 'paused';
-type FinalState =
-  | { readonly state: 'completed'; readonly stats: object | undefined }
-  | { readonly state: 'failed'; readonly reason: string };
 
 /** The state of one document, from one edit of a user to the next. */
 interface TrackedDocument {
   readonly id: string;
+  revision: RevisionId;
   /** The requested replication without the fields that nodes write. It shows whether a change is a user's edit. */
   readonly requestJson: string;
   /** Undefined when the document makes no sense. */
@@ -69,7 +69,9 @@ interface TrackedDocument {
   role: ReplicationRunnerRole;
   jobId: string | undefined;
   /** The end that the document has, or that this node still has to write into it. */
-  ended: { readonly state: EndedState; readonly info: unknown; readonly isWritten: boolean } | undefined;
+  ended: (ReplicationDocumentEnd & { readonly isWritten: boolean }) | undefined;
+  /** The end that the document has. */
+  readonly writtenEnd: TrackedDocument['ended'];
   changedAt: number;
 }
 
@@ -92,18 +94,27 @@ export class ReplicatorDatabaseWatcher {
   readonly #options: ReplicatorDatabaseWatcherOptions;
   readonly #tracked = new Map<string, TrackedDocument>();
   readonly #stops: readonly (() => void)[];
-  #reading: { readonly database: Database; readonly abort: AbortController } | undefined;
-  #feedsEnded: Promise<unknown> = Promise.resolve();
-  /** Jobs are started and stopped one after the other, so that a job has ended before the same one begins again. */
-  #steps: Promise<void> = Promise.resolve();
+  /** Only its runs start and stop jobs, so that a job has ended before the same one begins again. */
+  readonly #reconciler: BackgroundTask;
+  /** The database whose documents are tracked, and how far. */
+  #read: { readonly database: Database; sequence: string; purges: number | undefined } | undefined;
   readonly #retries = new TimerGroup();
-  #closed = false;
 
   constructor(options: ReplicatorDatabaseWatcherOptions) {
     this.#options = options;
+    const { clock, cluster, databases, onDefect } = options;
+    this.#reconciler = new BackgroundTask({
+      clock,
+      run: () => this.#reconcile(),
+      // An operating error means that the disk fails, or that the database is about to be replaced.
+      onFailure: (error) => error instanceof TercetError || onDefect(error),
+      backoff: { firstMs: retryMs },
+    });
+    const wakeFor = (name: string) => name === replicatorDatabaseName && this.#reconciler.wake();
     this.#stops = [
-      options.databases.follow((name) => name === replicatorDatabaseName && this.#follow()),
-      options.cluster.onLeaderChange(() => this.#stepLater(() => this.#updateRoles())),
+      databases.follow(wakeFor),
+      databases.onCommit(wakeFor),
+      cluster.onLeaderChange(() => this.#reconciler.wake()),
     ];
   }
 
@@ -115,7 +126,7 @@ export class ReplicatorDatabaseWatcher {
   /** The rows of the replications that are assigned to this node. */
   ownRows({ withEnded }: { readonly withEnded: boolean }): readonly SchedulerDocsRow[] {
     return [...this.#tracked.values()]
-      .filter(({ role, ended }) => role !== 'none' && (withEnded || ended?.isWritten !== true))
+      .filter((tracked) => tracked.role !== 'none' && (withEnded || needsJob(tracked) || !tracked.ended?.isWritten))
       .map((tracked) => this.#row(tracked));
   }
 
@@ -132,16 +143,13 @@ export class ReplicatorDatabaseWatcher {
   }
 
   async close(): Promise<void> {
-    this.#closed = true;
     for (const stop of this.#stops) stop();
-    this.#reading?.abort.abort();
     this.#retries.cancelAll();
-    await this.#feedsEnded;
-    await this.#steps;
+    await this.#reconciler.close();
   }
 
   #assignedElsewhere(): readonly TrackedDocument[] {
-    return [...this.#tracked.values()].filter(({ role, ended }) => role === 'none' && ended === undefined);
+    return [...this.#tracked.values()].filter((tracked) => tracked.role === 'none' && needsJob(tracked));
   }
 
   #whyStranded({ role, ended, pinnedNode }: TrackedDocument): string | undefined {
@@ -150,50 +158,47 @@ export class ReplicatorDatabaseWatcher {
       : explainUnavailablePinnedNode(pinnedNode, this.#options);
   }
 
-  #retryLater(work: () => void): void {
-    if (!this.#closed) this.#retries.after(this.#options.clock, retryMs, work);
-  }
-
-  #step(work: () => Promise<void>): Promise<void> {
-    const done = this.#steps.then(() => (this.#closed ? undefined : work()));
-    this.#steps = done.catch(() => undefined); // The caller gets the error.
-    return done;
-  }
-
-  #stepLater(work: () => Promise<void>): void {
-    this.#step(work).catch(this.#options.onDefect);
-  }
-
-  /** Reads the database that has the name now. The replications of an earlier one end. */
-  #follow(): void {
-    const { databases, onDefect } = this.#options;
+  /** Makes the jobs agree with the documents and with this node's role. It runs after every commit of the database. */
+  async #reconcile(): Promise<void> {
+    // The caller is in the middle of a commit, or of a change of the catalog.
+    await Promise.resolve();
+    const { databases } = this.#options;
     const database = databases.has(replicatorDatabaseName) ? databases.get(replicatorDatabaseName) : undefined;
-    if (database === this.#reading?.database) return;
-    this.#reading?.abort.abort();
-    this.#reading = undefined;
-    this.#stepLater(async () => {
-      await Promise.all([...this.#tracked.keys()].map((id) => this.#forget(id)));
-    });
-    if (database === undefined) return;
-    const abort = new AbortController();
-    this.#reading = { database, abort };
-    const read = () => {
-      const feed = this.#read(database, abort.signal).catch((error: unknown) => {
-        if (abort.signal.aborted) return;
-        if (!(error instanceof TercetError)) onDefect(error);
-        // The disk fails, or the database is about to be replaced.
-        this.#retryLater(() => abort.signal.aborted || read());
-      });
-      this.#feedsEnded = Promise.all([this.#feedsEnded, feed]).then(() => undefined);
-    };
-    read();
+    if (database !== this.#read?.database) {
+      await this.#forgetAllBut(new Set());
+      this.#read = database && { database, sequence: '0', purges: undefined };
+    }
+    await this.#updateRoles();
+    await this.#readDocuments();
   }
 
-  async #read(database: Database, signal: AbortSignal): Promise<void> {
-    const feed = database.changes({ since: '0', style: 'main_only', includeDocuments: true, live: true, signal });
-    for await (const { rows } of feed) {
-      for (const row of rows) await this.#step(async () => (signal.aborted ? undefined : this.#applyChange(row)));
+  /** The feed names the documents that have changed. It does not name purged ones, so all are read after a purge. */
+  async #readDocuments(): Promise<void> {
+    const [read, { signal }] = [this.#read, this.#reconciler];
+    if (read === undefined) return;
+    const purges = read.database.counters.purgeSequence;
+    const readsAll = purges !== read.purges;
+    const since = readsAll ? '0' : read.sequence;
+    const present = new Set<string>();
+    for await (const { lastSequence, rows } of read.database.changes({
+      since,
+      style: 'main_only',
+      includeDocuments: true,
+      signal,
+    })) {
+      for (const row of rows) {
+        if (signal.aborted) return;
+        present.add(row.id);
+        await this.#applyChange(row);
+      }
+      read.sequence = lastSequence;
     }
+    if (readsAll) await this.#forgetAllBut(present);
+    read.purges = purges;
+  }
+
+  async #forgetAllBut(kept: ReadonlySet<string>): Promise<void> {
+    await Promise.all([...this.#tracked.keys()].filter((id) => !kept.has(id)).map((id) => this.#forget(id)));
   }
 
   async #forget(id: string): Promise<void> {
@@ -211,22 +216,31 @@ export class ReplicatorDatabaseWatcher {
   async #applyChange({ deleted, document, id }: ChangeRow): Promise<void> {
     if (id.startsWith('_design/')) return;
     if (deleted || document === undefined) return this.#forget(id);
-    const body = parseBody(document);
-    const requestJson = requestJsonOf(body);
-    const state = endedState(body);
+    const { revision } = document;
     const before = this.#tracked.get(id);
-    if (state === undefined && before?.requestJson === requestJson && before.ended === undefined) return;
+    if (before?.revision === revision) return;
+    const body = parseBody(document);
+    const requestJson = replicationRequestJsonOf(body);
+    const end = parseReplicationDocumentEnd(body);
+    // The feed shows only the latest revision. One that it has left out may have paused the replication.
+    const isNext = before !== undefined && generationOf(revision) === generationOf(before.revision) + 1;
+    if (isNext && end === undefined && before.requestJson === requestJson && before.ended === undefined) {
+      before.revision = revision;
+      return;
+    }
     await this.#forget(id);
-    const info = body._replication_stats ?? errorInfo(body._replication_state_reason);
     const pinnedNode = pinnedReplicationNodeOf(body);
+    const writtenEnd = end && { ...end, isWritten: true };
     const tracked: TrackedDocument = {
       id,
+      revision,
       requestJson,
       request: tryParseReplicationRequest(body),
       pinnedNode,
       role: replicationRunnerRoleOf(pinnedNode, this.#options),
       jobId: undefined,
-      ended: state && { state, info, isWritten: true },
+      ended: writtenEnd,
+      writtenEnd,
       changedAt: this.#options.clock.now(),
     };
     this.#tracked.set(id, tracked);
@@ -242,7 +256,7 @@ export class ReplicatorDatabaseWatcher {
     await Promise.all(changed.map((tracked) => this.#stop(tracked)));
     for (const tracked of changed) {
       // An end that this node could not write does not count: the next node runs the replication again.
-      if (tracked.ended?.isWritten === false) tracked.ended = undefined;
+      if (tracked.ended?.isWritten === false) tracked.ended = tracked.writtenEnd;
       await this.#begin(tracked);
     }
   }
@@ -251,19 +265,25 @@ export class ReplicatorDatabaseWatcher {
   async #begin(tracked: TrackedDocument): Promise<void> {
     const { cluster, clusterUuid, scheduler } = this.#options;
     const { requestJson, role, ended, id } = tracked;
-    if (role === 'none' || ended !== undefined) return;
+    if (role === 'none' || !needsJob(tracked)) return;
     try {
       const parsed = tracked.request ?? parseReplicationRequest(parseLosslessJson(Buffer.from(requestJson)));
       const nodes = cluster.status().members.map(({ name }) => name);
-      const request = role === 'own' ? parsed : toClusterReplicationRequest(parsed, clusterUuid, nodes);
+      const whole = role === 'own' ? parsed : toClusterReplicationRequest(parsed, clusterUuid, nodes);
+      const remainder = ended?.missing && { documentId: id, missing: ended.missing };
+      // The document has the record. A target that somebody has deleted since must not come back.
+      const request = remainder
+        ? { ...whole, continuous: false, createTarget: false, useCheckpoints: false, remainder }
+        : whole;
       const jobId = scheduler.jobIdOf(request);
       const other = scheduler.find(jobId);
       if (other?.origin.kind === 'document')
         throw failure('conflict', `The same replication is already asked for by the document ${other.origin.id}.`);
       // A document takes the place of an equal request. Otherwise it would fail for good when it is assigned to this node.
       await scheduler.remove(jobId);
-      scheduler.add(request, { kind: 'document', id }, (end) => {
-        if (end.outcome.kind !== 'stopped' && tracked.jobId === jobId) this.#end(tracked, finalStateOf(end));
+      scheduler.add(request, { kind: 'document', id }, (result) => {
+        if (result.outcome.kind === 'stopped' || tracked.jobId !== jobId) return;
+        this.#end(tracked, remainder ? { state: 'completed', stats: ended.stats } : replicationDocumentEndOf(result));
       });
       tracked.jobId = jobId;
     } catch (error) {
@@ -272,36 +292,29 @@ export class ReplicatorDatabaseWatcher {
     }
   }
 
-  #end(tracked: TrackedDocument, end: FinalState): void {
+  #end(tracked: TrackedDocument, end: ReplicationDocumentEnd): void {
     const { clock, onDefect } = this.#options;
-    const info = end.state === 'failed' ? errorInfo(end.reason) : (end.stats ?? null);
-    const ended = { state: end.state, info, isWritten: false };
+    const ended = { ...end, isWritten: false };
     Object.assign(tracked, { jobId: undefined, ended, changedAt: clock.now() });
     const write = () => {
-      if (this.#closed || this.#tracked.get(tracked.id)?.ended !== ended) return;
-      this.#writeBack(tracked, end).catch((error: unknown) =>
-        error instanceof TercetError ? this.#retryLater(write) : onDefect(error),
-      );
+      if (this.#reconciler.isClosed || this.#tracked.get(tracked.id)?.ended !== ended) return;
+      this.#writeBack(tracked, end).catch((error: unknown) => {
+        if (!(error instanceof TercetError)) onDefect(error);
+        else if (!this.#reconciler.isClosed) this.#retries.after(clock, retryMs, write);
+      });
     };
     write();
   }
 
   /** Writes the end of the replication into its document, unless a user has changed the request in the meantime. */
-  async #writeBack({ requestJson, id, pinnedNode }: TrackedDocument, end: FinalState): Promise<void> {
+  async #writeBack({ requestJson, id, pinnedNode }: TrackedDocument, end: ReplicationDocumentEnd): Promise<void> {
     const { clock, databases, edit } = this.#options;
     const found = databases.get(replicatorDatabaseName).read(id);
     if (found.kind !== 'found' || replicationRunnerRoleOf(pinnedNode, this.#options) === 'none') return;
     const { document } = found;
     const body = parseBody(document);
-    if (requestJsonOf(body) !== requestJson) return;
-    const written = {
-      ...withoutState(body),
-      _replication_state: end.state,
-      _replication_state_time: formatIsoSeconds(clock.now()),
-      ...(end.state === 'failed'
-        ? { _replication_state_reason: end.reason }
-        : end.stats && { _replication_stats: end.stats }),
-    };
+    if (replicationRequestJsonOf(body) !== requestJson) return;
+    const written = withReplicationDocumentEnd(body, end, clock.now());
     // A conflict means that a user has edited the document in the meantime. The feed will bring that edit.
     await edit({
       id,
@@ -327,7 +340,7 @@ export class ReplicatorDatabaseWatcher {
       target_proxy: null,
       state: ended?.state ?? (job === undefined ? waiting : schedulerDocStateOf(job)),
       error_count: job?.job?.state.failures ?? job?.errorCount ?? 0,
-      info: ended?.info ?? (job === undefined ? errorInfo(stranded) : schedulerJobInfoOf(job)),
+      info: ended === undefined ? ((job && schedulerJobInfoOf(job)) ?? errorInfo(stranded)) : infoOfEnd(ended, job),
       node: role === 'none' ? (pinnedNode ?? null) : this.#options.self,
       start_time: formatIsoSeconds(job?.addedAt ?? changedAt),
       last_updated: formatIsoSeconds(job?.updatedAt ?? changedAt),
@@ -335,39 +348,20 @@ export class ReplicatorDatabaseWatcher {
   }
 }
 
-function finalStateOf({ error, outcome, report }: ReplicationJobResult): FinalState {
-  if (outcome.kind === 'failed') return { state: 'failed', reason: `${error ?? 'failed'}: ${outcome.reason}` };
-  const entry = report?.history[0];
-  const stats = entry && {
-    revisions_checked: entry.missing_checked,
-    missing_revisions_found: entry.missing_found,
-    docs_read: entry.docs_read,
-    docs_written: entry.docs_written,
-    doc_write_failures: entry.doc_write_failures,
-    checkpointed_source_seq: entry.recorded_seq,
-    start_time: formatIsoSeconds(Date.parse(entry.start_time)),
-  };
-  return { state: 'completed', stats };
+function needsJob({ ended }: TrackedDocument): boolean {
+  return ended === undefined || (ended.isWritten && ended.missing !== undefined);
+}
+
+/** @param job the one that tries the missing documents, which knows better than the document which are left */
+function infoOfEnd({ missing, reason, stats }: ReplicationDocumentEnd, job: ScheduledReplicationJob | undefined) {
+  if (stats === undefined) return errorInfo(reason);
+  return { ...stats, ...(job === undefined ? missingDocumentsView(missing) : schedulerJobInfoOf(job)) };
 }
 
 function parseBody(document: DocumentRevision): ReplicatorDocumentBody {
   return parseLosslessJson(document.body) as ReplicatorDocumentBody;
 }
 
-function withoutState(body: ReplicatorDocumentBody): ReplicatorDocumentBody {
-  const names: readonly string[] = stateFields;
-  return Object.fromEntries(Object.entries(body).filter(([name]) => !names.includes(name)));
-}
-
-function requestJsonOf(body: ReplicatorDocumentBody): string {
-  return canonicalJson(withoutState(body), limits.jsonDepthMax);
-}
-
-function endedState(body: ReplicatorDocumentBody): EndedState | undefined {
-  const state = body._replication_state;
-  return state === 'completed' || state === 'failed' || state === 'paused' ? state : undefined;
-}
-
-function errorInfo(reason: unknown): object | null {
-  return typeof reason === 'string' ? { error: reason } : null;
+function errorInfo(reason: string | undefined): object | null {
+  return reason === undefined ? null : { error: reason };
 }

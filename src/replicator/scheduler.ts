@@ -8,6 +8,7 @@
 
 import type { RandomSource } from '../runtime/ports.ts';
 import { computeReplicationCheckpointIds } from './checkpoint-id.ts';
+import type { MissingDocuments } from './core/missing-documents.ts';
 import { createReplicationEndpoints, type ReplicationEndpointsContext } from './create-endpoints.ts';
 import type { ClassifiedReplicationError, RevisionSkippedByReplication } from './replication-endpoint.ts';
 import { ReplicationJob, type ReplicationJobResult } from './replication-job.ts';
@@ -42,6 +43,8 @@ export interface ScheduledReplicationJob {
   readonly retrier: RequestRetrier;
   /** The last revisions that were skipped, newest first. */
   readonly refusals: readonly RevisionSkippedByReplication[];
+  /** The record that the last `job` has left. A running one has its own. */
+  readonly missing: MissingDocuments | undefined;
 }
 
 type MutableJob = { -readonly [Field in keyof ScheduledReplicationJob]: ScheduledReplicationJob[Field] } & {
@@ -68,6 +71,8 @@ const loggedRefusalsMax = 100;
 const preemptedJobsMax = 20;
 
 const backOffOf = { document: { firstMs: 1_000, maxMs: 300_000 }, request: { firstMs: 250, maxMs: 300_000 } } as const;
+/** A refused document may be large, and its cause seldom goes away by itself. */
+const retryBackOff = { firstMs: 10_000, maxMs: 3_600_000 } as const;
 /** A client waits for the end of a one-shot request, so such a job does not wait through long pauses. */
 const requestFailuresMax = 4;
 
@@ -84,6 +89,11 @@ export function recordSkippedRevision(recent: RecentSkippedRevisions, refusal: R
   recent.refusals = [refusal, ...recent.refusals].slice(0, listedRefusalsMax);
   recent.refusalCount += 1;
   return recent.refusalCount <= loggedRefusalsMax;
+}
+
+/** Whether a job may run for ever. It then takes turns with others, and is started again after every fault. */
+function isOpenEnded({ continuous, remainder }: ReplicationRequest): boolean {
+  return continuous || remainder !== undefined;
 }
 
 export class ReplicationScheduler {
@@ -112,7 +122,7 @@ export class ReplicationScheduler {
   /** The id of the job for a request. Equal requests have equal ids. */
   jobIdOf(request: ReplicationRequest): string {
     const suffix = `${request.continuous ? '+continuous' : ''}${request.createTarget ? '+create_target' : ''}`;
-    return this.replicationIdOf(request) + suffix;
+    return this.replicationIdOf(request) + (request.remainder ? `+missing+${request.remainder.documentId}` : suffix);
   }
 
   /**
@@ -145,6 +155,7 @@ export class ReplicationScheduler {
       retrier: new RequestRetrier({ clock, mode, pacers: this.#pacers }),
       refusals: [],
       refusalCount: 0,
+      missing: request.remainder?.missing,
       cancelRetry: undefined,
       onEnd,
     };
@@ -160,7 +171,8 @@ export class ReplicationScheduler {
     this.#jobs.delete(id);
     job.cancelRetry?.();
     const { job: running } = job;
-    if (running === undefined) job.onEnd({ outcome: { kind: 'stopped' }, error: undefined, report: undefined });
+    if (running === undefined)
+      job.onEnd({ outcome: { kind: 'stopped' }, error: undefined, report: undefined, missing: job.missing });
     running?.stop();
     await running?.ended;
     this.#evaluate();
@@ -198,7 +210,7 @@ export class ReplicationScheduler {
     const all = [...this.#jobs.values()];
     const waiting = all.filter((job) => job.state === 'pending').length;
     const yielding = all
-      .filter((job) => job.state === 'running' && job.request.continuous)
+      .filter((job) => job.state === 'running' && isOpenEnded(job.request))
       .sort((one, other) => one.startedAt - other.startedAt)
       .slice(0, Math.min(waiting, preemptedJobsMax));
     for (const job of yielding) {
@@ -216,8 +228,10 @@ export class ReplicationScheduler {
     const running = new ReplicationJob({
       checkpointIds: (source, signal) => computeReplicationCheckpointIds(request, this.#options, source, signal),
       createEndpoints: () => createReplicationEndpoints(request, { ...this.#options, retrier: job.retrier }),
+      missing: job.missing,
       replicator: {
         continuous: request.continuous,
+        onlyMissing: request.remainder !== undefined,
         batchRows: request.batchRows,
         batchesInFlightMax: 6,
         // Two at a time, so that one is prepared while the other waits for the disk or the network.
@@ -226,6 +240,7 @@ export class ReplicationScheduler {
         useCheckpoints: request.useCheckpoints,
         since: request.since,
         backOff: backOffOf[origin.kind],
+        retryBackOff,
         failuresMax: isAwaited(job) ? requestFailuresMax : undefined,
         formatTime: (wallMs) => new Date(wallMs).toUTCString(),
       },
@@ -250,6 +265,7 @@ export class ReplicationScheduler {
 
   #ended(job: MutableJob, result: ReplicationJobResult): void {
     job.job = undefined;
+    job.missing = result.missing;
     if (this.#jobs.get(job.id) !== job) {
       job.onEnd(result);
       return;
@@ -258,7 +274,7 @@ export class ReplicationScheduler {
       job.state = 'pending';
       job.errorCount = 0;
       this.#recordEvent(job, 'stopped');
-    } else if (result.outcome.kind === 'failed' && job.request.continuous) {
+    } else if (result.outcome.kind === 'failed' && isOpenEnded(job.request)) {
       this.#retryLater(job, result.report !== undefined);
     } else {
       this.#jobs.delete(job.id);

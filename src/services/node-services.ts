@@ -184,6 +184,8 @@ export interface ReplicatorService {
   activeTasks(): Listed<ActiveTask>;
   /** How many of the replications that this node runs are in each state. Links between nodes do not count. */
   states?(): ReplicationStateCounts;
+  /** The number of documents that the replications of this node have skipped, and that have not arrived since. */
+  countMissing?(): number;
   /** For each link between nodes, the databases that lack something, and the first of the others. */
   links?(): readonly ReplicationLinkMetrics[];
 }

@@ -3,6 +3,7 @@
 import { once } from 'node:events';
 import { request as httpRequest, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { createProxyServer } from '../proxy-server.ts';
 
 export interface Double {
@@ -83,17 +84,19 @@ export function sourceDouble(change: Readonly<Record<string, unknown>>): Request
     bulk_get: { results: [{ id: 'one', docs: [{ ok: document }] }] },
     ...change,
   };
-  return (request, response) => {
-    request.resume();
+  const checkpoints = new Map<string, string>();
+  return async (request, response) => {
     const path = request.url ?? '';
     if (path.includes('/_local/')) {
       const isPut = request.method === 'PUT';
-      response.writeHead(isPut ? 201 : 404, { 'content-type': 'application/json' });
-      response.end(
-        JSON.stringify(isPut ? { ok: true, id: 'x', rev: '0-1' } : { error: 'not_found', reason: 'missing' }),
-      );
+      // A test may close the connection before the body has arrived.
+      if (isPut) checkpoints.set(path, await text(request).catch(() => '{}'));
+      const found = isPut ? '{"ok":true,"id":"x","rev":"0-1"}' : checkpoints.get(path);
+      response.writeHead(found === undefined ? 404 : 200, { 'content-type': 'application/json' });
+      response.end(found ?? '{"error":"not_found","reason":"missing"}');
       return;
     }
+    request.resume();
     const key = path.includes('/_changes') ? 'changes' : path.includes('/_bulk_get') ? 'bulk_get' : 'info';
     const answer = answers[key];
     if (typeof answer === 'function') {

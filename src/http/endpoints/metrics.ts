@@ -214,6 +214,11 @@ function replicationMetrics(replications: ReplicatorService): MetricFamily[] {
     });
   return [
     gauge('replications', 'Replications of this node by state, links between nodes not counted.', ...states),
+    gauge(
+      'replication_missing_documents',
+      'Documents that replications of this node have skipped, until they arrive.',
+      { value: replications.countMissing?.() ?? 0 },
+    ),
     gauge('multi_leader_backlog', 'Changes of a peer that are not here yet.', ...perLink(({ pending }) => pending)),
     gauge(
       'multi_leader_lag_seconds',

@@ -130,6 +130,7 @@ const rules = {
     return isComplete && unmetAckRequirements(state).some(canBeHelped) && { nodes: [] };
   },
   replications: nodesWhere(({ health }) => health?.failing_replications),
+  missingDocuments: nodesWhere(({ health }) => health?.missing_documents),
   certificateEnding: nodesWhere(({ health }) => health?.certificate === 'ending'),
   choicesDiffer: mismatchRule(({ cluster }) => cluster.leader_choice),
   detour: ({ answering }) => {

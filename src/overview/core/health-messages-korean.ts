@@ -141,6 +141,10 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
       `${nodes} 노드에서 복제 작업이 실패하고 있습니다.`,
       '콘솔이나 `/_scheduler/docs`, 또는 그 노드의 `/_scheduler/jobs`에서 오류를 확인하세요.',
     ],
+    missingDocuments: ({ nodes }) => [
+      `${nodes} 노드의 복제 작업이 일부 문서를 복사하지 못했습니다.`,
+      '콘솔이나 `/_scheduler/docs`에서 문서를 확인하세요. 원인을 없앤 뒤 복제를 일시 정지했다가 재개하거나, `selector`로 그 문서를 제외하세요.',
+    ],
     certificateEnding: ({ nodes }) => [`${nodes} 노드의 인증서가 곧 만료됩니다.`, renew],
     choicesDiffer: ({ other }) => [
       `노드마다 리더를 정하는 방식이 다릅니다(${other}).`,

@@ -139,6 +139,10 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
       `A replication fails on ${nodes}.`,
       'The console shows the error, and so does `/_scheduler/docs`, or `/_scheduler/jobs` of that node.',
     ],
+    missingDocuments: ({ nodes }) => [
+      `A replication on ${nodes} could not copy some documents.`,
+      'The console and `/_scheduler/docs` name them. Remove the cause, then pause and resume the replication. Or leave them out with a `selector`.',
+    ],
     certificateEnding: ({ nodes }) => [
       `The certificate ends soon on ${nodes}.`,
       'Put a new one in its place. No restart is needed.',

@@ -103,6 +103,7 @@ const table: readonly (readonly [
   ['diskSilent', 'warn', { n3: { disk: 'the disk has not answered for 3 s' } }, 'through n1, n2.'],
   ['diskSilent', 'warn', { n3: { disk: 'It is quiet.', disk_code: 'disk_silent' } }, 'through n1, n2.'],
   ['diskFailed', 'warn', { n3: disk('disk_failure') }, 'fails on n3'],
+  ['missingDocuments', 'warn', { n3: { health: { missing_documents: 1 } } }, 'on n3 could not copy'],
   ['openFiles', 'warn', { n3: disk('too_many_open_files') }, 'ulimit'],
   ['diskForgot', 'warn', { n3: { disk: 'the disk lost writes' } }, 'fsync'],
   ['diskLow', 'warn', { n3: { health: { room: { free_bytes: 1, size_bytes: 20 } } } }, writes],

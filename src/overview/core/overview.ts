@@ -47,6 +47,8 @@ export interface NodeHealth {
   readonly secret_fingerprints?: readonly string[];
   readonly hints: number;
   readonly failing_replications: number;
+  /** The documents that this node's replications have not been able to copy. Nodes before 0.5.0 send no number. */
+  readonly missing_documents?: number;
   /** The databases that are being switched to another strategy. Absent: none. */
   readonly switches?: readonly {
     readonly database: string;

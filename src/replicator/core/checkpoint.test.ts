@@ -63,8 +63,8 @@ describe('comparing checkpoints', () => {
   test('within one session the side that is a step behind decides', () => {
     const ahead = checkpoint(entry('s1', '40', 4));
     const behind = checkpoint(entry('s1', '30', 3));
-    expect(compareCheckpoints(ahead, behind)).toMatchObject({ sequence: '30', ordinal: 4 });
-    expect(compareCheckpoints(behind, ahead)).toMatchObject({ sequence: '30', ordinal: 4 });
+    expect(compareCheckpoints(ahead, behind)).toMatchObject({ sequence: '30', isTargetBehind: true });
+    expect(compareCheckpoints(behind, ahead)).toMatchObject({ sequence: '30', isTargetBehind: false });
   });
 
   test('only the shared part of the history is carried on', () => {

@@ -12,11 +12,15 @@
  * a step behind. Each entry has its `ordinal` within the session, and the entry with the lower one is true of both
  * sides.
  *
+ * An entry also has the record of the documents that are missing in spite of its sequence. Only the source's checkpoint
+ * has their ids: the target's readers must not learn of documents that the target has refused.
+ *
  * Left out: CouchDB's older checkpoint formats. A checkpoint that cannot be read counts as none.
  */
 
 import type { DigestFunction } from '../../document/graph/revision.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
+import { parseStoredMissingDocuments, type StoredMissingDocuments } from './missing-documents.ts';
 
 /** The number of sessions that a checkpoint keeps; older ones are dropped. */
 export const checkpointHistoryEntriesMax = 50;
@@ -28,7 +32,7 @@ export interface CheckpointHistoryEntry {
   readonly end_time: string;
   readonly start_last_seq: string;
   readonly end_last_seq: string;
-  /** The target has everything up to this sequence. */
+  /** The target has everything up to this sequence, but for `missing_documents`. */
   readonly recorded_seq: string;
   /** The number of this checkpoint within its session, from 1. */
   readonly ordinal: number;
@@ -37,6 +41,8 @@ export interface CheckpointHistoryEntry {
   readonly docs_read: number;
   readonly docs_written: number;
   readonly doc_write_failures: number;
+  /** Null: none is missing. Absent in the entries of releases up to 0.4.0, which only counted `doc_write_failures`. */
+  readonly missing_documents?: StoredMissingDocuments | null;
 }
 
 /** The body of a `_local/<replication id>` document. */
@@ -86,7 +92,15 @@ export function computeReplicationId(identity: ReplicationIdentity, digest: Dige
 
 /** Where to resume. `shared` names the latest session that both sides have recorded. */
 export type CheckpointComparison =
-  | { readonly kind: 'shared'; readonly sessionId: string; readonly sequence: string; readonly ordinal: number }
+  | {
+      readonly kind: 'shared';
+      readonly sessionId: string;
+      readonly sequence: string;
+      readonly ordinal: number;
+      readonly missing: StoredMissingDocuments | null;
+      /** The target has lost checkpoints of this session, so the source's entry is not true of it. */
+      readonly isTargetBehind: boolean;
+    }
   | { readonly kind: 'nothing_shared' };
 
 export function compareCheckpoints(
@@ -95,7 +109,7 @@ export function compareCheckpoints(
 ): CheckpointComparison {
   if (source === undefined || target === undefined) return { kind: 'nothing_shared' };
   const onTarget = new Map(target.history.map((entry) => [entry.session_id, entry]));
-  for (const entry of source.history) {
+  for (const [index, entry] of source.history.entries()) {
     const targetEntry = onTarget.get(entry.session_id);
     if (targetEntry === undefined) continue;
     const older = targetEntry.ordinal < entry.ordinal ? targetEntry : entry;
@@ -103,10 +117,22 @@ export function compareCheckpoints(
       kind: 'shared',
       sessionId: entry.session_id,
       sequence: older.recorded_seq,
-      ordinal: Math.max(targetEntry.ordinal, entry.ordinal),
+      ordinal: older.ordinal,
+      isTargetBehind: older === targetEntry,
+      missing: missingDocumentsAt(older, source.history.slice(index + 1)),
     };
   }
   return { kind: 'nothing_shared' };
+}
+
+/** Without a record, the skipped documents may be anywhere in the feed. */
+function missingDocumentsAt(
+  entry: CheckpointHistoryEntry,
+  earlier: readonly CheckpointHistoryEntry[],
+): StoredMissingDocuments | null {
+  if (entry.missing_documents !== undefined) return entry.missing_documents;
+  const count = earlier.reduce((sum, one) => sum + one.doc_write_failures, entry.doc_write_failures);
+  return count > 0 ? { since: '0', count } : null;
 }
 
 /** The history from the shared session on, which is true of both sides; empty without a shared session. */
@@ -116,9 +142,12 @@ export function commonCheckpointHistory(
 ): readonly CheckpointHistoryEntry[] {
   if (source === undefined || comparison.kind === 'nothing_shared') return [];
   const from = source.history.findIndex((entry) => entry.session_id === comparison.sessionId);
-  return source.history
-    .slice(from)
-    .map((entry, index) => (index === 0 ? { ...entry, recorded_seq: comparison.sequence } : entry));
+  const shared = {
+    recorded_seq: comparison.sequence,
+    ordinal: comparison.ordinal,
+    missing_documents: comparison.missing,
+  };
+  return source.history.slice(from).map((entry, index) => (index === 0 ? { ...entry, ...shared } : entry));
 }
 
 /**
@@ -130,7 +159,7 @@ export function buildReplicationCheckpoint(
   older: readonly CheckpointHistoryEntry[],
 ): ReplicationCheckpoint {
   const others = older.filter((one) => one.session_id !== entry.session_id);
-  const history = [entry, ...others];
+  const history = [entry, ...others.map(withoutMissingIds)];
   const forgotten = history.splice(checkpointHistoryEntriesMax);
   const oldest = history.at(-1)!;
   const failures = forgotten.reduce((sum, one) => sum + one.doc_write_failures, oldest.doc_write_failures);
@@ -142,6 +171,17 @@ export function buildReplicationCheckpoint(
     replicator: 'tercet',
     history,
   };
+}
+
+/** The form of a checkpoint that is written to the target. */
+export function checkpointForTarget(checkpoint: ReplicationCheckpoint): ReplicationCheckpoint {
+  return { ...checkpoint, history: checkpoint.history.map(withoutMissingIds) };
+}
+
+function withoutMissingIds(entry: CheckpointHistoryEntry): CheckpointHistoryEntry {
+  if (!entry.missing_documents) return entry;
+  const { count, since } = entry.missing_documents;
+  return { ...entry, missing_documents: { since, count } };
 }
 
 /** Reads a checkpoint from another system's JSON. Undefined unless all fields that are needed have the right form. */
@@ -169,6 +209,8 @@ function parseEntry(value: unknown): CheckpointHistoryEntry | undefined {
   const { session_id: sessionId, recorded_seq: recorded, ordinal } = value;
   if (typeof sessionId !== 'string' || typeof recorded !== 'string') return undefined;
   if (!Number.isSafeInteger(ordinal)) return undefined;
+  const missing = value.missing_documents === null ? null : parseStoredMissingDocuments(value.missing_documents);
+  if (missing === undefined && value.missing_documents !== undefined) return undefined;
   return {
     session_id: sessionId,
     recorded_seq: recorded,
@@ -182,6 +224,7 @@ function parseEntry(value: unknown): CheckpointHistoryEntry | undefined {
     docs_read: integerOrZero(value.docs_read),
     docs_written: integerOrZero(value.docs_written),
     doc_write_failures: integerOrZero(value.doc_write_failures),
+    ...(missing !== undefined && { missing_documents: missing }),
   };
 }
 

@@ -1,7 +1,8 @@
 /** The steps of the replicator's state machine that begin an attempt, resume from checkpoints, and back off. */
 
 import { assert } from '../../errors/errors.ts';
-import { commonCheckpointHistory, compareCheckpoints } from './checkpoint.ts';
+import { type CheckpointComparison, commonCheckpointHistory, compareCheckpoints } from './checkpoint.ts';
+import { fromStoredMissingDocuments, type MissingDocuments } from './missing-documents.ts';
 import type {
   ReplicationAttemptState,
   ReplicationJobCoreEvent,
@@ -35,6 +36,7 @@ export function resumeFromCheckpoints(
       ? shared
       : (options.since ?? shared)
     : (state.reached ?? options.since ?? '0');
+  const missing = options.useCheckpoints ? missingDocumentsOf(state, comparison) : state.missing;
   const run: ReplicationAttemptState = {
     attempt: state.attempt,
     startedFrom: since,
@@ -43,16 +45,32 @@ export function resumeFromCheckpoints(
     reading: undefined,
     readThrough: since,
     finishedThrough: since,
-    saved: since,
+    saved: options.useCheckpoints && comparison.kind === 'nothing_shared' ? undefined : { sequence: since, missing },
     savedAt: event.now,
     wakeAt: undefined,
     saving: { kind: 'none' },
-    feed: 'behind',
+    retry: undefined,
+    feed: options.onlyMissing ? 'caught_up' : 'behind',
     pending: undefined,
     olderHistory: commonCheckpointHistory(event.source, comparison),
   };
-  const ordinal = ownSession ? Math.max(state.ordinal, comparison.ordinal) : state.ordinal;
-  return { ...state, ordinal, phase: { kind: 'running', run } };
+  // The entry with the lower ordinal is true only while a session never goes back. So a new session follows a lost checkpoint.
+  const hasGoneBack = state.ordinal > 0 && (!ownSession || comparison.isTargetBehind);
+  const sessionId = hasGoneBack ? `${state.sessionId.split('.')[0]}.${state.attempt}` : state.sessionId;
+  // A session tries at once what earlier ones have left. Later attempts keep the pause, because they may come every second.
+  const isFirst = missing !== undefined && state.retries.count === 0;
+  const retries = isFirst ? { count: 0, nextAt: state.retries.nextAt ?? event.now } : state.retries;
+  return { ...state, sessionId, missing, retries, phase: { kind: 'running', run } };
+}
+
+function missingDocumentsOf(
+  { missing: known, options }: ReplicationJobCoreState,
+  comparison: CheckpointComparison,
+): MissingDocuments | undefined {
+  if (comparison.kind === 'nothing_shared' || comparison.missing === null) return undefined;
+  const missing = fromStoredMissingDocuments(comparison.missing, known?.documents);
+  // The changes before `options.since` are not wanted.
+  return missing.since === '0' ? { ...missing, since: options.since ?? '0' } : missing;
 }
 
 /** Ends the replication for good, or waits before the next attempt. */

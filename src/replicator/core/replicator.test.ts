@@ -14,6 +14,7 @@ import type {
 
 const options: ReplicationJobCoreOptions = {
   continuous: false,
+  onlyMissing: false,
   batchRows: 10,
   batchesInFlightMax: 4,
   atWorkMax: { comparing: 1, fetching: 2, writing: 1 },
@@ -21,11 +22,12 @@ const options: ReplicationJobCoreOptions = {
   useCheckpoints: true,
   since: undefined,
   backOff: { firstMs: 100, maxMs: 1_600 },
+  retryBackOff: { firstMs: 10_000, maxMs: 40_000 },
   failuresMax: undefined,
   formatTime: (ms) => `t${ms}`,
 };
 
-const nothingSpecial = { goalReached: false, documentWriteFailures: 0 };
+const nothingSpecial = { goalReached: false, ids: [], skipped: [] };
 
 /** Feeds events to a replicator and records the effects of each. */
 class Harness {
@@ -51,7 +53,12 @@ class Harness {
 
   begin(): readonly ReplicationJobEffect[] {
     this.tell({ kind: 'start', now: this.now });
-    return this.reply({ kind: 'checkpoints_read', source: undefined, target: undefined });
+    return this.findNoCheckpoints();
+  }
+
+  findNoCheckpoints(): readonly ReplicationJobEffect[] {
+    const effects = this.reply({ kind: 'checkpoints_read', source: undefined, target: undefined });
+    return effects[0]?.kind === 'write_checkpoint' ? this.reply({ kind: 'checkpoint_written' }) : effects;
   }
 
   read(batch: number, lastSequence: string, pending: number): readonly ReplicationJobEffect[] {
@@ -63,11 +70,11 @@ class Harness {
   }
 
   fetch(batch: number): readonly ReplicationJobEffect[] {
-    return this.reply({ kind: 'fetched', batch, documentsRead: 10, documentsWritten: 0, documentWriteFailures: 0 });
+    return this.reply({ kind: 'fetched', batch, documentsRead: 10, documentsWritten: 0, skipped: [] });
   }
 
   write(batch: number): readonly ReplicationJobEffect[] {
-    return this.reply({ kind: 'written', batch, documentsWritten: 10, documentWriteFailures: 0 });
+    return this.reply({ kind: 'written', batch, documentsWritten: 10, skipped: [] });
   }
 
   fail(fault: 'fatal' | 'transient' = 'transient', random = 0): readonly ReplicationJobEffect[] {
@@ -126,7 +133,7 @@ describe('the way of a batch', () => {
     expect(kinds(harness.read(4, '40', 60))).toEqual([]);
   });
 
-  test('nothing to do ends at once, without a checkpoint', () => {
+  test('nothing to do ends at once, without a further checkpoint', () => {
     const harness = new Harness();
     harness.begin();
     const effects = harness.reply({
@@ -160,7 +167,7 @@ describe('the way of a batch', () => {
     const harness = new Harness();
     harness.begin();
     const page = { kind: 'changes_read', batch: 1, rows: 10, lastSequence: '10', pending: 0 };
-    harness.reply({ ...page, goalReached: false, documentWriteFailures: 2 });
+    harness.reply({ ...page, ...nothingSpecial, skipped: ['a', 'b'].map((id) => ({ id, reason: 'odd' })) });
     expect(buildReplicationReport(harness.state, 5)?.history[0]).toMatchObject({ doc_write_failures: 2 });
   });
 });
@@ -244,7 +251,7 @@ describe('invariants', () => {
     ['a feed that was read further than its batches', { readThrough: '30' }, 'next read begins'],
     [
       'a finished batch that is kept',
-      { batches: [{ number: 1, since: '0', through: '20', rows: 1, stage: 'finished' as const }] },
+      { batches: [{ number: 1, since: '0', through: '20', ids: [], skipped: [], stage: 'finished' as const }] },
       'dropped at once',
     ],
   ])('%s is noticed', (_name, broken, message) => {
@@ -295,7 +302,7 @@ describe('faults', () => {
     harness.tell({ kind: 'tick', now: 1_000 });
     harness.fail();
     harness.tell({ kind: 'tick', now: 2_000 });
-    harness.reply({ kind: 'checkpoints_read', source: undefined, target: undefined });
+    harness.findNoCheckpoints();
     harness.read(1, '10', 90);
     harness.compare(1);
     harness.fetch(1);

@@ -18,20 +18,35 @@
  * checkpoints again and continues from there. Repeated work is cheap, because the target is first asked which revisions
  * it lacks.
  *
+ * A database may be deleted and created again at any time, and its checkpoint goes with it. The driver notices that when
+ * it writes or checks the next one. So two ends that share no checkpoint get one before the first change is read.
+ *
  * Invariants:
- * 1. A checkpoint never names a sequence beyond the finished prefix.
+ * 1. A checkpoint never names a sequence beyond the finished prefix. It passes a document only if the target has it, or
+ *    its record of missing documents covers it (missing-documents.ts).
  * 2. Batches are numbered without gaps in the order of the feed, and each begins where the one before it ended.
  * 3. At most `batchesInFlightMax` batches exist, and at most `atWorkMax` of them at one stage.
  * 4. At most one checkpoint is being written, and checkpoints only advance.
  * 5. A reply to an abandoned attempt changes nothing.
  * 6. After the end there are no more effects.
+ * 7. With checkpoints, no change is read before both ends have one.
  *
- * Left out: the documents. The driver keeps each batch's rows and documents under the batch's number; the core only
- * counts them.
+ * Left out: the documents. The driver keeps each batch's rows and documents under the batch's number; the core knows
+ * only their ids.
  */
 
 import { assert } from '../../errors/errors.ts';
 import { buildReplicationCheckpoint, type CheckpointHistoryEntry, type ReplicationCheckpoint } from './checkpoint.ts';
+import {
+  areSameMissingDocuments,
+  type MissingDocument,
+  type MissingDocuments,
+  noMissingDocumentsAfter,
+  toStoredMissingDocuments,
+  undefinedIfNoneMissing,
+  updateMissingDocuments,
+} from './missing-documents.ts';
+import { recordRetriedPage, retryMissingIfDue } from './missing-retries.ts';
 import {
   beginReplicationAttempt,
   failReplicationAttempt,
@@ -42,11 +57,13 @@ import type {
   ReplicationAttemptState,
   ReplicationBatch,
   ReplicationBatchStage,
+  ReplicationFeedPage,
   ReplicationJobCoreEvent,
   ReplicationJobCoreOptions,
   ReplicationJobCoreState,
   ReplicationJobEffect,
   ReplicationJobStats,
+  ReplicationProgress,
 } from './replicator-model.ts';
 
 const noStatistics: ReplicationJobStats = {
@@ -57,11 +74,15 @@ const noStatistics: ReplicationJobStats = {
   documentWriteFailures: 0,
 };
 
-/** A replication that has not begun. `sessionId` must be new for every replicator. */
+/**
+ * A replication that has not begun. `sessionId` must be new for every replicator.
+ * @param missing the record that an earlier session has left. The record of the checkpoints replaces it.
+ */
 export function createReplicationJobCoreState(
   options: ReplicationJobCoreOptions,
   sessionId: string,
   now: number,
+  missing?: MissingDocuments,
 ): ReplicationJobCoreState {
   return {
     options,
@@ -72,6 +93,8 @@ export function createReplicationJobCoreState(
     ordinal: 0,
     statistics: noStatistics,
     reached: undefined,
+    missing,
+    retries: { count: 0, nextAt: undefined },
     phase: { kind: 'idle' },
   };
 }
@@ -153,26 +176,36 @@ function recordProgress(
       return addStatistics(withRun(state, moveBatch(run, event.batch, 'comparing', stage)), counts);
     }
     case 'fetched':
-      return addStatistics(withRun(state, moveBatch(run, event.batch, 'fetching', 'fetched')), event);
+      return addStatistics(withRun(state, moveBatch(run, event.batch, 'fetching', 'fetched', event.skipped)), event);
     case 'written':
       return addStatistics(
-        withRun({ ...state, failures: 0 }, moveBatch(run, event.batch, 'writing', 'finished')),
+        withRun({ ...state, failures: 0 }, moveBatch(run, event.batch, 'writing', 'finished', event.skipped)),
+        event,
+      );
+    case 'retried':
+      return addStatistics(
+        recordRetriedPage(state, run, event, event.goalReached || isEndOfFeed(state.options, event)),
         event,
       );
     case 'committed':
       assert(run.saving.kind === 'committing', 'only a commit under way can end');
-      return withRun(state, { ...run, saving: { kind: 'committed', sequence: run.saving.sequence } });
+      return withRun(state, { ...run, saving: { kind: 'committed', progress: run.saving.progress } });
     case 'checkpoint_written':
       assert(run.saving.kind === 'writing', 'only a checkpoint under way can end');
       return {
-        ...withRun(state, { ...run, saving: { kind: 'none' }, saved: run.saving.sequence, savedAt: event.now }),
-        failures: 0,
+        ...withRun(state, { ...run, saving: { kind: 'none' }, saved: run.saving.progress, savedAt: event.now }),
+        // The first checkpoint is no progress. An attempt may fail after it every time.
+        failures: run.saved === undefined ? state.failures : 0,
       };
   }
 }
 
-function addStatistics(state: ReplicationJobCoreState, counts: Partial<ReplicationJobStats>): ReplicationJobCoreState {
+function addStatistics(
+  state: ReplicationJobCoreState,
+  counts: Partial<ReplicationJobStats> & { readonly skipped?: readonly MissingDocument[] },
+): ReplicationJobCoreState {
   const statistics = { ...state.statistics };
+  statistics.documentWriteFailures += counts.skipped?.length ?? 0;
   for (const name of Object.keys(statistics) as (keyof ReplicationJobStats)[]) statistics[name] += counts[name] ?? 0;
   return { ...state, statistics };
 }
@@ -183,17 +216,17 @@ function recordChanges(
   event: Extract<ReplicationJobCoreEvent, { readonly kind: 'changes_read' }>,
 ): ReplicationAttemptState {
   assert(run.reading !== undefined && run.reading.batch === event.batch, 'changes answer the read under way');
-  const atEnd = event.pending === undefined ? event.rows < options.batchRows : event.pending === 0;
   const batch: ReplicationBatch = {
     number: event.batch,
     since: run.readThrough,
     through: event.lastSequence,
-    rows: event.rows,
+    ids: event.ids,
+    skipped: event.skipped,
     stage: event.rows === 0 ? 'finished' : 'read',
   };
   // A source that gets changes faster than they are read has no end. So a one-shot run also ends at a goal.
   const enough = !options.continuous && event.goalReached;
-  const caughtUp = atEnd || event.rows === 0 || enough;
+  const caughtUp = isEndOfFeed(options, event) || enough;
   return {
     ...run,
     batches: [...run.batches, batch],
@@ -204,34 +237,46 @@ function recordChanges(
   };
 }
 
+function isEndOfFeed({ batchRows }: ReplicationJobCoreOptions, { pending, rows }: ReplicationFeedPage): boolean {
+  return rows === 0 || (pending === undefined ? rows < batchRows : pending === 0);
+}
+
 /** Decides from the state alone which work should be under way now. */
 function evaluate(
   state: ReplicationJobCoreState,
   now: number,
   effects: ReplicationJobEffect[],
 ): ReplicationJobCoreState {
-  assert(state.phase.kind === 'running', 'only a running attempt is evaluated');
-  let run = withoutFinishedPrefix(state.phase.run);
-  run = startStage(state, run, effects, 'read', 'comparing');
-  run = startStage(state, run, effects, 'compared', 'fetching');
-  run = startStage(state, run, effects, 'fetched', 'writing');
-  run = startReading(state.options, run, effects);
-  let next: ReplicationJobCoreState = {
-    ...withRun(state, run),
-    reached: run.finishedThrough,
-    // Being up to date counts as a success. Otherwise a quiet feed whose connection breaks once a day would add up failures.
-    failures: isDrained(run) ? 0 : state.failures,
-  };
-  next = checkpointIfDue(next, run, now, effects);
-  return endWhenDone(next, effects);
+  let next = withoutFinishedPrefix(state);
+  let run = runOf(next);
+  run = startStage(next, run, effects, 'read', 'comparing');
+  run = startStage(next, run, effects, 'compared', 'fetching');
+  run = startStage(next, run, effects, 'fetched', 'writing');
+  run = startReading(next.options, run, effects);
+  next = retryMissingIfDue({ ...withRun(next, run), reached: run.finishedThrough }, run, now, effects);
+  // Being up to date counts as a success. Otherwise a quiet feed whose connection breaks once a day would add up failures.
+  if (isDrained(runOf(next))) next = { ...next, failures: 0 };
+  next = checkpointIfDue(next, now, effects);
+  return endWhenDone(requestTick(next, now, effects), effects);
 }
 
-function withoutFinishedPrefix(run: ReplicationAttemptState): ReplicationAttemptState {
-  const unfinished = run.batches.findIndex((batch) => batch.stage !== 'finished');
-  const finished = unfinished === -1 ? run.batches : run.batches.slice(0, unfinished);
-  const last = finished.at(-1);
-  if (last === undefined) return run;
-  return { ...run, batches: run.batches.slice(finished.length), finishedThrough: last.through };
+function runOf({ phase }: ReplicationJobCoreState): ReplicationAttemptState {
+  assert(phase.kind === 'running', 'only a running attempt is evaluated');
+  return phase.run;
+}
+
+/** The record follows the batches in the order of the feed, so the latest change of a document decides. */
+function withoutFinishedPrefix(state: ReplicationJobCoreState): ReplicationJobCoreState {
+  const run = runOf(state);
+  const [batch, ...batches] = run.batches;
+  if (batch?.stage !== 'finished') return state;
+  const copied = { compared: batch.ids, skipped: batch.skipped };
+  const missing = updateMissingDocuments(state.missing ?? noMissingDocumentsAfter(batch.since), copied);
+  const retry = run.retry && { ...run.retry, found: updateMissingDocuments(run.retry.found, copied) };
+  return withoutFinishedPrefix({
+    ...withRun(state, { ...run, batches, finishedThrough: batch.through, retry }),
+    missing: undefinedIfNoneMissing(missing),
+  });
 }
 
 type WorkStage = 'comparing' | 'fetching' | 'writing';
@@ -259,6 +304,7 @@ function startReading(
   run: ReplicationAttemptState,
   effects: ReplicationJobEffect[],
 ): ReplicationAttemptState {
+  if (run.saved === undefined) return run; // Invariant 7.
   if (run.reading !== undefined || run.batches.length >= options.batchesInFlightMax) return run;
   if (run.feed === 'caught_up' && !options.continuous) return run;
   const batch = run.nextBatch;
@@ -276,41 +322,69 @@ function startReading(
 /** Commits the target and then writes a checkpoint, when the last one is old enough or all work is done. */
 function checkpointIfDue(
   state: ReplicationJobCoreState,
-  run: ReplicationAttemptState,
   now: number,
   effects: ReplicationJobEffect[],
 ): ReplicationJobCoreState {
-  const { options } = state;
-  if (!options.useCheckpoints) return state;
-  if (run.saving.kind === 'committed') {
-    const { sequence } = run.saving;
-    const ordinal = state.ordinal + 1;
-    const entry = historyEntry(state, run, { sequence, ordinal, now });
-    const checkpoint = buildReplicationCheckpoint(entry, run.olderHistory);
-    effects.push({ kind: 'write_checkpoint', attempt: state.attempt, checkpoint });
-    return { ...withRun(state, { ...run, saving: { kind: 'writing', sequence } }), ordinal };
-  }
-  if (run.saving.kind !== 'none' || run.finishedThrough === run.saved) return state;
-  const dueAt = run.savedAt + options.checkpointIntervalMs;
-  const isDue = now >= dueAt || now < run.savedAt;
-  if (!isDue && !(isDrained(run) && !options.continuous)) {
-    if (run.wakeAt === dueAt) return state;
-    effects.push({ kind: 'tick_after', delayMs: dueAt - now });
-    return withRun(state, { ...run, wakeAt: dueAt });
-  }
+  const run = runOf(state);
+  const progress = { sequence: run.finishedThrough, missing: state.missing };
+  if (run.saving.kind === 'committed') return writeCheckpoint(state, run.saving.progress, now, effects);
+  const dueAt = checkpointDueAt(state);
+  if (dueAt === undefined) return state;
+  // The first checkpoint promises no write, so it needs no commit.
+  if (run.saved === undefined) return writeCheckpoint(state, progress, now, effects);
+  const isLast = isDrained(run) && !state.options.continuous;
+  if (now < dueAt && now >= run.savedAt && !isLast) return state;
   effects.push({ kind: 'commit', attempt: state.attempt });
-  return withRun(state, { ...run, saving: { kind: 'committing', sequence: run.finishedThrough } });
+  return withRun(state, { ...run, saving: { kind: 'committing', progress } });
+}
+
+function writeCheckpoint(
+  state: ReplicationJobCoreState,
+  progress: ReplicationProgress,
+  now: number,
+  effects: ReplicationJobEffect[],
+): ReplicationJobCoreState {
+  const run = runOf(state);
+  const ordinal = state.ordinal + 1;
+  const entry = historyEntry(state, run, { ...progress, ordinal, now });
+  const checkpoint = buildReplicationCheckpoint(entry, run.olderHistory);
+  effects.push({ kind: 'write_checkpoint', attempt: state.attempt, checkpoint });
+  return { ...withRun(state, { ...run, saving: { kind: 'writing', progress } }), ordinal };
+}
+
+/** Undefined: there is nothing to save, or a checkpoint is under way. */
+function checkpointDueAt(state: ReplicationJobCoreState): number | undefined {
+  const { finishedThrough, saved, savedAt, saving } = runOf(state);
+  if (!state.options.useCheckpoints || saving.kind !== 'none') return undefined;
+  const isSaved = saved?.sequence === finishedThrough && areSameMissingDocuments(saved.missing, state.missing);
+  return isSaved ? undefined : savedAt + state.options.checkpointIntervalMs;
+}
+
+/** Asks for a tick at the next checkpoint or retry. Without either, no timer runs. */
+function requestTick(
+  state: ReplicationJobCoreState,
+  now: number,
+  effects: ReplicationJobEffect[],
+): ReplicationJobCoreState {
+  const run = runOf(state);
+  const times = [checkpointDueAt(state), state.retries.nextAt].filter(
+    (at): at is number => at !== undefined && at > now,
+  );
+  const wakeAt = Math.min(...times);
+  if (times.length === 0 || wakeAt === run.wakeAt) return state;
+  effects.push({ kind: 'tick_after', delayMs: wakeAt - now });
+  return withRun(state, { ...run, wakeAt });
 }
 
 function isDrained(run: ReplicationAttemptState): boolean {
-  return run.feed === 'caught_up' && run.batches.length === 0;
+  return run.feed === 'caught_up' && run.batches.length === 0 && run.retry === undefined;
 }
 
 function endWhenDone(state: ReplicationJobCoreState, effects: ReplicationJobEffect[]): ReplicationJobCoreState {
-  assert(state.phase.kind === 'running', 'only a running attempt can be done');
-  const { run } = state.phase;
-  const isSaved = !state.options.useCheckpoints || run.saved === run.finishedThrough;
-  if (state.options.continuous || !isDrained(run) || run.saving.kind !== 'none' || !isSaved) return state;
+  const run = runOf(state);
+  const { continuous, onlyMissing } = state.options;
+  if (continuous || (onlyMissing && state.missing !== undefined)) return state;
+  if (!isDrained(run) || run.saving.kind !== 'none') return state;
   effects.push({ kind: 'end', outcome: { kind: 'completed' } });
   return { ...state, phase: { kind: 'ended', outcome: { kind: 'completed' }, run } };
 }
@@ -320,13 +394,14 @@ function moveBatch(
   number: number,
   from: ReplicationBatchStage,
   to: ReplicationBatchStage,
+  skipped: readonly MissingDocument[] = [],
 ): ReplicationAttemptState {
   let moved = false;
   const batches = run.batches.map((batch) => {
     if (batch.number !== number) return batch;
     assert(batch.stage === from, `batch ${number} is at ${from}`);
     moved = true;
-    return { ...batch, stage: to };
+    return { ...batch, stage: to, skipped: [...batch.skipped, ...skipped] };
   });
   assert(moved, `batch ${number} exists`);
   return { ...run, batches };
@@ -340,14 +415,15 @@ function withRun(state: ReplicationJobCoreState, run: ReplicationAttemptState): 
 export function buildReplicationReport(state: ReplicationJobCoreState, now: number): ReplicationCheckpoint | undefined {
   const run = replicationAttemptStateOf(state);
   if (run === undefined) return undefined;
-  const entry = historyEntry(state, run, { sequence: run.finishedThrough, ordinal: state.ordinal, now });
+  const { missing, ordinal } = state;
+  const entry = historyEntry(state, run, { sequence: run.finishedThrough, missing, ordinal, now });
   return buildReplicationCheckpoint(entry, run.olderHistory);
 }
 
 function historyEntry(
   state: ReplicationJobCoreState,
   run: ReplicationAttemptState,
-  at: { readonly sequence: string; readonly ordinal: number; readonly now: number },
+  at: ReplicationProgress & { readonly ordinal: number; readonly now: number },
 ): CheckpointHistoryEntry {
   const { statistics, options } = state;
   return {
@@ -363,6 +439,7 @@ function historyEntry(
     docs_read: statistics.documentsRead,
     docs_written: statistics.documentsWritten,
     doc_write_failures: statistics.documentWriteFailures,
+    missing_documents: toStoredMissingDocuments(at.missing),
   };
 }
 
@@ -384,5 +461,6 @@ export function checkReplicationJobInvariants(state: ReplicationJobCoreState): v
     const atWork = run.batches.filter((batch) => batch.stage === stage).length;
     assert(atWork <= options.atWorkMax[stage], `batches at work at ${stage} are bounded (3)`);
   }
+  assert(run.saved !== undefined || run.nextBatch === 1, 'no change is read before the first checkpoint (7)');
   assert(run.batches[0]?.stage !== 'finished', 'the finished prefix is dropped at once (1)');
 }

@@ -1,0 +1,94 @@
+/** Reads and builds the fields that a node writes into a `_replicator` document, for the watcher of that database. */
+
+import { limits } from '../config/config.ts';
+import { canonicalJson } from '../document/json/canonical-json.ts';
+import { isJsonObject } from '../document/json/json-values.ts';
+import {
+  fromStoredMissingDocuments,
+  type MissingDocument,
+  type MissingDocuments,
+  parseStoredMissingDocuments,
+} from './core/missing-documents.ts';
+import { formatIsoSeconds, missingDocumentsView } from './job-views.ts';
+import type { ReplicatorDocumentBody } from './replication-assignment.ts';
+import type { ReplicationJobResult } from './replication-job.ts';
+
+const stateFields: readonly string[] = [
+  '_replication_state',
+  '_replication_state_time',
+  '_replication_state_reason',
+  '_replication_stats',
+  '_replication_id',
+];
+
+export interface ReplicationDocumentEnd {
+  readonly state: 'completed' | 'failed' | 'paused';
+  /** `_replication_stats`, without the missing documents. */
+  readonly stats?: object | undefined;
+  readonly reason?: string | undefined;
+  /** The documents that a completed replication has not copied yet. */
+  readonly missing?: MissingDocuments | undefined;
+}
+
+/** The requested replication without the fields that nodes write. */
+export function replicationRequestJsonOf(body: ReplicatorDocumentBody): string {
+  return canonicalJson(withoutState(body), limits.jsonDepthMax);
+}
+
+export function parseReplicationDocumentEnd(body: ReplicatorDocumentBody): ReplicationDocumentEnd | undefined {
+  const { _replication_state: state, _replication_state_reason: reason, _replication_stats: stored } = body;
+  if (state !== 'completed' && state !== 'failed' && state !== 'paused') return undefined;
+  if (!isJsonObject(stored)) return { state, reason: typeof reason === 'string' ? reason : undefined };
+  const { missing, ...stats } = stored;
+  return { state, stats, missing: state === 'completed' ? parseMissing(missing) : undefined };
+}
+
+export function withReplicationDocumentEnd(
+  body: ReplicatorDocumentBody,
+  { missing, reason, state, stats }: ReplicationDocumentEnd,
+  nowMs: number,
+): ReplicatorDocumentBody {
+  const record = missing && { missing: { ...missingDocumentsView(missing).missing, since: missing.since } };
+  return {
+    ...withoutState(body),
+    _replication_state: state,
+    _replication_state_time: formatIsoSeconds(nowMs),
+    ...(reason !== undefined && { _replication_state_reason: reason }),
+    ...(stats && { _replication_stats: { ...stats, ...record } }),
+  };
+}
+
+export function replicationDocumentEndOf({
+  error,
+  missing,
+  outcome,
+  report,
+}: ReplicationJobResult): ReplicationDocumentEnd {
+  if (outcome.kind === 'failed') return { state: 'failed', reason: `${error ?? 'failed'}: ${outcome.reason}` };
+  const entry = report?.history[0];
+  const stats = entry && {
+    revisions_checked: entry.missing_checked,
+    missing_revisions_found: entry.missing_found,
+    docs_read: entry.docs_read,
+    docs_written: entry.docs_written,
+    doc_write_failures: entry.doc_write_failures,
+    checkpointed_source_seq: entry.recorded_seq,
+    start_time: formatIsoSeconds(Date.parse(entry.start_time)),
+  };
+  return { state: 'completed', stats, missing };
+}
+
+/** A user may have written anything into the document. */
+function parseMissing(value: unknown): MissingDocuments | undefined {
+  if (!isJsonObject(value) || !Array.isArray(value.documents)) return undefined;
+  const documents = (value.documents as unknown[]).filter(
+    (each): each is MissingDocument =>
+      isJsonObject(each) && typeof each.id === 'string' && typeof each.reason === 'string',
+  );
+  const stored = parseStoredMissingDocuments({ ...value, ids: documents.map(({ id }) => id) });
+  return stored && fromStoredMissingDocuments(stored, documents);
+}
+
+function withoutState(body: ReplicatorDocumentBody): ReplicatorDocumentBody {
+  return Object.fromEntries(Object.entries(body).filter(([name]) => !stateFields.includes(name)));
+}
