@@ -39,6 +39,7 @@ export function ExportButton({ isDisabled, ...props }: ExportProps & { readonly 
 function ExportDialog({ db, selector, fields, known, onClose }: ExportProps & { readonly onClose: () => void }) {
   const [typed, setTyped] = useState(fields.length === 0 ? '' : [...new Set(['_id', ...fields])].join(', '));
   const [count, setCount] = useState<number>();
+  const chosen = fieldsInList(typed);
   const closing = useRef(new AbortController()).current;
   useEffect(() => () => closing.abort(), [closing]);
   const download = async (field: (name: string) => string) => {
@@ -89,6 +90,7 @@ function ExportDialog({ db, selector, fields, known, onClose }: ExportProps & { 
         suggestions={listCompletions(typed, ['_id', ...known])}
         onInput={(event) => setTyped(event.currentTarget.value)}
       />
+      {chosen.includes('_id') && !chosen.includes('_rev') && <small>{words().revisionHint}</small>}
       <label class="check">
         <input type="checkbox" name="withoutAttachments" /> {words().options.withoutAttachments}
       </label>

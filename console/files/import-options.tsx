@@ -24,7 +24,9 @@ function optionsIn(field: (name: string) => string): ImportOptions {
     text: list('text'),
     shortRows: field('shortRows') !== '',
     withoutAttachments: field('withoutAttachments') !== '',
-    overwrite: field('overwrite') !== '',
+    update: field('update') === 'update',
+    overwrite: field('update') === 'overwrite',
+    removeMissing: field('update') === 'update' && field('removeMissing') !== '',
   };
 }
 
@@ -57,22 +59,34 @@ export function OptionsForm({ options, fields, isTable, isDisabled, onChange }: 
       </select>
     </label>
   );
-  const check = (name: 'shortRows' | 'withoutAttachments' | 'overwrite') => (
+  const check = (name: 'shortRows' | 'withoutAttachments' | 'removeMissing') => (
     <label class="check">
       <input type="checkbox" name={name} checked={options[name] ?? false} /> {labels[name]}
     </label>
   );
+  const existing = options.update ? 'update' : options.overwrite ? 'overwrite' : 'keep';
   const change = (event: Event) => onChange(optionsIn(submitted(event)));
   return (
-    <details>
-      <summary>{words().optionsTitle}</summary>
-      <form id={formId} onChange={change} onSubmit={change}>
+    <form id={formId} onChange={change} onSubmit={change}>
+      <fieldset class="options" disabled={isDisabled}>
+        <legend>{labels.update}</legend>
+        {Object.entries(words().existing).map(([value, [title, about]]) => (
+          <label key={value}>
+            <input type="radio" name="update" value={value} checked={value === existing} />
+            {title}
+            <small>{about}</small>
+          </label>
+        ))}
+      </fieldset>
+      <details>
+        <summary>{words().optionsTitle}</summary>
         <fieldset class="columns" disabled={isDisabled}>
           <Field {...typed('id')} suggestions={fields} />
           {choice('format', ['json', 'csv'])}
           <Field {...typed('encoding')} suggestions={encodings} placeholder={words().byContent} />
           <div class="contents" hidden={isTable === true}>
             <Field {...typed('list')} suggestions={fields} />
+            {options.update && check('removeMissing')}
           </div>
           <div class="contents" hidden={isTable === false}>
             {choice('delimiter', [',', ';', '\t', '|'])}
@@ -83,19 +97,20 @@ export function OptionsForm({ options, fields, isTable, isDisabled, onChange }: 
             {check('shortRows')}
           </div>
           {check('withoutAttachments')}
-          {check('overwrite')}
         </fieldset>
         <small>{words().ids}</small>
-      </form>
-    </details>
+      </details>
+    </form>
   );
 }
 
 export function OptionButton({ option }: { readonly option: ImportExportOptionName | undefined }) {
   if (option === undefined) return null;
   const show = () => {
-    const field = document.querySelector<HTMLElement>(`#${formId} [name="${option}"]`)!;
-    field.closest('details')!.open = true;
+    const field = document.querySelector<HTMLElement>(
+      `#${formId} [name="${option}"]:is(:checked, :not([type=radio]))`,
+    )!;
+    field.closest('details')?.setAttribute('open', '');
     field.focus();
   };
   return (

@@ -11,7 +11,7 @@ import { ValueCell } from '../parts/value-cell.tsx';
 import { amendPlace, linkTo } from '../shell/place.ts';
 import { OptionButton, OptionsForm } from './import-options.tsx';
 import { type Preview, previewOf, remarksMax, startImport, stopImport } from './importing.ts';
-import { chooseFile, type Import, type ImportRun, importOf, isRunning } from './imports.ts';
+import { chooseFile, type Import, type ImportRun, importOf, isRunning, type ShownWrite } from './imports.ts';
 import { words } from './words.ts';
 
 export function ImportPage({ db }: { readonly db: string }) {
@@ -53,13 +53,26 @@ function Chosen({ db, present }: { readonly db: string; readonly present: Import
   const { value: preview, error, isLoading } = useAnswer(() => previewOf(present), [options]);
   const fields = fieldsOf(preview?.documents.map(({ document }) => document) ?? []);
   const isBusy = isRunning(present);
-  const press = ({ detail: clicks }: MouseEvent) => {
-    // The second half of a double click would stop what the first one has begun.
-    if (clicks > 1) return;
-    if (isBusy) return stopImport(db);
-    amendPlace({ from: undefined });
-    void startImport(db);
-  };
+  const press =
+    (isDryRun: boolean) =>
+    ({ detail: clicks }: MouseEvent) => {
+      // The second half of a double click would stop what the first one has begun.
+      if (clicks > 1) return;
+      if (isBusy) return stopImport(db);
+      amendPlace({ from: undefined });
+      void startImport(db, isDryRun);
+    };
+  // The button that has begun a run also stops it, so it keeps the focus.
+  const button = (isDryRun: boolean, label: string) => (
+    <button
+      type="button"
+      class={isBusy || isDryRun ? '' : 'main'}
+      disabled={error !== undefined || (isBusy && run?.isDryRun !== isDryRun)}
+      onClick={press(isDryRun)}
+    >
+      {isBusy && run?.isDryRun === isDryRun ? words().stop : label}
+    </button>
+  );
   return (
     <>
       <div class="card">
@@ -67,9 +80,10 @@ function Chosen({ db, present }: { readonly db: string; readonly present: Import
           <p role="status">
             {[preview && words().formats[preview.format], shownBytes(file.size)].filter(Boolean).join(' · ')}
           </p>
-          <button type="button" class={isBusy ? '' : 'main'} disabled={error !== undefined} onClick={press}>
-            {isBusy ? words().stop : words().start}
-          </button>
+          <div class="starts">
+            {button(true, words().compare)}
+            {button(false, words().start)}
+          </div>
         </div>
         <OptionsForm
           options={options}
@@ -82,7 +96,7 @@ function Chosen({ db, present }: { readonly db: string; readonly present: Import
         />
       </div>
       <p role="status" class={run ? 'outcome' : 'unseen'}>
-        {run && words().states[run.state]}
+        {run && words()[run.isDryRun ? 'dryRunStates' : 'states'][run.state]}
       </p>
       {run && <Run db={db} run={run} size={file.size} />}
       {!run && <Fault error={error ?? preview?.fault} />}
@@ -127,8 +141,8 @@ function FirstDocuments({
 }
 
 function Run({ db, run, size }: { readonly db: string; readonly run: ImportRun; readonly size: number }) {
-  const { state, bytes, counts, remarks, error } = run;
-  const tones = { created: 'good', replaced: 'good', unchanged: '', bad: 'bad' };
+  const { state, bytes, counts, losses, remarks, error } = run;
+  const tones = { created: 'good', updated: 'good', replaced: 'good', unchanged: '', bad: 'bad' };
   return (
     <>
       {state !== 'done' && <progress aria-label={words().progress} max={size} value={bytes} />}
@@ -140,11 +154,19 @@ function Run({ db, run, size }: { readonly db: string; readonly run: ImportRun; 
         ))}
         <a href={linkTo('documents', { db })}>{words().toDocuments}</a>
       </p>
+      {Object.entries(words().losses).map(
+        ([name, text]) =>
+          losses[name as keyof typeof losses] > 0 && (
+            <p key={name} class="note warn">
+              {text}: {shownCount(losses[name as keyof typeof losses])}
+            </p>
+          ),
+      )}
       <Fault error={error} />
       {remarks.length === remarksMax && <p class="quiet">{words().firstRemarks(shownCount(remarksMax))}</p>}
       {remarks.length > 0 && (
         <Listing of={{ value: pageAmong(remarks), isLoading: false }} columns={remarkColumns()} empty="">
-          {remarkRow}
+          {(remark) => ('text' in remark ? remarkRow(remark) : writeRow(remark))}
         </Listing>
       )}
     </>
@@ -167,6 +189,27 @@ function remarkRow({ kind, line, text, option }: ImportRowDiagnostic) {
           </span>
           <OptionButton option={option} />
         </div>
+      </td>
+    </tr>
+  );
+}
+
+function writeRow({ fields, id, kind, line, undoes }: ShownWrite) {
+  return (
+    <tr key={`${line} ${id}`}>
+      <td class="number">{shownCount(line)}</td>
+      <td class="planned">
+        <span class={`badge ${undoes ? 'warn' : 'good'}`}>{words().planned[kind]}</span> <code>{id}</code>{' '}
+        {undoes && words().undoes[undoes]}
+        {fields.length > 0 && (
+          <ul>
+            {fields.map(({ after, before, field }) => (
+              <li key={field}>
+                <code>{field}</code>: {words().fieldChange(before, after)}
+              </li>
+            ))}
+          </ul>
+        )}
       </td>
     </tr>
   );

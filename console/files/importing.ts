@@ -1,10 +1,12 @@
 /** Previews a file and imports it, by the code of `tercet import`. */
 
 import { iterateByteStream } from '../../src/files/byte-streams.ts';
+import { describeFieldChange } from '../../src/files/field-edits.ts';
 import { type OpenedImportFile, openImportFile } from '../../src/files/import-file.ts';
+import type { PlannedWrite } from '../../src/files/import-plans.ts';
 import { importRows } from '../../src/files/import-rows.ts';
 import { type ImportDocumentRow, ImportExportError, type ImportRowDiagnostic } from '../../src/files/rows.ts';
-import { type Import, type ImportRun, importOf, isRunning } from './imports.ts';
+import { type Import, type ImportRun, importOf, isRunning, type ShownWrite } from './imports.ts';
 import { postTo } from './posting.ts';
 
 const previewRowsMax = 10;
@@ -38,7 +40,7 @@ function amend(db: string, change: Partial<ImportRun>): void {
   present.value = { ...present.value!, run: { ...present.value!.run!, ...change } };
 }
 
-export async function startImport(db: string): Promise<void> {
+export async function startImport(db: string, isDryRun: boolean): Promise<void> {
   const present = importOf(db);
   if (isRunning(present.value)) return;
   const { file, options } = present.value!;
@@ -53,18 +55,36 @@ export async function startImport(db: string): Promise<void> {
     }
   }
   const none = { created: 0, unchanged: 0, replaced: 0, updated: 0, bad: 0 };
-  present.value = { file, options, run: { state: 'running', bytes, counts: none, remarks: [] } };
+  const losses = { fields: 0, change: 0, deletion: 0 };
+  present.value = { file, options, run: { state: 'running', isDryRun, bytes, counts: none, losses, remarks: [] } };
   try {
     const { rows } = await openImportFile(counted(), options);
-    for await (const { counts, remarks } of importRows(rows, postTo(db), options)) {
+    let created = 0;
+    for await (const step of importRows(rows, postTo(db), { ...options, dryRun: isDryRun })) {
       const { remarks: earlier, state } = present.value.run!;
-      amend(db, { bytes, counts, remarks: [...earlier, ...remarks].slice(0, remarksMax) });
+      // New documents would crowd the changes out of the list.
+      const writes = step.writes.filter(
+        ({ kind, undoes }) => kind !== 'created' || undoes || ++created <= previewRowsMax,
+      );
+      const added = [...step.remarks, ...(isDryRun ? writes.map(shownWrite) : [])].sort(
+        (one, other) => one.line - other.line,
+      );
+      amend(db, {
+        bytes,
+        counts: step.counts,
+        losses: step.losses,
+        remarks: [...earlier, ...added].slice(0, remarksMax),
+      });
       if (state === 'stopping') return amend(db, { state: 'stopped' });
     }
     amend(db, { state: 'done' });
   } catch (error) {
     amend(db, { state: 'failed', error: error as Error });
   }
+}
+
+function shownWrite({ fields, kind, row: { id, line }, undoes }: PlannedWrite): ShownWrite {
+  return { kind, undoes, line, id, fields: fields.map(describeFieldChange) };
 }
 
 /** The batch that is on its way is awaited, so the counts say exactly what was written. */

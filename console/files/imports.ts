@@ -1,17 +1,28 @@
 /** The import of each database. It goes on while the person looks at other pages, and the browser asks before it ends one. */
 
 import { type Signal, signal } from '@preact/signals';
-import type { ImportCounts } from '../../src/files/import-rows.ts';
+import type { describeFieldChange } from '../../src/files/field-edits.ts';
+import type { ImportWriteOptions, PlannedWrite } from '../../src/files/import-plans.ts';
+import type { ImportCounts, ImportLosses } from '../../src/files/import-rows.ts';
 import type { ImportFileOptions, ImportRowDiagnostic } from '../../src/files/rows.ts';
 
-export type ImportOptions = ImportFileOptions & { readonly overwrite?: boolean | undefined };
+export type ImportOptions = ImportFileOptions & ImportWriteOptions;
+
+/** A write that a dry run has found, without the documents, which may be large. */
+export interface ShownWrite extends Pick<PlannedWrite, 'kind' | 'undoes'> {
+  readonly line: number;
+  readonly id: string;
+  readonly fields: readonly ReturnType<typeof describeFieldChange>[];
+}
 
 export interface ImportRun {
   readonly state: 'running' | 'stopping' | 'stopped' | 'failed' | 'done';
+  readonly isDryRun: boolean;
   readonly bytes: number;
   readonly counts: ImportCounts;
+  readonly losses: ImportLosses;
   /** The first ones. */
-  readonly remarks: readonly ImportRowDiagnostic[];
+  readonly remarks: readonly (ImportRowDiagnostic | ShownWrite)[];
   readonly error?: Error;
 }
 
@@ -40,5 +51,5 @@ export function chooseFile(db: string, file: File): void {
 }
 
 addEventListener('beforeunload', (event) => {
-  if ([...imports.values()].some(({ value }) => isRunning(value))) event.preventDefault();
+  if ([...imports.values()].some(({ value }) => isRunning(value) && !value?.run?.isDryRun)) event.preventDefault();
 });

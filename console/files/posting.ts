@@ -4,6 +4,6 @@ import { request } from '../api/requests.ts';
 
 /** How the code that the console shares with the command line reaches a database. */
 export function postTo(db: string, signal?: AbortSignal): PostJsonToDatabase {
-  return (path, body) =>
-    request(pathOf(db) + path, { method: 'POST', body, isRead: !path.startsWith('/_bulk_docs'), signal });
+  return (path, body, headers = {}) =>
+    request(pathOf(db) + path, { method: 'POST', body, headers, isRead: !path.startsWith('/_bulk_docs'), signal });
 }

@@ -36,11 +36,37 @@ export const words = dictionary({
       text: 'Columns that stay text',
       shortRows: 'Accept short rows',
       withoutAttachments: 'Leave out attachments',
-      update: 'Documents that exist',
+      update: 'If a document has the id of a row',
       removeMissing: 'Remove the fields that a row lacks',
-      overwrite: 'Replace documents with the same id',
       fields: 'Fields, with commas (empty for all)',
     },
+    existing: {
+      keep: ['Leave it', 'A row that differs is reported.'],
+      update: ['Update it', 'Only edited fields change. With _rev in the file, newer changes stay.'],
+      overwrite: ['Replace it', 'Its other fields and newer changes are lost.'],
+    },
+    compare: 'Preview changes',
+    dryRunStates: {
+      running: 'Comparing…',
+      stopping: 'Stopping…',
+      stopped: 'Stopped. Nothing was written.',
+      failed: 'The comparison broke off. Nothing was written.',
+      done: 'Nothing was written. An import would end like this:',
+    },
+    planned: { created: 'to be created', updated: 'to be updated', replaced: 'to be replaced' },
+    undoes: { change: 'although it has changed since the export', deletion: 'although it was deleted' },
+    fieldChange: (before: string | undefined, after: string | undefined) =>
+      before === undefined
+        ? `added as ${after}`
+        : after === undefined
+          ? `removed, was ${before}`
+          : `from ${before} to ${after}`,
+    losses: {
+      fields: 'Documents that lose fields',
+      change: 'Documents that lose changes made after the export',
+      deletion: 'Deleted documents that come back',
+    },
+    revisionHint: 'To edit the file and import it again, add _rev. An update then keeps newer changes.',
     progress: 'Read so far',
     states: {
       running: 'Importing…',
@@ -49,7 +75,13 @@ export const words = dictionary({
       failed: 'The import broke off. Importing the file again doubles nothing.',
       done: 'The import has ended.',
     },
-    counts: { created: 'created', replaced: 'replaced', unchanged: 'there already', bad: 'left out' },
+    counts: {
+      created: 'created',
+      updated: 'updated',
+      replaced: 'replaced',
+      unchanged: 'there already',
+      bad: 'left out',
+    },
     firstRemarks: (count: string) => `The list has the first ${count} remarks.`,
     toDocuments: 'Show the documents',
     export: 'Export',
@@ -97,11 +129,37 @@ export const words = dictionary({
       text: '텍스트로 둘 열',
       shortRows: '칸이 모자란 행 허용',
       withoutAttachments: '첨부 파일 제외',
-      update: '이미 있는 문서',
+      update: 'ID가 같은 문서가 있으면',
       removeMissing: '행에 없는 필드 삭제',
-      overwrite: 'ID가 같은 문서 덮어쓰기',
       fields: '필드 (쉼표로 구분, 비워 두면 전체)',
     },
+    existing: {
+      keep: ['그대로 두기', '내용이 다른 행은 알려 줍니다.'],
+      update: ['수정하기', '고친 필드만 바꿉니다. 파일에 _rev가 있으면 그 뒤의 변경은 유지됩니다.'],
+      overwrite: ['덮어쓰기', '다른 필드와 그 뒤의 변경이 사라집니다.'],
+    },
+    compare: '변경 미리 보기',
+    dryRunStates: {
+      running: '비교하는 중…',
+      stopping: '중지하는 중…',
+      stopped: '중지했습니다. 아무것도 저장하지 않았습니다.',
+      failed: '비교가 중단되었습니다. 아무것도 저장하지 않았습니다.',
+      done: '아무것도 저장하지 않았습니다. 가져오면 다음과 같이 됩니다.',
+    },
+    planned: { created: '생성 예정', updated: '수정 예정', replaced: '덮어쓰기 예정' },
+    undoes: { change: '내보낸 뒤에 바뀐 문서입니다', deletion: '삭제된 문서입니다' },
+    fieldChange: (before, after) =>
+      before === undefined
+        ? `추가, 새 값 ${after}`
+        : after === undefined
+          ? `삭제, 이전 값 ${before}`
+          : `이전 값 ${before}, 새 값 ${after}`,
+    losses: {
+      fields: '필드가 사라지는 문서',
+      change: '내보낸 뒤의 변경이 사라지는 문서',
+      deletion: '삭제되었다가 되살아나는 문서',
+    },
+    revisionHint: '파일을 고쳐서 다시 가져오려면 _rev를 추가하세요. 수정할 때 그 뒤의 변경이 유지됩니다.',
     progress: '읽은 분량',
     states: {
       running: '가져오는 중…',
@@ -110,7 +168,7 @@ export const words = dictionary({
       failed: '가져오기가 중단되었습니다. 같은 파일을 다시 가져와도 중복되지 않습니다.',
       done: '가져오기를 마쳤습니다.',
     },
-    counts: { created: '생성', replaced: '덮어씀', unchanged: '이미 있음', bad: '제외' },
+    counts: { created: '생성', updated: '수정', replaced: '덮어씀', unchanged: '이미 있음', bad: '제외' },
     firstRemarks: (count) => `처음 ${count}건만 표시합니다.`,
     toDocuments: '문서 보기',
     export: '내보내기',

@@ -36,6 +36,8 @@ export async function createDatabaseIfMissing(node: RunningNodeClient, path: str
 }
 
 export function jsonPosterForDatabase(node: RunningNodeClient, database: string): PostJsonToDatabase {
-  const headers = { 'content-type': 'application/json' };
-  return (path, content) => retryWhileUnavailable(() => node.send('POST', database + path, { content, headers }));
+  return (path, content, more) => {
+    const headers = { 'content-type': 'application/json', ...more };
+    return retryWhileUnavailable(() => node.send('POST', database + path, { content, headers }));
+  };
 }

@@ -43,9 +43,9 @@ type CellResult =
 
 /** Excel cuts a longer text. */
 const cellLengthMax = 32_767;
-/** Excel saves a number as it shows it, in about this many characters. */
-const shownNumberLength = 10;
-const typeNames = { number: 'a number', boolean: 'true or false', json: 'JSON' };
+/** Excel saves a number as it shows it. Other spreadsheets save all the digits that they keep. */
+const spreadsheetDigits = { kept: 15, shown: 10, beforeExponent: 6 };
+const typeNames = { text: 'text', number: 'a number', boolean: 'true or false', json: 'JSON' };
 
 export function editsOfCsvRow(texts: readonly string[], table: EditedTable, stored: JsonObject): RowEdits {
   const cells = cellsOf(texts, table, stored);
@@ -62,17 +62,15 @@ export function editsOfCsvRow(texts: readonly string[], table: EditedTable, stor
   // Removals go first, so that an emptied `a` makes place for `a.b`.
   const removals = edits.filter(([, value]) => value === undefined);
   const writes = edits.filter(([, value]) => value !== undefined);
-  const emptied = withFieldEdits(stored, removals);
-  const blocked = writes.find(([path]) => isBlocked(path, cells, withFieldEdits(emptied, writesBefore(path, writes))));
-  if (blocked === undefined) return { edits: [...removals, ...writes], notes };
-  const text = `The field ${quoteForImportMessage(formatFieldPath(blocked[0]))} has no place beside the other values of the document.`;
-  return { edits: [], notes: [], refusal: { text } };
-}
-
-/** Only items of one array depend on each other: `tags.2` needs `tags.1`. */
-function writesBefore(path: readonly string[], writes: readonly FieldPathAndValue[]): readonly FieldPathAndValue[] {
-  const at = path.some((name) => /^\d+$/.test(name)) ? writes.findIndex(([other]) => other === path) : 0;
-  return writes.slice(0, at);
+  let edited = withFieldEdits(stored, removals);
+  for (const write of writes) {
+    if (isBlocked(write[0], cells, edited)) {
+      const text = `The field ${quoteForImportMessage(formatFieldPath(write[0]))} has no place beside the other values of the document.`;
+      return { edits: [], notes: [], refusal: { text } };
+    }
+    edited = withFieldEdits(edited, [write]);
+  }
+  return { edits: [...removals, ...writes], notes };
 }
 
 /** Whether a write would replace a value that holds the field, or contradict another cell. */
@@ -122,23 +120,21 @@ function readEmptyCell({ before, name, path }: Cell, cells: readonly Cell[], sto
   return { kind: 'kept', note: { topic: text, text } };
 }
 
-function readFilledCell({ before, name, text, type }: Cell, { decimal, options }: EditedTable): CellResult {
-  const result = (value: unknown): CellResult =>
-    isSameFieldValue(value, before) ? { kind: 'same' } : { kind: 'edited', value };
-  const bare = unescapeCsvCell(text);
-  // A person who names the comma corrects an earlier import, which read `1.234` with a point.
-  const isCorrected = options.decimal === ',' && isNumberOrExactNumber(before);
-  if (options.text?.includes(name) && !isCorrected && typeof before !== 'string') return result(bare);
-  if (!isCorrected && valueMatchesCsvCell(before, text)) return { kind: 'same' };
-  if (options.text?.includes(name)) return result(bare);
-  const storedType = typeOf(before);
-  const value =
-    storedType === undefined ? (parseCsvCell(text, type, decimal) ?? bare) : readAs(storedType, text, decimal);
-  if (!isSameFieldValue(value, before) && isRewrittenBySpreadsheet(before, text, decimal)) {
+function readFilledCell({ before, name, text, type }: Cell, { columns, decimal, options }: EditedTable): CellResult {
+  // An export has the ids, and points in its numbers. In another file `1.234` may be 1234, which an earlier import misread.
+  const mayMatch =
+    options.decimal !== ',' || !isNumberOrExactNumber(before) || columns.some((one) => one.name === '_id');
+  if (mayMatch && valueMatchesCsvCell(before, text)) return { kind: 'same' };
+  const isNamedAsText = options.text?.includes(name) === true;
+  const ownType = isNamedAsText ? 'text' : typeOf(before);
+  const value = ownType ? readAs(ownType, text, decimal) : (parseCsvCell(text, type, decimal) ?? unescapeCsvCell(text));
+  if (value !== undefined && isSameFieldValue(value, before)) return { kind: 'same' };
+  if (!isNamedAsText && isRewrittenBySpreadsheet(before, text, decimal)) {
     const said = `${quoteForImportMessage(text)} in the column ${quoteForImportMessage(name)} is how a spreadsheet saves the stored value, so such values stay.`;
-    return { kind: 'kept', note: { topic: `rewritten ${name}`, text: said, option: 'text' } };
+    const option = typeof before === 'string' ? 'text' : undefined;
+    return { kind: 'kept', note: { topic: `rewritten ${name}`, text: said, option } };
   }
-  return value === undefined ? { kind: 'mistyped', expected: typeNames[storedType as 'json'] } : result(value);
+  return value === undefined ? { kind: 'mistyped', expected: typeNames[ownType!] } : { kind: 'edited', value };
 }
 
 function readAs(type: CsvColumnType, text: string, decimal: DecimalSeparator): unknown {
@@ -159,18 +155,14 @@ function isRewrittenBySpreadsheet(before: unknown, cell: string, decimal: Decima
   const stored = typeof before === 'string' ? before : stringifyLosslessJson(before);
   if (cell.length === cellLengthMax && stored.startsWith(cell)) return true;
   if (/^(?:TRUE|FALSE)$/.test(cell)) return stored.toUpperCase() === cell;
-  const shown = /^-?([\d.]+)(E[+-]\d+)?$/.exec(cell.replace(decimal, '.'));
+  if (decimal === ',' && cell.includes('.')) return false;
+  const shown = /^-?((?:0|[1-9]\d*)(?:\.\d*[1-9])?)(E[+-]\d+)?$/.exec(cell.replace(decimal, '.'));
   if (shown === null || !/^[+-]?[\d.]+(?:e[+-]?\d+)?$/i.test(stored)) return false;
   const [whole, digits = '', exponent] = shown;
-  if (String(Number(stored)) === whole && whole.length < stored.length) return true;
-  const significant = digits.replace('.', '').replace(/^0+/, '').length;
-  // Zeros at the end are not shown. A whole number is rounded to 15 digits, and a shorter one only with an exponent.
-  const isFraction = digits.includes('.') && digits.length >= shownNumberLength;
-  const precision = exponent ? Math.max(significant, 6) : isFraction ? significant : 15;
-  const isShortened = exponent !== undefined || isFraction || stored.replace(/\D/g, '').length > precision;
-  if (!isShortened || precision < 1 || precision > 15) return false;
-  const cut = /^-?\d{16,}$/.test(stored) ? stored.replace(/(?<=\d{15})\d/g, '0') : undefined;
-  return (
-    whole === cut || (!/^-?\d{16,}$/.test(whole) && Number(Number(stored).toPrecision(precision)) === Number(whole))
-  );
+  const number = Number(stored);
+  if (number === 0 || Number(whole) === 0) return number === Number(whole);
+  if (digits.replace('.', '').replace(/^0+|0+$/g, '').length > spreadsheetDigits.kept) return false;
+  const places = Math.max(0, spreadsheetDigits.shown - String(Math.trunc(Math.abs(number))).length);
+  const short = exponent ? number.toPrecision(spreadsheetDigits.beforeExponent) : number.toFixed(places);
+  return [short, number.toPrecision(spreadsheetDigits.kept)].some((rounded) => Number(rounded) === Number(whole));
 }

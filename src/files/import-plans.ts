@@ -3,7 +3,7 @@
  * carries the plans out, or shows them in a dry run.
  *
  *     the database has      create      overwrite   update
- *     nothing               created     created     created; bad if the row has a `_rev`
+ *     nothing               created     created     created; bad if the row has a `_rev`, or the file has no ids
  *     a deletion            created     created     left alone
  *     the row's values      unchanged   unchanged   unchanged
  *     other values          bad         replaced    updated; left alone if the row has another `_rev`
@@ -56,13 +56,20 @@ export interface PlannedSkip {
 
 export type ImportPlan = PlannedWrite | PlannedSkip;
 
+/** With what the rows of the file have shown so far. */
+export interface ImportPlanOptions extends ImportWriteOptions {
+  /** Rows name their documents, so a row without an id was added as a new one. */
+  readonly hasIds: boolean;
+  /** Rows name their revisions, so a row without one was added as a new document. */
+  readonly hasRevisions: boolean;
+}
+
 const namedFieldsMax = 8;
 
-/** @param hasRevisions the file names revisions, so a row without one was added as a new document */
 export async function planImportRows(
   post: PostJsonToDatabase,
   rows: readonly ImportDocumentRow[],
-  options: ImportWriteOptions & { readonly hasRevisions: boolean },
+  options: ImportPlanOptions,
 ): Promise<ImportPlan[]> {
   const byId = new Map(rows.map((row) => [row.id, row]));
   const plans = new Map<string, ImportPlan>();
@@ -77,7 +84,8 @@ export async function planImportRows(
   const asked = [...outdated.keys()].map((id) => ({ id, rev: byId.get(id)!.revision! }));
   for await (const base of streamStoredRevisions(post, asked)) {
     const row = byId.get(base._id as string)!;
-    plans.set(row.id, planOutdatedRow(row, { stored: outdated.get(row.id)!, base }, options));
+    const stored = outdated.get(row.id)!;
+    plans.set(row.id, planOutdatedRow(row, { stored, base: withContentsOf(stored, base) }, options));
   }
   return rows.map((row) => {
     const stored = outdated.get(row.id);
@@ -93,8 +101,10 @@ export function plannedRejection(row: ImportDocumentRow, text: string, option?: 
   return { kind: 'bad', row, remark: rejectedImportRow(row.line, text, option) };
 }
 
-/** A purge leaves no trace, so only the `_rev` tells an erased document from a new one. */
-function planMissing(row: ImportDocumentRow, { update }: ImportWriteOptions): ImportPlan {
+function planMissing(row: ImportDocumentRow, { hasIds, update }: ImportPlanOptions): ImportPlan {
+  if (update && !hasIds)
+    return plannedRejection(row, 'The row has no id, so an update cannot find its document.', 'id');
+  // A purge leaves no trace, so only the `_rev` tells an erased document from a new one.
   if (!update || !row.revision) return plannedCreation(row);
   return plannedRejection(
     row,
@@ -133,11 +143,7 @@ function editsOf(row: ImportDocumentRow, stored: JsonObject, { removeMissing }: 
   return editsOfJsonRow(row.document, stored, removeMissing === true);
 }
 
-function planUpdate(
-  row: ImportDocumentRow,
-  stored: JsonObject,
-  options: ImportWriteOptions & { readonly hasRevisions: boolean },
-): ImportPlan {
+function planUpdate(row: ImportDocumentRow, stored: JsonObject, options: ImportPlanOptions): ImportPlan {
   if (stored._deleted) return rejectionOfDeleted(row);
   const { edits, notes, refusal } = editsOf(row, stored, options);
   if (refusal !== undefined) return plannedRejection(row, refusal.text, refusal.option);
@@ -173,7 +179,7 @@ function planOutdatedRow(
 ): PlannedSkip {
   const subject = `The document ${quoteForImportMessage(row.id)}`;
   const noted = (text: string): PlannedSkip => ({ kind: 'unchanged', row, remark: importRowWarning(row.line, text) });
-  const own = base && editsOf(row, withContentsOf(stored, base), options);
+  const own = base && editsOf(row, base, options);
   if (own?.refusal !== undefined) return plannedRejection(row, own.refusal.text, own.refusal.option);
   if (stored._deleted)
     return own?.edits.length === 0

@@ -8,6 +8,7 @@ import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { sendBisectingOnRefusal } from './batch-bisection.ts';
 import {
   type ImportPlan,
+  type ImportPlanOptions,
   type ImportWriteOptions,
   type PlannedWrite,
   planImportRows,
@@ -46,10 +47,15 @@ export interface ImportOptions extends ImportWriteOptions {
   readonly batchRowsMax?: number;
 }
 
-type BatchOptions = ImportOptions & { readonly hasRevisions: boolean };
+type BatchOptions = ImportOptions & ImportPlanOptions;
 
 const batchLengthMax = 2_000_000;
 const noteTopicsMax = 50;
+/**
+ * A counter would count an update twice if its repetition reached a node that lacks the first attempt. One key serves all
+ * updates, because a revision's id also covers its parent and its content.
+ */
+const updateHeaders = { 'idempotency-key': 'import-update' };
 
 interface SerializedRow extends ImportDocumentRow {
   readonly json: string;
@@ -71,13 +77,15 @@ export async function* importRows(
   const counts = { created: 0, unchanged: 0, replaced: 0, updated: 0, bad: 0 };
   const losses = { fields: 0, change: 0, deletion: 0 };
   const topics = new Set<string>();
+  let hasIds = false;
   let hasRevisions = false;
   for await (const { documents, remarks } of batchesOf(rows, options.batchRowsMax ?? 1_000)) {
     const edits = documents.filter((row) => !hasHistory(row));
     hasRevisions ||= edits.some(({ revision }) => revision !== undefined);
+    hasIds ||= hasRevisions || edits.some(({ hasId }) => hasId);
     const plans = [
       ...(await writeAsRevisions(post, documents.filter(hasHistory), options)),
-      ...(await writeAsEdits(post, edits, { ...options, hasRevisions })),
+      ...(await writeAsEdits(post, edits, { ...options, hasIds, hasRevisions })),
     ];
     counts.bad += remarks.filter(({ kind }) => kind === 'bad').length;
     for (const plan of plans) {
@@ -163,7 +171,7 @@ async function carryOut(
 ): Promise<ImportPlan[]> {
   const writes = plans.filter(isWrite);
   const sent = writes.map(({ document, row }) => ({ id: row.id, json: stringifyLosslessJson(document) }));
-  const results = await write(post, sent, true);
+  const results = await write(options.update ? (path, json) => post(path, json, updateHeaders) : post, sent, true);
   const conflicting = writes.map(({ row }) => row).filter(({ id }) => results.get(id)?.error === 'conflict');
   const again = new Map((await planImportRows(post, conflicting, options)).map((plan) => [plan.row, plan]));
   return plans.map((plan) => {

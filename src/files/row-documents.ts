@@ -60,7 +60,7 @@ export async function* toImportDocuments(
       warned.add(name);
       yield importRowWarning(read.line, text);
     }
-    if (converted.hasId && converted.row.kind === 'document') yield* withoutRepeats(converted.row);
+    if (converted.row.kind === 'document' && converted.row.hasId) yield* withoutRepeats(converted.row);
     else yield converted.row;
   }
   if (isEmpty) yield importRowWarning(1, 'The file has no rows.');
@@ -119,8 +119,6 @@ export function createDuplicateIdDetector(
 
 interface ConvertedRow {
   readonly row: ImportDocumentOrDiagnostic;
-  /** The file names the id. */
-  readonly hasId?: boolean;
   readonly renamed?: readonly (readonly [name: string, text: string])[];
 }
 
@@ -181,5 +179,5 @@ function documentOf(
     return row.kind === 'document' && row.id === id ? row.document : document;
   };
   const edited = { editsTo, revision: revision ?? (typeof given._rev === 'string' ? given._rev : undefined) };
-  return { row: { kind: 'document', line, id, document, over: over && documentOver, ...edited }, hasId, renamed };
+  return { row: { kind: 'document', line, id, hasId, document, over: over && documentOver, ...edited }, renamed };
 }

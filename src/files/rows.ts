@@ -71,6 +71,8 @@ export interface ImportDocumentRow {
   readonly kind: 'document';
   readonly line: number;
   readonly id: string;
+  /** The file names the id. Otherwise it is a hash of the content. */
+  readonly hasId?: boolean;
   /** With `_id`. It may hold an `ExactNumber`, so `stringifyLosslessJson` writes it. */
   readonly document: JsonObject;
   /** What takes the place of a stored document with this id. Default: `document`. */

@@ -10,7 +10,11 @@ import { ImportExportError, importRowBytesMax, quoteForImportMessage } from './r
  * Sends JSON by POST to a path below the database, such as `/_find`. It gives a successful answer. For a refusal it throws an
  * error with the HTTP `status`. Only `/_bulk_docs` changes something, and every request may be repeated.
  */
-export type PostJsonToDatabase = (path: string, json: string) => Promise<Response>;
+export type PostJsonToDatabase = (
+  path: string,
+  json: string,
+  headers?: Readonly<Record<string, string>>,
+) => Promise<Response>;
 
 interface AllDocsOptions {
   readonly attachments: boolean;

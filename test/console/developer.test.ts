@@ -188,6 +188,7 @@ test('a table of Korean Windows is previewed, imported with its bad row named, m
   await press('Import');
   await textsOf(page, '.import .facts .badge').toEqual([
     'created: 2',
+    'updated: 0',
     'replaced: 0',
     'there already: 0',
     'left out: 1',
@@ -199,6 +200,7 @@ test('a table of Korean Windows is previewed, imported with its bad row named, m
   await press('Import');
   await textsOf(page, '.import .facts .badge').toEqual([
     'created: 1',
+    'updated: 0',
     'replaced: 0',
     'there already: 2',
     'left out: 0',
@@ -214,6 +216,36 @@ test('a table of Korean Windows is previewed, imported with its bad row named, m
   const [download] = await Promise.all([page.waitForEvent('download'), press('Download')]);
   expect(download.suggestedFilename()).toBe('people.jsonl');
   expect(readFileSync(await download.path(), 'utf8')).toBe('{"이름":"똠방","zip":"01234"}\n');
+});
+
+test('an edited export is previewed field by field, and updates only what was edited', async () => {
+  await site.call('PUT', '/lamps');
+  for (const id of ['a', 'b']) await site.call('PUT', `/lamps/${id}`, { price: 10, stock: 4 });
+  const [a, b] = [await read('/lamps/a'), await read('/lamps/b')];
+  await site.call('PUT', '/lamps/b', { ...b, stock: 3 });
+  const hands = await open('import?db=lamps');
+  const { page, press, see } = hands;
+  await chooseFile(hands, 'lamps.csv', Buffer.from(`_id,price,_rev\na,12,${a._rev}\nb,11,${b._rev}\n`));
+  await press('Preview changes');
+  await press('If a document has the id of a row…');
+  await page.keyboard.press('ArrowUp');
+  await press('Preview changes');
+  await see('Documents that lose changes made after the export: 1');
+  await see('stock: removed, was 3');
+  await page.getByRole('radio', { name: 'Update it' }).check();
+  await press('Preview changes');
+  await textsOf(page, 'tbody tr').toEqual([
+    expect.stringMatching(/^2 to be updated a price: from 10 to 12/),
+    expect.stringMatching(/^3 left out .*changed in "stock"/),
+  ]);
+  await inspect(page, 'console/import-update-en', ['desktop']);
+  expect(await read('/lamps/a')).toEqual(a);
+  await press('Import');
+  await see('The import has ended.');
+  expect([await read('/lamps/a'), await read('/lamps/b')]).toMatchObject([
+    { price: 12, stock: 4 },
+    { price: 10, stock: 3 },
+  ]);
 });
 
 test('an import goes on behind other pages and stops when asked; a pasted list is imported too', async () => {

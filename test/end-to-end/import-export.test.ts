@@ -39,6 +39,7 @@ it('shows the first documents and the bad rows without a node', async () => {
   const { code, errors, out } = await tercet(`import people people.csv --dry-run --id zip --url ${await closedUrl()}`);
   expect(out).toBe('{"_id":"01234","이름":"똠방각하","zip":"01234"}\n{"_id":"10115","이름":"둘","zip":"10115"}\n');
   expect(errors).toMatch(/Line 3: The row has 1 cell.*--short-rows.*\nThe file has 2 documents and 1 bad row/);
+  expect(errors).toContain('The rows are not compared with the database.');
   expect(code).toBe(1);
 });
 
@@ -54,6 +55,24 @@ it('imports a file, the rest of it in a second run, and its own export', async (
   expect(await tercet('import people -', out)).toMatchObject(ended(0, 'people: 0 documents created, 1 there already'));
 });
 
+it('advises an update for an edited export, previews it, and says what overwriting destroys', async () => {
+  await tercet('import shop -', '{"_id":"lamp","name":"Lamp","price":10}');
+  const { errors, out } = await tercet('export shop - --format csv --fields _id,price');
+  expect(errors).toContain('add _rev to --fields');
+  const edited = out.replace('10', '12');
+  expect((await tercet('import shop -', edited)).errors).toMatch(/Line 2: .*--update.*--overwrite replaces the whole/);
+  expect(await tercet('import shop - --overwrite --dry-run', edited)).toMatchObject({
+    code: 0,
+    errors: expect.stringContaining(
+      '"lamp" would be replaced.\n  name: "Lamp" → (removed)\n  price: 10 → 12\n1 document would lose fields',
+    ),
+  });
+  expect(await tercet('import shop - --update', edited)).toMatchObject({
+    code: 0,
+    errors: expect.stringMatching(/no _rev.*\nshop: 0 documents created, 1 updated\n/s),
+  });
+});
+
 it('shows no progress at a fault of the encoding, and does not advise the same import', async () => {
   await writeFile(join(cwd, 'latin.csv'), iconv.encode('name\nAnna\nJörg\n', 'windows-1252'));
   const { code, errors } = await tercet('import latin latin.csv');
@@ -64,6 +83,7 @@ it('shows no progress at a fault of the encoding, and does not advise the same i
 
 it.each([
   ['import people.csv people', 2, 'the database comes first'],
+  ['import people people.csv --update --overwrite', 2, 'give one of them'],
   ['import people nothing.csv', 2, 'Cannot read nothing.csv'],
   ['import people people.csv --decimal dot', 2, 'point'],
   ['import people people.csv --encoding klingon', 1, '"klingon" is no known encoding'],

@@ -1,0 +1,344 @@
+/** An export is edited and imported again, while other people change the database. */
+
+import { stringify } from 'csv-stringify/sync';
+import fc from 'fast-check';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { jsonPosterForDatabase } from '../../src/admin/database-requests.ts';
+import type { RunningNodeClient } from '../../src/admin/running-node-client.ts';
+import { createNodeClientFromFlags } from '../../src/cli/input/connection-flags.ts';
+import { ExactNumber } from '../../src/document/json/exact-number.ts';
+import { buildDocumentFromFieldPaths } from '../../src/document/json/field-paths.ts';
+import type { JsonObject } from '../../src/document/json/json-values.ts';
+import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
+import { parseCsvRecords } from '../../src/files/csv-records.ts';
+import { type ExportOptions, exportDocuments } from '../../src/files/export-documents.ts';
+import { editsOfJsonRow, withFieldEdits } from '../../src/files/field-edits.ts';
+import { openImportFile } from '../../src/files/import-file.ts';
+import { type ImportOptions, type ImportProgress, importRows } from '../../src/files/import-rows.ts';
+import type { ImportFileOptions } from '../../src/files/rows.ts';
+import type { PostJsonToDatabase } from '../../src/files/stored-documents.ts';
+import { openTestCluster, type TestCluster } from '../../src/testing.ts';
+import { inChunks } from './file-rows.ts';
+
+let cluster: TestCluster;
+let node: RunningNodeClient;
+let made = 0;
+
+beforeAll(async () => {
+  cluster = await openTestCluster({ nodes: 1 });
+  node = createNodeClientFromFlags(new Map([['url', cluster.urls]]), {});
+});
+afterAll(() => cluster.close());
+
+async function database(documents: readonly object[], replication: object = {}) {
+  const path = `/d${++made}`;
+  await node.json('PUT', path, { timeoutMs: 60_000, body: { replication } });
+  const post = jsonPosterForDatabase(node, path);
+  const json = async (below: string, body: object) =>
+    JSON.parse(await (await post(below, JSON.stringify(body))).text());
+  const all = async (): Promise<Record<string, JsonObject>> => {
+    const { rows } = await json('/_all_docs?include_docs=true&conflicts=true', {});
+    return Object.fromEntries(rows.map(({ doc, id }: JsonObject) => [id, doc]));
+  };
+  const change = async (id: string, fields: object) =>
+    expect(await json('/_bulk_docs', { docs: [{ _id: id, ...(await all())[id], ...fields }] })).toMatchObject([
+      { ok: true },
+    ]);
+  await json('/_bulk_docs', { docs: documents });
+  return { post, json, all, change };
+}
+
+async function imported(post: PostJsonToDatabase, file: string, options: ImportOptions & ImportFileOptions) {
+  const steps: ImportProgress[] = [];
+  for await (const step of importRows((await openImportFile(inChunks(file), options)).rows, post, options))
+    steps.push(step);
+  const remarks = steps.flatMap((step) => step.remarks);
+  const said = remarks.map(({ kind, line, text }) => `${kind} ${line}: ${text}`);
+  return { ...steps.at(-1)!, remarks, said, writes: steps.flatMap((step) => step.writes) };
+}
+
+async function exported(post: PostJsonToDatabase, options: ExportOptions): Promise<string> {
+  let file = '';
+  for await (const { text } of exportDocuments(post, options)) file += text;
+  return file;
+}
+
+const update = { update: true };
+const attached = { 'a.txt': { content_type: 'text/plain', data: 'aGk=' } };
+
+/** For each field, the values that it may have. The model keeps a document flat, under these names. */
+const values: Readonly<Record<string, readonly unknown[]>> = {
+  price: [1, 2.5, 1_700_000_000_123],
+  zip: ['01234', '10115', '=1'],
+  ok: [true, false],
+  tags: [[], ['x', 'y']],
+  'at.city': ['Seoul', 'a;\n"b"'],
+  'at.post code': ['1.10', 'true'],
+};
+type Flat = Readonly<Record<string, unknown>>;
+const names = Object.keys(values);
+const flat = (more: readonly unknown[]) =>
+  fc.record(Object.fromEntries(names.map((name) => [name, fc.constantFrom(...values[name]!, ...more)])), {
+    requiredKeys: [],
+    noNullPrototype: true,
+  });
+const nested = (fields: Flat) =>
+  buildDocumentFromFieldPaths(
+    Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name.split('.'), value] as const])),
+  );
+
+/** A spreadsheet evaluates the guards of texts, and has its own way to show numbers and truth values. */
+function savedBySpreadsheet(cell: string): string {
+  if (cell === '1700000000123') return '1.7E+12';
+  return /^="(.*)"$/.exec(cell)?.[1] ?? cell.replace(/^(?:true|false)$/, (word) => word.toUpperCase());
+}
+
+it('changes only the edited fields, loses no change of others, and reports each outdated row', () => {
+  const life = fc.record({
+    stored: flat([]),
+    // Undefined empties the cell.
+    edits: fc.oneof(fc.constant<Flat>({}), flat([undefined])),
+    isRowDeleted: fc.nat(5).map((n) => n === 0),
+    other: fc.constantFrom('none', 'none', 'none', 'edit', 'attach', 'delete', 'conflict', 'race'),
+  });
+  const setting = fc.record({
+    replication: fc.constantFrom<object>(
+      { strategy: 'single-leader' },
+      { strategy: 'multi-leader' },
+      { strategy: 'leaderless' },
+      { strategy: 'multi-leader', resolver: 'last-write-wins' },
+      { strategy: 'multi-leader', fields: { price: 'counter', tags: 'set' } },
+      { strategy: 'leaderless', resolver: 'merge' },
+    ),
+    format: fc.constantFrom('csv', 'spreadsheet', 'json-lines'),
+    // The columns that the person has kept or added.
+    columns: fc.shuffledSubarray(names, { minLength: 1 }),
+    isCompacted: fc.boolean(),
+    isRepeated: fc.boolean(),
+    batchRowsMax: fc.constantFrom(2, 1_000),
+  });
+  return fc.assert(
+    fc.asyncProperty(fc.array(life, { minLength: 3, maxLength: 8 }), setting, async (lives, given) => {
+      const { batchRowsMax, columns, format, isCompacted, isRepeated, replication } = given;
+      const people = lives.map((one, at) => ({ ...one, id: `d${at}` }));
+      const db = await database(
+        people.map(({ id, stored }) => ({ _id: id, ...nested(stored), unseen: null, _attachments: attached })),
+        replication,
+      );
+      const cells: (readonly string[])[] = [];
+      const csv = (await exported(db.post, { format: 'csv' })).slice(1).replaceAll('\r\n', '\n');
+      for await (const read of parseCsvRecords([csv], { delimiter: ',', isSpaced: false }))
+        if (read.kind === 'record') cells.push(read.cells);
+      const exportedCell = (id: string, name: string) =>
+        cells.find(([first]) => first === id)![cells[0]!.indexOf(name)] ?? '';
+
+      const rows = people
+        .filter(({ isRowDeleted }) => !isRowDeleted)
+        .toReversed()
+        .map((person) => {
+          const edits = Object.entries(person.edits).filter(
+            ([name, value]) =>
+              columns.includes(name) &&
+              JSON.stringify(value) !== JSON.stringify(person.stored[name]) &&
+              (format !== 'json-lines' || value !== undefined) &&
+              // In a table, only a stored value or the column tells that these are texts.
+              (format === 'json-lines' ||
+                name in person.stored ||
+                !['10115', '1.10', 'true'].includes(value as string)),
+          );
+          return { ...person, edits: Object.fromEntries(edits) as Flat, isEdited: edits.length > 0 };
+        });
+      const typed = (value: unknown) => (typeof value === 'string' ? value : (JSON.stringify(value) ?? ''));
+      const saved = format === 'spreadsheet' ? savedBySpreadsheet : (cell: string) => cell;
+      const header = ['_id', ...columns, '_rev'];
+      const file =
+        format === 'json-lines'
+          ? rows
+              .map(({ edits, id, stored }) => {
+                const fields = Object.fromEntries(columns.map((name) => [name, { ...stored, ...edits }[name]]));
+                return `${JSON.stringify({ _id: id, _rev: exportedCell(id, '_rev'), ...nested(fields) })}\n`;
+              })
+              .concat('{"_id":"added"}\n')
+              .join('')
+          : stringify([
+              header,
+              ...rows.map(({ edits, id }) =>
+                header.map((name) => (name in edits ? typed(edits[name]) : saved(exportedCell(id, name)))),
+              ),
+              header.map((name) => (name === '_id' ? 'added' : '')),
+            ]);
+      const lineOf = new Map<string, number>();
+      for await (const row of (await openImportFile(inChunks(file))).rows)
+        if (row.kind === 'document') lineOf.set(row.id, row.line);
+
+      for (const { id, other } of people) {
+        if (other === 'edit') await db.change(id, { note: 'theirs' });
+        if (other === 'attach') await db.change(id, { _attachments: { 'b.txt': attached['a.txt'] } });
+        if (other === 'delete') await db.change(id, { _deleted: true });
+        const winner = { _id: id, _rev: `9-${'f'.repeat(32)}`, note: 'theirs' };
+        if (other === 'conflict') await db.json('/_bulk_docs', { new_edits: false, docs: [winner] });
+      }
+      if (isCompacted) await db.json('/_compact', {});
+      const before = await db.all();
+      const preview = await imported(db.post, file, { ...update, dryRun: true });
+      expect(await db.all()).toEqual(before);
+
+      const raced = new Set<string>();
+      const racing: PostJsonToDatabase = async (path, json, headers) => {
+        if (!path.startsWith('/_bulk_docs')) return db.post(path, json, headers);
+        for (const { id } of rows.filter(({ id, other }) => other === 'race' && json.includes(`"${id}"`))) {
+          raced.add(id);
+          await db.change(id, { note: 'theirs' });
+          before[id] = (await db.all())[id]!;
+        }
+        // The answer is lost. Every second repetition lacks the key, which a proxy may drop.
+        if (isRepeated) await (await db.post(path, json, headers)).text();
+        return db.post(path, json, batchRowsMax === 2 ? headers : {});
+      };
+      const first = await imported(racing, file, { ...update, batchRowsMax });
+      const after = await db.all();
+      const isOutdated = ({ id, other }: (typeof rows)[number]) => raced.has(id) || !['none', 'race'].includes(other);
+      const written = rows.filter((row) => row.isEdited && !isOutdated(row));
+      const expected: Record<string, unknown> = { ...before, added: { _id: 'added', _rev: expect.any(String) } };
+      for (const { edits, id, stored } of written) {
+        const { _attachments } = before[id]!;
+        const _rev = expect.stringMatching(/^2-/);
+        expected[id] = { _id: id, _rev, _attachments, unseen: null, ...nested({ ...stored, ...edits }) };
+      }
+      expect(after).toEqual(expected);
+      expect(first.counts).toMatchObject({ created: 1, updated: written.length });
+      expect(preview.counts.updated).toBe(written.length + raced.size);
+
+      const second = await imported(db.post, file, update);
+      expect(await db.all()).toEqual(after);
+      for (const row of rows) {
+        const [once, twice] = [first, second].map(({ remarks }) =>
+          remarks
+            .filter(({ line, text }) => line === lineOf.get(row.id) && text.includes(`"${row.id}"`))
+            .map(({ kind }) => kind),
+        );
+        // Without the exported revision, an edit of the row looks like an edit of the document.
+        const isUnsure = isCompacted || row.other === 'conflict';
+        if (!isOutdated(row)) expect([once, twice]).toEqual([[], []]);
+        else if (isUnsure) expect(once).toHaveLength(1);
+        else expect(once).toEqual([row.isEdited ? 'bad' : 'note']);
+        expect(twice).toEqual(once);
+      }
+    }),
+    { numRuns: 15 },
+  );
+});
+
+async function updated(stored: JsonObject, file: string, options: ImportFileOptions = {}) {
+  for await (const row of (await openImportFile(inChunks(file), options)).rows) {
+    if (row.kind !== 'document') continue;
+    const { edits, notes, refusal } =
+      row.editsTo?.(stored) ?? editsOfJsonRow(row.document, { _id: 'a', ...stored }, false);
+    return [
+      stringifyLosslessJson(withFieldEdits(stored, edits)),
+      refusal ? 'refused' : notes.length > 0 ? 'noted' : '',
+    ];
+  }
+  throw new Error('The file has no document.');
+}
+
+const long = new ExactNumber('1234567890123456789');
+it.each<[JsonObject, string, JsonObject | undefined, string, ImportFileOptions?]>([
+  [{ n: '01234' }, '_id,n\na,10115', { n: '10115' }, ''],
+  [{ n: 'n/a' }, '_id,n\na,5', { n: 5 }, ''],
+  [{ n: long }, '_id,n\na,1234567890123456788', { n: new ExactNumber('1234567890123456788') }, ''],
+  [{ n: long }, '_id,n\na,1.23457E+18', undefined, 'noted'],
+  [{ n: '007' }, '_id,n\na,7', undefined, 'noted'],
+  [{ n: '007' }, '_id,n\na,7', { n: '7' }, '', { text: ['n'] }],
+  [{ n: '7' }, '_id,n\na,007', { n: '007' }, ''],
+  [{ n: 0.123456789012 }, '_id,n\na,0.123456789', undefined, 'noted'],
+  [{ n: 1234567.891 }, '_id,n\na,1234567.89', { n: 1234567.89 }, ''],
+  [{ n: 1e-12 }, '_id,n\na,0', { n: 0 }, ''],
+  [{ n: 1.5 }, '_id;n\na;1,5', undefined, ''],
+  [{ n: 10 }, '_id,n\na,$10.00', undefined, 'refused'],
+  [{ n: 10 }, '_id,n\na,10', undefined, '', { text: ['n'] }],
+  [{ n: 1.234 }, 'k;n\na;1.234', { n: 1234, k: 'a' }, '', { decimal: ',', id: 'k' }],
+  [{ n: [1] }, '_id,n\na,"[1,"', undefined, 'refused'],
+  [{ n: ['x', 'y'] }, '_id,n.1\na,z', { n: ['x', 'z'] }, ''],
+  [{ n: ['x', 'y'] }, '_id,n.0\na,', undefined, 'noted'],
+  [{ n: ['x'] }, '_id,n.5\na,z', undefined, 'refused'],
+  [{ n: { b: 1 } }, '_id,n\na,', undefined, 'noted'],
+  [{ n: { b: 1 } }, '_id,n,n.b\na,,2', { n: { b: 2 } }, ''],
+  [{ n: 1 }, '_id,n,n.b,_rev\na,,2,1-a', { n: { b: 2 } }, ''],
+  [{ n: 1 }, '_id,n.b\na,2', undefined, 'refused'],
+  [{ v__: 1 }, '_id,__v\na,2', { v__: 2 }, ''],
+  [{ n: ['x', 'y'] }, '{"_id":"a","n":{"1":"z"}}', { n: ['x', 'z'] }, ''],
+  [{ n: { b: 1, c: 1 } }, '{"_id":"a","n":{"b":null}}', { n: { b: null, c: 1 } }, 'noted'],
+  [{ n: { $date: '2024-01-01T00:00:00Z' } }, '{"_id":"a","n":{"$date":"2024-01-01T00:00:00Z"}}', undefined, ''],
+  [{ n: long }, '{"_id":"a","n":1234567890123456800}', undefined, ''],
+])('tells an edit from an unchanged value, case %#', async (stored, file, expected, said, options) => {
+  expect(await updated(stored, file, options)).toEqual([stringifyLosslessJson(expected ?? stored), said]);
+});
+
+it('takes a price list without revisions, says so once, and brings no deleted document back', async () => {
+  const db = await database(['a', 'b', 'c'].map((sku) => ({ _id: sku, sku, price: 1, stock: 4 })));
+  await db.change('c', { _deleted: true });
+  const { said } = await imported(db.post, 'sku,price\na,2\nb,3\nc,4\nd,5', { ...update, id: 'sku' });
+  expect(said).toEqual([expect.stringMatching(/^note 2: .*no _rev/), expect.stringMatching(/^bad 4: .*deleted/)]);
+  expect(Object.values(await db.all())).toMatchObject([{ price: 2, stock: 4 }, { price: 3, stock: 4 }, { price: 5 }]);
+  expect((await imported(db.post, 'sku,price\na,7', update)).remarks).toMatchObject([{ kind: 'bad', option: 'id' }]);
+});
+
+it('writes no row of another database, no added row over a document, and none that a rule refuses', async () => {
+  const validate_doc_update = 'function (doc) { if (doc.n < 0) throw { forbidden: "n is negative" } }';
+  const db = await database([
+    ...['a', 'b', 'c'].map((_id) => ({ _id, n: 1 })),
+    { _id: '_design/a', validate_doc_update },
+  ]);
+  const before = await db.all();
+  const file = `_id,n,_rev\na,2,1-abc\nb,,\nc,-1,${before.c!._rev}\npurged,1,1-abc`;
+  expect((await imported(db.post, file, update)).said).toEqual(
+    [/^bad 2: .*lacks the exported.*"n"/, /^bad 3: .*exists/, /^bad 4: .*negative/, /^bad 5: .*has no document/].map(
+      (text) => expect.stringMatching(text),
+    ),
+  );
+  expect(await db.all()).toEqual(before);
+});
+
+it('removes the fields that a JSON row lacks only when asked, and follows edits of attachments', async () => {
+  const db = await database(['a', 'b'].map((_id) => ({ _id, n: 1, at: { city: 'x' }, _attachments: attached })));
+  const [a, b] = (await exported(db.post, { format: 'json-lines' })).split('\n');
+  await db.change('b', { n: 2 });
+  const file = `${a!.replace('"city":"x"', '')}\n${b}`;
+  expect((await imported(db.post, file, update)).said).toEqual([
+    expect.stringMatching(/^note 1: .*"at.city", stay/),
+    'note 2: The document "b" has changed in "n" since the export. The row has no edits.',
+  ]);
+  const edited = file.replaceAll('aGk=', 'aG8=');
+  const whole = { ...update, removeMissing: true };
+  const outdated = [expect.stringMatching(/^bad 2: .*edit of "_attachments.a/)];
+  expect(await imported(db.post, edited, whole)).toMatchObject({ counts: { updated: 1 }, said: outdated });
+  expect((await imported(db.post, edited, whole)).counts).toMatchObject({ unchanged: 1, bad: 1 });
+  expect((await db.all()).a).toMatchObject({ n: 1, _attachments: { 'a.txt': { revpos: 2 } } });
+  expect((await db.all()).a!.at).toEqual({});
+});
+
+it('updates a shared text, and finds no conflict in the state that the node has added', async () => {
+  const db = await database([{ _id: 'a', text: 'one' }], { strategy: 'multi-leader', resolver: 'text' });
+  await db.change('a', { text: 'one two' });
+  const file = (await exported(db.post, { format: 'csv' })).replace('one two', 'one three');
+  expect((await imported(db.post, file, update)).counts).toMatchObject({ updated: 1 });
+  expect((await imported(db.post, file, update)).counts).toMatchObject({ unchanged: 1 });
+  expect((await db.all()).a).toMatchObject({ text: 'one three' });
+});
+
+it('puts an old export back with overwrite, and counts what that destroys', async () => {
+  const db = await database(['a', 'b', 'c'].map((_id) => ({ _id, n: 1 })));
+  const file = await exported(db.post, { format: 'csv' });
+  await db.change('a', { n: 2 });
+  await db.change('b', { note: 'x' });
+  await db.change('c', { _deleted: true });
+  for (const dryRun of [true, false])
+    expect(await imported(db.post, file, { overwrite: true, dryRun })).toMatchObject({
+      counts: { replaced: 2, created: 1 },
+      losses: { fields: 1, change: 2, deletion: 1 },
+    });
+  expect(Object.values(await db.all()).map(({ _rev, ...fields }) => fields)).toEqual(
+    ['a', 'b', 'c'].map((_id) => ({ _id, n: 1 })),
+  );
+});
