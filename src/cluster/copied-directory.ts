@@ -93,7 +93,8 @@ export function wereDataFilesOverwrittenInPlace(
 ): boolean {
   // The file system keeps times of birth if the store still has its old one.
   const keepsBirthTimes = before.store !== undefined && before.store.bornAt === now.store?.bornAt;
-  return keepsBirthTimes && identityFile.said !== undefined && identityFile.said !== identityFile.bornAt;
+  // A copy is born later than its text says. An earlier time shows nothing: NTFS gives a file the time of the one that it replaces.
+  return keepsBirthTimes && Number(identityFile.bornAt) > Number(identityFile.said);
 }
 
 export function isDataDirectoryLocation(value: unknown): value is DataDirectoryLocation {

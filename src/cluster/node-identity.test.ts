@@ -197,3 +197,13 @@ test.each([
   await restart('moved');
   await restart();
 });
+
+test('an identity file with the time of birth of the file that it replaced, as on NTFS, is no copy', async () => {
+  const { dataDirectory } = await open('n1', { nodes: three });
+  await touchStoreDirectory(dataDirectory);
+  await saveDataDirectoryLocation(dataDirectory);
+  const path = join(dataDirectory, 'node.json');
+  const stored = JSON.parse(await readFile(path, 'utf8'));
+  await writeFile(path, JSON.stringify({ ...stored, bornAt: String(BigInt(stored.bornAt) + 60_000_000_000n) }));
+  await expect(open('n1', { nodes: three, dataDirectory })).resolves.toBeDefined();
+});

@@ -80,6 +80,7 @@ export class DevCluster {
       pouchdbData: join(directory.path, pouchdbSampleDirectoryName),
       executable: nodeProgram(),
       program: options.program,
+      isOnWindows: process.platform === 'win32',
     };
   }
 

@@ -86,6 +86,12 @@ test('no leader is killed where nobody leads, or where no majority would be left
   expect(buildTutorialSteps({ ...guide, nodes: [node(1), node(2)] })).toHaveLength(5);
 });
 
+test('on Windows the guide prints no command that would fail there, and says where they work', () => {
+  const text = formatDevClusterGuide({ ...guide, isOnWindows: true });
+  expect(text).not.toMatch(/kill|curl/);
+  expect(text).toMatch(/WSL.*Console:/s);
+});
+
 test('a word reaches the program as it was, whatever is in it', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'grapheme' }), (word) => {

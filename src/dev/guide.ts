@@ -29,6 +29,8 @@ export interface DevClusterGuide {
   /** The Node binary and the `tercet` program that the commands run. */
   readonly executable: string;
   readonly program: string;
+  /** The commands need a POSIX shell, and signals that pause a process. */
+  readonly isOnWindows?: boolean;
 }
 
 export interface TutorialStep {
@@ -201,8 +203,9 @@ export function formatDevClusterGuide(guide: DevClusterGuide): string {
     formatTextTable([['node', 'URL', 'region', 'pid', 'ledger', 'data'], ...rows]),
     `databases: ${guide.databases.join(', ')}\n`,
     ...(guide.apps.length === 0 ? [] : [appsText(guide)]),
-    `${numberWords.get(steps.length) ?? steps.length} things to try, in another terminal:\n`,
-    ...steps,
+    ...(guide.isOnWindows
+      ? ['The things to try need bash and its signals: run "tercet dev" in WSL to see them.\n']
+      : [`${numberWords.get(steps.length) ?? steps.length} things to try, in another terminal with bash:\n`, ...steps]),
     pagesText(guide),
     'Ctrl-C stops all nodes; the next start finds their data, "--fresh" starts over.',
   ].join('\n');

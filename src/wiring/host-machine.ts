@@ -73,6 +73,9 @@ export function createHttpPortListener({ network }: NodePlatform, app: HttpApp):
 async function openStore({ dataDirectory, isInMemory }: NodeSettings, log: Logger): Promise<NodeKeyValueStore> {
   // A commit takes a tick of the event loop, so that a loop of writes lets timers run.
   if (isInMemory) return Object.assign(createMemoryStore({ sync: () => nextTick() }), { identity: randomUUID() });
+  // LevelDB calls `fsync`, which on macOS leaves the data in the drive's cache.
+  if (process.platform === 'darwin')
+    log.warn({}, 'on macOS a power cut can lose acknowledged writes, because the store does not use F_FULLFSYNC');
   return openLevelDbStore(dataDirectory, {
     createdBy: packageVersion,
     onDamage: (damage) => logDamage(log, damage),
