@@ -56,6 +56,11 @@ const table = {
   temporary_view: { status: 410, error: 'gone', reason: 'Temporary views are not supported in CouchDB' },
   bad_content_type: { status: 415, reason: 'Content-Type must be application/json.' },
   requested_range_not_satisfiable: { status: 416, reason: 'Requested range not satisfiable.' },
+  upgrade_required: {
+    status: 426,
+    reason:
+      'A proxy has dropped the Upgrade header of this WebSocket request. Let it pass Upgrade and Connection on, over HTTP/1.1.',
+  },
   too_many_requests: { status: 429, reason: 'Too many failed attempts; wait and try again.' },
   headers_too_large: { status: 431, reason: 'The request headers are too large.' },
   internal_server_error: { status: 500, reason: 'An internal error occurred.' },
@@ -92,7 +97,8 @@ export type FailedWriteOutcome = 'did_not_happen' | 'unknown';
 
 /**
  * Tells refusals with the same `error` apart, so that no caller has to read the sentence. Nodes send it as `Tercet-Subcode`.
- * CouchDB has `missing` and `deleted` as the whole `reason`, so these two need no header.
+ * CouchDB has `missing` and `deleted` as the whole `reason`, so these two need no header. The client gives `proxy` to an
+ * answer that is not a node's.
  */
 export type ErrorSubcode =
   | 'missing'
@@ -106,7 +112,8 @@ export type ErrorSubcode =
   | 'session_unreadable'
   | 'session_not_reached'
   | 'learner_lags'
-  | 'switched';
+  | 'switched'
+  | 'proxy';
 
 /** The fault of a node's disk, as `disk_code` in the node's status. */
 export type DiskErrorCode = 'disk_full' | 'disk_failure' | 'disk_silent' | 'too_many_open_files' | 'lost_writes';
@@ -120,13 +127,13 @@ export interface TercetErrorDetails {
 
 /** An operating error on its way to a client: one row of the table, with a reason of its own if it has a better one. */
 export class TercetError extends Error {
-  readonly code: ErrorCode;
-  readonly status: number;
-  readonly error: string;
-  readonly reason: string;
-  readonly writeOutcome: FailedWriteOutcome;
+  declare readonly code: ErrorCode;
+  declare readonly status: number;
+  declare readonly error: string;
+  declare readonly reason: string;
+  declare readonly writeOutcome: FailedWriteOutcome;
   /** After this time another attempt may help. It becomes the response's `Retry-After`. */
-  readonly retryAfterSeconds: number | undefined;
+  declare readonly retryAfterSeconds: number | undefined;
   /** The limit that refused the request. The metrics count refusals by it. */
   declare readonly limit: string | undefined;
   declare readonly subcode: ErrorSubcode | undefined;

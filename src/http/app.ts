@@ -26,7 +26,7 @@ import { RequestBodyMemoryLimiter } from './memory/body-memory.ts';
 import type { ClientSocket } from './memory/client-socket.ts';
 import { CompressionLimiter } from './memory/compression-limiter.ts';
 import { ResponseMemoryLimiter } from './memory/response-memory.ts';
-import { rejectCrossOriginWrite } from './request/browser-guard.ts';
+import { rejectCrossOriginWrite, rejectWebSocketWithoutUpgrade } from './request/browser-guard.ts';
 import { dispatchHttpRequest } from './request/router.ts';
 import { httpRoutes } from './routes.ts';
 import { destroySocketWithError } from './server/client-errors.ts';
@@ -149,6 +149,7 @@ function handleRequest(
       throw failure('bad_request', 'A request needs a Host header.');
     rejectOversizedHeaders(request, shared.services.http.limits.headerBytesMax);
     rejectCrossOriginWrite(exchange);
+    rejectWebSocketWithoutUpgrade(exchange);
     const pending = dispatchHttpRequest(httpRoutes, exchange);
     if (pending !== undefined) pending.catch((error: unknown) => respondToThrownError(exchange, error));
   } catch (error) {

@@ -117,6 +117,31 @@ test('each origin that is refused is logged once, with what lets it in', async (
   await app.close();
 });
 
+test('an allowed page may send the headers of any tracing library, but none that a node trusts', async () => {
+  const tracing = 'traceparent tracestate baggage sentry-trace b3 x-b3-traceid x-datadog-trace-id'.split(' ');
+  const trusted =
+    'forwarded x-forwarded-host x-forwarded-proto x_forwarded_host x-http-method-override tercet-peer'.split(' ');
+  const allowedTo = async (origin: string) => {
+    const { headers } = await ask(guarded, 'OPTIONS', '/db/a', {
+      origin,
+      'access-control-request-method': 'PUT',
+      'access-control-request-headers': [...tracing, ...trusted, ' X-Forwarded-Prefix'].join(),
+    });
+    return headers['access-control-allow-headers']?.split(', ');
+  };
+  expect(await allowedTo(allowed)).toEqual([...cors!.headers, ...tracing]);
+  expect(await allowedTo(foreign)).toBeUndefined();
+});
+
+test('a WebSocket that has lost its Upgrade gets 426, also with a token, and the log says so once', async () => {
+  const handshake = { 'sec-websocket-key': btoa('sixteen letters.'), 'sec-websocket-version': '13' };
+  for (const app of [party, guarded]) {
+    for (const query of ['', '?token=any'])
+      expect(await request(app, 'GET', `/db/_collaborate/a${query}`, handshake)).toBe(426);
+    expect(app.toldOfPages.filter((text) => /proxy.*Upgrade/.test(text))).toHaveLength(1);
+  }
+});
+
 test('with * every page may ask as PouchDB does, but a session counts on the own host only', async () => {
   const app = await startTestApp({
     cors: corsSettingsForOrigins(['*', 'https://named.example']),

@@ -10,6 +10,9 @@ const exposedHeaders =
 const exposedByCluster =
   'Tercet-Consistency, Tercet-Leader, Tercet-Position, Tercet-Quorum, Tercet-Receipt, Tercet-Trace, Tercet-Write';
 
+/** A node believes these headers of proxies and peers (browser-guard.ts), so a page may send only those that the settings list. */
+const trustedHeader = /^(forwarded$|x-forwarded-|x-http-method-override$|tercet-)/;
+
 /** Headers for an answer to another origin. Undefined: the request needs none. */
 export function corsResponseHeaders(exchange: HttpExchange): readonly string[] | undefined {
   const { cluster, http } = exchange.services;
@@ -36,10 +39,18 @@ export function corsPreflightHeaders(exchange: HttpExchange): readonly string[] 
     'Access-Control-Allow-Methods',
     cors.methods.join(', '),
     'Access-Control-Allow-Headers',
-    cors.headers.join(', '),
+    [...new Set([...cors.headers, ...harmlessHeadersAskedFor(exchange)])].join(', '),
+    'Vary',
+    'Access-Control-Request-Headers',
     'Access-Control-Max-Age',
     String(cors.maxAgeSeconds),
   ];
+}
+
+/** Tracing libraries add headers to every request of a page, each under its own names, and the node ignores them. */
+function harmlessHeadersAskedFor(exchange: HttpExchange): readonly string[] {
+  const names = (exchange.header('access-control-request-headers') ?? '').toLowerCase().split(',');
+  return names.map((name) => name.trim()).filter((name) => /^[a-z\d-]+$/.test(name) && !trustedHeader.test(name));
 }
 
 /** Whether pages of this origin may use the node, and whether the settings name the origin or allow every page. */

@@ -12,7 +12,7 @@
  * - A page may point its own host name to 127.0.0.1 and then share the node's origin (DNS rebinding). On a node where everybody
  *   is admin, requests therefore have to use a host name that only its own machine uses.
  *
- * Proxies report the original host in other headers. A page can send those only after a CORS request, or to its own origin, so
+ * Proxies report the original host in other headers. A page can send those only to its own origin, because cors.ts does not allow them, so
  * they are trusted. Clients that are no browsers send no `Origin`, and these rules do not affect them.
  */
 
@@ -40,6 +40,15 @@ export function rejectCrossOriginWrite(exchange: HttpExchange): void {
     'forbidden',
     `Pages of this origin may not write here: ${remedy(origin)}. If a proxy serves both, it has to pass the Host header on.`,
   );
+}
+
+/** A browser shows neither the status nor the reason of a failed WebSocket, so the log has it too. @throws TercetError */
+export function rejectWebSocketWithoutUpgrade(exchange: HttpExchange): void {
+  if (exchange.takeOver !== undefined || exchange.header('sec-websocket-key') === undefined) return;
+  if (exchange.segments[1] !== '_collaborate') return;
+  const refusal = failure('upgrade_required');
+  warnOnce(exchange, `a live editor is refused: ${refusal.reason}`);
+  throw refusal;
 }
 
 function remedy(origin: string): string {
