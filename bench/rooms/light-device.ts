@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { ChangeNotificationStream } from '../../src/client/change-notification-stream.ts';
-import { readResponseText } from '../../src/client/failover.ts';
+import { readResponseText } from '../../src/client/response-lines.ts';
 import type { ChangeBatch, StreamCursor } from '../../src/sync/core/change-batches.ts';
 import type { DocumentDelta } from '../../src/sync/core/document-delta.ts';
 import { documentOf } from '../delivery/content.ts';

@@ -5,6 +5,7 @@
 
 import { dictionary } from '../../examples/shared/language.ts';
 import { errorSubcodeFromReason } from '../../src/errors/error-messages.ts';
+import { describeProxyAnswer, isHtmlPage, parseRefusalBody } from '../../src/errors/proxy-answers.ts';
 import { askedNode, leaveNode } from './nodes.ts';
 import { type Query, queryText } from './paths.ts';
 import { person, untilSignedIn } from './session.ts';
@@ -13,10 +14,21 @@ const words = dictionary({
   en: {
     silent: 'The node does not answer.',
     unknown: 'The node did not answer. It may have stored the change: check that before you try again.',
+    proxy: (answer: Response) => describeProxyAnswer(answer),
   },
   ko: {
     silent: '노드가 응답하지 않습니다.',
     unknown: '노드가 응답하지 않았습니다. 변경이 저장되었을 수 있으니 확인한 뒤 다시 시도하세요.',
+    proxy: ({ headers, status }: Response) => {
+      const server = headers.get('server');
+      const cause =
+        status === 413
+          ? '요청 본문 크기 제한을'
+          : status > 501
+            ? '제한 시간과 노드 연결을'
+            : '주소, 경로, 로그인 설정을';
+      return `노드 대신 프록시${server ? `(${server})` : ''}가 ${status} 상태로 응답했습니다. 프록시의 ${cause} 확인하세요.`;
+    },
   },
 });
 
@@ -29,6 +41,8 @@ export interface Asking {
   readonly signal?: AbortSignal | undefined;
   /** For a POST that changes nothing. */
   readonly isRead?: boolean;
+  /** The answer is an attachment, which may be a page. Any other page comes from a proxy. */
+  readonly isAttachment?: boolean;
   /** A 401 is an error like others, and opens no dialog. */
   readonly withoutSignIn?: boolean;
   /** The node counts as silent when its answer does not begin in this time. */
@@ -47,13 +61,21 @@ export class Refusal extends Error {
   }
 }
 
+/** A server in between has answered in the node's place. */
+export class ProxyRefusal extends Refusal {
+  constructor(answer: Response) {
+    super(answer.status, words().proxy(answer), answer.headers);
+  }
+}
+
 /** Whether a read found only the deletion of a document. */
 export function isDeletion(error: unknown): boolean {
   return error instanceof Refusal && errorSubcodeFromReason(error.status, error.message) === 'deleted';
 }
 
+/** A proxy's 404 does not count, because it does not show that anything is missing. */
 export function hasStatus(error: unknown, status: number): boolean {
-  return error instanceof Refusal && error.status === status;
+  return error instanceof Refusal && error.status === status && !(error instanceof ProxyRefusal && status === 404);
 }
 
 /** Not for the bodies of documents: `JSON.parse` rounds long numbers. */
@@ -68,20 +90,29 @@ export async function request(path: string, asking: Asking = {}): Promise<Respon
   // A slow refusal may arrive after the person has signed in.
   if (answer.status === 401 && !asking.withoutSignIn && (person.peek() !== requester || (await untilSignedIn())))
     answer = await fromAnyNode(path, asking);
-  if (answer.ok) return answer;
-  const { reason, error } = isJson(answer) ? await answer.json() : ({} as Record<string, string>);
-  throw new Refusal(answer.status, reason ?? error ?? `${answer.status} ${answer.statusText}`, answer.headers);
+  if (answer.ok && (asking.isAttachment || !isHtmlPage(answer))) return answer;
+  const { isFromProxy, reason } = parseRefusalBody(answer, await answer.text());
+  throw isFromProxy ? new ProxyRefusal(answer) : new Refusal(answer.status, reason, answer.headers);
 }
 
 async function fromAnyNode(path: string, asking: Asking): Promise<Response> {
   const node = askedNode.peek();
   const answer = await fromNode(node, path, asking);
-  if (answer !== undefined) return answer;
+  if (isOfLiveNode(answer)) return answer!;
   const hasNext = await leaveNode(node);
-  if (!isRead(asking)) throw new Refusal(0, words().unknown);
+  if (!isRead(asking)) throw silence(words().unknown, answer);
   const second = hasNext ? await fromNode(askedNode.peek(), path, asking) : undefined;
-  if (second === undefined) throw new Refusal(0, words().silent);
-  return second;
+  if (isOfLiveNode(second)) return second!;
+  throw silence(words().silent, second ?? answer);
+}
+
+/** A proxy answers for its dead node, and not in JSON. */
+function isOfLiveNode(answer: Response | undefined): boolean {
+  return answer !== undefined && (answer.status < 502 || isJson(answer));
+}
+
+function silence(sentence: string, ofProxy: Response | undefined): Refusal {
+  return new Refusal(0, ofProxy ? `${sentence} ${words().proxy(ofProxy)}` : sentence);
 }
 
 /** Undefined: the node is silent. */
@@ -106,9 +137,7 @@ async function fromNode(node: string, path: string, asking: Asking): Promise<Res
     if (asked !== node && isRead(asking)) controller.abort();
   });
   try {
-    const answer = await fetch(sent);
-    // A proxy answers for its dead node, and not in JSON.
-    return answer.status >= 502 && !isJson(answer) ? undefined : answer;
+    return await fetch(sent);
   } catch (error) {
     if (signal?.aborted) throw error;
     return undefined;

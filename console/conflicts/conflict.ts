@@ -85,7 +85,7 @@ async function mergedFiles(conflict: Conflict, parent: string): Promise<object> 
     const side = conflict.sides.find(({ attachments }) => attachments[name]?.digest === digest)!;
     const stub = side.attachments[name]!;
     if (side.rev === parent) return [name, stub];
-    const answer = await request(attachmentPath(side, name), { query: { rev: side.rev } });
+    const answer = await request(attachmentPath(side, name), { query: { rev: side.rev }, isAttachment: true });
     return [name, { content_type: stub.content_type, data: await base64Of(await answer.blob()) }];
   });
   return Object.fromEntries(await Promise.all(files));

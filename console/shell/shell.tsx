@@ -1,4 +1,4 @@
-import { hasStatus } from '../api/requests.ts';
+import { ProxyRefusal } from '../api/requests.ts';
 import { isAdmin, person, untilSignedIn } from '../api/session.ts';
 import { Headline } from '../cluster/headline.tsx';
 import { useAnswer } from '../parts/answers.ts';
@@ -11,7 +11,8 @@ async function meetPerson(): Promise<void> {
   try {
     person.value = await whoAsks();
   } catch (error) {
-    if (!hasStatus(error, 404) && !(error instanceof SyntaxError)) throw error;
+    const isWebServer = error instanceof ProxyRefusal && [200, 404].includes(error.status);
+    if (!isWebServer && !(error instanceof SyntaxError)) throw error;
     // A plain web server serves these files, and only the laboratory works without a node.
     return location.replace('#lab');
   }

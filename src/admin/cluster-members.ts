@@ -107,9 +107,9 @@ export async function requestNodeRemoval(
     try {
       return await node.json<RemovedMemberResponse>('DELETE', path, { timeoutMs: changeTimeoutMs });
     } catch (error) {
-      const response = error instanceof NodeAdminRequestError ? error.answer : undefined;
-      if (mayBeDone && response?.status === 404) return {};
-      mayBeDone ||= response?.error === 'write_outcome_unknown';
+      if (!(error instanceof NodeAdminRequestError)) throw error;
+      if (mayBeDone && error.isFromNodeWith(404)) return {};
+      mayBeDone ||= error.answer?.error === 'write_outcome_unknown';
       throw error;
     }
   };

@@ -6,6 +6,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { RequestError } from '../client/client-errors.ts';
 import { type HttpRequestOptions, JsonHttpClient } from '../client/json-http-client.ts';
+import { describeProxyAnswer, isHtmlPage } from '../errors/proxy-answers.ts';
 import { explainTlsError } from '../runtime/tls-errors.ts';
 
 const unavailableRetryMsMax = 60_000;
@@ -42,6 +43,11 @@ export class NodeAdminRequestError extends Error {
   get status(): number | undefined {
     return this.answer?.status;
   }
+
+  /** Whether a node has refused with one of these statuses. A proxy's 404 or 405 says nothing about a database or a release. */
+  isFromNodeWith(...statuses: readonly number[]): boolean {
+    return this.answer !== undefined && this.answer.subcode !== 'proxy' && statuses.includes(this.answer.status);
+  }
 }
 
 export async function retryNodeRequestWhile<Result>(
@@ -66,7 +72,7 @@ export function retryWhileUnavailable<Result>(attempt: () => Promise<Result>): P
 /** Gives undefined when the node refuses the request with one of these statuses. */
 export function undefinedOnHttpStatuses<Result>(statuses: readonly number[], response: Promise<Result>) {
   return response.catch((error: unknown) => {
-    if (error instanceof NodeAdminRequestError && statuses.includes(error.status ?? 0)) return undefined;
+    if (error instanceof NodeAdminRequestError && error.isFromNodeWith(...statuses)) return undefined;
     throw error;
   });
 }
@@ -81,14 +87,21 @@ export function createRunningNodeClient(url: string, connection: ConnectionOptio
   const explain = (error: unknown): never => {
     throw toRunningNodeError(error, url);
   };
+  const send: RunningNodeClient['send'] = async (method, path, options) => {
+    const response = await requests.send(method, path, options).catch(explain);
+    if (!isHtmlPage(response)) return response;
+    await response.body?.cancel();
+    throw new NodeAdminRequestError(`${url}: ${describeProxyAnswer(response)}`);
+  };
   return {
     url,
     at: (other) => createRunningNodeClient(other, connection),
-    send: (method, path, options) => requests.send(method, path, options).catch(explain),
-    json: <Result>(method: string, path: string, { timeoutMs, ...sent }: CallOptions) => {
+    send,
+    json: async <Result>(method: string, path: string, { timeoutMs, ...sent }: CallOptions) => {
       const signal = AbortSignal.timeout(timeoutMs);
       const type = sent.content instanceof Blob ? sent.content.type : 'application/json';
-      return requests.json<Result>(method, path, { signal, headers: { 'content-type': type }, ...sent }).catch(explain);
+      const response = await send(method, path, { signal, headers: { 'content-type': type }, ...sent });
+      return (response.json() as Promise<Result>).catch(explain);
     },
   };
 }
@@ -106,7 +119,8 @@ function toRunningNodeError(error: unknown, url: string): unknown {
   return new NodeAdminRequestError(`Cannot reach a node at ${url} (${cause}): name another one with --url.`);
 }
 
-function formatRefusal({ status, reason }: RequestError, url: string): string {
+function formatRefusal({ reason, status, subcode }: RequestError, url: string): string {
+  if (subcode === 'proxy') return `${url}: ${reason}`;
   return status === 401 || status === 403
     ? `${url} refuses (${reason}): name an admin with --user NAME:PASSWORD or TERCET_ADMIN.`
     : `${url} answers ${status}: ${reason}`;

@@ -162,7 +162,7 @@ async function posterIfComparable(
   } catch (error) {
     if (!(error instanceof NodeAdminRequestError)) throw error;
     progress.print(
-      error.status === 404
+      error.isFromNodeWith(404)
         ? `The database ${operands[0]} does not exist, and would be made.`
         : `The rows are not compared with the database. ${error.message}`,
     );

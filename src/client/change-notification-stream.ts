@@ -12,7 +12,7 @@ import type {
   StreamStartLine,
 } from '../sync/core/change-batches.ts';
 import { applyTextDelta } from '../sync/core/text-delta.ts';
-import { readResponseLines } from './failover.ts';
+import { readResponseLines } from './response-lines.ts';
 import { abortableSleep, jitteredBackoffMs } from './waiting.ts';
 
 interface NotificationTransport {

@@ -14,7 +14,7 @@ import type { ClientCallExecutor, ClientLibraryRequest } from './client-call-exe
 import { RequestError } from './client-errors.ts';
 import type { Call, Written } from './client-types.ts';
 import { type AuthHeaderAcrossRetries, getBearerAuthorization } from './tokens.ts';
-import { awaitWithDeadline } from './waiting.ts';
+import { awaitWithDeadline, isInWorkerd } from './waiting.ts';
 
 /** Several requests of this size keep client and node at work at the same time. */
 const rowsMax = 32;
@@ -26,9 +26,10 @@ const timeLeftMin = 0.99;
 /**
  * In Node a tick lasts until the process has read all answers that have arrived. With a shorter one, loops that once got their
  * answers one by one would never share a request again. Pages lack `setImmediate`. The module keeps the original function, because
- * the fake timers of a test replace it.
+ * the fake timers of a test replace it. In workerd a tick must end before the request that began it.
  */
-const atEndOfTick = (globalThis as { setImmediate?: typeof queueMicrotask }).setImmediate ?? queueMicrotask;
+const atEndOfTick =
+  (!isInWorkerd && (globalThis as { setImmediate?: typeof queueMicrotask }).setImmediate) || queueMicrotask;
 
 /** The share of one call in an answer. Without `row`, the call has to go alone. */
 interface BatchedResult<Row> {

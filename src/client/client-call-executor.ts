@@ -1,5 +1,6 @@
 /** Runs each request of the client library (`connect`) with its deadline, idempotency key, session and failover. */
 
+import { isHtmlPage } from '../errors/proxy-answers.ts';
 import {
   ConflictError,
   hasHttpStatus,
@@ -15,11 +16,11 @@ import {
   type FullResponseReader,
   type ResponseStreamReader,
   readFullResponse,
-  readResponseText,
   requestWithFailover,
 } from './failover.ts';
 import type { HttpRequestContent, HttpRequestOptions, JsonHttpClient } from './json-http-client.ts';
 import { randomHex } from './random-ids.ts';
+import { readResponseText } from './response-lines.ts';
 import { clientDatabaseUrlPath } from './url-paths.ts';
 import type { CallOptionsWithDeadline } from './waiting.ts';
 import { errorFromResponse, isInBrowser } from './wire.ts';
@@ -57,6 +58,7 @@ const deadlineMsDefault = 30_000;
 const bytesPerMs = 16;
 /** A client that never had an answer probably has a wrong address, so it gives up early. */
 const firstRoundsMax = 3;
+const isInBunOrDeno = 'Bun' in globalThis || 'Deno' in globalThis;
 
 export class ClientCallExecutor {
   readonly session: ReadYourWritesSession;
@@ -136,6 +138,11 @@ export class ClientCallExecutor {
     const uploadMs = (upload?.bytes ?? content?.length ?? 0) / bytesPerMs;
     let left = this.startDeadline(request, uploadMs);
     const headers = { ...(content && { 'content-type': 'application/json' }), ...request.headers };
+    // These runtimes cannot tell that a write has not arrived (see `isDefinitelyNotWritten`), so a read finds a node first.
+    if (isInBunOrDeno && write && (write === 'once' || !this.#hadResponse))
+      await this.readFull({ ...left(), path: '/' }, readResponseText).catch((error) => {
+        if (!isPermanentRequestError(error)) throw error;
+      });
     if (write === 'keyed') Object.assign(headers, await this.#keyHeader(request, left()));
     // A silent address gets a part of the time, so that the next one can be asked too.
     let attemptTimeoutMs = write === 'once' ? Infinity : this.deadlineMs(request) / 4 + uploadMs;
@@ -192,7 +199,7 @@ export class ClientCallExecutor {
     const headers = { ...options.headers, ...(after && { 'tercet-after': after }) };
     const content = request.upload?.content ?? options.content;
     const response = await address.respond(method, path, { ...options, content, query, headers });
-    this.#hadResponse = true;
+    this.#hadResponse ||= !(response.ok && isHtmlPage(response));
     if (request.headers?.authorization === undefined) this.onToken?.(options.login?.authorization);
     // A session may come from a cookie, which can hold anything.
     const refusal = after && response.status === 400 ? await errorFromResponse(response.clone()) : undefined;

@@ -105,11 +105,14 @@ export function isNotFoundFromProxy(error: unknown): boolean {
   return hasHttpStatus(error, 404) && !error.error.endsWith('not_found');
 }
 
-/** Whether a failed write is certainly stored nowhere. Node reports why a connection failed; browsers do not. */
+/**
+ * Whether a failed write is certainly stored nowhere. Node reports why a connection failed; browsers do not. The reports of Bun and Deno
+ * prove nothing: when a connection breaks after the request, they send it again, and report only that the new one was refused.
+ */
 export function isDefinitelyNotWritten(error: unknown): boolean {
   if (error instanceof RequestError) return error.writeOutcome === 'did_not_happen';
-  const cause = error instanceof Error ? (error.cause as { code?: unknown } | undefined) : undefined;
-  return cause?.code === 'ECONNREFUSED' || cause?.code === 'ENOTFOUND';
+  const code = (error as { cause?: { code?: unknown } } | undefined)?.cause?.code;
+  return code === 'ECONNREFUSED' || code === 'ENOTFOUND';
 }
 
 /** Undefined in place of a 404. With `needsDatabase`, a missing database stays an error. */

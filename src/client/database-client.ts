@@ -36,7 +36,7 @@ import type {
 } from './client-types.ts';
 import { listRemoteConflicts } from './conflicts.ts';
 import { type DatabaseNameAndCallExecutor, findRemoteDocuments, listRemoteDocuments } from './document-lists.ts';
-import type { DocumentWriteQueue } from './document-write-queue.ts';
+import { backOffAfterConflict, type DocumentWriteQueue } from './document-write-queue.ts';
 import { followRemoteChanges } from './feeds.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
 import { checkDocumentIsJson } from './json-checks.ts';
@@ -60,7 +60,7 @@ import {
 import type { InviteOptions, NewInvitation, People, Right } from './sharing-types.ts';
 import { runClientTransaction } from './transaction.ts';
 import { attachmentUrlPath, documentUrlPath } from './url-paths.ts';
-import { awaitWithDeadline, backOffAfterConflict } from './waiting.ts';
+import { awaitWithDeadline } from './waiting.ts';
 
 export interface DatabaseClientDependencies {
   /** Equal for clients that ask the same addresses in the same way. */

@@ -4,9 +4,9 @@ import type { LiveQueryStart } from '../sync/core/change-batches.ts';
 import type { ClientCallExecutor, ClientLibraryRequest } from './client-call-executor.ts';
 import { RequestError } from './client-errors.ts';
 import type { Call, Doc, Found, ListOptions, Page, Query } from './client-types.ts';
-import { readResponseLines } from './failover.ts';
 import { checkSelectorIsJson } from './json-checks.ts';
 import { checkCallOptions, listCallOptionNames, refuseMisplacedOptions } from './options.ts';
+import { readResponseLines } from './response-lines.ts';
 
 export interface DatabaseNameAndCallExecutor {
   readonly calls: ClientCallExecutor;

@@ -7,6 +7,7 @@
  * 2. After such a write no error says `did_not_happen`.
  */
 
+import { describeProxyAnswer, isHtmlPage } from '../errors/proxy-answers.ts';
 import {
   isDefinitelyNotWritten,
   isNodeFailure,
@@ -109,6 +110,9 @@ export async function* requestWithFailover<Node, Item>(
       request.mayHaveArrived ||= request.write !== undefined && !isDefinitelyNotWritten(error);
       // Silence does not replace an earlier failure, which says more.
       if (!(error instanceof NoAnswerError)) failure = error;
+      // An attachment may be a page too, so only a failed read shows that a hotspot or a site's server has answered.
+      if (error instanceof SyntaxError && response && isHtmlPage(response))
+        failure = new TypeError(describeProxyAnswer(response));
       if (!isPermanentRequestError(error) || isNodeFailure(error) || isNotFoundFromProxy(error)) {
         moveFailedNodeToEndOfList(nodes, node);
         route.onFault(error, node);
@@ -163,23 +167,4 @@ async function* chunksOf(
     // Frees the connection when the caller stops early. Cancelling a broken connection fails, which does no harm.
     reader.cancel().catch(() => undefined);
   }
-}
-
-export async function* readResponseLines(chunks: AsyncIterable<Uint8Array>): AsyncIterable<string> {
-  const decoder = new TextDecoder();
-  let rest = '';
-  for await (const chunk of chunks) {
-    const lines = decoder.decode(chunk, { stream: true }).split('\n');
-    lines[0] = rest + lines[0];
-    rest = lines.pop()!;
-    yield* lines;
-  }
-  yield rest;
-}
-
-/** The lines of a JSON text as one. */
-export async function readResponseText(chunks: AsyncIterable<Uint8Array>): Promise<string> {
-  let text = '';
-  for await (const line of readResponseLines(chunks)) text += line;
-  return text;
 }

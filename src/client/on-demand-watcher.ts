@@ -6,7 +6,7 @@
 import type { ChangeSubscription } from '../sync/core/change-batches.ts';
 import type { ClientCallExecutor } from './client-call-executor.ts';
 import type { DatabaseChangeSubscription, DatabaseChangeWatcher } from './database-change-watcher.ts';
-import { abortableSleep } from './waiting.ts';
+import { abortableSleep, isInWorkerd } from './waiting.ts';
 
 export type WatchDatabase = (
   subscription: ChangeSubscription,
@@ -18,7 +18,7 @@ export function watchOnDemand(calls: ClientCallExecutor, tabs: string | undefine
   let watcher: DatabaseChangeWatcher | undefined;
   return async (subscription, signal) => {
     const loaded = await import('./database-change-watcher.ts').catch((error) => void calls.options.onFault?.(error));
-    watcher ??= loaded && new loaded.DatabaseChangeWatcher(calls, tabs);
+    if (!watcher || isInWorkerd) watcher = loaded && new loaded.DatabaseChangeWatcher(calls, tabs);
     return (
       watcher?.watch(subscription, signal) ?? {
         canNotify: () => false,

@@ -11,17 +11,17 @@ export class QuorumError extends TercetError {
    * - `failed`: no replica has the write.
    * - `unreached`: fewer than R replicas answered the read, or a repair that it waited for failed.
    */
-  readonly outcome: 'partial' | 'unknown' | 'failed' | 'unreached';
+  declare readonly outcome: 'partial' | 'unknown' | 'failed' | 'unreached';
   /** The names of the replicas that count. */
-  readonly reached: readonly string[];
+  declare readonly reached: readonly string[];
   /** W for a write, R for a read. */
-  readonly needed: number;
+  declare readonly needed: number;
   /** The revision of a partial write. */
-  readonly rev: string | undefined;
+  declare readonly rev: string | undefined;
   /** The errors of the other replicas, by name. */
-  readonly errors: ReadonlyMap<string, unknown>;
+  declare readonly errors: ReadonlyMap<string, unknown>;
   /** The same as in {@link RequestError}: after `unknown`, read before writing again. */
-  readonly writeOutcome: 'did_not_happen' | 'unknown';
+  declare readonly writeOutcome: 'did_not_happen' | 'unknown';
 
   constructor(facts: Pick<QuorumError, 'outcome' | 'reached' | 'needed' | 'rev' | 'errors'>) {
     const { errors, needed, outcome, reached, rev } = facts;

@@ -1,7 +1,7 @@
 /** Adds an identity provider's bearer token to requests of the client and the device, and renews it after a 401. */
 
 import { RequestError } from './client-errors.ts';
-import { awaitWithDeadline } from './waiting.ts';
+import { awaitWithDeadline, isInWorkerd } from './waiting.ts';
 
 /**
  * Gives the present token of an identity provider, or nothing while nobody is signed in. It is called before each request, in
@@ -38,7 +38,7 @@ export async function sendWithBearerToken(
   const response = await send(first);
   if (response.status !== 401) return response;
   const running = renewals.get(source) ?? new Map<unknown, Promise<string | undefined>>();
-  const key = first ?? login;
+  const key = (!isInWorkerd && first) || login;
   const renewal = running.get(key) ?? getBearerAuthorization(source, true).finally(() => running.delete(key));
   renewals.set(source, running.set(key, renewal));
   const fresh = await renewal;

@@ -10,11 +10,11 @@
 import { ConflictError, invalidCallError, undefinedIfNotFound } from './client-errors.ts';
 import type { Doc, Transaction, WriteOptions, Written } from './client-types.ts';
 import type { DatabaseNameAndCallExecutor } from './document-lists.ts';
-import type { DocumentWriteQueue } from './document-write-queue.ts';
+import { backOffAfterConflict, type DocumentWriteQueue } from './document-write-queue.ts';
 import { idAndRevisionOf } from './id-and-revision.ts';
 import { generateAscendingId } from './random-ids.ts';
 import { documentUrlPath } from './url-paths.ts';
-import { awaitWithDeadline, backOffAfterConflict, type CallOptionsWithDeadline, nextTask } from './waiting.ts';
+import { awaitWithDeadline, type CallOptionsWithDeadline, nextTask } from './waiting.ts';
 
 interface TransactionRun<Body, Result>
   extends DatabaseNameAndCallExecutor,

@@ -6,6 +6,12 @@ import type { Call } from './client-types.ts';
 /** A timer that is set to more than this fires at once, in browsers and in Node. */
 export const timerMsMax = 2 ** 31 - 1;
 
+/**
+ * Cloudflare's workerd drops the timers and connections of a request when that ends, while a global client lives on. A call there must
+ * not wait for the work of another call, which may never end.
+ */
+export const isInWorkerd = 'WebSocketPair' in globalThis;
+
 const abortListeners = new WeakMap<AbortSignal, Set<() => void>>();
 
 /** Any number of calls may share a signal, and Node warns of more than ten listeners. The returned function stops listening. */
@@ -39,7 +45,7 @@ export function abortableSleep(ms: number, signal?: AbortSignal, listen?: (wake:
 
 /** Resolves after all promises that wait for nothing outside. A hidden page would delay a timer, and a test may have faked it. */
 export function nextTask(): Promise<void> {
-  // jsdom has no channels.
+  // jsdom has no channels, nor has workerd with an older compatibility date.
   if (!globalThis.MessageChannel) return abortableSleep(0);
   const { port1, port2 } = new MessageChannel();
   return new Promise((resolve) => {
@@ -68,12 +74,4 @@ export type CallOptionsWithDeadline = Call & { readonly deadlineMs: number };
 /** A growing pause. It is random, so that clients which failed together do not return together. */
 export function jitteredBackoffMs(round: number): number {
   return Math.min(1_000, 20 * 2 ** round) * (0.5 + Math.random());
-}
-
-/** Spreads writers that met. The pause grows slowly, because a conflict shows that the database works. */
-export function backOffAfterConflict(
-  conflicts: number,
-  { deadlineMs, signal }: CallOptionsWithDeadline,
-): Promise<void> {
-  return abortableSleep(Math.min(jitteredBackoffMs(conflicts / 2), deadlineMs), signal);
 }

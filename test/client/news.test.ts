@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { readResponseLines } from '../../src/client/failover.ts';
+import { readResponseLines } from '../../src/client/response-lines.ts';
 import { openDevice } from '../../src/device/device.ts';
 import { parseRequestJson } from '../../src/http/input/request-json.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';

@@ -1,6 +1,6 @@
 /** A plain receiver of `_news`, and a device made of it that knows nothing but the protocol. */
 
-import { readResponseLines } from '../../src/client/failover.ts';
+import { readResponseLines } from '../../src/client/response-lines.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import type {
   ChangeBatch,

@@ -56,7 +56,8 @@ interface ProxyLimit {
 async function proxyTo(node: TercetNode, { bytesMax, refusal }: ProxyLimit, isOlder = false) {
   const server = createProxyServer((incoming, response) => {
     const { headers, method, url = '' } = incoming;
-    if (isOlder && url.endsWith('/_restore')) response.writeHead(405).end('{"error":"method_not_allowed"}');
+    if (isOlder && url.endsWith('/_restore'))
+      response.writeHead(405).end('{"error":"method_not_allowed","reason":"No."}');
     else if (Number(headers['content-length'] ?? 0) <= bytesMax) {
       const passed = request(node.url + url, { method, headers }, (answer) =>
         answer.pipe(response.writeHead(answer.statusCode!, answer.headers)),

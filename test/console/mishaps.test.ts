@@ -115,6 +115,21 @@ test('the sentence stays in view, names the tab, leads to the cause, and does no
   await see('All databases take writes');
 });
 
+test.each([
+  [404, 'routes'],
+  [200, 'routes'],
+  [413, 'limit on request bodies'],
+])(
+  'a page of a proxy with status %d is named, and not taken for a document or its absence',
+  async (status, setting) => {
+    const { page, follow, see } = await open('documents?db=orders', /status of 4/);
+    const answer = { status, headers: { server: 'nginx' }, contentType: 'text/html', body: '<h1>No</h1>' };
+    await page.route(/orders\/order-124\?/, (route) => route.fulfill(answer));
+    await follow('order-124');
+    await see(new RegExp(`A proxy \\(nginx\\) answered ${status} .*${setting}`));
+  },
+);
+
 test('the form of a replication tries names and credentials first, and shows no password again', async () => {
   await site.call('PUT', '/offsite');
   const { page, press, follow, type, see } = await open('replications');

@@ -4,7 +4,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { afterAll, beforeAll, describe, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
+import { connect } from '../../src/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 import { hasUsedBatches, openEditingGroup } from './editing-group.ts';
@@ -29,8 +33,10 @@ beforeAll(async () => {
 });
 afterAll(() => harness.close());
 
+const noNginx = 'nginx is not installed: "apt-get install nginx-light" brings it';
+
 /** The other lines only keep nginx out of the machine's own folders. */
-async function startNginx(upstream: readonly TestNode[]): Promise<string> {
+async function startNginx(upstream: readonly Pick<TestNode, 'port'>[], settings = ''): Promise<string> {
   const [directory, [port]] = await Promise.all([harness.temporaryDirectory(), freePorts(1)]);
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path ${kind};`);
   // As root, some builds look for a group `nobody`, which Debian lacks.
@@ -39,7 +45,7 @@ async function startNginx(upstream: readonly TestNode[]): Promise<string> {
     join(directory, 'nginx.conf'),
     `${user} daemon off; master_process off; pid nginx.pid; events {}
     http {
-      access_log off; ${temporary.join(' ')}
+      access_log off; ${settings} ${temporary.join(' ')}
       upstream tercet { ${upstream.map((node) => `server 127.0.0.1:${node.port};`).join(' ')} }
       server { listen 127.0.0.1:${port}; location / { proxy_pass http://tercet; } }
     }`,
@@ -51,7 +57,7 @@ async function startNginx(upstream: readonly TestNode[]): Promise<string> {
     await ended;
   });
   const url = `http://127.0.0.1:${port}`;
-  await waitUntil('nginx answers', async () => (await ask('GET', `${url}/_up`))?.status === 200);
+  await waitUntil('nginx answers', () => fetch(`${url}/_up`, { method: 'HEAD' }).catch(() => undefined));
   return url;
 }
 
@@ -60,7 +66,7 @@ describe.each([
   ['three nodes in turns', 3],
 ])('through nginx to %s', (_, count) => {
   test.for(strategies)('edits in a %s database arrive on the waiting connection', async (strategy, context) => {
-    if (program === undefined) return context.skip('nginx is not installed: "apt-get install nginx-light" brings it');
+    if (program === undefined) return context.skip(noNginx);
     const name = `${strategy}-${count}`;
     for (const { url } of nodes)
       await waitUntil(`${name} exists`, async () => {
@@ -73,5 +79,57 @@ describe.each([
       await takeTurns();
       return traffic.every(hasUsedBatches);
     });
+  });
+});
+
+describe('an error that the defaults of nginx cause names the proxy', () => {
+  const file = new Blob([new Uint8Array(1_100_000)]);
+  const limit = /^A proxy \(nginx[^<]* 413 [^<]*limit on request bodies\.$/;
+  const direct = () => connect(nodes[0]!.url, { credentials });
+
+  test('for a file, which a device keeps and sends once the limit is raised', async (context) => {
+    if (program === undefined) return context.skip(noNginx);
+    await direct().createDatabase('files', { strategy: 'multi-leader' });
+    const one = nodes.slice(0, 1);
+    const [url, raised] = await Promise.all([startNginx(one), startNginx(one, 'client_max_body_size 0;')]);
+    const remote = connect(url, { credentials }).database('files');
+    const refusal = {
+      status: 413,
+      subcode: 'proxy',
+      writeOutcome: 'did_not_happen',
+      reason: expect.stringMatching(limit),
+    };
+    await expect(remote.attach(await remote.put({ _id: 'other' }), 'file', file)).rejects.toMatchObject(refusal);
+
+    let present = url;
+    const send: typeof fetch = (address, init) => fetch(String(address).replace(url, present), init);
+    const device = openDevice(url, { credentials, storage: memoryStorage(), fetch: send });
+    onTestFinished(() => device.close());
+    const files = device.database('files');
+    // As base64, this is above the limit.
+    await files.attach(await files.put({ _id: 'photo' }), 'file', file.slice(0, 900_000));
+    await expect.poll(() => files.sync.delayed).toEqual([{ id: 'photo', error: 'proxy', reason: refusal.reason }]);
+    await files.put({ _id: 'later' });
+    await expect.poll(() => remote.get('later')).toBeDefined();
+    present = raised;
+    await files.sent();
+    expect([(await remote.attachment('photo', 'file'))?.size, files.sync.refused]).toEqual([900_000, []]);
+  });
+
+  test("for an editor, in the answer and in the node's log", async (context) => {
+    if (program === undefined) return context.skip(noNginx);
+    const url = await startNginx(nodes.slice(0, 1));
+    const [error] = await once(
+      new WebSocket(`${url}/pages/_collaborate/home`, { headers: { authorization } }),
+      'error',
+    );
+    expect(error.message).toContain('426');
+    await expect.poll(() => nodes[0]!.output()).toMatch(/A proxy has dropped the Upgrade header/);
+  });
+
+  test('for a command while no node is behind it', async (context) => {
+    if (program === undefined) return context.skip(noNginx);
+    const node = createRunningNodeClient(await startNginx((await freePorts(1)).map((port) => ({ port }))));
+    await expect(node.send('GET', '/')).rejects.toThrow(/A proxy \(nginx[^<]* 502 [^<]*reaches a node\.$/);
   });
 });

@@ -1,13 +1,15 @@
-/** A short conformance run of nodes under other runtimes than the Node of these tests, and under instrumentation. */
+/** A short conformance run of nodes under other runtimes than the Node of these tests, and under instrumentation. The client runs there too. */
 
-import { execFileSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { casesOfRun } from '../cases.ts';
 import { createAuthority } from '../certificates.ts';
-import { builtDirectory, root } from './build.ts';
+import { freePorts } from '../ports.ts';
+import { builtDirectory, bundle, root } from './build.ts';
 import { fetchTrusting, type NodeOptions, openHarness, type Runtime, type TestNode } from './harness.ts';
 import { openEditor } from './live-editors.ts';
 import { connectTo, jsonRequest, rawRequest, readReply } from './raw-http.ts';
@@ -132,6 +134,23 @@ for (const [name, runtime] of Object.entries(runtimes)) {
       expect(await node.stop()).toBe(0);
     });
 
+    if (!isNode) {
+      test('the client passes over a closed port, and does not deny a write whose connection broke', async () => {
+        const outfile = join(await harness.temporaryDirectory(), 'client.mjs');
+        bundle({ entryPoints: [join(root, 'test/client/closed-port-child.ts')], outfile, format: 'esm' });
+        await createDatabase(nodes, 'doomed', 'strategy=multi-leader');
+        const [program, ...flags] = runtime!;
+        const urls = [`http://127.0.0.1:${(await freePorts(1))[0]}`, first.url];
+        const env = { ...process.env, ...options.environment };
+        const { stdout } = await promisify(execFile)(program!, [...flags, outfile, ...urls], { env });
+        expect(JSON.parse(stdout)).toEqual({
+          closed: ['did_not_happen', 'did_not_happen'],
+          nextAddress: 'done',
+          broken: 'unknown',
+        });
+      });
+    }
+
     if (name === 'OpenTelemetry') {
       test('requests have spans', async () => {
         await ask('GET', `${first.url}/_uuids`);
@@ -140,3 +159,14 @@ for (const [name, runtime] of Object.entries(runtimes)) {
     }
   });
 }
+
+test('a global client outlives a request that ends in the middle of its calls, as in workerd', async () => {
+  const harness = openHarness();
+  onTestFinished(() => harness.close());
+  const [directory, node] = await Promise.all([harness.temporaryDirectory(), harness.startNode()]);
+  const outfile = join(directory, 'worker.mjs');
+  const banner = { js: 'globalThis.WebSocketPair = class {};' };
+  bundle({ entryPoints: [join(root, 'test/client/ended-request-child.ts')], outfile, format: 'esm', banner });
+  const { stdout } = await promisify(execFile)(process.execPath, [outfile, node.url]);
+  expect(JSON.parse(stdout)).toEqual({ update: 1, transact: 'done' });
+});

@@ -50,7 +50,7 @@ export async function reportBackupCompleted(
   } catch (error) {
     if (!(error instanceof NodeAdminRequestError)) throw error;
     // A node of 0.4.0 lacks the method, and has counted the backup by itself.
-    return error.status === 405 ? undefined : error.message;
+    return error.isFromNodeWith(405) ? undefined : error.message;
   }
 }
 

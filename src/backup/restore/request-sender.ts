@@ -129,7 +129,7 @@ export class RestoreRequestSender {
         this.#node.json<Result>(method, `${this.#path}/_restore`, { content, timeoutMs }),
       );
     } catch (error) {
-      throw error instanceof NodeAdminRequestError && error.status === 405 ? olderReleaseError(error) : error;
+      throw error instanceof NodeAdminRequestError && error.isFromNodeWith(405) ? olderReleaseError(error) : error;
     }
   }
 }

@@ -27,9 +27,16 @@ const lengthMax = 500_000;
 const foregroundLengthMax = 2_000_000;
 /** A browser has six connections to a host. */
 const backgroundRequestsMax = 2;
+/** A file may be refused for days. Its pause grows until the retries take only this much of the person's line. */
+const retryBytesPerMs = 16;
 
 export function unsentEditsFingerprint({ id, unsent }: DeviceDocumentEntry | DocumentPushOffer): string {
   return `${unsent} ${id}`;
+}
+
+export function unsentContentBytesOf(offers: readonly DocumentPushOffer[]): number {
+  const stubs = offers.flatMap(({ revisions }) => revisions.flatMap(({ attachments = [] }) => attachments));
+  return stubs.reduce((sum, { length, revpos }) => sum + (revpos ? 0 : length), 0);
 }
 
 export class PushOutbox {
@@ -92,7 +99,8 @@ export class PushOutbox {
   /** A request has ended. A deletion in it may have freed space in a full database. */
   ended(offers: readonly DocumentPushOffer[], ms: number): void {
     const hasFailed = offers.some(({ id }) => this.delays.get(id)?.isSuspect === false);
-    if (hasFailed && ms >= this.restEndMs) this.restEndMs = ms + syncBackOffMs(this.#failures++);
+    if (hasFailed && ms >= this.restEndMs)
+      this.restEndMs = ms + syncBackOffMs(this.#failures++, unsentContentBytesOf(offers) / retryBytesPerMs);
     const hasDeleted = !hasFailed && offers.some(({ revisions }) => revisions.some(({ deleted }) => deleted));
     if (hasDeleted || this.delays.size === 0) this.restEndMs = this.#failures = 0;
   }

@@ -52,8 +52,9 @@ export const initialSyncSchedule: SyncSchedule = { pull: { isDue: true }, push: 
 const pauseMsMin = 25;
 const pauseMsMax = 5_000;
 
-export function syncBackOffMs(failures: number): number {
-  return Math.min(pauseMsMax, pauseMsMin * 2 ** failures);
+/** @param extraMsMax lets the pause grow further */
+export function syncBackOffMs(failures: number, extraMsMax = 0): number {
+  return Math.min(pauseMsMax + extraMsMax, pauseMsMin * 2 ** failures);
 }
 
 export function stepSyncSchedule(before: SyncSchedule, event: SyncScheduleEvent): SyncScheduleStep {

@@ -141,7 +141,7 @@ export type SyncState =
 /** An unsent edit that has failed for a reason that may pass. The device tries it again, and other edits do not wait for it. */
 export interface Delayed {
   readonly id: Id;
-  /** A node's `error`, such as `quota_exceeded` for a full database, or else the name of the error, such as `NoAnswerError`. */
+  /** A node's `error`, such as `quota_exceeded` for a full database, `proxy` for a proxy's limit, or else the name of the error, such as `NoAnswerError`. */
   readonly error: string;
   readonly reason: string;
 }

@@ -8,12 +8,13 @@ import {
   moveFailedNodeToEndOfList,
   type ResponseStreamReader,
   readFullResponse,
-  readResponseText,
   requestWithFailover,
 } from '../../client/failover.ts';
+import { readResponseText } from '../../client/response-lines.ts';
 import { sendWithBearerToken } from '../../client/tokens.ts';
 import { onAbort } from '../../client/waiting.ts';
 import { basicAuthorization, normalizeBaseUrl } from '../../client/wire.ts';
+import { describeProxyAnswer, isHtmlPage } from '../../errors/proxy-answers.ts';
 import type { ChangeSubscription } from '../../sync/core/change-batches.ts';
 import type { Addresses, DeviceOptions } from '../ports/device-types.ts';
 import { ConcurrencyLimiter } from './concurrency-limiter.ts';
@@ -219,8 +220,8 @@ export class DeviceHttpClient {
         if (noToken) throw noToken;
         const response = await this.#fetch(url + path + query, init ?? { ...own, signal });
         // A site's server or a hotspot answers with a page.
-        const isPage = response.headers.get('content-type')?.startsWith('text/html');
-        if (given && isPage && (response.ok || response.status === 405)) throw new TypeError('this is no node');
+        if (given && isHtmlPage(response) && (response.ok || response.status === 405))
+          throw new TypeError(describeProxyAnswer(response));
         return response;
       },
       timeoutMs: () => silenceMs + (body instanceof Blob ? body.size / slowBytesPerMs : 0),

@@ -1,7 +1,7 @@
 /** The pull of a browser replica's sync loop: requests `_sync` from a node, and stores the streamed documents. */
 
 import { hasHttpStatus } from '../../client/client-errors.ts';
-import { readResponseLines } from '../../client/failover.ts';
+import { readResponseLines } from '../../client/response-lines.ts';
 import type { SyncCheckpointLine, SyncedDocument, SyncResponseFirstLine } from '../../sync/core/synced-document.ts';
 import { awaitsAnswerById } from '../core/document-entry.ts';
 import type { DeviceSyncMetadata } from '../core/pages.ts';

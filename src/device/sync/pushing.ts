@@ -18,7 +18,7 @@ import {
   freezeDraftRevisions,
   type PushRefusal,
 } from '../core/push-offers.ts';
-import { PushOutbox, unsentEditsFingerprint } from '../core/push-outbox.ts';
+import { PushOutbox, unsentContentBytesOf, unsentEditsFingerprint } from '../core/push-outbox.ts';
 import { RecentlyAcknowledgedPushes } from '../core/push-receipts.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import { buildPushRequestBody } from './push-body.ts';
@@ -191,8 +191,7 @@ async function send(
   const deltas = encoder?.encode(offers, link.replica);
   let failed: Failed[] = [];
   try {
-    const stubs = offers.flatMap(({ revisions }) => revisions.flatMap(({ attachments = [] }) => attachments));
-    if (stubs.reduce((sum, { length, revpos }) => sum + (revpos ? 0 : length), 0) > contentBytesMax)
+    if (unsentContentBytesOf(offers) > contentBytesMax)
       throw new RequestError(
         413,
         'too_large',
@@ -207,8 +206,9 @@ async function send(
       encoder!.refused();
       return send(link, url, offers);
     }
-    if (offers.length === 1)
-      return [{ id: offers[0]!.id, error: error.status === 413 ? 'too_large' : 'bad_request', reason: error.reason }];
+    // No node has judged an edit that a proxy refuses. It waits until somebody raises the proxy's limit.
+    const kind = error.subcode === 'proxy' ? 'proxy' : error.status === 413 ? 'too_large' : 'bad_request';
+    if (offers.length === 1) return [{ id: offers[0]!.id, error: kind, reason: error.reason }];
     for (const offer of offers) failed.push(...(await send(link, url, [offer], undefined, withAllContents)));
     return failed;
   }

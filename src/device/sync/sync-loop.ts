@@ -208,9 +208,8 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
 
 function failureFrom(cause: unknown, hasAnswered: boolean): SyncFailure {
   if (cause instanceof RequestError) {
-    const { error, reason, status } = cause;
-    // A node names its error. A proxy that finds no node does not.
-    if ((error === 'unknown' && status > 403) || error === 'no_token') return { state: 'offline', reason };
+    const { error, reason, status, subcode } = cause;
+    if ((subcode === 'proxy' && status > 403) || error === 'no_token') return { state: 'offline', reason };
     const state = status === 401 ? 'signed-out' : [400, 403, 404].includes(status) ? 'denied' : 'syncing';
     return { state, reason, status, error };
   }

@@ -20,7 +20,7 @@ export type DigestFunction = (bytes: Uint8Array, suffix?: Uint8Array) => string;
 export const revisionGenerationMax = 9_007_199_254_740_991;
 // Sixteen digits may exceed the maximum, which `parseRevision` checks by comparing texts of equal length.
 const revisionPattern = /^[1-9][0-9]{0,15}-[0-9A-Za-z._-]{1,64}$/;
-const encoder = new TextEncoder();
+const encoder = /* @__PURE__ */ new TextEncoder();
 const dash = 45;
 const zero = 48;
 
@@ -97,7 +97,7 @@ export function deriveRevisionId(content: RevisionDigestInput, digest: DigestFun
 }
 
 /** A shared buffer for the bytes to digest. It can be shared because the digest is computed before the next call. */
-const scratch = new Uint8Array(65_536);
+const scratch = /* @__PURE__ */ new Uint8Array(65_536);
 
 /**
  * The bytes that the digest covers: two lines that cannot contain a line break, then the body. With an idempotency key

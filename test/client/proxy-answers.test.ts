@@ -1,0 +1,75 @@
+/** The law: an answer that is not a node's is named as a proxy's, with its status and server, and never with its markup. */
+
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { ignoreNotFound } from '../../src/admin/database-requests.ts';
+import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
+import { connect } from '../../src/client/client.ts';
+import type { DocumentPushOffer } from '../../src/device/core/push-offers.ts';
+import { PushOutbox } from '../../src/device/core/push-outbox.ts';
+import { memoryStorage, openDevice } from '../../src/device/device.ts';
+
+const url = 'http://localhost';
+
+describe.each([
+  [200, 'the address'],
+  [403, 'its routes and login'],
+  [404, 'its routes'],
+  [413, 'its limit on request bodies'],
+  [502, 'that it reaches a node'],
+  [504, 'its timeout'],
+])('a page with status %d', (status, setting) => {
+  const headers = { 'content-type': 'text/html', server: 'gate/1' };
+  const fetch = async () => new Response('\n<h1>No</h1>', { status, headers });
+  const named = new RegExp(`^[^<]*A proxy \\(gate/1\\) answered ${status} [^<]*${setting}[^<]*$`);
+
+  it('names the proxy in the client', async () => {
+    const notes = connect(url, { fetch, deadlineMs: 300 }).database('notes');
+    const calls = [notes.get('a'), notes.put({ _id: 'a' }), notes.all()[Symbol.asyncIterator]().next()];
+    await Promise.all(calls.map((call) => expect(call).rejects.toThrow(named)));
+  });
+
+  it('names the proxy on a device', async () => {
+    const device = openDevice(url, { fetch, storage: memoryStorage() });
+    onTestFinished(() => device.close());
+    const notes = device.database('notes');
+    await expect.poll(() => notes.sync.reason).toMatch(named);
+  });
+
+  it('names the proxy in a command, which does not take it for a missing database', async () => {
+    await expect(ignoreNotFound(createRunningNodeClient(url, { fetch }).send('GET', '/notes'))).rejects.toThrow(named);
+  });
+});
+
+it.each([
+  ['no healthy upstream', 'unknown'],
+  ['{"message":"Forbidden"}', 'unknown'],
+  ['{"error":"Forbidden"}', 'Forbidden'],
+])('the words of a proxy are quoted: %s', async (text, error) => {
+  const tercet = connect(url, { fetch: async () => new Response(text, { status: 403 }) });
+  await expect(tercet.info()).rejects.toMatchObject({ error, subcode: 'proxy', reason: expect.stringContaining(text) });
+});
+
+it("a node's refusal and an attachment that is a page are not a proxy's", async () => {
+  const refusal = { error: 'too_large', reason: 'No.' };
+  const refusing = connect(url, { fetch: async () => Response.json(refusal, { status: 413 }) });
+  await expect(refusing.info()).rejects.toMatchObject({ ...refusal, subcode: undefined });
+  const serving = connect(url, {
+    fetch: async () => new Response('<p>', { headers: { 'content-type': 'text/html' } }),
+  });
+  expect(await (await serving.database('notes').attachment('a', 'page'))?.text()).toBe('<p>');
+});
+
+it('the pause before a device sends a refused file again grows with the size of the file', () => {
+  const longestPauseMs = (length: number) => {
+    const offers = [{ id: 'a', revisions: [{ attachments: [{ length, revpos: 0 }] }] } as unknown as DocumentPushOffer];
+    const outbox = new PushOutbox();
+    let ms = 0;
+    for (let tries = 0; tries < 30; tries++) {
+      ms = outbox.restEndMs;
+      outbox.failed(offers, { error: 'proxy', reason: '' }, false);
+      outbox.ended(offers, ms);
+    }
+    return outbox.restEndMs - ms;
+  };
+  expect([0, 1_600_000].map(longestPauseMs)).toEqual([5_000, 105_000]);
+});
