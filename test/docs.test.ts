@@ -8,6 +8,7 @@ import { errorCodes, failure } from '../src/errors/errors.ts';
 import { ackParameterNames } from '../src/http/input/ack-parameters.ts';
 import { leaderlessParameterNames } from '../src/http/input/leaderless-parameters.ts';
 import { httpRoutes } from '../src/http/routes.ts';
+import { testFiles } from './tiers.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
@@ -85,6 +86,17 @@ describe('ARCHITECTURE.md', () => {
     const paths = page.match(/(?<=`)[a-z/-]+(\.ts|\/)(?=`)/g) ?? [];
     expect(paths).toContain('peers/messages.ts');
     expect(paths.filter((path) => !['.', 'src'].some((from) => existsSync(join(root, from, path))))).toEqual([]);
+  });
+});
+
+describe('docs/reference/platforms.md', () => {
+  const rows = [...read('docs/reference/platforms.md').matchAll(/^\| .+? \| (.+?) \| (.+?) \|/gm)].slice(1);
+
+  it.each(rows.map(([, platform = '', status = '']) => [platform, status]))('gives %s a status', (_, status) => {
+    expect(status).toMatch(/^(tested: \[.*|expected to work|not supported)$/);
+    const named = status.match(/(?<=\(\.\.\/\.\.\/)[^)]+/g) ?? [];
+    expect(testFiles()).toEqual(expect.arrayContaining(named));
+    expect(named.length > 0).toBe(status.startsWith('tested'));
   });
 });
 
