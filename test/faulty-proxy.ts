@@ -47,8 +47,9 @@ export interface ProxiedRequest {
   /** With the query. */
   readonly path: string;
   fault?: ProxyFault | '413' | undefined;
-  /** The bytes of the bodies that went to the server and came from it. */
-  sentBytes: number;
+  /** The body that went to the server, as Latin-1. */
+  text: string;
+  /** The size of the server's answer. */
   receivedBytes: number;
 }
 
@@ -101,7 +102,12 @@ export async function startFaultyProxy(
 
   async function handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { rules } = proxy;
-    const seen: ProxiedRequest = { method: request.method!, path: request.url!, sentBytes: 0, receivedBytes: 0 };
+    const seen: ProxiedRequest = {
+      method: request.method!,
+      path: request.url!,
+      text: '',
+      receivedBytes: 0,
+    };
     requests.push(seen);
     const fault = chooseFault(seen, rules);
     seen.fault = fault;
@@ -115,7 +121,7 @@ export async function startFaultyProxy(
       if (rules.closesEarly) response.setHeader('connection', 'close').once('finish', () => request.socket.destroy());
       return refuse(response, '413', clock);
     }
-    seen.sentBytes = body.byteLength;
+    seen.text = body.toString('latin1');
     const { 'transfer-encoding': _, ...headers } = request.headers;
     const origin = typeof upstream === 'string' ? upstream : upstream();
     const forwarded = httpRequest(origin, { agent, headers, method: seen.method, path: seen.path }).end(body);

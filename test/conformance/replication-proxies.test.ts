@@ -1,0 +1,197 @@
+/** Replications through a proxy that refuses, limits, delays and cuts their requests. */
+
+import { randomBytes } from 'node:crypto';
+import fc from 'fast-check';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import type { TercetNode } from '../../src/node.ts';
+import { casesOfRun } from '../cases.ts';
+import { type ProxyFault, type ProxyRules, startFaultyProxy } from '../faulty-proxy.ts';
+import { waitUntil } from '../waiting.ts';
+import { anyProxyFaults, checkFaultyReplication, fastClock, openFastNode } from './faulty-replication.ts';
+import { startDouble, startJudge, startProxy } from './remote-double.ts';
+import { call, contentOf, ok, openWorld } from './replication-world.ts';
+
+const world = openWorld();
+let runner: TercetNode;
+let remote: string;
+let made = 0;
+
+beforeAll(async () => {
+  [runner, { url: remote }] = await Promise.all([openFastNode(), world.openNode('remote')]);
+});
+
+afterAll(async () => {
+  await runner.close();
+  await world.close();
+});
+
+describe.each(casesOfRun([0], [1, 2, 3, 4, 5, 6, 7, 8, 9]))('with random faults, round %i', (round) => {
+  const kinds = (['push', 'pull', 'remote to remote'] as const).flatMap((direction) =>
+    [false, true].map((continuous) => ({ direction, continuous })),
+  );
+  const drawn = fc.sample(fc.noBias(anyProxyFaults), (round + 1) * kinds.length).slice(-kinds.length);
+
+  test.each(kinds.map((kind, index) => ({ ...kind, faults: drawn[index]! })))(
+    'every document arrives or is named, and none is fetched twice: %j',
+    (run) => checkFaultyReplication({ runner, remote }, run),
+  );
+});
+
+const file = (size: number) => ({
+  _attachments: { file: { content_type: 'image/png', data: randomBytes(size).toString('base64') } },
+});
+
+/** A database with these documents at one end, an empty one at the other, and a proxy before the remote one. */
+async function connect(direction: 'push' | 'pull', docs: readonly object[], rules: ProxyRules, upstream = remote) {
+  const name = `db-${++made}`;
+  const proxy = await startFaultyProxy(upstream, { clock: fastClock, rules });
+  onTestFinished(proxy.close);
+  const [here, there] = [`${runner.url}/${name}`, `${remote}/${name}`];
+  for (const database of [here, there]) await ok(database, 'PUT', '');
+  await ok(direction === 'push' ? here : there, 'POST', '/_bulk_docs', { docs });
+  const address = `${proxy.url}/${name}`;
+  const request = direction === 'push' ? { source: name, target: address } : { source: address, target: name };
+  return {
+    proxy,
+    there,
+    request,
+    replicate: () => call(runner.url, 'POST', '/_replicate', request),
+    expectEqualEnds: async () => expect(await contentOf(here)).toEqual(await contentOf(there)),
+    /** Returns a function that reads the job. */
+    async keepReplicating() {
+      const { _local_id: id } = await ok(runner.url, 'POST', '/_replicate', { ...request, continuous: true });
+      onTestFinished(() => ok(runner.url, 'POST', '/_replicate', { cancel: true, replication_id: id }));
+      return () => ok(runner.url, 'GET', `/_scheduler/jobs/${encodeURIComponent(id)}`);
+    },
+  };
+}
+
+/** The first requests whose method and path match meet the fault. */
+function first(times: number, pattern: RegExp, fault: ProxyFault): ProxyRules {
+  let left = times;
+  return { faultOf: ({ method, path }) => (pattern.test(`${method} ${path}`) && left-- > 0 ? fault : undefined) };
+}
+
+const eventsOf = (job: { history: { type: string }[] }) => job.history.map(({ type }) => type);
+
+test('a download goes on where it was cut, however often that happens', async () => {
+  const pull = await connect('pull', [{ _id: 'a', ...file(300_000) }], first(10, /\/a\/file/, 'cut-answer'));
+  expect((await pull.replicate()).body.history[0]).toMatchObject({ docs_read: 1, docs_written: 1 });
+  await pull.expectEqualEnds();
+  expect(pull.proxy.requests.findLast(({ path }) => path.includes('/a/file'))!.receivedBytes).toBeLessThan(30_000);
+});
+
+test('a download that was cut is whole also when the server knows no ranges', async () => {
+  const server = await startProxy(remote, (request) => {
+    delete request.headers.range;
+    return 'forward';
+  });
+  onTestFinished(server.close);
+  const pull = await connect('pull', [{ _id: 'a', ...file(300_000) }], first(2, /\/a\/file/, 'cut-answer'), server.url);
+  expect((await pull.replicate()).body.history[0]).toMatchObject({ docs_read: 1, docs_written: 1 });
+  await pull.expectEqualEnds();
+});
+
+test('a checkpoint whose answer was lost does not conflict with its own repeat', async () => {
+  const seen = new Set<string>();
+  const strict = await startJudge(remote, ({ body }) => {
+    if (!body.includes('session_id')) return undefined;
+    if (seen.has(body)) return { status: 409, body: { error: 'conflict', reason: 'Document update conflict.' } };
+    return void seen.add(body);
+  });
+  onTestFinished(strict.close);
+  const push = await connect('push', [{}], first(1, /PUT .*_local/, 'lose-answer'), strict.url);
+  expect((await push.replicate()).status).toBe(200);
+  const afterCopy = push.proxy.requests.slice(push.proxy.requests.findIndex(({ path }) => path.endsWith('_bulk_docs')));
+  expect(afterCopy.filter(({ path }) => /\/db-\d+$/.test(path))).toEqual([]);
+});
+
+test.each([
+  ['push', '_bulk_docs', (error: object) => [error]],
+  ['pull', '_bulk_get', (error: object) => ({ results: [{ id: 'a', docs: [{ error }] }] })],
+] as const)('a %s repeats a request whose rows tell of a busy server', async (direction, route, bodyOf) => {
+  let left = 5;
+  const busy = await startJudge(remote, ({ path }) =>
+    path.includes(route) && left-- > 0
+      ? { status: 200, body: bodyOf({ id: 'a', error: 'too_many_requests', reason: 'later' }) }
+      : undefined,
+  );
+  onTestFinished(busy.close);
+  const { expectEqualEnds, replicate } = await connect(direction, [{ _id: 'a' }], {}, busy.url);
+  expect((await replicate()).body.history[0]).toMatchObject({ missing_checked: 1, docs_written: 1 });
+  await expectEqualEnds();
+});
+
+test('a server that answers 500 to everything for a while makes no document fail', async () => {
+  let left = 6;
+  const failing = await startJudge(remote, ({ path }) =>
+    (left < 6 || path.includes('_bulk_get')) && left-- > 0 ? { status: 500, body: { error: 'boom' } } : undefined,
+  );
+  onTestFinished(failing.close);
+  const { proxy, replicate } = await connect('pull', [{}], {}, failing.url);
+  expect((await replicate()).body.history[0]).toMatchObject({ missing_checked: 1, docs_written: 1 });
+  expect(proxy.requests.filter(({ path }) => path.includes('open_revs'))).toEqual([]);
+});
+
+test('the 404 of a proxy is not taken for a document that is gone', async () => {
+  let left = 2;
+  const starting = await startProxy(remote, ({ url }, response) => {
+    if (!/_bulk_get|open_revs/.test(url!) || left-- <= 0) return 'forward';
+    response.writeHead(404).end('404 page not found');
+    return 'handled';
+  });
+  onTestFinished(starting.close);
+  const { expectEqualEnds, replicate } = await connect('pull', [{}], {}, starting.url);
+  await replicate();
+  await expectEqualEnds();
+});
+
+test.each([
+  ['refuses', { bodyBytesMax: 100_000 }, /413 by a proxy \(nginx\).*limit/],
+  ['always fails', first(1_000, /PUT .*\/large/, '502'), /502 by a proxy \(nginx\)/],
+])('a document that the proxy %s is named with the proxy, and the others arrive', async (_, rules, reason) => {
+  const { replicate } = await connect('push', [{ _id: 'large', ...file(300_000) }, {}], rules);
+  expect((await replicate()).body).toMatchObject({
+    history: [{ docs_written: 1 }],
+    missing: { documents: [{ id: 'large', reason: expect.stringMatching(reason) }] },
+  });
+});
+
+test('a proxy that ends every quiet long poll does not end the attempt', async () => {
+  const { keepReplicating, proxy, there } = await connect('pull', [], { answerMsMax: 2_000 });
+  const job = await keepReplicating();
+  await waitUntil('many polls have ended', () => proxy.requests.filter(({ fault }) => fault === '504').length > 9);
+  await ok(there, 'PUT', '/a', {});
+  await waitUntil('the document arrives', async () => (await job()).info.docs_written === 1);
+  expect(eventsOf(await job())).toEqual(['started', 'added']);
+});
+
+test('a job that only waits names the status and the server, and then goes on with what it has', async () => {
+  const rules = first(1_000, /\/a\/file/, '429-seconds');
+  const { keepReplicating, proxy } = await connect('pull', [{ _id: 'a', ...file(10) }], rules);
+  const job = await keepReplicating();
+  const error = await waitUntil('the wait shows', async () => (await job()).info.error);
+  expect(error).toMatch(new RegExp(`${proxy.url}.* 429 .*too_many_requests`));
+  expect(await (await runner.fetch('/metrics')).text()).toContain('tercet_replications{state="crashing"} 1');
+  proxy.rules = {};
+  await waitUntil('the document arrives', async () => (await job()).info.docs_written === 1);
+  expect(await job()).toMatchObject({ info: { docs_read: 1 }, history: [{ type: 'started' }, { type: 'added' }] });
+});
+
+test.each([
+  ['a dead server', 502, {}, 8],
+  ['a server that asks for a wait of a year', 429, { 'retry-after': '31536000' }, 1],
+])('a client does not wait for %s', async (_, status, headers, requestsMax) => {
+  let requests = 0;
+  const server = await startDouble((_request, response) => {
+    requests += 1;
+    response.writeHead(status, headers).end();
+  });
+  onTestFinished(server.close);
+  const request = { source: `${server.url}/db`, target: 'none', create_target: true };
+  const reason = expect.stringContaining(`answered ${status}`);
+  expect((await call(runner.url, 'POST', '/_replicate', request)).body).toMatchObject({ reason });
+  expect(requests).toBeLessThanOrEqual(requestsMax);
+  expect(await ok(runner.url, 'POST', '/_scheduler/trial', request)).toMatchObject({ source: { reason } });
+  expect(requests).toBeLessThanOrEqual(requestsMax + 2);
+});
