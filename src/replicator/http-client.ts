@@ -6,6 +6,7 @@
  * several times the CPU, and an idle time-out (instead of a total one) needs access to the socket.
  */
 
+import { setMaxListeners } from 'node:events';
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import { Agent as HttpAgent, request as httpRequest } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
@@ -169,6 +170,8 @@ export class ReplicatorHttpClient {
     tryOnce: (request: RemoteDatabaseRequest) => Promise<Result>,
   ): Promise<Result> {
     const { pathWithoutWaiting, signal } = request;
+    // All requests of an attempt listen to one signal.
+    setMaxListeners(0, signal);
     const isLongPoll = pathWithoutWaiting !== undefined;
     // Nodes do not wait for each other, so their first failure is their last.
     const failuresMax = this.#address.prove === undefined ? suspectFailuresMax : 0;
