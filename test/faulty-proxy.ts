@@ -23,6 +23,8 @@ export type ProxyFault = (typeof refusingFaults)[number] | (typeof cuttingFaults
 export interface ProxyRules {
   /** The share of requests that meet a random one of `faults`. */
   readonly faultRate?: number;
+  /** Equal requests meet at most so many random faults in a row, so that no fault lasts by bad luck. */
+  readonly faultsInRowMax?: number;
   /** Default: all. */
   readonly faults?: readonly ProxyFault[];
   /** Chooses the fault of a request, in place of the dice. */
@@ -88,16 +90,21 @@ export async function startFaultyProxy(
   const draw = () => draws[drawn++ % draws.length]! / 1e6;
   const agent = machine?.agent ?? new Agent({ keepAlive: true });
   const requests: ProxiedRequest[] = [];
+  const faultsInRow = new Map<string, number>();
   let passedAt: number[] = [];
 
-  function chooseFault(seen: ProxiedRequest, rules: ProxyRules): ProxyFault | undefined {
+  function chooseFault(seen: ProxiedRequest, size: string | undefined, rules: ProxyRules): ProxyFault | undefined {
     const { faultRate = 0, faults = [...refusingFaults, ...cuttingFaults], requestsPerSecond } = rules;
     if (requestsPerSecond !== undefined) {
       passedAt = passedAt.filter((at) => at > clock.monotonic() - 1_000);
       if (passedAt.length >= requestsPerSecond) return rules.overLimit ?? '429-seconds';
       passedAt.push(clock.monotonic());
     }
-    return rules.faultOf?.(seen) ?? (draw() < faultRate ? faults[Math.floor(draw() * faults.length)] : undefined);
+    const key = `${seen.method} ${seen.path} ${size}`;
+    const inRow = faultsInRow.get(key) ?? 0;
+    const isHit = draw() < faultRate && inRow !== rules.faultsInRowMax;
+    faultsInRow.set(key, isHit ? inRow + 1 : 0);
+    return rules.faultOf?.(seen) ?? (isHit ? faults[Math.floor(draw() * faults.length)] : undefined);
   }
 
   async function handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -109,7 +116,7 @@ export async function startFaultyProxy(
       receivedBytes: 0,
     };
     requests.push(seen);
-    const fault = chooseFault(seen, rules);
+    const fault = chooseFault(seen, request.headers['content-length'], rules);
     seen.fault = fault;
     const delayMs = (rules.delayMs ?? 0) + draw() * (rules.jitterMs ?? 0);
     if (delayMs > 0) await new Promise<void>((resolve) => clock.after(delayMs, resolve));

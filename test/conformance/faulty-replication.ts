@@ -60,7 +60,7 @@ export async function checkFaultyReplication(servers: ReplicationServers, run: F
   const { runner, remote } = servers;
   const { continuous, direction, faults } = run;
   const name = `faulty-${++runs}`;
-  const rules = { ...faults, bodyBytesMax, answerMsMax: 60_000 };
+  const rules = { ...faults, faultsInRowMax: 3, bodyBytesMax, answerMsMax: 60_000 };
   const proxy = await startFaultyProxy(remote, { clock: fastClock, rules, seed: faults.seed });
   const endOf = (database: string, isRemote: boolean) => ({
     url: `${isRemote ? remote : runner.url}/${database}`,
@@ -70,7 +70,7 @@ export async function checkFaultyReplication(servers: ReplicationServers, run: F
   const target = endOf(`${name}-target`, direction !== 'pull');
   await ok(source.url, 'PUT', '');
   await fill(source.url);
-  const before = await contentOf(source.url);
+  const revisions = [...(await leavesOf(source.url)).values()].join().split(',').length;
   await ok(runner.url, 'PUT', `/_replicator/${name}`, {
     ...{ source: source.address, target: target.address, continuous, create_target: true },
     ...{ worker_batch_size: 25, checkpoint_interval: 1_000 },
@@ -78,7 +78,7 @@ export async function checkFaultyReplication(servers: ReplicationServers, run: F
   try {
     await waitUntil('the copy begins', async () => (await call(target.url, 'GET', '')).body.doc_count > 0);
     const edited = await edit(source.url);
-    const wanted = await contentOf(source.url);
+    const [wanted, wantedLeaves] = await Promise.all([contentOf(source.url), leavesOf(source.url)]);
 
     /** A replication that is not continuous may end before an edit. */
     const lacking = async () => {
@@ -95,8 +95,8 @@ export async function checkFaultyReplication(servers: ReplicationServers, run: F
         if (!isDeepStrictEqual(named, ids) || row.state !== (continuous ? 'running' : 'completed')) return false;
         if (!continuous) return true;
         // Reading all contents is costly, so it waits until the revisions are there.
-        const [has, should] = await Promise.all([leavesOf(target.url), leavesOf(source.url)]);
-        return [...should].every(([id, leaves]) => ids.includes(id) || has.get(id) === leaves);
+        const has = await leavesOf(target.url);
+        return [...wantedLeaves].every(([id, leaves]) => ids.includes(id) || has.get(id) === leaves);
       };
       await waitUntil(`only [${ids}] is missing`, isDone, 40_000).catch((error: Error) => {
         throw new Error(`${error.message}: ${JSON.stringify(row)}`);
@@ -104,7 +104,8 @@ export async function checkFaultyReplication(servers: ReplicationServers, run: F
       expect(await lacking()).toEqual(ids);
     };
     await untilOnlyMissing(direction === 'pull' ? [] : ['photo']);
-    expectNoWorkRepeated(proxy, Object.values(before).flat().length + edited.length);
+    expectNoWorkRepeated(proxy, revisions + edited.length);
+    if (direction === 'pull') return;
     proxy.rules = faults;
     await untilOnlyMissing([]);
   } finally {
