@@ -293,7 +293,7 @@ test('large attachments and long local documents pass a proxy, or are named with
   }
   expect(await through(500, 'never')).toEqual({
     code: 1,
-    text: expect.stringMatching(/one: .* 413: <h1>Too large/),
+    text: expect.stringMatching(/one: .* A proxy answered 413 .* limit on request bodies/),
   });
 }, 60_000);
 
