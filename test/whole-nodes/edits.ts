@@ -49,14 +49,22 @@ export function outcomeOf(result: unknown): Write['outcome'] {
 
 type Calls = ReturnType<ReturnType<typeof connect>['database']>;
 
+interface WriteTarget {
+  readonly database: Database;
+  readonly id: string;
+  readonly kind: 'edit' | 'deletion';
+  /** Default: anybody who may have a right. */
+  readonly person?: Person;
+}
+
 /** Somebody reads a document with the typed client, thinks for a moment, and writes it. */
 export async function readAndWrite(
   world: World,
   random: SeededRandom,
-  { database, id, kind }: { readonly database: Database; readonly id: string; readonly kind: 'edit' | 'deletion' },
+  { database, id, kind, person = drawWriter(random, database) }: WriteTarget,
   send: (calls: Calls, read: Revision, write: Write) => Promise<unknown> | undefined,
 ): Promise<void> {
-  const { tercet, who } = clientOf(world, random, drawWriter(random, database));
+  const { tercet, who } = clientOf(world, random, person);
   const calls = tercet.database(database.name);
   const found = await orError(calls.get(id));
   if (found instanceof TercetError) return world.say(`${who} cannot read ${id}: ${found.message}`);

@@ -22,6 +22,7 @@ export class Operator {
   /** The machines that a step has stopped, or is going to stop. */
   readonly #taken = new Set<Host>();
   #printed = '';
+  #said = '';
   #changing = Promise.resolve();
   readonly #faults = { begun: 0, ended: 0 };
   /** The writes that were acknowledged before this moment have had the time to reach all replicas. */
@@ -41,7 +42,11 @@ export class Operator {
       this.#printed += text;
       return true;
     };
-    const complain = (text: string) => this.#world.say(`tercet says: ${text.trim()}`) ?? true;
+    const complain = (text: string) => {
+      this.#said += text;
+      this.#world.say(`tercet says: ${text.trim()}`);
+      return true;
+    };
     return replaceProperties(
       [globalThis, { fetch: this.#fetch }],
       [process.stdout, { write, isTTY: false }],
@@ -56,16 +61,19 @@ export class Operator {
     return answer;
   };
 
-  /** A command prints its result just before it returns, so the output of commands that run together does not mix. */
+  /**
+   * A command prints its result just before it returns, so the output of commands that run together does not mix.
+   * `said` is the standard error, which may begin with the progress of other commands.
+   */
   async run(command: Command, host: Host, ...words: readonly string[]) {
     const code = await command([...words, '--url', host.url, '--user', `${admin.name}:${admin.password}`]);
-    const printed = this.#printed;
-    this.#printed = '';
+    const [printed, said] = [this.#printed, this.#said];
+    this.#printed = this.#said = '';
     if (command !== runStatusCommand)
       this.#world.say(
         `tercet ${command.name.replace(/[A-Z].*/, '')} ${words.join(' ')} at ${host.name} exits with ${code}. ${printed.trim()}`,
       );
-    return { code, printed };
+    return { code, printed, said };
   }
 
   /** Runs a command again until it exits with 0, as the manual says to do after an interruption. */

@@ -179,15 +179,18 @@ export class World {
     });
   }
 
-  /** @param line the method and the path, as in `PUT /shop/lamp` */
-  async ask(who: Person | 'admin', host: Host, line: string, body?: unknown): Promise<Answer> {
+  /**
+   * @param line the method and the path, as in `PUT /shop/lamp`
+   * @param authorization by default, the person's password
+   */
+  async ask(who: Person | 'admin', host: Host, line: string, body?: unknown, authorization?: string): Promise<Answer> {
     const [method = '', path] = line.split(' ');
     const { name, password } = credentialsOf(who);
     try {
       const answer = await this.fetchOf(who)(`${host.url}${path}`, {
         method,
         headers: {
-          authorization: `Basic ${btoa(`${name}:${password}`)}`,
+          authorization: authorization ?? `Basic ${btoa(`${name}:${password}`)}`,
           'content-type': 'application/json',
           accept: 'application/json',
         },

@@ -2,9 +2,12 @@
 
 import type { SeededRandom } from '../../../simulation/random.ts';
 import type { NodeOptions } from '../../../src/node.ts';
+import { testProvider } from '../../../src/testing.ts';
 import { Host, type Surroundings } from './host.ts';
 
 export const admin = { name: 'root', password: 'secret' } as const;
+/** It lets in the people of one company. */
+export const provider = testProvider('company', { claims: { '/hd': ['acme.example'] } });
 
 export class Cluster {
   /** The nodes that the cluster has admitted and not removed. */
@@ -47,7 +50,8 @@ export class Cluster {
     if (this.isClosed) throw new Error('The run is over.');
     const peers = Object.fromEntries([host, ...this.members].map(({ name, url }) => [name, url]));
     const admins = { [admin.name]: admin.password };
-    const common = { admins, cluster: 'whole', ...this.secrets, ...this.options, passwordIterations: 1_000 };
+    const { providers } = provider;
+    const common = { admins, providers, cluster: 'whole', ...this.secrets, ...this.options, passwordIterations: 1_000 };
     await host.start({ ...common, ...(way ?? (this.members.length > 1 && { peers })) });
   }
 

@@ -41,6 +41,12 @@ export function holdProcess(time: HeldTime, random: SeededRandom): () => void {
   const { subtle } = crypto.webcrypto;
   const digest = async (name: string, data: Uint8Array) =>
     new Uint8Array(crypto.createHash(name).update(data).digest()).buffer;
+  const verify = async (
+    _algorithm: 'Ed25519',
+    key: crypto.webcrypto.CryptoKey,
+    signature: Uint8Array,
+    data: Uint8Array,
+  ) => crypto.verify(null, data, crypto.KeyObject.from(key), signature);
   const pbkdf2 = (...given: [...Parameters<typeof crypto.pbkdf2Sync>, (error: null, key: Buffer) => void]) =>
     setImmediate(given[5], null, crypto.pbkdf2Sync(given[0], given[1], given[2], given[3], given[4]));
   return replaceProperties(
@@ -51,7 +57,7 @@ export function holdProcess(time: HeldTime, random: SeededRandom): () => void {
     [Math, { random: () => random.next() }],
     [crypto, { randomBytes: bytes, pbkdf2 }],
     [crypto.webcrypto, { getRandomValues }],
-    [subtle, { digest }],
+    [subtle, { digest, verify }],
     [threads.Worker.prototype, watchedThreads(time, threads.Worker.prototype)],
     [zlib.Gzip.prototype, watchedZlib(time, zlib.Gzip.prototype)],
     [zlib.Gunzip.prototype, watchedZlib(time, zlib.Gunzip.prototype)],

@@ -4,13 +4,13 @@ import { type FaultyProxy, startFaultyProxy } from '../../faulty-proxy.ts';
 import { admin, type Cluster } from './cluster.ts';
 import type { Surroundings } from './host.ts';
 
-export interface Proxy extends Pick<FaultyProxy, 'close' | 'rules'> {
+export interface ClusterProxy extends Pick<FaultyProxy, 'close' | 'rules'> {
   /** The address of a database behind the proxy, with the admin's login. */
   urlOf(database: string): string;
 }
 
 /** The proxy passes all requests to the oldest member. */
-export async function startProxy({ network, random, time }: Surroundings, cluster: Cluster): Promise<Proxy> {
+export async function startProxy({ network, random, time }: Surroundings, cluster: Cluster): Promise<ClusterProxy> {
   const hostname = `proxy-${random.hex(4)}.test`;
   const machine = { url: `http://${hostname}`, ...network.attach(hostname, new AbortController().signal) };
   const options = { clock: time, machine, seed: random.between(1, 9_999) };
