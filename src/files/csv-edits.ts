@@ -45,6 +45,8 @@ type CellResult =
 const cellLengthMax = 32_767;
 /** Excel saves a number as it shows it. Other spreadsheets save all the digits that they keep. */
 const spreadsheetDigits = { kept: 15, shown: 10, beforeExponent: 6 };
+const isoDay = /^\d{4}-\d\d-\d\d$/;
+const monthNames = 'jan feb mar apr may jun jul aug sep oct nov dec'.split(' ');
 const typeNames = { text: 'text', number: 'a number', boolean: 'true or false', json: 'JSON' };
 
 export function editsOfCsvRow(texts: readonly string[], table: EditedTable, stored: JsonObject): RowEdits {
@@ -154,6 +156,7 @@ function isRewrittenBySpreadsheet(before: unknown, cell: string, decimal: Decima
   if (before === undefined) return false;
   const stored = typeof before === 'string' ? before : stringifyLosslessJson(before);
   if (cell.length === cellLengthMax && stored.startsWith(cell)) return true;
+  if (stored === before && (stored.normalize() === cell.normalize() || isSameDay(stored, cell))) return true;
   if (/^(?:TRUE|FALSE)$/.test(cell)) return stored.toUpperCase() === cell;
   if (decimal === ',' && cell.includes('.')) return false;
   const shown = /^-?((?:0|[1-9]\d*)(?:\.\d*[1-9])?)(E[+-]\d+)?$/.exec(cell.replace(decimal, '.'));
@@ -165,4 +168,16 @@ function isRewrittenBySpreadsheet(before: unknown, cell: string, decimal: Decima
   const places = Math.max(0, spreadsheetDigits.shown - String(Math.trunc(Math.abs(number))).length);
   const short = exponent ? number.toPrecision(spreadsheetDigits.beforeExponent) : number.toFixed(places);
   return [short, number.toPrecision(spreadsheetDigits.kept)].some((rounded) => Number(rounded) === Number(whole));
+}
+
+/** Whether the cell has a day such as `2024-03-11` in a local form, or as a spreadsheet's count of days. */
+function isSameDay(stored: string, cell: string): boolean {
+  if (!isoDay.test(stored) || isoDay.test(cell)) return false;
+  const [year = 0, month = 0, day = 0] = stored.split('-').map(Number);
+  if (Number(cell) === (Date.UTC(year, month - 1, day) - Date.UTC(1899, 11, 30)) / 86_400_000) return true;
+  const numeric = cell.replace(/[a-z]+/i, (name) => ` ${monthNames.indexOf(name.slice(0, 3).toLowerCase()) + 1} `);
+  const parts = (numeric.match(/\d+/g) ?? []).map(Number).join();
+  return [year, year % 100].some((shown) =>
+    [`${day},${month},${shown}`, `${month},${day},${shown}`, `${shown},${month},${day}`].includes(parts),
+  );
 }
