@@ -51,10 +51,13 @@ describe.skipIf(process.platform !== 'linux')('.ci/run', () => {
     expect(lines.slice(-3, -1)).toEqual(['FAILED: npm test', 'FAILED: a test']);
   });
 
-  test('fails when a program cannot be installed', () => {
-    expect(runWith({ without: 'cc' })).toMatchObject({
-      ...{ status: 1, calls: [], last: '0 passed, 1 failed' },
-      stderr: expect.stringContaining('cc is missing'),
+  test.each([
+    ['git', []],
+    ['cc', ['npm test']],
+  ])('fails when %s cannot be installed, before the tier that needs it', (without, calls) => {
+    expect(runWith({ without })).toMatchObject({
+      ...{ status: 1, calls, last: '0 passed, 1 failed' },
+      stderr: expect.stringContaining(`${without} is missing`),
     });
   });
 });
