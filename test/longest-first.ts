@@ -6,6 +6,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
  */
 const longest = [
   'test/package.test.ts',
+  'test/whole-nodes/',
   'test/scenarios/simulation',
   'test/client/suite.test.ts',
   'test/client/browser.test.ts',
@@ -21,6 +22,12 @@ const longest = [
   'src/document/merge/merge-law.test.ts',
   'src/functions/design-function-dispatcher.test.ts',
   'test/scenarios/',
+  'test/conformance/switching',
+  'test/conformance/sharing',
+  'test/conformance/many-databases.test.ts',
+  'test/conformance/lost-members.test.ts',
+  'test/conformance/peer-links.test.ts',
+  'test/watchdog.test.ts',
   'test/conformance/',
   'src/log/',
   'src/database/',
