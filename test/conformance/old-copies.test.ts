@@ -191,6 +191,8 @@ describe.each(replicationStrategyNames)('in a %s database', (strategy) => {
     const { line, notes } = lone.phone(name);
     await notes.synced();
     let pushes = 0;
+    // A batch would stand in for the lost answer.
+    line.news = () => pushes === 1 && Promise.reject(new TypeError('no network'));
     line.fetch = async (url, init) => {
       if (!url.endsWith('_bulk_docs') || ++pushes > 2) return lone.fetch(url, init);
       const body = (await new Response(init.body).json()) as { device: { ages: Record<string, number> } };

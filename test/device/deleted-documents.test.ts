@@ -175,6 +175,8 @@ describe('a first sync without old deletions', () => {
     const name = await aged('multi-leader');
     const { line, notes } = lone.phone(name);
     await notes.synced();
+    // A batch would stand in for the lost answer.
+    line.news = () => Promise.reject(new TypeError('no network'));
     line.fetch = async (url, init) => {
       const answer = await lone.fetch(url, init);
       if (!url.endsWith('_bulk_docs')) return answer;
@@ -184,6 +186,7 @@ describe('a first sync without old deletions', () => {
     };
     await notes.put({ _id: 'fresh' });
     await notes.synced();
+    delete line.news;
     await until(async () => String(await idsIn(notes)) === 'live');
     expect((await read(`${name}/fresh`)).reason).toBe('deleted');
   });

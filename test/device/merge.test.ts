@@ -5,7 +5,7 @@ import memoryAdapter from 'pouchdb-adapter-memory';
 import { describe, expect, it } from 'vitest';
 import type { Database } from '../../src/client/client.ts';
 import { admin, collect } from '../client/scene.ts';
-import { relayNews } from './news-relay.ts';
+import { holdingNewsInPushes } from './news-relay.ts';
 import { DeviceWorld } from './world.ts';
 
 PouchDB.plugin(memoryAdapter);
@@ -81,23 +81,15 @@ it('a device merges its edit also when a server has continued that side before t
   const { name, remote } = await world.database({ strategy: 'single-leader' });
   await remote.put({ _id: 'a', a: 0, b: 0, c: 0 } as { _id: string });
   let pushes = 0;
-  let held: Promise<void> | undefined;
   const { notes } = world.phone('ann', name, {
     resolver: 'merge',
-    async fetch(url, init) {
-      if (!String(url).includes('/_bulk_docs') || pushes++ > 0)
-        return relayNews(url, await fetch(url, init), () => held);
-      // A batch would tell the device of the conflict during its push.
-      let release = () => {};
-      held = new Promise((resolve) => {
-        release = resolve;
-      });
+    fetch: holdingNewsInPushes(async (url, init) => {
+      if (!String(url).includes('/_bulk_docs') || pushes++ > 0) return fetch(url, init);
       await set(remote, { b: 1 });
       const answer = await fetch(url, init);
       await remote.put({ ...(await notes.get('a')), c: 1 } as { _id: string });
-      release();
       return answer;
-    },
+    }),
   });
   await notes.synced();
   await set(notes, { a: 1 });
@@ -168,13 +160,13 @@ it.each(['single-leader', 'multi-leader', 'leaderless'] as const)(
     const [first = ''] = world.cluster.urls;
     let isCut = false;
     const { notes } = world.phone('ann', name, {
-      async fetch(url, init) {
+      fetch: holdingNewsInPushes(async (url, init) => {
         const isFirst = String(url).startsWith(first);
         const response = isFirst && isCut ? undefined : await fetch(url, init);
         isCut ||= String(url).endsWith('/_bulk_docs');
         if (response === undefined || (isFirst && isCut)) throw new TypeError('no network');
         return response;
-      },
+      }),
     });
     const vote = (card: { n?: number } | undefined) => ({ n: card!.n! + 1 });
     await expect.poll(() => notes.get('a')).toBeDefined();

@@ -22,3 +22,21 @@ export function cuttable(isCut: (url: string) => boolean, send: typeof fetch = f
     return relayNews(url, await send(url, init), check);
   };
 }
+
+/**
+ * A `fetch` for a test that acts in the middle of a push, of which the device must hear nothing meanwhile. Batches wait for the
+ * push's answer, and a push that loses its answer takes the waiting connection along.
+ */
+export function holdingNewsInPushes(send: typeof fetch): typeof fetch {
+  const newLine = (): { pushes?: Promise<unknown> } => ({});
+  let current = newLine();
+  return async (url, init) => {
+    const line = current;
+    const answer = send(url, init);
+    if (String(url).endsWith('/_bulk_docs')) {
+      line.pushes = Promise.all([line.pushes, answer]);
+      line.pushes.catch(() => (current = newLine()));
+    }
+    return relayNews(url, await answer, () => line.pushes);
+  };
+}

@@ -23,6 +23,7 @@ import { derivedTombstoneIdOf } from '../../src/document/graph/tree-projection.t
 import type { FieldRules } from '../../src/document/merge/field-rules.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { admin, collect } from '../client/scene.ts';
+import { holdingNewsInPushes } from './news-relay.ts';
 import { DeviceWorld, password } from './world.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: documents and answers of many shapes
@@ -335,12 +336,12 @@ describe.each(strategies)('a %s database', (strategy) => {
     const pushes: string[] = [];
     const { notes } = world.phone('ben', board.name, {
       resolver: 'merge',
-      async fetch(url, init) {
+      fetch: holdingNewsInPushes(async (url, init) => {
         if (!String(url).includes('/_bulk_docs')) return fetch(url, init);
         if (pushes.length === 0) await ann.edit({ a: 1 }).push();
         pushes.push(await new Response(init?.body).text());
         return fetch(url, init);
-      },
+      }),
     });
     await notes.synced();
     await notes.update(id, (now) => ({ ...now, b: 1 }) as object);
