@@ -9,6 +9,11 @@ export function casesOfRun<const T>(usual: readonly T[], inLongRuns: readonly T[
   return hasAll ? [...usual, ...inLongRuns] : usual;
 }
 
+/** For a count of seeds, rounds or documents. */
+export function sizeOfRun(usual: number, inLongRuns: number): number {
+  return hasAll ? inLongRuns : usual;
+}
+
 export function skipUnlessLong({ skip }: TestContext): void {
   skip(!hasAll, onlyInLongRuns);
 }

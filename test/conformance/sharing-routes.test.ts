@@ -35,8 +35,8 @@ const kinds = {
 type Kind = keyof typeof kinds;
 /** Rights are decided alike under all strategies, which differ in the way of a request. So a usual run tries all kinds in one. */
 const fewerKinds = casesOfRun<Kind>(
-  ['somebody who is not signed in', 'a removed manager', 'a reader', 'a manager', 'a server admin'],
-  ['a stranger', 'a writer', 'an admin of the database'],
+  ['a removed manager', 'a reader', 'a manager'],
+  ['somebody who is not signed in', 'a stranger', 'a writer', 'an admin of the database', 'a server admin'],
 );
 
 /** With four nodes, one has no replica of a leaderless database. Regions change only the way of multi-leader writes. */

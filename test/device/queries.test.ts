@@ -10,6 +10,7 @@ import { compareCodeUnits } from '../../src/query/code-units.ts';
 import { compareCollated } from '../../src/query/collation.ts';
 import { compileSelectorCondition } from '../../src/query/conditions.ts';
 import { compileRegex } from '../../src/query/regex.ts';
+import { sizeOfRun } from '../cases.ts';
 import { collect, upTo } from '../client/scene.ts';
 
 type Body = Record<string, unknown>;
@@ -179,7 +180,7 @@ it('find, live and all give what a scan gives, through writes, conflicts, other 
     await Promise.all([device.close(), other.close()]);
   });
   // Shrinking so large a case takes minutes.
-  await fc.assert(property, { numRuns: process.env.TERCET_CASES ? 300 : 40, endOnFailure: true });
+  await fc.assert(property, { numRuns: sizeOfRun(20, 300), endOnFailure: true });
 });
 
 describe('among 3,000 cards', () => {

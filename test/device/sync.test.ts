@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { memoryStorage } from '../../src/device/device.ts';
+import { sizeOfRun } from '../cases.ts';
 import { admin, collect, upTo } from '../client/scene.ts';
+import { cuttable } from './news-relay.ts';
 import { DeviceWorld, type Note, password, patch } from './world.ts';
 
 const world = new DeviceWorld();
@@ -132,7 +134,7 @@ describe('a draft', () => {
       const drafts = ['ann', 'ben'].map((user) => world.phone(user, name, { resolver: 'text' }).notes.draft('a'));
       await expect.poll(() => drafts.every(({ value }) => value)).toBe(true);
       const lines = ['ann', 'ben'];
-      for (const n of upTo(40)) {
+      for (const n of upTo(sizeOfRun(15, 40))) {
         const flushes = drafts.map((draft, at) => {
           draft.change({ text: draft.value!.text!.replace(lines[at]!, `$& ${'ab'[at]}${n}`) });
           lines[at] += ` ${'ab'[at]}${n}`;
@@ -317,10 +319,11 @@ it('offers its last edits again after a broken line, because another node may an
   const { name, remote } = await world.database();
   let behind: 'forgetful' | 'none' | 'sound' = 'forgetful';
   const { notes } = world.phone('ann', name, {
-    async fetch(url, init) {
-      if (behind === 'none') throw new TypeError('no network');
-      return behind === 'forgetful' && String(url).endsWith('_bulk_docs') ? Response.json([]) : fetch(url, init);
-    },
+    fetch: cuttable(
+      () => behind === 'none',
+      async (url, init) =>
+        behind === 'forgetful' && String(url).endsWith('_bulk_docs') ? Response.json([]) : fetch(url, init),
+    ),
   });
   await notes.synced();
   await notes.put({ _id: 'a' });

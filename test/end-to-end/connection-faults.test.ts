@@ -25,7 +25,7 @@ import { jsonRequest, rawRequest } from './raw-http.ts';
 import { strategies } from './rolling-clients.ts';
 import { createDatabase, untilStatus } from './single-leader-cluster.ts';
 
-const visitCount = process.env.TERCET_LARGE === 'yes' ? 1_200 : 600;
+const visitCount = process.env.TERCET_LARGE === 'yes' ? 1_200 : 400;
 const clientCount = 8;
 const seed = fc.readConfigureGlobal().seed ?? Date.now();
 

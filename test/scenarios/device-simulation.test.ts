@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { deviceBugs } from '../../simulation/device/canaries.ts';
 import { runDevices, strategyOfSeed } from '../../simulation/device/run.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
+import { sizeOfRun } from '../cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 const run = (seed: number, bug?: string) => runDevices({ seed, nodes: nodesOfSeed(seed), seconds: 2, bug });
@@ -9,7 +10,7 @@ const seeds = (length: number) => Array.from({ length }, (_, at) => at + 1);
 
 describe('simulation of devices', () => {
   it('keeps every promise', () => {
-    for (const seed of seeds(20)) expect(run(seed).failure, `seed ${seed}`).toBeUndefined();
+    for (const seed of seeds(sizeOfRun(8, 20))) expect(run(seed).failure, `seed ${seed}`).toBeUndefined();
   });
 
   it('shows a side that the node has open, because it has got a lost merge back without that parent', () => {

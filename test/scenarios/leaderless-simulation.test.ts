@@ -5,6 +5,7 @@ import { leaderlessProfileNamed, leaderlessProfileNames } from '../../simulation
 import { type LeaderlessRunResult, runLeaderless } from '../../simulation/leaderless/run.ts';
 import { renderFailure } from '../../simulation/report.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
+import { casesOfRun } from '../cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 const secondsShort = 3;
@@ -36,7 +37,7 @@ function expectToHold(profile: string, from: number, to: number): void {
 }
 
 describe('simulation without a leader', () => {
-  it.each([1, 7, 13, 19])('keeps every promise under every fault in six seeds from %i on', (first) => {
+  it.each(casesOfRun([1, 7], [13, 19]))('keeps every promise under every fault in six seeds from %i on', (first) => {
     expectToHold('leaderless', first, first + 5);
   });
 

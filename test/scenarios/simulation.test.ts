@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { secondsDefault } from '../../simulation/options.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
+import { sizeOfRun } from '../cases.ts';
 import { failureOf, runChosen } from './chosen-runs.ts';
 
-const seedsInAll = 60;
+const seedsInAll = sizeOfRun(20, 60);
 const seedsInOne = 5;
 const secondsShort = 4;
 

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { nodesOfSeed } from '../../simulation/run.ts';
 import { type SwitchingBug, switchingBugNamed, switchingBugs } from '../../simulation/switching/canaries.ts';
 import { runSwitching, switchingProfiles } from '../../simulation/switching/run.ts';
+import { casesOfRun } from '../cases.ts';
 
 function run(profile: string, seed: number, bug?: SwitchingBug) {
   return runSwitching({
@@ -27,7 +28,7 @@ const firstSeeds: Readonly<Partial<Record<SwitchingBug, number>>> = {
 
 describe('simulation of a database that changes its strategy', () => {
   it.each([...switchingProfiles.keys()])('loses no write, skips no change and keeps the pause under %s', (profile) => {
-    for (const seed of [1, 2, 4]) expect(run(profile, seed).failure, `seed ${seed}`).toBeUndefined();
+    for (const seed of casesOfRun([1, 2], [4])) expect(run(profile, seed).failure, `seed ${seed}`).toBeUndefined();
   });
 
   it('has the same events in the same order when a seed is run again', () => {

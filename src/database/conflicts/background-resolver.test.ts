@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
+import { sizeOfRun } from '../../../test/cases.ts';
 import {
   documentEdit,
   openLeaderlessDatabase,
@@ -337,18 +338,19 @@ describe('a rule that is chosen later', () => {
     expect(database.openConflicts()).toBe(0);
   });
 
-  it('resolves ten thousand sides of one document, some at a time', async () => {
+  it('resolves thousands of sides of one document, some at a time', async () => {
+    const count = sizeOfRun(2_500, 10_000);
     const database = await openNode('n1', 'keep');
     await database.insert([root]);
-    const tips = Array.from({ length: 10_000 }, (_, n) =>
+    const tips = Array.from({ length: count }, (_, n) =>
       replicatedRevision('plan', 2, [n.toString(16).padStart(32, '0'), ...origin.ids], { n }),
     );
     await database.insert(tips.map(stamped));
-    expect((await database.conflicts({ limit: 1 })).rows[0]?.count).toBe(10_000);
+    expect((await database.conflicts({ limit: 1 })).rows[0]?.count).toBe(count);
     await database.setResolver('last-write-wins');
     await database.whenConflictsResolved();
     expect(database.openConflicts()).toBe(0);
-    expect(readBodyValue(database, 'plan')).toEqual({ n: 9_999 });
+    expect(readBodyValue(database, 'plan')).toEqual({ n: count - 1 });
     // None of the ended leaves comes back.
     const { place } = database;
     await database.insert(tips.slice(0, 10));
