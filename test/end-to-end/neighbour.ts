@@ -17,7 +17,7 @@ export interface Neighbour {
 }
 
 /** Between rounds, so that the neighbour leaves the cores to those whom it watches. */
-const restMs = 10;
+const restMs = 25;
 
 export async function startNeighbour(url: string): Promise<Neighbour> {
   const database = `${url}/neighbour`;

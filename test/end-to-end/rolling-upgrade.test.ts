@@ -109,15 +109,19 @@ function startWriters(nodes: readonly TestNode[]) {
     isStopped = true;
     await Promise.all(running);
   };
-  /** Checks under a light load once each writer has made its writes. The full load is back before a node stops or is killed. */
-  const checkAfterWrites = async (step: string, check: () => Promise<void>) => {
+  /** The load becomes light once each writer has made its writes. */
+  const ease = () => {
     for (const writer of writers) goals.set(writer, writer.acknowledged.length + writesInStep);
+  };
+  /** Checks under a light load. The full load is back before a node stops or is killed. */
+  const checkAfterWrites = async (step: string, check: () => Promise<void>) => {
+    ease();
     await untilEachWrites(writers, step);
     await check();
     goals.clear();
     await untilEachWrites(writers, step, 1);
   };
-  return { writers, checkAfterWrites, stop };
+  return { writers, checkAfterWrites, ease, stop };
 }
 
 async function untilEachWrites(writers: readonly Writer[], step: string, count = writesInStep): Promise<void> {
@@ -246,7 +250,7 @@ async function upgradeFrom(release: string, context: TestContext): Promise<void>
   }
   expect(await Promise.all(nodes.map(versionOf))).toEqual(nodes.map(() => release));
 
-  const { checkAfterWrites, stop, writers } = startWriters(nodes);
+  const { checkAfterWrites, ease, stop, writers } = startWriters(nodes);
   context.onTestFinished(stop);
   const expectWorking = (step: string) =>
     checkAfterWrites(step, async () => {
@@ -256,6 +260,7 @@ async function upgradeFrom(release: string, context: TestContext): Promise<void>
     });
   const upgrade = async (node: TestNode) => {
     expect(await node.stop()).toBe(0);
+    ease();
     upgraded.add(node.name);
     await node.start();
     await untilStatus(200, 'GET', `${node.url}/readyz`);
@@ -266,6 +271,7 @@ async function upgradeFrom(release: string, context: TestContext): Promise<void>
     await makeLeader(nodes, node);
     await expectWorking(`while ${node.name} leads`);
     await node.kill();
+    ease();
     // The region of two takes no writes without one of its nodes.
     const others = writers.filter(
       (writer) => writer.node !== node && (writer.database !== 'multi-leader' || writer.node === n3),

@@ -32,6 +32,7 @@ export interface Load {
 
 interface Notes {
   readonly prefix: string;
+  readonly slowdown: number;
   readonly records: ClientRecord[];
   readonly acknowledged: Acknowledged[];
   readonly unexpected: string[];
@@ -40,10 +41,13 @@ interface Notes {
   values: number;
 }
 
-/** `prefix` keeps the documents of one load apart from those of another. */
-export function startLoad(nodes: readonly TestNode[], prefix: string): Load {
+/**
+ * @param prefix keeps the documents of one load apart from those of another
+ * @param slowdown makes all pauses this many times as long, for a load that goes on while processes start
+ */
+export function startLoad(nodes: readonly TestNode[], prefix: string, slowdown = 1): Load {
   const notes: Notes = {
-    ...{ prefix, records: [], acknowledged: [], unexpected: [], acknowledgedAt: [performance.now()] },
+    ...{ prefix, slowdown, records: [], acknowledged: [], unexpected: [], acknowledgedAt: [performance.now()] },
     ...{ isStopped: false, values: absent },
   };
   const clients = nodes.flatMap((node) =>
@@ -72,7 +76,7 @@ async function runClient(node: TestNode, client: string, notes: Notes): Promise<
     const document = `${notes.prefix}-${Math.floor(Math.random() * sharedDocuments)}`;
     const seen = await read(node, client, document, notes);
     if (seen !== undefined) await write(node, client, document, seen, notes);
-    await pause(Math.random() * pauseMsMax);
+    await pause(Math.random() * pauseMsMax * notes.slowdown);
   }
 }
 
@@ -148,7 +152,7 @@ async function probe(nodes: readonly TestNode[], notes: Notes): Promise<void> {
   for (let number = 0; !notes.isStopped; number += 1) {
     const node = nodes[number % nodes.length]!;
     asked.push(write(node, 'probe', `${notes.prefix}-probe-${number}`, { value: absent, rev: undefined }, notes));
-    await pause(probeEveryMs);
+    await pause(probeEveryMs * notes.slowdown);
   }
   await Promise.all(asked);
 }

@@ -53,7 +53,7 @@ test('a node joins a running cluster, becomes a voter, and takes the place of th
   await createLedger(founders);
   const { leader } = await agreedLeader(founders);
   const [follower, other] = founders.filter((node) => node !== leader) as [TestNode, TestNode];
-  const load = startLoad([follower, other], 'joining');
+  const load = startLoad([follower, other], 'joining', 4);
   const acknowledged = (count: number) =>
     waitUntil(`${count} writes are acknowledged`, () => load.acknowledged.length >= count);
   await acknowledged(20);
