@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { expect, onTestFinished } from 'vitest';
 import { root } from './end-to-end/build.ts';
-import { launchChromium } from './end-to-end/chromium.ts';
+import { launchHeadlessShell } from './end-to-end/chromium.ts';
 import { freePorts } from './ports.ts';
 
 const tutorial = readFileSync(join(root, 'docs/start/tutorial.md'), 'utf8');
@@ -70,7 +70,7 @@ export async function followTutorial(folder: string): Promise<void> {
   const commands = blocksIn(here(tutorial), 'sh').slice(1);
   const terminal = openTerminal(folder);
   onTestFinished(terminal.close);
-  const browser = await launchChromium();
+  const browser = await launchHeadlessShell();
   onTestFinished(() => browser.close());
 
   /** The next commands of the page, which have these words. */

@@ -22,6 +22,7 @@ function closedAtEnd<Part extends { close(): unknown }>(part: Part): Part {
 beforeAll(async () => {
   const node = closedAtEnd(
     await openNode({
+      passwordIterations: 10,
       admins: { [admin.name]: admin.password },
       corsOrigins: ['loopback'],
       logLevel: 'error',

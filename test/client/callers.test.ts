@@ -34,7 +34,7 @@ const token: TokenSource = async ({ fresh }) => {
 let node: TercetNode;
 beforeAll(async () => {
   const admins = { [admin.name]: admin.password };
-  node = await openNode({ memory: true, listen: false, logLevel: 'error', admins, providers });
+  node = await openNode({ memory: true, listen: false, logLevel: 'error', passwordIterations: 10, admins, providers });
 });
 afterAll(() => node.close());
 

@@ -20,7 +20,7 @@ let node: TercetNode;
 let scene: Scene;
 beforeAll(async () => {
   const admins = { [admin.name]: admin.password };
-  node = await openNode({ memory: true, listen: false, admins, logLevel: 'error' });
+  node = await openNode({ memory: true, listen: false, passwordIterations: 10, admins, logLevel: 'error' });
   scene = new Scene([node]);
 });
 afterAll(() => node.close());

@@ -91,7 +91,7 @@ it('gives each person with a token a connection of his own, from a page of anoth
   onTestFinished(() => site.close());
   const origin = site.url.replace('127.0.0.1', 'localhost');
   const { providers, tokenFor } = testProvider();
-  const options = { admins: { root: 'word' }, corsOrigins: [origin], providers };
+  const options = { passwordIterations: 10, admins: { root: 'word' }, corsOrigins: [origin], providers };
   const node = await openNode({ memory: true, listen: false, logLevel: 'error', ...options });
   onTestFinished(() => node.close());
   const admin = (line: string, body?: object) => ask(node, line, body, { authorization: `Basic ${btoa('root:word')}` });

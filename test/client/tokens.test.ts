@@ -14,7 +14,7 @@ const ended = tokenFor('anna', ['staff'], { exp: 1 });
 let node: TercetNode;
 
 beforeAll(async () => {
-  node = await openNode({ memory: true, listen: '0', admins: { root: 'word' }, providers });
+  node = await openNode({ memory: true, listen: '0', passwordIterations: 10, admins: { root: 'word' }, providers });
   const root = { authorization: `Basic ${btoa('root:word')}` };
   for (const [name, members] of Object.entries({ notes: { roles: ['staff'] }, open: {} })) {
     await ask(node, `PUT /${name}`, undefined, root);

@@ -13,7 +13,7 @@ let scene: Scene;
 beforeAll(async () => {
   const admins = { [admin.name]: admin.password, 'b@n': 'p@ss:/ 차' };
   const limits = { documentBytesMax: 100_000 };
-  node = await openNode({ memory: true, listen: false, admins, limits, logLevel: 'error' });
+  node = await openNode({ memory: true, listen: false, passwordIterations: 10, admins, limits, logLevel: 'error' });
   scene = new Scene([{ fetch: new FaultyLine().to(node.fetch) }]);
 });
 afterAll(() => node.close());

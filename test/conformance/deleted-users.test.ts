@@ -7,7 +7,8 @@ import { openWorld } from './replication-world.ts';
 test('admins and origins that were written over HTTP outlast `_users`, also across a restart', async () => {
   const world = openWorld();
   const dataDirectory = await world.directory();
-  const open = () => openNode({ dataDirectory, listen: '0', logLevel: 'silent', admins: { root: 'word' } });
+  const open = () =>
+    openNode({ dataDirectory, listen: '0', logLevel: 'silent', passwordIterations: 10, admins: { root: 'word' } });
   let node = await open();
   onTestFinished(() => node.close().then(world.close));
   const ask = (user: string, method: string, path: string, body: string | null = null) =>

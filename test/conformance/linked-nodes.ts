@@ -22,6 +22,7 @@ export async function openNodes(
   const peers = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `http://127.0.0.1:${port}`]));
   const common = {
     peers,
+    passwordIterations: 10,
     memory: true,
     cluster: randomUUID(),
     secret: randomUUID(),

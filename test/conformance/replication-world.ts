@@ -98,6 +98,7 @@ export function openWorld(): World {
         dataDirectory: await directory(),
         listen: '127.0.0.1:0',
         logLevel: 'silent',
+        passwordIterations: 10,
         name,
         ...options,
       });

@@ -7,7 +7,7 @@ import { eventually, openWorld } from './replication-world.ts';
 
 const world = openWorld();
 /** Nodes with host names need both a secret and an admin. */
-const access = { secret: 'a secret that only this test knows', admins: { anna: 'password' } };
+const access = { secret: 'a secret that only this test knows', passwordIterations: 10, admins: { anna: 'password' } };
 let dead: string | undefined;
 /** Ends the lookups of the dead name that have begun. */
 const hanging: (() => void)[] = [];

@@ -55,6 +55,7 @@ let scene: DeviceScene;
 
 beforeAll(async () => {
   node = await openNode({
+    passwordIterations: 10,
     admins: { [admin.name]: admin.password },
     logLevel: 'error',
     memory: true,

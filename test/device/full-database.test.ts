@@ -16,6 +16,7 @@ beforeAll(async () => {
   const ports = await freePorts(regions.length);
   const shared = {
     peers: Object.fromEntries(ports.map((port, at) => [`n${at}`, `http://127.0.0.1:${port}`])),
+    passwordIterations: 10,
     admins: { root: 'word' },
     secret: 'the secret of the cluster',
     memory: true,

@@ -26,7 +26,14 @@ let node: TercetNode;
 let databases = 0;
 const limits = { documentBytesMax: 600_000, requestBodyBytesMax: 2_000_000 };
 beforeAll(async () => {
-  node = await openNode({ memory: true, listen: false, logLevel: 'silent', admins: { root: 'word' }, limits });
+  node = await openNode({
+    memory: true,
+    listen: false,
+    logLevel: 'silent',
+    passwordIterations: 10,
+    admins: { root: 'word' },
+    limits,
+  });
   await ask('PUT /_users/org.couchdb.user:ann', { name: 'ann', password: 'word', roles: [], type: 'user' });
 });
 afterAll(() => node.close());

@@ -74,7 +74,14 @@ describe('shared databases that a person got after the copy was made', () => {
       const [data, copy] = [join(directory, 'data'), join(directory, 'copy')];
       const admins = { [admin.name]: admin.password };
       const start = (dataDirectory: string) =>
-        openNode({ dataDirectory, admins, providers, listen: '127.0.0.1:0', logLevel: 'error' });
+        openNode({
+          dataDirectory,
+          passwordIterations: 10,
+          admins,
+          providers,
+          listen: '127.0.0.1:0',
+          logLevel: 'error',
+        });
       let node = await start(data);
       const printed = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
       const fetch: typeof node.fetch = (url, init) => node.fetch(url, init);

@@ -145,8 +145,7 @@ function runMain(argv: readonly string[], options: RunOptions): TestProcess {
   const [program, ...before] = options.runtime ?? [process.execPath];
   const child = spawn(program, [...before, options.main ?? builtMain(), ...argv], {
     cwd: options.cwd,
-    // Nothing of the caller's own TERCET_… settings may leak into a test.
-    env: { ...withoutTercet(process.env), ...options.environment },
+    env: { ...inheritedEnvironment(), ...options.environment },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   let stdout = '';
@@ -240,6 +239,11 @@ async function waitUntilReady({
   });
 }
 
-function withoutTercet(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  return Object.fromEntries(Object.entries(environment).filter(([name]) => !name.startsWith('TERCET_')));
+/**
+ * None of the caller's own settings of Tercet may leak into a test. Its further authorities stay out too: with them, Node 20 parses
+ * all root certificates at each start.
+ */
+function inheritedEnvironment(): NodeJS.ProcessEnv {
+  const isOwn = (name: string) => name.startsWith('TERCET_') || name === 'NODE_EXTRA_CA_CERTS';
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !isOwn(name)));
 }
