@@ -4,7 +4,7 @@ export const words = dictionary({
   en: {
     importing: 'Import a file',
     about:
-      'JSON, JSON lines, CSV, mongoexport or couchbackup, also gzipped. You can drop the file here. Nothing is written before you press "Import".',
+      'JSON, JSON lines, CSV, or a dump of MongoDB, CouchDB, PouchDB, Dexie or Firebase, also gzipped. You can drop the file here. Nothing is written before you press "Import".',
     choose: 'Choose a file',
     start: 'Import',
     stop: 'Stop',
@@ -18,6 +18,8 @@ export const words = dictionary({
       'json-lines': 'JSON lines',
       'all-docs': '_all_docs',
       couchbackup: 'couchbackup',
+      'pouchdb-dump': 'pouchdb-dump',
+      dexie: 'Dexie',
       csv: 'CSV',
     },
     optionsTitle: 'Options',
@@ -28,7 +30,7 @@ export const words = dictionary({
       id: 'Field that is the id',
       format: 'Format',
       encoding: 'Encoding',
-      list: 'Member that lists the documents',
+      list: 'List or table with the documents',
       delimiter: 'Delimiter',
       decimal: 'Decimal mark',
       header: 'Line of the header',
@@ -97,7 +99,7 @@ export const words = dictionary({
   ko: {
     importing: '파일 가져오기',
     about:
-      'JSON, JSON Lines, CSV, mongoexport, couchbackup 파일과 그 gzip 압축 파일을 읽습니다. 파일을 여기에 끌어다 놓아도 됩니다. "가져오기"를 누르기 전에는 아무것도 저장하지 않습니다.',
+      'JSON, JSON Lines, CSV 파일, MongoDB·CouchDB·PouchDB·Dexie·Firebase의 덤프와 그 gzip 압축 파일을 읽습니다. 파일을 여기에 끌어다 놓아도 됩니다. "가져오기"를 누르기 전에는 아무것도 저장하지 않습니다.',
     choose: '파일 선택',
     start: '가져오기',
     stop: '중지',
@@ -111,6 +113,8 @@ export const words = dictionary({
       'json-lines': 'JSON Lines',
       'all-docs': '_all_docs',
       couchbackup: 'couchbackup',
+      'pouchdb-dump': 'pouchdb-dump',
+      dexie: 'Dexie',
       csv: 'CSV',
     },
     optionsTitle: '옵션',
@@ -121,7 +125,7 @@ export const words = dictionary({
       id: 'ID로 쓸 필드',
       format: '형식',
       encoding: '인코딩',
-      list: '문서 목록이 든 필드',
+      list: '문서가 든 목록 또는 테이블',
       delimiter: '구분자',
       decimal: '소수점 기호',
       header: '머리글 줄 번호',

@@ -38,7 +38,10 @@ const importFlags = {
   'no-attachments': { help: 'Leave attachments out.' },
   format: { value: 'FORMAT', help: 'json or csv, where the content misleads.' },
   encoding: { value: 'NAME', help: 'For example windows-1252. UTF-8, UTF-16 and CP949 need no name.' },
-  list: { value: 'NAME', help: 'JSON: the file is one object, and this member lists the documents.' },
+  list: {
+    value: 'PATH',
+    help: 'JSON: the array or object with the documents, such as shop.users, or a table of Dexie.',
+  },
   delimiter: { value: 'CHARACTER', help: 'CSV: the character between the cells, or "tab".' },
   decimal: { value: 'MARK', help: 'CSV: point or comma.' },
   header: { value: 'LINE', help: 'CSV: the line that names the columns.' },
@@ -49,7 +52,7 @@ const importFlags = {
 } as const satisfies CliFlagTable;
 
 const description = `Puts the rows of a file into a database, which is made if it is missing. It reads a JSON array, JSON lines, CSV, and the files of
-mongoexport, _all_docs?include_docs=true and couchbackup, also gzipped. "-" is standard input. Importing a file twice doubles
+MongoDB, CouchDB, PouchDB, Dexie and Firebase, also gzipped. "-" is standard input. Importing a file twice doubles
 nothing. The exit status is 1 when a row was left out.`;
 
 const epilog = `  tercet import customers customers.csv --dry-run
@@ -67,6 +70,8 @@ const formatNames: Readonly<Record<OpenedImportFile['format'], string>> = {
   'json-lines': 'JSON lines',
   'all-docs': 'a list of rows',
   couchbackup: 'a file of couchbackup',
+  'pouchdb-dump': 'a dump of PouchDB',
+  dexie: 'an export of Dexie',
   csv: 'CSV',
 };
 

@@ -42,7 +42,7 @@ export async function openImportFile(
     // The export of an empty database is empty.
     const isEmpty = head.length < headLength && head.trim() === '';
     if (isEmpty || options.format === 'json' || (options.format === undefined && looksLikeJson(head))) {
-      const { format, values } = readJsonImportFile(head, all, options.list);
+      const { format, values } = await readJsonImportFile(head, all, options);
       return { format, rows: toImportDocuments(values, options, digest) };
     }
     const { layout, values } = await readCsvFile(head, all, options);

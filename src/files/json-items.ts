@@ -1,6 +1,6 @@
 /**
  * Cuts a stream of JSON into documents, for imports and exports: the items of arrays, objects that follow each other,
- * or the items of one field. The tokenizer only finds where an item begins and ends. The node's own parser then reads
+ * or the items of one list. The tokenizer only finds where an item begins and ends. The node's own parser then reads
  * it, because that keeps long numbers and explains mistakes.
  */
 
@@ -17,9 +17,16 @@ import {
   rejectedImportRow,
 } from './rows.ts';
 
+/** The names and positions that lead from the outermost value to another one. */
+export type JsonPath = readonly (string | number)[];
+export type JsonItem = RawImportRowOrDiagnostic & { readonly path: JsonPath };
+/** Is asked as each value begins, in the order of the file. Only a value with a bracket can be entered. */
+export type JsonItemSelector = (path: JsonPath, bracket: '{' | '[' | undefined) => 'take' | 'enter' | 'skip';
+
 /** No node can be set to take more, and the functions that walk a value call themselves. */
 const depthMax = 1_000;
 const lineFeed = 0x0a;
+const namedFieldsMax = 10;
 
 /** @param line the line of the file in which the bytes begin */
 export function parseJsonImportRow(bytes: Uint8Array, line: number): RawImportRowOrDiagnostic {
@@ -42,40 +49,77 @@ export function importRowTooLongError(line: number): ImportExportError {
   );
 }
 
-/** @param list the field of the outermost object that has the items @throws ImportExportError */
-export async function* parseJsonItemStream(
+/**
+ * @param list the path of the array or object that has the items, such as `shop.users` or `shop/users`. It begins in each
+ * outermost object, also in those of an outermost array, and `.` is that object itself.
+ * @throws ImportExportError
+ */
+export async function* parseJsonItemStream(source: AsyncIterable<Uint8Array>, list?: string): AsyncGenerator<JsonItem> {
+  const wanted = list?.replaceAll('/', '.');
+  const otherFields = new Set<string>();
+  let hasList = false;
+  let listDepth = Number.POSITIVE_INFINITY;
+  yield* selectJsonItems(source, (path, bracket) => {
+    if (path.length === 0 && bracket === '[') return 'enter';
+    if (wanted === undefined || path.length > listDepth) return 'take';
+    listDepth = Number.POSITIVE_INFINITY;
+    if (bracket === undefined) return 'skip';
+    const name = formatJsonListPath(path);
+    if (name === wanted) {
+      hasList = true;
+      listDepth = path.length;
+    } else if (!isOutermost(path) && !wanted.startsWith(`${name}.`)) {
+      if (otherFields.size < namedFieldsMax) otherFields.add(quoteForImportMessage(name));
+      return 'skip';
+    }
+    return 'enter';
+  });
+  const others = otherFields.size > 0 ? `: it has ${[...otherFields].join(', ')}` : '';
+  if (list !== undefined && !hasList)
+    throw new ImportExportError(`The file has no list named ${quoteForImportMessage(list)}${others}.`);
+}
+
+/** The path as the option `list` names it. */
+export function formatJsonListPath(path: JsonPath): string {
+  if (isOutermost(path)) return '.';
+  return (typeof path[0] === 'number' ? path.slice(1) : path).join('.').replaceAll('/', '.');
+}
+
+function isOutermost(path: JsonPath): boolean {
+  return path.length === (typeof path[0] === 'number' ? 1 : 0);
+}
+
+/** @throws ImportExportError */
+export async function* selectJsonItems(
   source: AsyncIterable<Uint8Array>,
-  list?: string,
-): AsyncGenerator<RawImportRowOrDiagnostic> {
-  const splitter = new JsonItemSplitter(list);
+  select: JsonItemSelector,
+): AsyncGenerator<JsonItem> {
+  const splitter = new JsonItemSplitter(select);
   for await (const chunk of source) yield* splitter.take(chunk);
   yield* splitter.take(undefined);
 }
 
 class JsonItemSplitter {
   readonly #tokenizer = new Tokenizer();
-  readonly #list: string | undefined;
+  readonly #select: JsonItemSelector;
   /** The bytes from `#offset` on, which lies in `#line`. Inside an item, they begin with that item. */
   #held: Uint8Array[] = [];
   #offset = 0;
   #line = 1;
   #length = 0;
-  #depth = 0;
-  /** The depth of the items, while their array is open. */
-  #itemsDepth: number | undefined;
-  /** The depth at which the unfinished item began. */
-  #openDepth: number | undefined;
-  #lastValue: unknown;
-  #hasList = false;
-  #found: RawImportRowOrDiagnostic[] = [];
+  /** For each value that was entered, the place of the present value in it. Undefined: an object waits for a name. */
+  readonly #path: (string | number | undefined)[] = [];
+  /** The unfinished name or value, with the number of its open brackets. Without brackets, it ends at the next token. */
+  #open: { readonly role: 'name' | 'take' | 'skip'; depth: number } | undefined;
+  #found: JsonItem[] = [];
 
-  constructor(list: string | undefined) {
-    this.#list = list;
-    this.#tokenizer.onToken = ({ offset, token, value }) => this.#onToken(token, value, offset);
+  constructor(select: JsonItemSelector) {
+    this.#select = select;
+    this.#tokenizer.onToken = ({ offset, token }) => this.#onToken(token, offset);
   }
 
   /** @param chunk undefined at the end */
-  *take(chunk: Uint8Array | undefined): Generator<RawImportRowOrDiagnostic> {
+  *take(chunk: Uint8Array | undefined): Generator<JsonItem> {
     let fault: ImportExportError | undefined;
     try {
       if (chunk === undefined) this.#end();
@@ -96,44 +140,55 @@ class JsonItemSplitter {
   }
 
   #end(): void {
-    if (this.#depth > 0 && this.#openDepth !== undefined) throw this.#syntaxError();
-    if (this.#depth > 0) throw new ImportExportError(`The JSON is incomplete: it ends after line ${this.#line}.`);
+    if (this.#open?.role === 'take' && this.#open.depth > 0) throw this.#syntaxError();
+    if (this.#path.length > 0 || this.#open?.depth)
+      throw new ImportExportError(`The JSON is incomplete: it ends after line ${this.#line}.`);
     this.#tokenizer.end();
-    if (this.#list !== undefined && !this.#hasList)
-      throw new ImportExportError(`The file has no list named ${quoteForImportMessage(this.#list)}.`);
+    if (this.#open !== undefined) this.#finish(this.#length);
   }
 
-  #onToken(token: TokenType, value: unknown, offset: number): void {
-    if (token === TokenType.COMMA || token === TokenType.COLON) return;
-    const opens = token === TokenType.LEFT_BRACE || token === TokenType.LEFT_BRACKET;
+  #onToken(token: TokenType, offset: number): void {
+    const bracket = token === TokenType.LEFT_BRACE ? '{' : token === TokenType.LEFT_BRACKET ? '[' : undefined;
     const closes = token === TokenType.RIGHT_BRACE || token === TokenType.RIGHT_BRACKET;
-    if (closes) this.#depth -= 1;
-    if (this.#openDepth === undefined) {
-      this.#cut(offset);
-      if (this.#depth < 0) throw new ImportExportError(`Line ${this.#line} closes a bracket that is not open.`);
-      if (closes) this.#itemsDepth = undefined;
-      else this.#onValueStart(token, opens);
-      this.#lastValue = value;
-    } else if (closes && this.#depth === this.#openDepth) {
-      const line = this.#line;
-      this.#found.push(parseJsonImportRow(this.#cut(offset + 1), line));
-      this.#openDepth = undefined;
-    }
-    if (opens) this.#depth += 1;
+    if (this.#open?.depth === 0) this.#finish(offset);
+    if (this.#open?.role !== 'take') this.#cut(offset);
+    if (this.#open !== undefined) {
+      this.#open.depth += closes ? -1 : bracket ? 1 : 0;
+      if (this.#open.depth === 0) this.#finish(offset + 1);
+    } else if (closes) {
+      if (this.#path.length === 0) throw new ImportExportError(`Line ${this.#line} closes a bracket that is not open.`);
+      this.#path.pop();
+      this.#passValue();
+    } else if (token !== TokenType.COMMA && token !== TokenType.COLON) this.#begin(token, bracket);
   }
 
-  /** A value begins outside of all items. */
-  #onValueStart(token: TokenType, opens: boolean): void {
-    const isTop = this.#list === undefined && this.#depth === 0;
-    const isListed = this.#list !== undefined && this.#depth === 1 && this.#lastValue === this.#list;
-    if (this.#itemsDepth === undefined && token === TokenType.LEFT_BRACKET && (isTop || isListed)) {
-      this.#itemsDepth = this.#depth + 1;
-      this.#hasList = true;
-    } else if (isTop || this.#depth === this.#itemsDepth) {
-      if (opens) this.#openDepth = this.#depth;
-      // Every value without brackets is refused alike, as no object.
-      else this.#found.push({ kind: 'value', line: this.#line, value: null });
+  #begin(token: TokenType, bracket: '{' | '[' | undefined): void {
+    const isName = this.#path.length > 0 && this.#path.at(-1) === undefined;
+    if (isName && token !== TokenType.STRING) throw this.#syntaxError();
+    const role = isName ? 'name' : this.#select(this.#path as JsonPath, bracket);
+    if (role === 'enter' && bracket) this.#path.push(bracket === '[' ? 0 : undefined);
+    else this.#open = { role: role === 'enter' ? 'skip' : role, depth: bracket ? 1 : 0 };
+  }
+
+  #finish(end: number): void {
+    const { role } = this.#open!;
+    const line = this.#line;
+    const bytes = this.#cut(end);
+    this.#open = undefined;
+    const read = role === 'skip' ? undefined : parseJsonImportRow(bytes, line);
+    if (role === 'name') {
+      if (read?.kind !== 'value') throw this.#syntaxError();
+      this.#path[this.#path.length - 1] = read.value as string;
+      return;
     }
+    if (read !== undefined) this.#found.push({ ...read, path: [...this.#path] as JsonPath });
+    this.#passValue();
+  }
+
+  #passValue(): void {
+    if (this.#path.length === 0) return;
+    const place = this.#path.pop();
+    this.#path.push(typeof place === 'number' ? place + 1 : undefined);
   }
 
   /** Takes the bytes before `offset` out of those that are held. */
@@ -153,7 +208,8 @@ class JsonItemSplitter {
 
   /** Nobody can tell where the next item begins. */
   #syntaxError(): ImportExportError {
-    if (this.#openDepth === undefined) return new ImportExportError(`The JSON is broken after line ${this.#line}.`);
+    if (this.#open?.role !== 'take' || this.#open.depth === 0)
+      return new ImportExportError(`The JSON is broken after line ${this.#line}.`);
     const read = parseJsonImportRow(concatByteChunks(this.#held), this.#line);
     const cause = read.kind === 'value' ? '.' : `: ${read.text}`;
     return new ImportExportError(`The JSON is broken in the row that begins in line ${this.#line}${cause}`);

@@ -11,14 +11,15 @@ import type { DigestFunction } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { valueAtFieldPath } from '../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
-import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { fromMongoExtendedJson } from './extended-json.ts';
 import {
   type ImportDocumentOrDiagnostic,
   type ImportDocumentRow,
   type ImportFileOptions,
   type ImportRowDiagnostic,
+  importIdOf,
   importRowWarning,
+  keyOfRow,
   quoteForImportMessage,
   type RawImportRow,
   type RawImportRowOrDiagnostic,
@@ -43,17 +44,13 @@ export async function* toImportDocuments(
   const idOfContent = createContentHashIdGenerator(digestOf, countedRowsMax);
   const withoutRepeats = createDuplicateIdDetector(digestOf, comparedIdsMax);
   const warned = new Set<string>();
-  let rows = 0;
   let isEmpty = true;
-  let first: RawImportRow | undefined;
   for await (const read of values) {
     isEmpty &&= read.kind === 'note';
     if (read.kind !== 'value') {
       yield read;
       continue;
     }
-    rows += 1;
-    first ??= read;
     const converted = documentOf(read, options, idOfContent);
     for (const [name, text] of converted.renamed ?? []) {
       if (warned.has(name) || warned.size >= renameWarningsMax) continue;
@@ -64,18 +61,6 @@ export async function* toImportDocuments(
     else yield converted.row;
   }
   if (isEmpty) yield importRowWarning(1, 'The file has no rows.');
-  const list = rows === 1 && options.list === undefined ? listIn(first?.value) : undefined;
-  if (first !== undefined && list !== undefined)
-    yield importRowWarning(
-      first.line,
-      `The file is one document. Its field ${quoteForImportMessage(list)} may be the list of documents.`,
-      'list',
-    );
-}
-
-function listIn(value: unknown): string | undefined {
-  if (!isJsonObject(value) || '_id' in value) return undefined;
-  return Object.entries(value).find(([, fieldValue]) => Array.isArray(fieldValue) && isJsonObject(fieldValue[0]))?.[0];
 }
 
 export function createContentHashIdGenerator(
@@ -123,11 +108,12 @@ interface ConvertedRow {
 }
 
 function documentOf(
-  { editsTo, identity, line, over, revision, value }: RawImportRow,
+  { editsTo, identity, key, line, over, revision, value }: RawImportRow,
   options: ImportFileOptions,
   idOfContent: (content: JsonObject) => string,
 ): ConvertedRow {
-  const { id: idField, withoutAttachments } = options;
+  const { withoutAttachments } = options;
+  const idField = key !== undefined && options.id === keyOfRow ? undefined : options.id;
   const bad = (...problem: [string, ImportRowDiagnostic['option']?]) => ({ row: rejectedImportRow(line, ...problem) });
   // A document with a revision does not come from MongoDB, so a field such as `$date` is its own.
   const given = isJsonObject(value) && '_rev' in value ? value : fromMongoExtendedJson(value);
@@ -140,11 +126,13 @@ function documentOf(
   )
     return bad('The file names attachments of this document, but lacks their content.', 'withoutAttachments');
   // A revision stands for one content under one id, so a changed document cannot keep it.
-  const keepsHistory = '_revisions' in given && idField === undefined && attachments === _attachments;
+  const keepsId = idField === undefined && (key === undefined || key === importIdOf(_id ?? key));
+  const keepsHistory = '_revisions' in given && keepsId && attachments === _attachments;
   if (given._deleted === true && !keepsHistory) return bad('The row is a deletion, and an import deletes nothing.');
 
   const content = new Map(Object.entries(fields));
-  if (idField !== undefined && idField !== '_id' && _id !== undefined) content.set('_id', _id);
+  const formerId = _id === undefined ? key : _id;
+  if (!keepsId && idField !== '_id' && formerId !== undefined) content.set('_id', formerId);
   const allowed = new Set(bodyFieldNamesOf(fields));
   const renamed: [string, string][] = [];
   for (const [name, fieldValue] of [...content]) {
@@ -160,15 +148,13 @@ function documentOf(
   if (attachments !== undefined) content.set('_attachments', attachments);
 
   const named =
-    idField === undefined ? _id : (valueAtFieldPath(given, [idField]) ?? valueAtFieldPath(given, idField.split('.')));
+    idField === undefined
+      ? (key ?? _id)
+      : (valueAtFieldPath(given, [idField]) ?? valueAtFieldPath(given, idField.split('.')));
   const hasId = named !== undefined && named !== null && named !== '';
   if (!hasId && idField !== undefined) return bad(`The row has no ${quoteForImportMessage(idField)} for its id.`);
   const body = Object.fromEntries(content);
-  const id = !hasId
-    ? idOfContent(identity?.() ?? body)
-    : typeof named === 'string'
-      ? named
-      : stringifyLosslessJson(named);
+  const id = hasId ? importIdOf(named) : idOfContent(identity?.() ?? body);
   if (id.startsWith('_') && !id.startsWith('_design/'))
     return bad(`The id ${quoteForImportMessage(id)} begins with an underscore.`);
   const document = { _id: id, ...body };

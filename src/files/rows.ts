@@ -1,10 +1,14 @@
 /** The options, rows, warnings and error that the JSON and CSV readers share with the CLI's and console's import. */
 
 import type { FieldPathAndValue } from '../document/json/field-paths.ts';
-import type { JsonObject } from '../document/json/json-values.ts';
+import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
+import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 
 /** A row is in memory as a whole. Attachments make rows this long, because they stand in them as base64. */
 export const importRowBytesMax = 128_000_000;
+
+/** As the option `id`, it takes the place of each row in its list, also in an array. Firebase's libraries have this name. */
+export const keyOfRow = '.key';
 
 /** Each option decides something that the content does not tell. */
 export interface ImportFileOptions {
@@ -13,7 +17,7 @@ export interface ImportFileOptions {
   readonly encoding?: string | undefined;
   /** The field whose value becomes the id. */
   readonly id?: string | undefined;
-  /** JSON: the file is one object, and this field of it lists the documents. */
+  /** JSON: the path of the array or object that has the documents, or a table of Dexie. */
   readonly list?: string | undefined;
   readonly withoutAttachments?: boolean | undefined;
   readonly delimiter?: string | undefined;
@@ -59,6 +63,8 @@ export interface RawImportRow extends Pick<ImportDocumentRow, 'revision' | 'edit
   readonly kind: 'value';
   readonly line: number;
   readonly value: unknown;
+  /** The id, where the file has it beside the value. */
+  readonly key?: string;
   /** What tells the row from others if it has no id. Default: its value. */
   readonly identity?: () => JsonObject;
   /** The value as an edit of the document that has its id. CSV has no types, so that document tells them. */
@@ -102,6 +108,15 @@ export function rejectedImportRow(line: number, text: string, option?: ImportExp
 
 export function importRowWarning(line: number, text: string, option?: ImportExportOptionName): ImportRowDiagnostic {
   return { kind: 'note', line, text, option };
+}
+
+export function importIdOf(value: unknown): string {
+  return typeof value === 'string' ? value : stringifyLosslessJson(value);
+}
+
+/** A value that is no object gets a field, because a document is an object. */
+export function keyedImportRow(line: number, key: string, value: unknown): RawImportRow {
+  return { kind: 'value', line, key, value: isJsonObject(value) ? value : { value } };
 }
 
 /** A name or a cell as messages show it. */

@@ -7,8 +7,8 @@ import { type CliFlagValues, unknownCliNameError } from './flags.ts';
 const advice: Readonly<Record<ImportExportOptionName, string>> = {
   format: '--format csv or --format json reads it all the same.',
   encoding: 'Name it, for example --encoding windows-1252, cp949 or shift_jis.',
-  id: '--id names the column with the ids.',
-  list: '--list NAME names the field that lists them.',
+  id: '--id names the field or column with the ids.',
+  list: '--list NAME imports the documents of one list or table.',
   withoutAttachments: '--no-attachments leaves the attachments out.',
   delimiter: 'Name the right one with --delimiter.',
   decimal: 'Write --decimal point or --decimal comma, or keep the column as text with --text.',
