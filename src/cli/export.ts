@@ -8,17 +8,18 @@ import { OptionsError } from '../config/config.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { parseLosslessJson } from '../document/json/lossless-json.ts';
 import { JsonParseError } from '../document/json/lossless-json-parser.ts';
-import { type ExportFormat, type ExportOptions, exportDocuments } from '../files/export-documents.ts';
+import { type ExportOptions, exportDocuments } from '../files/export-documents.ts';
 import { formatCountWithNoun } from '../reporting/counts.ts';
 import { systemErrorCodeOf } from '../store/data-directory.ts';
 import { databaseUrlPathFromCliArg, nodeConnectionFlags } from './input/connection-flags.ts';
+import { exportFileFormats, exportFormatForFile } from './input/export-file-name.ts';
 import { formatImportExportError, parseCommaListFlag, parseEnumFlag } from './input/file-flags.ts';
 import { type CliFlagTable, type CliFlagValues, formatCommandHelp } from './input/flags.ts';
 import { writeFileAtomically } from './output/atomic-file.ts';
 import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 
 const exportFlags = {
-  format: { value: 'FORMAT', help: 'jsonl, json (an array) or csv. Default: as FILE ends, or else jsonl.' },
+  format: { value: 'FORMAT', help: 'jsonl, json (an array), csv or tsv. Default: as FILE ends, or else jsonl.' },
   selector: { value: 'JSON', help: 'Only the documents that this selector finds.' },
   fields: { value: 'A,B', help: 'Only these fields, such as _id,address.city.' },
   'no-attachments': { help: 'Leave attachments out.' },
@@ -33,8 +34,6 @@ const epilog = `  tercet export orders orders.jsonl.gz
   tercet export orders open.csv --selector '{"state": "open"}' --fields _id,_rev,customer.name,total
 
 docs/operating/import-export.md says more.`;
-
-const formats: Readonly<Record<string, ExportFormat>> = { jsonl: 'json-lines', json: 'json', csv: 'csv' };
 
 /** @returns the exit code @throws OptionsError */
 export function runExportCommand(argv: readonly string[]): Promise<number> {
@@ -75,20 +74,12 @@ async function writeFile({ node, operands, progress, values }: CliCommandContext
 function exportOptions(values: CliFlagValues, path: string): ExportOptions {
   const selector = values.get('selector')?.[0];
   return {
-    format: parseEnumFlag(values, 'format', formats) ?? formatOfFileName(path),
+    ...exportFormatForFile(path, parseEnumFlag(values, 'format', exportFileFormats)),
     selector: selector === undefined ? undefined : selectorOf(selector),
     fields: parseCommaListFlag(values, 'fields'),
     withoutAttachments: values.has('no-attachments'),
     plain: values.has('plain'),
   };
-}
-
-/** A name that promises another kind of table is refused, because its reader could not open JSON lines. */
-function formatOfFileName(path: string): ExportFormat {
-  const ending = /\.(json|csv|tsv|xlsx?|ods)(?:\.gz)?$/i.exec(path)?.[1] ?? 'jsonl';
-  const format = formats[ending.toLowerCase()];
-  if (format !== undefined) return format;
-  throw new OptionsError(`Documents cannot be written as .${ending}: name a .csv file, which spreadsheets open.`);
 }
 
 function selectorOf(text: string): JsonObject {

@@ -6,10 +6,11 @@
 import { ExactNumber, fitsDoubleExactly } from '../document/json/exact-number.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
+import { withLineFeeds } from './byte-streams.ts';
 import { parseJsonImportRow } from './json-items.ts';
 
 export type DecimalSeparator = '.' | ',';
-export type CsvColumnType = 'text' | 'number' | 'boolean' | 'json';
+export type CsvColumnType = 'text' | 'number' | 'boolean' | 'json' | 'ObjectId';
 
 const jsonNumber = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i;
 /** An exponent needs its sign, because `12E3` is more often the code of a product. */
@@ -24,6 +25,8 @@ const formula = /^'*\s*[=+\-@＝＋－＠]|^'*[\t\r]/;
 /** A spreadsheet would make a number, a date or a truth value of these. None has a quotation mark. */
 const convertible =
   /^\s*(?:true|false|[-+($€£₩]*[.,]?\d[\d\s.,:/%)+e-]*(?:[ap]m)?|(?:\d+[ /-]?)?(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[\d ,/-]*\d|\d+[ /-]?(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*)\s*$/i;
+/** As mongoexport writes it. */
+export const objectIdCell = /^ObjectI[dD]\("?([\da-f]{24})"?\)$/;
 /** Excel takes no longer text in a formula. */
 const literalLengthMax = 255;
 /** Excel rounds longer numbers. */
@@ -40,6 +43,7 @@ export function parseJsonNumberText(text: string): number | ExactNumber | undefi
 export function parseCsvCell(cell: string, type: CsvColumnType, decimal: DecimalSeparator): unknown {
   if (type === 'text') return unescapeCsvCell(cell);
   const bare = cell.trim();
+  if (type === 'ObjectId') return objectIdCell.exec(bare)?.[1] ?? unescapeCsvCell(cell);
   if (type === 'boolean') return /^(?:true|false)$/i.test(bare) ? /^t/i.test(bare) : undefined;
   if (type === 'json') {
     const read = /^[[{]/.test(bare) ? parseJsonImportRow(encoder.encode(bare), 1) : undefined;
@@ -94,9 +98,9 @@ export function formatCsvCell(value: unknown, plain: boolean): string {
   return formula.test(text) ? `'${text}` : text;
 }
 
-/** Whether an export writes the value as this cell. Reading a file makes all its line ends line feeds. */
+/** Whether an export writes the value as this cell. An editor may have changed its line ends. */
 export function valueMatchesCsvCell(value: unknown, cell: string): boolean {
-  return [false, true].some((plain) => formatCsvCell(value, plain).replace(/\r\n?/g, '\n') === cell);
+  return [false, true].some((plain) => withLineFeeds(formatCsvCell(value, plain)) === withLineFeeds(cell));
 }
 
 export function isNumberOrExactNumber(value: unknown): boolean {

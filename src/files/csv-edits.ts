@@ -128,7 +128,7 @@ function readFilledCell({ before, name, text, type }: Cell, { columns, decimal, 
     options.decimal !== ',' || !isNumberOrExactNumber(before) || columns.some((one) => one.name === '_id');
   if (mayMatch && valueMatchesCsvCell(before, text)) return { kind: 'same' };
   const isNamedAsText = options.text?.includes(name) === true;
-  const ownType = isNamedAsText ? 'text' : typeOf(before);
+  const ownType = isNamedAsText ? 'text' : type === 'ObjectId' ? undefined : typeOf(before);
   const value = ownType ? readAs(ownType, text, decimal) : (parseCsvCell(text, type, decimal) ?? unescapeCsvCell(text));
   if (value !== undefined && isSameFieldValue(value, before)) return { kind: 'same' };
   if (!isNamedAsText && isRewrittenBySpreadsheet(before, text, decimal)) {

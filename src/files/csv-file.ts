@@ -8,7 +8,8 @@ import {
 } from '../document/json/field-paths.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
-import { peekAsyncIterator } from './byte-streams.ts';
+import { peekAsyncIterator, withLineFeeds } from './byte-streams.ts';
+import { buildCsvDocument, type CsvItemPaths, csvItemPathsOf, editsOfCsvRowWithItems } from './csv-arrays.ts';
 import {
   type CsvColumnType,
   createCsvVersionNumberDetector,
@@ -16,11 +17,12 @@ import {
   flattenedFieldPaths,
   inferCsvColumnType,
   isNumberOrExactNumber,
+  objectIdCell,
   parseCsvCell,
   unescapeCsvCell,
   valueMatchesCsvCell,
 } from './csv-cells.ts';
-import { editsOfCsvRow } from './csv-edits.ts';
+import { checkCsvHeader } from './csv-header.ts';
 import { type CsvDialect, type CsvRecord, csvRecordLineCount, parseCsvRecords } from './csv-records.ts';
 import {
   ImportExportError,
@@ -65,6 +67,8 @@ export async function readCsvFile(
   const records = first.filter(isRecord).filter(({ line }) => line >= firstLine);
   const header = headerOf(records, options);
   const body = records.filter((record) => isOfBody(record, header));
+  const isNamed = header === undefined || options.header !== undefined;
+  const headerNote = isNamed ? undefined : checkCsvHeader(header, body, options);
   const names = namesOf(header, body, options);
   const wellFormed = body.filter(({ cells }) => fits(cells, names.length, options));
   const cells = names.map((name, at) =>
@@ -74,7 +78,15 @@ export async function readCsvFile(
   );
   const knownDecimal = options.decimal ?? decimalOf(cells, names, dialect.delimiter);
   const decimal = knownDecimal ?? '.';
-  const columns = names.map((name, at) => ({ name, type: inferCsvColumnType(cells[at]!, decimal) }));
+  const paths = pathsOf(names);
+  // The names and cells of an export mean what they say, also where they look like those of MongoDB's tools.
+  const isExport = names.includes('_rev');
+  const itemPaths = csvItemPathsOf(isExport ? [] : names, paths);
+  const groups = names.map((name, at) => (itemPaths.has(paths[at]!) ? name.replace(/\[\d+\]/g, '[]') : name));
+  const types = typesOf(cells, groups, decimal);
+  const hasObjectIds = (name: string, at: number) =>
+    !isExport && !options.text?.includes(name) && wellFormed.some((row) => objectIdCell.test(row.cells[at] ?? ''));
+  const columns = names.map((name, at) => ({ name, type: hasObjectIds(name, at) ? ('ObjectId' as const) : types[at]! }));
   const layout = { delimiter: dialect.delimiter, decimal, header: header?.line, columns };
   const above = records.filter(({ line }) => line < (header?.line ?? 0) && options.header === undefined);
   async function* values(): AsyncGenerator<RawImportRowOrDiagnostic> {
@@ -84,7 +96,8 @@ export async function readCsvFile(
         `The header is in line ${header?.line}. The lines above it are left out.`,
         'header',
       );
-    const valuesOf = recordReader(layout, options, knownDecimal);
+    else if (headerNote !== undefined) yield headerNote;
+    const valuesOf = recordReader(layout, { itemPaths, paths }, options, knownDecimal);
     for await (const read of all) {
       if (read.kind !== 'record') yield read;
       else if (read.line >= firstLine && isOfBody(read, header)) yield* valuesOf(read);
@@ -94,9 +107,9 @@ export async function readCsvFile(
 }
 
 /** @param knownDecimal undefined: the sample did not tell the decimal separator, so a later number may be ambiguous */
-function recordReader(layout: CsvLayout, options: ImportFileOptions, knownDecimal: DecimalSeparator | undefined) {
+function recordReader(layout: CsvLayout, { itemPaths, paths }: { readonly itemPaths: CsvItemPaths; readonly paths: readonly (readonly string[])[] }, options: ImportFileOptions, knownDecimal: DecimalSeparator | undefined) {
   const { columns, decimal, delimiter } = layout;
-  const paths = pathsOf(columns.map(({ name }) => name));
+  let itemColumn = columns.find((_, at) => itemPaths.has(paths[at]!))?.name;
   // An export has the ids, and points in its numbers. Other files must be able to correct the types of an earlier import.
   const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
   const revisionAt = columns.findIndex(({ name }) => name === '_rev');
@@ -111,13 +124,20 @@ function recordReader(layout: CsvLayout, options: ImportFileOptions, knownDecima
       warned.add(sumLabel);
       yield importRowWarning(line, 'The row may be a sum of other rows. It becomes a document too.');
     }
+    if (itemColumn !== undefined) {
+      const text = `Columns such as ${quoteForImportMessage(itemColumn)} become arrays. A backslash before the bracket keeps the name.`;
+      itemColumn = undefined;
+      yield importRowWarning(line, text, 'columns');
+    }
     const fields: FieldPathAndValue[] = [];
+    const texts = new Map<readonly string[], string>();
     for (const [at, { name, type }] of columns.entries()) {
       const cell = cells[at] ?? '';
       if (!hasContent(cell)) continue;
       const value = parseCsvCell(cell, type, decimal);
       if (isNumberOrExactNumber(value) && /[.,]/.test(cell)) knownDecimal ??= decimalOf([[cell]], [name], delimiter);
       fields.push([paths[at]!, value ?? unescapeCsvCell(cell)]);
+      if (type === 'ObjectId') texts.set(paths[at]!, unescapeCsvCell(cell));
       const padded = isNumberOrExactNumber(value) ? lostZeros[at]!(cell) : undefined;
       if (padded !== undefined)
         yield importRowWarning(
@@ -134,17 +154,20 @@ function recordReader(layout: CsvLayout, options: ImportFileOptions, knownDecima
       );
     }
     // Another run may give a column another type, because of an option or a corrected row. The row must keep its id then.
+    // So that stored ids stay valid, it also has the names of the columns, the whole `ObjectId(…)`, and line feeds.
     const identity = () =>
       buildDocumentFromFieldPaths(
-        fields.map(([path, one]) => [
-          path,
-          typeof one === 'string' ? parseCsvCell(one, inferCsvColumnType([one], decimal), decimal) : one,
-        ]),
+        fields.map(([path, one]) => {
+          if (typeof one !== 'string') return [path, one];
+          const text = withLineFeeds(texts.get(path) ?? one);
+          return [path, parseCsvCell(text, inferCsvColumnType([text], decimal), decimal)];
+        }),
       );
     const over = (stored: JsonObject) =>
-      buildDocumentFromFieldPaths(fieldsOverStored(stored, cells, paths, layout, options));
-    const value = buildDocumentFromFieldPaths(fields);
-    const editsTo = (stored: JsonObject) => editsOfCsvRow(cells, { columns, paths, decimal, options }, stored);
+      buildCsvDocument([...fieldsOverStored(stored, cells, paths, layout, options)], itemPaths);
+    const value = buildCsvDocument(fields, itemPaths);
+    const editsTo = (stored: JsonObject) =>
+      editsOfCsvRowWithItems({ cells, row: value, stored }, { columns, paths, decimal, options }, itemPaths);
     const revision = revisionAt < 0 ? undefined : unescapeCsvCell(cells[revisionAt] ?? '').trim();
     yield { kind: 'value', line, value, identity, over: mayBeExport ? over : undefined, editsTo, revision };
   };
@@ -180,11 +203,25 @@ function* fieldsOverStored(
   }
 }
 
+/** The columns of a group are the items of one array. They get one type, like the cells of a column. */
+function typesOf(
+  cells: readonly (readonly string[])[],
+  groups: readonly string[],
+  decimal: DecimalSeparator,
+): readonly CsvColumnType[] {
+  const grouped = new Map(groups.map((group) => [group, [] as (readonly string[])[]]));
+  for (const [at, group] of groups.entries()) grouped.get(group)!.push(cells[at]!);
+  const types = new Map([...grouped].map(([group, all]) => [group, inferCsvColumnType(all.flat(), decimal)]));
+  return groups.map((group, at) => (cells[at]!.length === 0 ? 'text' : types.get(group)!));
+}
+
 /** `address.city` is a field of `address`, unless that is a column too. `No.` and `Price incl. tax` are plain names. */
 function pathsOf(names: readonly string[]): readonly (readonly string[])[] {
   const all = new Set(names);
   return names.map((name) => {
-    const path = /^[^.\s\\]+(?:\.[^.\s\\]+){1,32}$/.test(name) ? name.split('.') : [name.replaceAll('\\.', '.')];
+    const path = /^[^.\s\\]+(?:\.[^.\s\\]+){1,32}$/.test(name)
+      ? name.split('.')
+      : [name.replace(/\\(?=\.|\[\d+\])/g, '')];
     return path.some((_, at) => at > 0 && all.has(path.slice(0, at).join('.'))) ? [name] : path;
   });
 }
@@ -249,7 +286,7 @@ function namesOf(
   body: readonly CsvRecord[],
   options: ImportFileOptions,
 ): readonly string[] {
-  const given = options.columns ?? header?.cells.map((cell) => unescapeCsvCell(cell).trim()) ?? [];
+  const given = options.columns ?? header?.cells.map((cell) => unescapeCsvCell(withLineFeeds(cell)).trim()) ?? [];
   // Spreadsheets add delimiters for columns that were once used.
   const isUsed = (name: string, at: number) => name !== '' || body.some(({ cells }) => hasContent(cells[at] ?? ''));
   const names = given.slice(0, given.findLastIndex(isUsed) + 1).map((name, at) => name || `column${at + 1}`);

@@ -5,7 +5,7 @@
  */
 
 import { CsvError, parse } from 'csv-parse/browser/esm/sync';
-import { countLineFeeds } from './byte-streams.ts';
+import { countLineFeeds, withLineFeeds } from './byte-streams.ts';
 import { ImportExportError, type ImportRowDiagnostic, rejectedImportRow } from './rows.ts';
 
 export interface CsvRecord {
@@ -25,13 +25,16 @@ const windowLength = 16_384;
 /** A longer record is no document that a node takes by default. */
 const recordLengthMax = 8_000_000;
 
-/** Records without content are left out. @throws ImportExportError */
+/** Records without content are left out. A line end inside of a cell stays as it is. @throws ImportExportError */
 export async function* parseCsvRecords(
   source: AsyncIterable<string> | Iterable<string>,
   dialect: CsvDialect,
 ): AsyncGenerator<CsvRecord | ImportRowDiagnostic> {
+  /** The parser sees line feeds only. `lineEnds` has what the file has in their places, from the line `lineEndsFrom` on. */
   let text = '';
   let line = 1;
+  const lineEnds: string[] = [];
+  let lineEndsFrom = 1;
   /** The least length that the parser gets. It is small after a failure, so that many bad lines cost little. */
   let wanted = windowLength;
 
@@ -57,7 +60,10 @@ export async function* parseCsvRecords(
   }
 
   function* pass(cells: readonly string[]): Generator<CsvRecord> {
-    if (cells.some((cell) => cell.trim() !== '')) yield { kind: 'record', line, cells };
+    let at = line - lineEndsFrom;
+    const asInFile = (cell: string) =>
+      cell.includes('\n') ? cell.replaceAll('\n', () => lineEnds[at++] ?? '\n') : cell;
+    if (cells.some((cell) => cell.trim() !== '')) yield { kind: 'record', line, cells: cells.map(asInFile) };
     for (let lines = csvRecordLineCount(cells); lines > 0; lines -= 1) {
       text = text.slice(text.indexOf('\n') + 1);
       line += 1;
@@ -66,7 +72,10 @@ export async function* parseCsvRecords(
 
   try {
     for await (const part of source) {
-      text += part;
+      lineEnds.splice(0, line - lineEndsFrom);
+      lineEndsFrom = line;
+      for (const end of part.match(/\r\n?|\n/g) ?? []) lineEnds.push(end);
+      text += withLineFeeds(part);
       yield* take(false);
       if (text.length > 2 * recordLengthMax)
         throw new ImportExportError(`A row has more than ${recordLengthMax / 1e6} million characters.`);
@@ -82,6 +91,7 @@ export async function* parseCsvRecords(
   yield* take(true);
 }
 
+/** @param cells with line feeds as their line ends */
 export function csvRecordLineCount(cells: readonly string[]): number {
   return cells.reduce((sum, cell) => sum + countLineFeeds(cell), 1);
 }

@@ -17,6 +17,8 @@ export type ExportFormat = 'json-lines' | 'json' | 'csv';
 
 export interface ExportOptions {
   readonly format: ExportFormat;
+  /** Of CSV. Default: a comma. */
+  readonly delimiter?: ',' | '\t';
   readonly selector?: JsonObject | undefined;
   /** Paths such as `address.city`. */
   readonly fields?: readonly string[] | undefined;
@@ -92,7 +94,7 @@ function jsonWriter({ fields, format }: ExportOptions): ExportWriter {
 
 /** The header comes first, so without `fields` the documents are read twice. */
 async function csvWriter(post: PostJsonToDatabase, options: ExportOptions): Promise<ExportWriter> {
-  const { fields, plain = false } = options;
+  const { delimiter = ',', fields, plain = false } = options;
   const columns = new Map((fields ?? ['_id']).map((field) => [field, pathOf(field)]));
   for await (const document of fields === undefined ? selectDocuments(post, options) : []) {
     for (const path of flattenedFieldPaths(document)) columns.set(formatFieldPath(path), path);
@@ -105,8 +107,9 @@ async function csvWriter(post: PostJsonToDatabase, options: ExportOptions): Prom
   const line = (values: readonly unknown[]) =>
     // Where Excel expects semicolons, it would begin a cell, and perhaps a formula, behind one that is not in quotes.
     stringify([values.map((value) => formatCsvCell(value, plain))], {
+      delimiter,
       record_delimiter: 'windows',
-      quoted_match: /[;\t\r\n]/,
+      quoted_match: /[,;\t\r\n]/,
     });
   const row = (document: JsonObject) => {
     if (fields !== undefined) return line([...columns.values()].map((path) => valueAtFieldPath(document, path)));

@@ -1,6 +1,6 @@
 /**
- * Decodes the bytes of an import file into text whose lines end with a line feed, for import-file.ts. It unpacks gzip,
- * and tells UTF-8, UTF-16 and Korean Windows' CP949 apart. Other encodings look too much alike, so the person has to
+ * Decodes the bytes of an import file into text, for import-file.ts. It unpacks gzip, names the binary files that people
+ * try, and tells UTF-8, UTF-16 and Korean Windows' CP949 apart. Other encodings look too much alike, so the person has to
  * name them.
  */
 
@@ -12,6 +12,7 @@ import {
   createEnoughBytesPredicate,
   iterateByteStream,
   peekAsyncIterator,
+  withLineFeeds,
 } from './byte-streams.ts';
 import { ImportExportError, quoteForImportMessage } from './rows.ts';
 
@@ -22,31 +23,48 @@ export type TextDecoderFactory = (encoding: string) => StreamingTextDecoder;
 
 const sampleBytes = 65_536;
 const replacement = '\ufffd';
+const signatureBytes = 16;
 
-const otherFiles: readonly (readonly [start: string, what: string])[] = [
-  ['PK\x03\x04', 'a ZIP archive or a workbook: unpack it, or save the sheet as CSV'],
-  ['\xd0\xcf\x11\xe0', 'a workbook: save the sheet as CSV'],
-  ['\xff\xfe\0\0', 'in UTF-32: save it as UTF-8'],
+/** By their first bytes, in hexadecimal. */
+const otherFiles: readonly (readonly [start: RegExp, what: string])[] = [
+  [/^504b0304/, 'a ZIP archive or a workbook: unpack it, or save the sheet as CSV'],
+  [/^d0cf11e0/, 'a workbook: save the sheet as CSV'],
+  [/^fffe0000/, 'in UTF-32: save it as UTF-8'],
+  [/^(?:28b52ffd|fd377a585a00|425a683.314159|377abcaf)/, 'packed with zstd, xz, bzip2 or 7-Zip: unpack it'],
+  [/^53514c69746520666f726d6174203300/, 'a database of SQLite: export a table as JSON or CSV'],
+  [/^5041523115/, 'in Parquet: convert it to JSON lines'],
+  [/^(?:6de29981|.{6}00..5f696400)/, 'BSON, as mongodump writes it: use mongoexport, or convert it with bsondump'],
+  // The seventh byte of a log is the type of its first record. UTF-16 may have that byte too.
+  [
+    /^(?!fffe|feff|00|..00).{12}0[12]/,
+    "a log of LevelDB, such as Firestore's managed export: export the documents as JSON",
+  ],
 ];
 
-/** @throws ImportExportError */
+/** No part ends between the two halves of a CRLF. @throws ImportExportError */
 export async function* decodeFileText(
   bytes: ByteStream,
   named: string | undefined,
   decoders: TextDecoderFactory = standardDecoder,
 ): AsyncGenerator<string> {
   let line = 1;
-  /** Dropped at the beginning of the next part: the byte-order mark, or the second half of a line end. */
-  let surplus = '\ufeff';
+  let isFirst = true;
+  let held = '';
   for await (const part of detectAndDecode(gunzipIfCompressed(iterateByteStream(bytes)), named, decoders)) {
-    if (typeof part !== 'string')
-      throw new ImportExportError(`Line ${line} is not in ${part.notIn}. The file has another encoding.`, 'encoding');
+    if (typeof part !== 'string') {
+      if (held !== '') yield held;
+      const at = line + held.length;
+      throw new ImportExportError(`Line ${at} is not in ${part.notIn}. The file has another encoding.`, 'encoding');
+    }
     if (part === '') continue;
-    const text = part.slice(part.startsWith(surplus) ? surplus.length : 0).replace(/\r\n?/g, '\n');
-    surplus = part.endsWith('\r') ? '\n' : '';
-    line += countLineFeeds(text);
+    const whole = held + (isFirst ? part.replace(/^\ufeff/, '') : part);
+    isFirst = false;
+    held = whole.endsWith('\r') ? '\r' : '';
+    const text = whole.slice(0, whole.length - held.length);
+    line += countLineFeeds(withLineFeeds(text));
     yield text;
   }
+  if (held !== '') yield held;
 }
 
 async function* gunzipIfCompressed(source: AsyncGenerator<Uint8Array>): AsyncGenerator<Uint8Array> {
@@ -85,12 +103,13 @@ async function* detectAndDecode(
   named: string | undefined,
   decoders: TextDecoderFactory,
 ): AsyncGenerator<Decoded> {
-  const { all, first } = await peekAsyncIterator(source, createEnoughBytesPredicate(4));
-  const start = concatByteChunks(first).subarray(0, 4);
-  const letters = String.fromCharCode(...start);
-  const other = otherFiles.find(([begin]) => letters.startsWith(begin));
+  const { all, first } = await peekAsyncIterator(source, createEnoughBytesPredicate(signatureBytes));
+  const start = concatByteChunks(first).subarray(0, signatureBytes);
+  const hex = Array.from(start, (byte) => byte.toString(16).padStart(2, '0')).join('');
+  // UTF-16 without a byte-order mark can begin with any bytes.
+  const other = named?.includes('16') ? undefined : otherFiles.find(([begin]) => begin.test(hex));
   if (other !== undefined) throw new ImportExportError(`The file is ${other[1]}.`);
-  const bomEncoding = letters.startsWith('\xef\xbb\xbf') ? 'utf-8' : detectUtf16ByBom(start);
+  const bomEncoding = hex.startsWith('efbbbf') ? 'utf-8' : detectUtf16ByBom(start);
   const known = bomEncoding ?? (named === undefined ? wideEncoding(start) : standardName(named));
   if (known !== undefined) return yield* decodeAs(known, all, decoders);
   // ASCII is the same in the remaining encodings, and the first other letter may come late in the file.

@@ -2,7 +2,7 @@
 
 import { portableDigest128 } from '../client/sha256.ts';
 import type { DigestFunction } from '../document/graph/revision.ts';
-import { type ByteStream, createEnoughBytesPredicate, peekAsyncIterator } from './byte-streams.ts';
+import { type ByteStream, createEnoughBytesPredicate, peekAsyncIterator, withLineFeeds } from './byte-streams.ts';
 import { type CsvLayout, readCsvFile } from './csv-file.ts';
 import { decodeFileText, type TextDecoderFactory } from './file-text.ts';
 import { type JsonImportFormat, looksLikeJson, readJsonImportFile } from './json-file.ts';
@@ -36,11 +36,12 @@ export async function openImportFile(
     decodeFileText(bytes, options.encoding, decoders),
     createEnoughBytesPredicate(headLength),
   );
-  const head = first.join('').slice(0, headLength);
+  const head = withLineFeeds(first.join('').slice(0, headLength));
+  const isWhole = first.reduce((sum, { length }) => sum + length, 0) < headLength;
   try {
     rejectOtherFormats(head, options);
     // The export of an empty database is empty.
-    const isEmpty = head.length < headLength && head.trim() === '';
+    const isEmpty = isWhole && head.trim() === '';
     if (isEmpty || options.format === 'json' || (options.format === undefined && looksLikeJson(head))) {
       const { format, values } = await readJsonImportFile(head, all, options);
       return { format, rows: toImportDocuments(values, options, digest) };
@@ -49,7 +50,7 @@ export async function openImportFile(
     return { format: 'csv', layout, rows: toImportDocuments(values, options, digest) };
   } catch (error) {
     // A short head may have ended at a fault of the encoding, which is then the cause.
-    if (head.length < headLength) for await (const _ of all);
+    if (isWhole) for await (const _ of all);
     throw error;
   }
 }
@@ -60,6 +61,12 @@ function rejectOtherFormats(head: string, { format }: ImportFileOptions): void {
   if (format !== undefined) return;
   if (head.includes('\0'))
     throw new ImportExportError('The file has zero bytes, so it is neither JSON nor CSV.', 'encoding');
+  if (
+    /^\s*(?:--.*\n+)*(?:PRAGMA \w+=|BEGIN TRANSACTION;|CREATE TABLE |INSERT INTO )|^(?:--\n)?-- \w+ (?:\w+ )?dump/.test(
+      head,
+    )
+  )
+    throw new ImportExportError('The file looks like SQL. Export a table as JSON or CSV.', 'format');
   if (/^\s*<[?!a-z]/i.test(head))
     throw new ImportExportError('The file looks like XML or HTML, not like JSON or CSV.', 'format');
 }

@@ -2,6 +2,7 @@
 
 import { valueAtFieldPath } from '../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
+import { withLineFeeds } from './byte-streams.ts';
 import { openDexieTable } from './dexie-export.ts';
 import { importRowTooLongError, parseJsonImportRow, parseJsonItemStream } from './json-items.ts';
 import { noteListsInFewRows, withKeysAsIds } from './json-lists.ts';
@@ -69,7 +70,7 @@ export async function readJsonImportFile(
 }
 
 async function* encodeUtf8(text: AsyncIterable<string>): AsyncGenerator<Uint8Array> {
-  for await (const part of text) yield encoder.encode(part);
+  for await (const part of text) yield encoder.encode(withLineFeeds(part));
 }
 
 /** The lines that are not empty, with their numbers. */
@@ -77,7 +78,7 @@ async function* linesOf(text: AsyncIterable<string>): AsyncGenerator<readonly [s
   let begun = '';
   let line = 1;
   for await (const part of text) {
-    const lines = part.split('\n');
+    const lines = withLineFeeds(part).split('\n');
     lines[0] = begun + lines[0];
     begun = lines.pop()!;
     for (const whole of lines) {

@@ -89,7 +89,7 @@ it.each([
   ['import people people.csv --encoding klingon', 1, '"klingon" is no known encoding'],
   ['import people people.csv --user anna:wrong', 1, 'refuses'],
   ['export people failed.csv --selector {a:1}', 2, '--selector is not JSON'],
-  ['export people failed.tsv', 2, 'cannot be written as .tsv'],
+  ['export people failed.csv --format json', 2, 'contradicts the ending .csv'],
   ['export people failed.XLSX.gz', 2, 'cannot be written as .XLSX'],
   ['export nothing failed.csv', 1, 'Database does not exist'],
 ])('refuses "%s" with a sentence, and leaves no file', async (words, status, sentence) => {

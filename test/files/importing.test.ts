@@ -271,3 +271,51 @@ it.each([
   });
   expect([answer.ok, (await answer.text()).includes('tercet import')]).toEqual([false, hasHint]);
 });
+
+it('keeps the histories, conflicts, deletions and attachments of a dump of PouchDB', async () => {
+  const data = { type: 'Buffer', data: [104, 105] };
+  const file = linesOf([
+    { version: '1.2.9', db_type: 'leveldb', start_time: '2026-01-01T00:00:00.000Z', db_info: { doc_count: 1 } },
+    { docs: [{ _id: 'a', _rev: '1-a' }] },
+    { seq: 1 },
+    {
+      docs: [
+        { _id: 'a', _rev: '2-b', _revisions: { start: 2, ids: ['b', 'a'] } },
+        { _id: 'a', _rev: '2-c', _revisions: { start: 2, ids: ['c', 'a'] }, _attachments: { f: { data, revpos: 2 } } },
+        { _id: 'gone', _rev: '2-e', _revisions: { start: 2, ids: ['e', 'd'] }, _deleted: true },
+      ],
+    },
+    { seq: 4 },
+  ]);
+  const post = await database();
+  expect(await imported(post, file)).toEqual({ ...none, created: 4 });
+  expect(await imported(post, file)).toEqual({ ...none, unchanged: 4 });
+  const answer = await post('/_all_docs?include_docs=true&conflicts=true&attachments=true', '{"keys":["a","gone"]}');
+  expect(await answer.json()).toMatchObject({
+    rows: [
+      { doc: { _rev: '2-c', _conflicts: ['2-b'], _attachments: { f: { data: 'aGk=' } } } },
+      { value: { rev: '2-e', deleted: true } },
+    ],
+  });
+});
+
+it('updates the items of arrays from a table of Compass, and finds them unchanged afterwards', async () => {
+  const post = await database([{ _id: 'a', tags: ['x'], lines: [{ n: 1, kept: true }] }, { _id: 'b' }]);
+  const file = '_id,tags,tags[0],tags[1],lines[0].n,\na,,x,y,2,\nb,,z,,3,';
+  expect(await imported(post, file, { update: true })).toMatchObject({ updated: 2, bad: 0 });
+  expect(await imported(post, file, { update: true })).toMatchObject({ unchanged: 2 });
+  expect(await imported(post, file)).toMatchObject({ unchanged: 1, bad: 1 });
+  expect(JSON.parse(await exported(post, { format: 'json' }))).toMatchObject([
+    { tags: ['x', 'y'], lines: [{ n: 2, kept: true }] },
+    { tags: ['z'], lines: [{ n: 3 }] },
+  ]);
+});
+
+it.each([',', '\t'] as const)("reads its own table with %j back, whose cells look like MongoDB's", async (delimiter) => {
+  const post = await database([{ _id: `ObjectId(${'a'.repeat(24)})`, 'tags[0]': 'x,\ty\r\nz' }]);
+  const file = await exported(post, { format: 'csv', delimiter });
+  expect(file).toContain(`_id${delimiter}tags[0]`);
+  const target = await database();
+  expect(await imported(target, file)).toEqual({ ...none, created: 1 });
+  expect(await stored(target)).toBe(await stored(post));
+});

@@ -74,8 +74,9 @@ describe('a file as people save it, in chunks of any length, gives the documents
         });
         const found = await readSaved(lines.join('\n'), saved);
         expect(found.said.filter((text) => !text.startsWith('note 1: The header'))).toEqual([]);
-        expect(found.documents).toEqual((await read(JSON.stringify(rows))).documents);
-        expect(found.bodies).toEqual(rows);
+        const idsIn = (documents: string[]) => documents.map((document) => JSON.parse(document)._id);
+        expect(idsIn(found.documents)).toEqual(idsIn((await read(JSON.stringify(rows))).documents));
+        expect(found.bodies).toEqual(rows.map((row) => ({ ...row, 이름: row.이름.replaceAll('\n', saved.lineEnd) })));
         expect(found.lines).toEqual(starts);
       }),
       { numRuns: 100 },
@@ -137,6 +138,7 @@ describe('a file as people save it, in chunks of any length, gives the documents
 });
 
 const latin = (text: string) => iconv.encode(text, 'windows-1252');
+const unsure = /^note \d: The line is taken as the header.*\[header/;
 const stub = '{"_id":"a","_rev":"1-a","_attachments":{"x":{"stub":true}}}';
 
 it.each<[string, string | Uint8Array, ImportFileOptions, readonly object[], ...RegExp[]]>([
@@ -165,9 +167,9 @@ it.each<[string, string | Uint8Array, ImportFileOptions, readonly object[], ...R
   ],
   ['paths and lists', 'a.b,No.,c\n1,2,"[1]"', {}, [{ a: { b: 1 }, 'No.': 2, c: [1] }]],
   ['a path beside its parent', 'a,a.b\n1,2', {}, [{ a: 1, 'a.b': 2 }]],
-  ["Excel's line for the delimiter", 'sep=;\na;b,c\nx;y,z', {}, [{ a: 'x', 'b,c': 'y,z' }]],
-  ['spaces behind commas', 'a, b\nx, "y, z"\n  ', {}, [{ a: 'x', b: 'y, z' }]],
-  ['a column without a name', ',a\n0,x', {}, [{ column1: 0, a: 'x' }]],
+  ["Excel's line for the delimiter", 'sep=;\na;b,c\nx;y,z', {}, [{ a: 'x', 'b,c': 'y,z' }], unsure],
+  ['spaces behind commas', 'a, b\nx, "y, z"\n  ', {}, [{ a: 'x', b: 'y, z' }], unsure],
+  ['a column without a name', ',a\n0,x', {}, [{ column1: 0, a: 'x' }], unsure],
   [
     'joined files',
     'a,b\n1,2\na,b\n3,4',
@@ -203,9 +205,19 @@ it.each<[string, string | Uint8Array, ImportFileOptions, readonly object[], ...R
   ['a named decimal mark', 'a;b\nx;1.234', { decimal: ',' }, [{ a: 'x', b: 1234 }]],
   ['a mark that another column tells', 'a;b\n0,5;1.234', {}, [{ a: 0.5, b: 1234 }]],
   ['two delimiters', 'a;b,c\nx;y,z', {}, [], /^fault: Both .*\[delimiter/],
-  ['commas in the lines of a cell', 'a;b\nx;"c, d\ne, f\ng, h"', {}, [{ a: 'x', b: 'c, d\ne, f\ng, h' }]],
-  ['a table in a cell', 'a,b\nx,"|c|\n|-|\n|d|\n|e|"', {}, [{ a: 'x', b: '|c|\n|-|\n|d|\n|e|' }]],
+  ['commas in the lines of a cell', 'a;b\nx;"c, d\ne, f\ng, h"', {}, [{ a: 'x', b: 'c, d\ne, f\ng, h' }], unsure],
+  ['a table in a cell', 'a,b\nx,"|c|\n|-|\n|d|\n|e|"', {}, [{ a: 'x', b: '|c|\n|-|\n|d|\n|e|' }], unsure],
   ['no header', 'x,1\ny,2', {}, [], /^fault: Line 1 .*\[header/],
+  ['no header above addresses', 'ada@example.com,Ada\nbo@example.com,Bo', {}, [], /^fault: Line 1 .*"ada@.*\[header/],
+  ['no header above years', 'Ada,1990\nBo,2005', {}, [], /^fault: Line 1 .*"1990".*\[header/],
+  ['no header above words', 'Ada,London\nBo,Seoul', {}, [{ Ada: 'Bo', London: 'Seoul' }], unsure],
+  ['years and dates as names', 'city,2024,2025-01-31\nx,1,2', {}, [{ city: 'x', 2024: 1, '2025-01-31': 2 }], unsure],
+  ['Korean names', '메일,도시\na@example.com,서울', {}, [{ 메일: 'a@example.com', 도시: '서울' }]],
+  ['line ends in a cell', 'a,b\r\n1,"x\r\ny\nz\r"\r\n2,"\n."', {}, [{ a: 1, b: 'x\r\ny\nz\r' }, { a: 2, b: '\n.' }]],
+  ['items without earlier ones', 'a[999999999],b[1]\n1,2', {}, [{ 'a[999999999]': 1, 'b[1]': 2 }]],
+  ['an escaped item', 'a\\[0]\n1', {}, [{ 'a[0]': 1 }]],
+  ['items beside their array', 'a,a[0],a[1]\n[],,\n,,2\n3,4,', {}, [{ a: '[]' }, { a: [null, 2] }, { a: 3, 'a[0]': 4 }], /^note 2: .*arrays/],
+  ['items of several looks', 'n,a[0],a[1]\n1,x,2', {}, [{ n: 1, a: ['x', '2'] }], /^note 2: .*arrays/],
   ['named columns', 'x,1', { columns: ['a', 'b'] }, [{ a: 'x', b: 1 }]],
   ['a named header', 'x,1\ny,2', { header: 1 }, [{ x: 'y', 1: 2 }]],
   ['one name twice', 'a,a\n1,2', {}, [], /^fault: Two columns .*\[columns/],
@@ -214,8 +226,12 @@ it.each<[string, string | Uint8Array, ImportFileOptions, readonly object[], ...R
   ['named Western letters', latin('name\nÄ €'), { encoding: 'latin1' }, [{ name: 'Ä €' }]],
   ['Japanese letters', iconv.encode('名前\n東京都です', 'shift_jis'), {}, [], /^fault: Line 1 .*\[encoding/],
   ['U+FEFF as its first letter beyond ASCII', '{"a":"\ufeff"}', {}, [{ a: '\ufeff' }]],
-  ['UTF-16 without a mark', Buffer.from('a\n김', 'utf16le'), {}, [{ a: '김' }]],
+  ['UTF-16 without a mark', Buffer.from('a\n김', 'utf16le'), {}, [{ a: '김' }], unsure],
   ['a workbook', 'PK\x03\x04…', {}, [], /^fault: .*save the sheet as CSV/],
+  ['SQLite', 'SQLite format 3\0', {}, [], /^fault: .*SQLite/],
+  ['SQL', '-- people\n\nCREATE TABLE a (b);', {}, [], /^fault: .*SQL\./],
+  ['BSON', '\x16\0\0\0\x07_id\0abcdefghijkl\0', {}, [], /^fault: .*bsondump/],
+  ['a log of LevelDB', 'abcd\x20\0\x01j', {}, [], /^fault: .*LevelDB/],
   ['a backup', gzipSync('{"tercet_backup":1}\n'), {}, [], /^fault: .*tercet restore/],
   ['half a gzip file', gzipSync('[{"a":1}]').subarray(0, 12), {}, [], /^fault: The gzip file/],
   ['nothing', '\n', {}, [], /^note 1: The file has no rows/],
@@ -228,6 +244,11 @@ it.each<[string, string | Uint8Array, ImportFileOptions, readonly object[], ...R
   ['a list in an object', '{"data":[{"a":1}]}', {}, [{ data: [{ a: 1 }] }], /^note 1: .*"data".*\[list/],
   ['a named list', '{"x":{"data":[{}]},"y":"data","data":[{"a":1}]}', { list: 'data' }, [{ a: 1 }]],
   ['a list that is missing', '{"a":[]}', { list: 'b' }, [], /^fault: .*no list named "b"/],
+  ['a path that is missing', '{"a":{"b":{}}}', { list: 'a/c' }, [], /^fault: .*it has "a.b"/],
+  ['a member without a name', '{"a":{"k":{},{}}}', { list: 'a' }, [{}], /^fault: The JSON is broken/],
+  ['members that are no objects', '{"a":1.5,".priority":1,"b":[]}', { list: '.' }, [{ value: 1.5 }, { value: [] }]],
+  ['an id beside the key', '{"k":{"_id":"own"}}', { list: '.' }, [{ id_: 'own' }], /^note 1: .*"id_"/],
+  ['a key beside the named id', '{"k":{"n":1}}', { list: '.', id: 'n' }, [{ n: 1, id_: 'k' }], /^note 1: .*"id_"/],
   ['rows without documents', '{"rows":[{"key":"a","value":{}}]}', {}, [], /^bad 1: .*include_docs=true/],
   ['underscores', '{"__v":0,"_conflicts":[]}\n{"__v":1}', {}, [{ v__: 0 }, { v__: 1 }], /^note 1: .*"v__"/],
   ['a taken name', '{"_a":0,"a_":1}', {}, [], /^bad 1: .*another name/],
