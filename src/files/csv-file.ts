@@ -86,7 +86,10 @@ export async function readCsvFile(
   const types = typesOf(cells, groups, decimal);
   const hasObjectIds = (name: string, at: number) =>
     !isExport && !options.text?.includes(name) && wellFormed.some((row) => objectIdCell.test(row.cells[at] ?? ''));
-  const columns = names.map((name, at) => ({ name, type: hasObjectIds(name, at) ? ('ObjectId' as const) : types[at]! }));
+  const columns = names.map((name, at) => ({
+    name,
+    type: hasObjectIds(name, at) ? ('ObjectId' as const) : types[at]!,
+  }));
   const layout = { delimiter: dialect.delimiter, decimal, header: header?.line, columns };
   const above = records.filter(({ line }) => line < (header?.line ?? 0) && options.header === undefined);
   async function* values(): AsyncGenerator<RawImportRowOrDiagnostic> {
@@ -107,7 +110,12 @@ export async function readCsvFile(
 }
 
 /** @param knownDecimal undefined: the sample did not tell the decimal separator, so a later number may be ambiguous */
-function recordReader(layout: CsvLayout, { itemPaths, paths }: { readonly itemPaths: CsvItemPaths; readonly paths: readonly (readonly string[])[] }, options: ImportFileOptions, knownDecimal: DecimalSeparator | undefined) {
+function recordReader(
+  layout: CsvLayout,
+  { itemPaths, paths }: { readonly itemPaths: CsvItemPaths; readonly paths: readonly (readonly string[])[] },
+  options: ImportFileOptions,
+  knownDecimal: DecimalSeparator | undefined,
+) {
   const { columns, decimal, delimiter } = layout;
   let itemColumn = columns.find((_, at) => itemPaths.has(paths[at]!))?.name;
   // An export has the ids, and points in its numbers. Other files must be able to correct the types of an earlier import.

@@ -45,7 +45,7 @@ const dumps: readonly DumpReader[] = [
 /** It looks at several lines, so that JSON below a comment is not taken for a table. A title may begin with a bracket. */
 export function looksLikeJson(head: string): boolean {
   const firstLines = head.trimStart().split('\n', 4).join('\n');
-  return /^(?:\{|\[\s*(?:[{[\]"]|[\d.-]+\s*,|$))/.test(firstLines) || /^[^"]*\n(?:\[?\{"|[[{]\n)/.test(firstLines);
+  return /^(?:\{|\[\s*(?:[{[\]"]|(?:[\d.-]+|null)\s*,|$))/.test(firstLines) || /^[^"]*\n(?:\[?\{"|[[{]\n)/.test(firstLines);
 }
 
 /** @param head the beginning of `text` @throws ImportExportError */

@@ -311,11 +311,14 @@ it('updates the items of arrays from a table of Compass, and finds them unchange
   ]);
 });
 
-it.each([',', '\t'] as const)("reads its own table with %j back, whose cells look like MongoDB's", async (delimiter) => {
-  const post = await database([{ _id: `ObjectId(${'a'.repeat(24)})`, 'tags[0]': 'x,\ty\r\nz' }]);
-  const file = await exported(post, { format: 'csv', delimiter });
-  expect(file).toContain(`_id${delimiter}tags[0]`);
-  const target = await database();
-  expect(await imported(target, file)).toEqual({ ...none, created: 1 });
-  expect(await stored(target)).toBe(await stored(post));
-});
+it.each([',', '\t'] as const)(
+  "reads its own table with %j back, whose cells look like MongoDB's",
+  async (delimiter) => {
+    const post = await database([{ _id: `ObjectId(${'a'.repeat(24)})`, 'tags[0]': 'x,\ty\r\nz' }]);
+    const file = await exported(post, { format: 'csv', delimiter });
+    expect(file).toContain(`_id${delimiter}tags[0]`);
+    const target = await database();
+    expect(await imported(target, file)).toEqual({ ...none, created: 1 });
+    expect(await stored(target)).toBe(await stored(post));
+  },
+);

@@ -7,7 +7,9 @@ import { read } from './file-rows.ts';
 
 const person = fc.record(
   {
-    name: fc.array(fc.constantFrom('Ada', '서울', '"', ',', '\r\n', '\n', '}'), { maxLength: 3 }).map((all) => `A${all.join('')}.`),
+    name: fc
+      .array(fc.constantFrom('Ada', '서울', '"', ',', '\r\n', '\n', '}'), { maxLength: 3 })
+      .map((all) => `A${all.join('')}.`),
     born: fc.integer({ min: -1e12, max: 2e12 }).map((time) => new Date(time).toISOString()),
     tags: fc.array(fc.constantFrom('x', 'y z'), { minLength: 1, maxLength: 3 }),
     lines: fc.array(fc.record({ n: fc.nat(9) }, { noNullPrototype: true }), { minLength: 1, maxLength: 2 }),
@@ -115,7 +117,12 @@ const tools: Readonly<Record<string, Tool>> = {
   "mongoexport's CSV without a header": {
     write: (people, _, lineEnd) =>
       table(
-        people.map((one, at) => [`ObjectId(${hex(at)})`, one.name, one.born, ...[one.tags, one.lines].map((list) => JSON.stringify(list))]),
+        people.map((one, at) => [
+          `ObjectId(${hex(at)})`,
+          one.name,
+          one.born,
+          ...[one.tags, one.lines].map((list) => JSON.stringify(list)),
+        ]),
         lineEnd,
       ),
     idAt: hex,
@@ -148,7 +155,13 @@ it.each(Object.entries(tools))('reads the file of %s, or says what it needs', (_
 );
 
 it('names the types of Dexie that JSON lacks, and makes ids of compound keys', async () => {
-  const row = { a: 1, b: { c: 0 }, n: 'NaN', big: '12345678901234567891', $types: { 'b.c': 'date', n: 'nan', big: 'bigint' } };
+  const row = {
+    a: 1,
+    b: { c: 0 },
+    n: 'NaN',
+    big: '12345678901234567891',
+    $types: { 'b.c': 'date', n: 'nan', big: 'bigint' },
+  };
   const { documents, said } = await read(JSON.stringify(dexie({ t: ['[a+b.c],n', [row, { a: 2 }]] })));
   expect(documents).toEqual([
     '{"_id":"[1,\\"1970-01-01T00:00:00.000Z\\"]","a":1,"b":{"c":"1970-01-01T00:00:00.000Z"},"n":"NaN","big":12345678901234567891}',
