@@ -70,7 +70,7 @@ const formatNames: Readonly<Record<OpenedImportFile['format'], string>> = {
   'json-lines': 'JSON lines',
   'all-docs': 'a list of rows',
   couchbackup: 'a file of couchbackup',
-  'pouchdb-dump': 'a dump of PouchDB',
+  'pouchdb-dump': 'a dump of PouchDB, and counting each revision as a document',
   dexie: 'an export of Dexie',
   csv: 'CSV',
 };

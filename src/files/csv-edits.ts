@@ -145,7 +145,7 @@ function readAs(type: CsvColumnType, text: string, decimal: DecimalSeparator): u
 }
 
 /** Undefined: the value tells no type. */
-function typeOf(value: unknown): CsvColumnType | undefined {
+function typeOf(value: unknown): keyof typeof typeNames | undefined {
   if (value === undefined || value === null) return undefined;
   if (typeof value === 'string') return value.trim() === '' || missingValueWords.test(value) ? undefined : 'text';
   return isNumberOrExactNumber(value) ? 'number' : typeof value === 'boolean' ? 'boolean' : 'json';

@@ -16,7 +16,7 @@ const wrapped =
   /^\s*\{\s*(?:"(?:total_rows|offset|update_seq|new_edits|warning)"\s*:\s*(?:"(?:[^"\\]|\\.)*"|\w+)\s*,\s*)*"(rows|docs)"\s*:\s*\[\s*[{\]]/;
 const wholeLine = /(?:^|\n)\{[^\n]*\}[ \t]*(?:\n|$)/;
 const couchbackupHeader = /^\s*\{"name":"@cloudant\/couchbackup"/;
-const pouchdbHeader = /^\s*\{\s*"version"\s*:[^{]*"db_info"\s*:\s*\{/;
+const pouchdbHeader = /^\s*\{(?!.*"_id")(?=.*"start_time")(?=.*"db_info"\s*:\s*\{)/;
 const dexieHeader = /^\s*\{\s*"formatName"\s*:\s*"dexie"/;
 /** couchbackup writes this behind the line at which it was interrupted, and then writes that line again. */
 const resumeMarker = '{"marker":"@cloudant/couchbackup:resume"}';
@@ -45,7 +45,9 @@ const dumps: readonly DumpReader[] = [
 /** It looks at several lines, so that JSON below a comment is not taken for a table. A title may begin with a bracket. */
 export function looksLikeJson(head: string): boolean {
   const firstLines = head.trimStart().split('\n', 4).join('\n');
-  return /^(?:\{|\[\s*(?:[{[\]"]|(?:[\d.-]+|null)\s*,|$))/.test(firstLines) || /^[^"]*\n(?:\[?\{"|[[{]\n)/.test(firstLines);
+  return (
+    /^(?:\{|\[\s*(?:[{[\]"]|(?:[\d.-]+|null)\s*,|$))/.test(firstLines) || /^[^"]*\n(?:\[?\{"|[[{]\n)/.test(firstLines)
+  );
 }
 
 /** @param head the beginning of `text` @throws ImportExportError */

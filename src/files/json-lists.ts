@@ -24,6 +24,8 @@ type Row = RawImportRowOrDiagnostic & { readonly path?: JsonPath };
 interface FoundList {
   readonly path: JsonPath;
   readonly length: number;
+  /** The row is nothing but similar records under their ids. */
+  readonly isWholeRow?: boolean;
 }
 
 /** A file with more rows is a list of documents itself. */
@@ -48,8 +50,8 @@ export async function* withKeysAsIds(items: AsyncIterable<JsonItem>, { id }: Imp
 }
 
 /**
- * Ends with a note if the file has only a few rows, and these look like containers: a row without `_id` has a list that is
- * longer than the file, and than the row itself. In the only row of a file, every list counts.
+ * Ends with a note if the file has only a few rows, and these look like containers: a row without `_id` is a list, or has one
+ * that is longer than the file and than the row itself. In the only row of a file, every list counts.
  */
 export async function* noteListsInFewRows(rows: AsyncIterable<Row>): AsyncGenerator<RawImportRowOrDiagnostic> {
   const lists: (FoundList & { readonly line: number; readonly fields: number })[] = [];
@@ -59,10 +61,12 @@ export async function* noteListsInFewRows(rows: AsyncIterable<Row>): AsyncGenera
     if (row.kind !== 'value' || ++count > fewRowsMax || !isJsonObject(row.value) || '_id' in row.value) continue;
     const fields = Object.keys(row.value).length;
     const longest = listsIn(row.value, []).sort((one, other) => other.length - one.length);
-    for (const { length, path } of longest.slice(0, namedListsMax))
-      lists.push({ path: [...(row.path ?? []), ...path], length, line: row.line, fields });
+    for (const list of longest.slice(0, namedListsMax))
+      lists.push({ ...list, path: [...(row.path ?? []), ...list.path], line: row.line, fields });
   }
-  const long = lists.filter(({ fields, length }) => count === 1 || length > Math.max(count, fields));
+  const long = lists.filter(
+    ({ fields, isWholeRow, length }) => count === 1 || isWholeRow || length > Math.max(count, fields),
+  );
   if (count > fewRowsMax || long.length === 0) return;
   const names = [...new Set(long.map(({ path }) => quoteForImportMessage(formatJsonListPath(path))))];
   const result = count === 1 ? 'one document' : `only ${count} documents`;
@@ -83,7 +87,7 @@ function listsIn(value: unknown, path: JsonPath): FoundList[] {
   const asList =
     records.length > 1 && 3 * records.length > 2 * members.length ? [{ path, length: records.length }] : [];
   // Records of one kind have fields in common. The collections of a database have none.
-  if (asList.length > 0 && haveCommonFields(records)) return asList;
+  if (asList.length > 0 && haveCommonFields(records)) return [{ ...asList[0]!, isWholeRow: path.length === 0 }];
   const inner = members.flatMap(([name, member]) => listsIn(member, [...path, name]));
   return inner.length > 0 ? inner : asList;
 }

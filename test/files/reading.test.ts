@@ -258,6 +258,13 @@ it.each<[string, string | Uint8Array, ImportFileOptions, readonly object[], ...R
   ['a list in an object', '{"data":[{"a":1}]}', {}, [{ data: [{ a: 1 }] }], /^note 1: .*"data".*\[list/],
   ['a named list', '{"x":{"data":[{}]},"y":"data","data":[{"a":1}]}', { list: 'data' }, [{ a: 1 }]],
   ['a list that is missing', '{"a":[]}', { list: 'b' }, [], /^fault: .*no list named "b"/],
+  [
+    'collections as its rows',
+    '{"a":{"k":{"n":1},"l":{"n":2}},"b":{}}',
+    { list: '.' },
+    [{ k: { n: 1 }, l: { n: 2 } }, {}],
+    /^note 1: .*only 2 documents.*"a"/,
+  ],
   ['a path that is missing', '{"a":{"b":{}}}', { list: 'a/c' }, [], /^fault: .*it has "a.b"/],
   ['a member without a name', '{"a":{"k":{},{}}}', { list: 'a' }, [{}], /^fault: The JSON is broken/],
   ['members that are no objects', '{"a":1.5,".priority":1,"b":[]}', { list: '.' }, [{ value: 1.5 }, { value: [] }]],
