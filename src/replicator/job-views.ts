@@ -100,7 +100,7 @@ function counters(state: ReplicationJobCoreState): object {
     docs_written: statistics.documentsWritten,
     doc_write_failures: statistics.documentWriteFailures,
     changes_pending: run?.pending ?? null,
-    checkpointed_source_seq: run?.saved?.sequence ?? null,
+    checkpointed_source_seq: run?.saved?.sequence ?? run?.startedFrom ?? null,
     source_seq: run?.readThrough ?? null,
     through_seq: run?.finishedThrough ?? null,
   };

@@ -1,5 +1,6 @@
 /** Runs one CouchDB-style replication for the scheduler: performs the core's effects on the source and the target. */
 
+import { looksLikeDerivedTombstone } from '../document/graph/tree-projection.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import { TimerGroup } from '../runtime/timer-group.ts';
 import type { ReplicationCheckpointIds } from './checkpoint-id.ts';
@@ -20,6 +21,7 @@ import type { ReplicationEndpoints } from './create-endpoints.ts';
 import { type ReplicationDocumentRetryContext, writeDocumentsWithRetries } from './document-retries.ts';
 import {
   type ClassifiedReplicationError,
+  checkpointChangedError,
   classifyReplicationError,
   type ReplicationCheckpointStore,
   type ReplicationEndpoint,
@@ -98,6 +100,8 @@ export class ReplicationJob {
   #goal: string | undefined;
   #goalsReached = 0;
   #checkpointsLost = 0;
+  /** The first revision that the target has taken since the last checkpoint began. */
+  #firstWritten: Pick<RevisionInTransit, 'id' | 'revision'> | undefined;
   #cancelTick: (() => void) | undefined;
 
   constructor(options: ReplicationJobOptions) {
@@ -335,7 +339,10 @@ export class ReplicationJob {
 
   /** A context for copying, and the list into which it puts the revisions that are skipped. */
   #collectSkipped(signal: AbortSignal) {
-    const { source, target } = this.#openEndpoints;
+    const { source } = this.#openEndpoints;
+    const target = {
+      writeDocuments: (documents: readonly RevisionInTransit[]) => this.#writeDocuments(documents, signal),
+    };
     const { clock, replicator } = this.#options;
     const skipped: RevisionSkippedByReplication[] = [];
     const onRefused = (refusal: RevisionSkippedByReplication) => {
@@ -353,6 +360,29 @@ export class ReplicationJob {
     return { context, skipped };
   }
 
+  async #writeDocuments(documents: readonly RevisionInTransit[], signal: AbortSignal) {
+    const report = await this.#openEndpoints.target.writeDocuments(documents, signal);
+    if (this.#firstWritten !== undefined || signal.aborted) return report;
+    const skipped = new Set([...report.refused, ...report.failed].map(({ id }) => id));
+    // A target may ask again for the tombstone of a merged branch although it has taken it.
+    const first = documents.find(({ id, revision }) => !skipped.has(id) && !looksLikeDerivedTombstone(revision));
+    this.#firstWritten = first && { id: first.id, revision: first.revision };
+    return report;
+  }
+
+  /**
+   * A target that is restored from a backup with the last checkpoint still has that checkpoint, but lacks the writes after it.
+   * The question comes after the new checkpoint, which a later restore would remove.
+   */
+  async #verifyWritten(
+    { id, revision }: Pick<RevisionInTransit, 'id' | 'revision'>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { target } = this.#openEndpoints;
+    const lacking = await target.missingRevisions(new Map([[id, [revision]]]), signal);
+    if (lacking.get(id)?.includes(revision)) throw checkpointChangedError(target.displayName);
+  }
+
   /** The target comes first. After a crash in between it is ahead, and the next comparison uses the lower entry. */
   async #writeCheckpoint(checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<ReplicationJobEffectResult> {
     const [onTarget, onSource] = this.#checkpointStores;
@@ -360,8 +390,13 @@ export class ReplicationJob {
     await this.#verifyFilter(signal);
     signal.throwIfAborted();
     const isFirst = replicationAttemptStateOf(this.#state)?.saved === undefined;
+    const written = this.#firstWritten;
+    this.#firstWritten = undefined;
     try {
       await onTarget.writeCheckpoint(checkpointId, checkpointForTarget(checkpoint), signal);
+      // A target that drops a revision on purpose must not stop the replication.
+      if (written !== undefined && this.#checkpointsLost < lostCheckpointsMax)
+        await this.#verifyWritten(written, signal);
       await onSource?.writeCheckpoint(checkpointId, checkpoint, signal).catch((error: unknown) => {
         if (!isReadOnlySource(error, isFirst)) throw error;
       });
@@ -396,6 +431,7 @@ export class ReplicationJob {
     this.#abort.abort();
     this.#abort = new AbortController();
     this.#batches.clear();
+    this.#firstWritten = undefined;
   }
 
   #finish(outcome: ReplicationEndReason): void {

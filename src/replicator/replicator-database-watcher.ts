@@ -98,6 +98,7 @@ export class ReplicatorDatabaseWatcher {
   readonly #reconciler: BackgroundTask;
   /** The database whose documents are tracked, and how far. */
   #read: { readonly database: Database; sequence: string; purges: number | undefined } | undefined;
+  #hasLeaderChanged = false;
   readonly #retries = new TimerGroup();
 
   constructor(options: ReplicatorDatabaseWatcherOptions) {
@@ -114,7 +115,10 @@ export class ReplicatorDatabaseWatcher {
     this.#stops = [
       databases.follow(wakeFor),
       databases.onCommit(wakeFor),
-      cluster.onLeaderChange(() => this.#reconciler.wake()),
+      cluster.onLeaderChange(() => {
+        this.#hasLeaderChanged = true;
+        this.#reconciler.wake();
+      }),
     ];
   }
 
@@ -168,7 +172,7 @@ export class ReplicatorDatabaseWatcher {
       await this.#forgetAllBut(new Set());
       this.#read = database && { database, sequence: '0', purges: undefined };
     }
-    await this.#updateRoles();
+    if (this.#hasLeaderChanged) await this.#updateRoles();
     await this.#readDocuments();
   }
 
@@ -248,6 +252,7 @@ export class ReplicatorDatabaseWatcher {
   }
 
   async #updateRoles(): Promise<void> {
+    this.#hasLeaderChanged = false;
     const changed = [...this.#tracked.values()].filter((tracked) => {
       const before = tracked.role;
       tracked.role = replicationRunnerRoleOf(tracked.pinnedNode, this.#options);

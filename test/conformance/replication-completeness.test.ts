@@ -142,6 +142,17 @@ describe('a document that the target refuses', () => {
     expect((await ok(there.url, 'GET', `/${pair.name}`)).doc_count).toBe(count);
   });
 
+  test('leaves the list when the selector of the manual excludes it', async () => {
+    const pair = await openPair();
+    await ok(here.url, 'PUT', `/${pair.name}/_design/photo`, {});
+    pair.proxy.judge = ({ path, body }) =>
+      path.endsWith('/_bulk_docs') && body.includes('_design/') ? tooLarge : undefined;
+    await pair.start();
+    await pair.untilMissing(1);
+    await pair.edit({ selector: { _id: { $not: { $regex: '^_design/' } } } });
+    await pair.untilMissing(undefined);
+  });
+
   test('does not count as a broken target when a retry has only such documents', async () => {
     const pair = await openPair();
     await ok(here.url, 'PUT', `/${pair.name}/video`, {});
@@ -172,6 +183,19 @@ describe('a target', () => {
     await pair.untilCopied(3);
   });
 
+  test('that goes back to its last checkpoint after a write gets the document again', async () => {
+    const pair = await openPair();
+    let isLost = false;
+    // The replication sees the same as after a restore: the write is acknowledged, the checkpoint is there, and the documents are not.
+    pair.proxy.judge = ({ path }) => {
+      if (!path.endsWith('/_bulk_docs') || isLost) return undefined;
+      isLost = true;
+      return { status: 201, body: [] };
+    };
+    await ok(here.url, 'POST', '/_replicate', pair.request);
+    expect((await ok(there.url, 'GET', `/${pair.name}`)).doc_count).toBe(3);
+  });
+
   test('that forgets every checkpoint does not keep a one-shot replication for ever', async () => {
     const pair = await openPair();
     pair.proxy.judge = ({ path, body }) =>
@@ -179,6 +203,27 @@ describe('a target', () => {
     await ok(here.url, 'POST', '/_replicate', pair.request);
     await pair.untilCopied(3);
   });
+});
+
+test('a PouchDB source that is created again before its first documents have a checkpoint is read from its beginning', async () => {
+  const { name } = await openPair();
+  const pouch = await world.startPouchServer();
+  const create = async (id: string) => {
+    await ok(pouch, 'PUT', `/${name}`);
+    await ok(pouch, 'PUT', `/${name}/${id}`, {});
+  };
+  await create('old');
+  let isNew = false;
+  const double = await startJudge(pouch, async ({ path }) => {
+    if (!path.includes('_bulk_get') || isNew) return undefined;
+    isNew = true;
+    await ok(pouch, 'DELETE', `/${name}`);
+    await create('new');
+    return undefined;
+  });
+  doubles.push(double);
+  await ok(here.url, 'POST', '/_replicate', { source: `${double.url}/${name}`, target: name });
+  expect((await call(here.url, 'GET', `/${name}/new`)).status).toBe(200);
 });
 
 test('a source that refuses checkpoints is copied', async () => {

@@ -123,7 +123,7 @@ class World {
     this.backup = { durable: new Set(this.durable), checkpoint: this.checkpoints.target };
   }
 
-  /** No checkpoint shows a restore from a backup that has the latest checkpoint. */
+  /** The core cannot see a restore from a backup that has the latest checkpoint. The driver asks the target for a document. */
   restoreTarget(): void {
     if (this.backup === undefined || this.backup.checkpoint === this.known.target) return;
     Object.assign(this, { durable: new Set(this.backup.durable), volatile: new Set() });
