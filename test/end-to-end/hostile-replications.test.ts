@@ -64,7 +64,9 @@ test('a source that misbehaves ends a one-shot replication, with a reason', asyn
 });
 
 test('of a source’s documents those that can be kept are kept, and the others counted', async () => {
-  const reply = await ask('POST', '/_replicate', { source: evil.url('wrongDocuments'), target: 'target' });
+  // This server forgets checkpoints, so with them the documents would be read and counted three times.
+  const request = { source: evil.url('wrongDocuments'), target: 'target', use_checkpoints: false };
+  const reply = await ask('POST', '/_replicate', request);
   expect(reply).toMatchObject({
     status: 200,
     json: { history: [{ docs_read: 4, docs_written: 1, doc_write_failures: 3 }] },
