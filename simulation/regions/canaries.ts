@@ -32,13 +32,13 @@ export const regionsBugs: Readonly<Record<string, PlantedRegionsBug>> = {
     canary: { resolvesByArrival: true },
     profile: 'regions-settled',
     seedsMax: 3,
+    seedFirst: 7,
   },
   'checkpoint-ahead': {
     explanation: 'a checkpoint names changes that were read and not written yet',
     canary: { promisesAhead: true },
     profile: 'regions',
     seedsMax: 1,
-    seedFirst: 2,
   },
   'deletion-lost': {
     explanation: 'replications between regions leave deletions out',
