@@ -10,9 +10,9 @@ export interface RemoteJsonResponse {
   readonly body: unknown;
 }
 
-/** A database names its error in JSON. Any other error comes from a proxy in between. */
+/** A database refuses in JSON with a `reason`, as errors/proxy-answers.ts says too. Any other error comes from a proxy in between. */
 export function isDatabaseErrorBody(body: unknown): body is JsonObject {
-  return isJsonObject(body) && typeof body.error === 'string';
+  return isJsonObject(body) && body.reason !== undefined;
 }
 
 export function describeErrorResponse({ status, headers, body }: RemoteJsonResponse, action: string): string {

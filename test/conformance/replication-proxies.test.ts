@@ -125,7 +125,9 @@ test.each([
 test('a server that answers 500 to everything for a while makes no document fail', async () => {
   let left = 6;
   const failing = await startJudge(remote, ({ path }) =>
-    (left < 6 || path.includes('_bulk_get')) && left-- > 0 ? { status: 500, body: { error: 'boom' } } : undefined,
+    (left < 6 || path.includes('_bulk_get')) && left-- > 0
+      ? { status: 500, body: { error: 'boom', reason: 'x' } }
+      : undefined,
   );
   onTestFinished(failing.close);
   const { proxy, replicate } = await connect('pull', [{}], {}, failing.url);
@@ -137,7 +139,7 @@ test('the 404 of a proxy is not taken for a document that is gone', async () => 
   let left = 2;
   const starting = await startProxy(remote, ({ url }, response) => {
     if (!/_bulk_get|open_revs/.test(url!) || left-- <= 0) return 'forward';
-    response.writeHead(404).end('404 page not found');
+    response.writeHead(404).end('{"error":"Not Found"}');
     return 'handled';
   });
   onTestFinished(starting.close);
