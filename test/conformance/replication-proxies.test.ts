@@ -90,6 +90,7 @@ test('a download that was cut is whole also when the server knows no ranges', as
   const pull = await connect('pull', [{ _id: 'a', ...file(300_000) }], first(2, /\/a\/file/, 'cut-answer'), server.url);
   expect((await pull.replicate()).body.history[0]).toMatchObject({ docs_read: 1, docs_written: 1 });
   await pull.expectEqualEnds();
+  expect(pull.proxy.requests.filter(({ path }) => path.includes('_bulk_get'))).toHaveLength(1);
 });
 
 test('a checkpoint whose answer was lost does not conflict with its own repeat', async () => {
@@ -101,9 +102,12 @@ test('a checkpoint whose answer was lost does not conflict with its own repeat',
   });
   onTestFinished(strict.close);
   const push = await connect('push', [{}], first(1, /PUT .*_local/, 'lose-answer'), strict.url);
-  expect((await push.replicate()).status).toBe(200);
-  const afterCopy = push.proxy.requests.slice(push.proxy.requests.findIndex(({ path }) => path.endsWith('_bulk_docs')));
-  expect(afterCopy.filter(({ path }) => /\/db-\d+$/.test(path))).toEqual([]);
+  const job = await push.keepReplicating();
+  await waitUntil('the copy has a checkpoint', async () => {
+    const { info } = await job();
+    return info.docs_written === 1 && info.checkpointed_source_seq === info.source_seq;
+  });
+  expect(eventsOf(await job())).toEqual(['started', 'added']);
 });
 
 test.each([
