@@ -16,6 +16,7 @@ export const findings: Readonly<Record<string, string>> = {
   'a backup leaves out a database that is switched meanwhile': '10 backup:3560+183 switch:6486+89',
   'a node that grows to three keeps one copy, and says that all is well': '37 grow:1873+19252 lose-disk:7132+1296',
   'leaderless nodes merge under a validation function': '29 pouchdb:5798+1488 write:8042+3829',
+  'a purged replication keeps running': '1 replicate:2+0 replicate:3+0',
   'a new node keeps a copy of a deleted database that was switched twice':
     '4032 write:1+0 write:2+100 write:3+100 write:4+100 backup:6360+500 switch:1022+100 switch:1565+5000 set-back:864+3000 grow:7044+100 shrink:7409+10 grow:6827+10 shrink:2905+10',
 };
