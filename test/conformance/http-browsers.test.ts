@@ -117,20 +117,16 @@ test('each origin that is refused is logged once, with what lets it in', async (
   await app.close();
 });
 
-test('an allowed page may send the headers of any tracing library, but none that a node trusts', async () => {
+test('an allowed page may send tracing headers, but none that a node or its proxy may trust', async () => {
   const tracing = 'traceparent tracestate baggage sentry-trace b3 x-b3-traceid x-datadog-trace-id'.split(' ');
-  const trusted =
-    'forwarded x-forwarded-host x-forwarded-proto x_forwarded_host x-http-method-override tercet-peer'.split(' ');
-  const allowedTo = async (origin: string) => {
-    const { headers } = await ask(guarded, 'OPTIONS', '/db/a', {
-      origin,
-      'access-control-request-method': 'PUT',
-      'access-control-request-headers': [...tracing, ...trusted, ' X-Forwarded-Prefix'].join(),
-    });
-    return headers['access-control-allow-headers']?.split(', ');
-  };
-  expect(await allowedTo(allowed)).toEqual([...cors!.headers, ...tracing]);
-  expect(await allowedTo(foreign)).toBeUndefined();
+  const trusted = 'forwarded x-forwarded-host tercet-peer x-real-ip x-remote-user x-auth-couchdb-roles'.split(' ');
+  const asked = [...tracing, ...trusted];
+  const { headers } = await ask(guarded, 'OPTIONS', '/db/a', {
+    origin: allowed,
+    'access-control-request-method': 'PUT',
+    'access-control-request-headers': asked.join(),
+  });
+  expect(asked.filter((name) => headers['access-control-allow-headers']?.split(', ').includes(name))).toEqual(tracing);
 });
 
 test('a WebSocket that has lost its Upgrade gets 426, also with a token, and the log says so once', async () => {

@@ -10,8 +10,15 @@ const exposedHeaders =
 const exposedByCluster =
   'Tercet-Consistency, Tercet-Leader, Tercet-Position, Tercet-Quorum, Tercet-Receipt, Tercet-Trace, Tercet-Write';
 
-/** A node believes these headers of proxies and peers (browser-guard.ts), so a page may send only those that the settings list. */
-const trustedHeader = /^(forwarded$|x-forwarded-|x-http-method-override$|tercet-)/;
+/**
+ * Tracing libraries add these to every request of a page: those of the W3C, Sentry, Zipkin and Datadog. A page may send only
+ * listed headers, because a node or its proxy may trust others, such as `X-Forwarded-Host` and `X-Remote-User`.
+ */
+const tracingHeaders = [
+  ...['traceparent', 'tracestate', 'baggage', 'sentry-trace'],
+  ...['b3', 'x-b3-traceid', 'x-b3-spanid', 'x-b3-parentspanid', 'x-b3-sampled'],
+  ...['x-datadog-origin', 'x-datadog-trace-id', 'x-datadog-parent-id', 'x-datadog-sampling-priority'],
+];
 
 /** Headers for an answer to another origin. Undefined: the request needs none. */
 export function corsResponseHeaders(exchange: HttpExchange): readonly string[] | undefined {
@@ -39,18 +46,10 @@ export function corsPreflightHeaders(exchange: HttpExchange): readonly string[] 
     'Access-Control-Allow-Methods',
     cors.methods.join(', '),
     'Access-Control-Allow-Headers',
-    [...new Set([...cors.headers, ...harmlessHeadersAskedFor(exchange)])].join(', '),
-    'Vary',
-    'Access-Control-Request-Headers',
+    cors.headers.join(', '),
     'Access-Control-Max-Age',
     String(cors.maxAgeSeconds),
   ];
-}
-
-/** Tracing libraries add headers to every request of a page, each under its own names, and the node ignores them. */
-function harmlessHeadersAskedFor(exchange: HttpExchange): readonly string[] {
-  const names = (exchange.header('access-control-request-headers') ?? '').toLowerCase().split(',');
-  return names.map((name) => name.trim()).filter((name) => /^[a-z\d-]+$/.test(name) && !trustedHeader.test(name));
 }
 
 /** Whether pages of this origin may use the node, and whether the settings name the origin or allow every page. */
@@ -85,6 +84,7 @@ export const defaultCorsSettings: CorsSettings = {
     'tercet-after',
     'tercet-trace',
     'x-requested-with',
+    ...tracingHeaders,
   ],
   methods: ['GET', 'PUT', 'POST', 'HEAD', 'DELETE', 'COPY'],
   maxAgeSeconds: 600,

@@ -12,7 +12,7 @@
  * - A page may point its own host name to 127.0.0.1 and then share the node's origin (DNS rebinding). On a node where everybody
  *   is admin, requests therefore have to use a host name that only its own machine uses.
  *
- * Proxies report the original host in other headers. A page can send those only to its own origin, because cors.ts does not allow them, so
+ * Proxies report the original host in other headers. A page can send those only after a CORS request, or to its own origin, so
  * they are trusted. Clients that are no browsers send no `Origin`, and these rules do not affect them.
  */
 
