@@ -138,11 +138,10 @@ export class ClientCallExecutor {
     const uploadMs = (upload?.bytes ?? content?.length ?? 0) / bytesPerMs;
     let left = this.startDeadline(request, uploadMs);
     const headers = { ...(content && { 'content-type': 'application/json' }), ...request.headers };
-    // These runtimes cannot tell that a write has not arrived (see `isDefinitelyNotWritten`), so a read finds a node first.
+    // These runtimes cannot tell that a write has not arrived (see `isDefinitelyNotWritten`), so a read finds an open port first.
+    // Any status will do, because a proxy may offer only some databases.
     if (isInBunOrDeno && write && (write === 'once' || !this.#hadResponse))
-      await this.readFull({ ...left(), path: '/' }, readResponseText).catch((error) => {
-        if (!isPermanentRequestError(error)) throw error;
-      });
+      await this.readFull({ ...left(), path: '/', login, readsRefusals: true }, readResponseText);
     if (write === 'keyed') Object.assign(headers, await this.#keyHeader(request, left()));
     // A silent address gets a part of the time, so that the next one can be asked too.
     let attemptTimeoutMs = write === 'once' ? Infinity : this.deadlineMs(request) / 4 + uploadMs;

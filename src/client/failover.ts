@@ -25,6 +25,8 @@ export interface FailoverRequest extends Pick<Call, 'signal'> {
   readonly write?: 'keyed' | 'idempotent' | 'once' | undefined;
   /** Whether an attempt that failed may have been written. The call sets it, and another call may go on from it. */
   mayHaveArrived?: boolean | undefined;
+  /** Whether an answer of any status is read. */
+  readonly readsRefusals?: boolean;
 }
 
 interface RetryBudget {
@@ -60,8 +62,6 @@ export function decideRetry(failure: unknown, retryState: RetryState): 'next_nod
 export interface FailoverNodesAndSender<Node> {
   /** The first one is asked. A node that fails moves to the end. */
   readonly nodes: Node[];
-  /** Whether an answer of any status is read. */
-  readonly readsRefusals?: boolean;
   send(node: Node, signal: AbortSignal): Promise<Response>;
   /** The longest wait for the next sign of life. At 0 no request is sent. */
   timeoutMs(isAnswering: boolean): number;
@@ -96,7 +96,7 @@ export async function* requestWithFailover<Node, Item>(
       });
     try {
       response = await withTimeout(route.send(node, attempt.signal));
-      if (!response.ok && !route.readsRefusals) throw await withTimeout(errorFromResponse(response));
+      if (!response.ok && !request.readsRefusals) throw await withTimeout(errorFromResponse(response));
       for await (const item of read(chunksOf(response, withTimeout), response)) {
         yield item;
         route.onProgress?.();

@@ -21,12 +21,17 @@ const dying = createServer((socket) =>
 );
 await once(dying.listen(0, '127.0.0.1'), 'listening');
 
+/** A proxy that has a route only for the database. */
+const withoutRoot: typeof fetch = async (url) =>
+  String(url).endsWith('/') ? new Response('No route', { status: 503 }) : Response.json({ ok: true });
+
 const outcomes = {
   closed: await Promise.all([
     outcomeOf(connect(closedUrl).deleteDatabase('doomed')),
     outcomeOf(connect(closedUrl).database('doomed').put({ _id: 'a' })),
   ]),
   nextAddress: await outcomeOf(connect([closedUrl, nodeUrl]).deleteDatabase('doomed')),
+  withoutRoot: await outcomeOf(connect(nodeUrl, { fetch: withoutRoot, deadlineMs: 5_000 }).deleteDatabase('doomed')),
   broken: await outcomeOf(
     connect(`http://127.0.0.1:${(dying.address() as AddressInfo).port}`).deleteDatabase('doomed'),
   ),

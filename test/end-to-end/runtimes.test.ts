@@ -146,6 +146,7 @@ for (const [name, runtime] of Object.entries(runtimes)) {
         expect(JSON.parse(stdout)).toEqual({
           closed: ['did_not_happen', 'did_not_happen'],
           nextAddress: 'done',
+          withoutRoot: 'done',
           broken: 'unknown',
         });
       });

@@ -214,7 +214,6 @@ export class DeviceHttpClient {
       Object.assign(own, { headers: { ...own.headers, authorization }, credentials: 'omit' });
     const route: FailoverNodesAndSender<string> = {
       nodes,
-      readsRefusals: init !== undefined,
       send: async (url, signal) => {
         // The provider would keep the device waiting once for each node.
         if (noToken) throw noToken;
@@ -232,7 +231,7 @@ export class DeviceHttpClient {
       },
     };
     const write = init && isWrite(init) ? 'once' : 'idempotent';
-    yield* requestWithFailover({ signal: options.signal, write }, route, (chunks, response) => {
+    yield* requestWithFailover({ signal: options.signal, write, readsRefusals: !!init }, route, (chunks, response) => {
       if (response.ok && !options.url) this.url = nodes[0];
       return read(chunks, response);
     });
