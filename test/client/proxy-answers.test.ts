@@ -59,17 +59,24 @@ it("a node's refusal and an attachment that is a page are not a proxy's", async 
   expect(await (await serving.database('notes').attachment('a', 'page'))?.text()).toBe('<p>');
 });
 
-it('the pause before a device sends a refused file again grows with the size of the file', () => {
-  const longestPauseMs = (length: number) => {
-    const offers = [{ id: 'a', revisions: [{ attachments: [{ length, revpos: 0 }] }] } as unknown as DocumentPushOffer];
-    const outbox = new PushOutbox();
-    let ms = 0;
-    for (let tries = 0; tries < 30; tries++) {
-      ms = outbox.restEndMs;
-      outbox.failed(offers, { error: 'proxy', reason: '' }, false);
-      outbox.ended(offers, ms);
-    }
+describe('the pause before a device sends a file again', () => {
+  function fail(outbox: PushOutbox, ms: number, error: string, length: number): number {
+    const offer = { id: error, revisions: [{ attachments: [{ length, revpos: 0 }] }] } as unknown as DocumentPushOffer;
+    outbox.failed([offer], { error, reason: '' }, false);
+    outbox.ended([offer], ms);
     return outbox.restEndMs - ms;
-  };
-  expect([0, 1_600_000].map(longestPauseMs)).toEqual([5_000, 105_000]);
+  }
+  const longestPauseMs = (error: string, length: number, outbox = new PushOutbox()) =>
+    Math.max(...Array.from({ length: 30 }, () => fail(outbox, outbox.restEndMs, error, length)));
+
+  it('grows with its size only if a proxy has refused it', () => {
+    const pauses = [longestPauseMs('proxy', 0), longestPauseMs('proxy', 1.6e6), longestPauseMs('NoAnswerError', 1.6e6)];
+    expect(pauses).toEqual([5_000, 105_000, 5_000]);
+  });
+
+  it('does not hold up an edit that fails for another cause', () => {
+    const outbox = new PushOutbox();
+    const pauseMs = longestPauseMs('proxy', 100e6, outbox);
+    expect(fail(outbox, outbox.restEndMs - pauseMs, 'NoAnswerError', 0)).toBe(5_000);
+  });
 });

@@ -28,6 +28,22 @@ async function scene(settings = {}, options = {}) {
 }
 
 describe('other edits go on', () => {
+  it("beside a file above a proxy's limit, and its document goes once the file is taken out", async () => {
+    const { line, notes, remote } = await scene();
+    line.fetch = async (url, init) =>
+      (await textOf(init)).length > 10_000 ? new Response('<h1>No</h1>', { status: 413 }) : world.fetch(url, init);
+    await notes.attach(await notes.put({ _id: 'photo' }), 'file', new Blob([new Uint8Array(20_000)]));
+    await expect.poll(() => notes.sync.delayed).toMatchObject([{ id: 'photo', error: 'proxy' }]);
+    await notes.update('photo', patch({ title: 'tea' }));
+    await notes.put({ _id: 'later' });
+    await expect.poll(() => idsIn(remote)).toContain('later');
+    await expect.poll(() => notes.sync.delayed).toHaveLength(1);
+    await expect(notes.sent(soon)).rejects.toMatchObject({ error: 'proxy', reason: expect.stringContaining('413') });
+    await notes.update('photo', (photo) => ({ ...photo, _attachments: {} }));
+    await notes.synced();
+    expect([await remote.get('photo'), notes.sync]).toMatchObject([{ title: 'tea' }, { delayed: [], refused: [] }]);
+  });
+
   it('beside one on which the validation crashes, which goes once the function is mended', async () => {
     const { name, notes, remote, states } = await scene();
     await world.post(`/${name}`, {

@@ -27,7 +27,7 @@ const lengthMax = 500_000;
 const foregroundLengthMax = 2_000_000;
 /** A browser has six connections to a host. */
 const backgroundRequestsMax = 2;
-/** A file may be refused for days. Its pause grows until the retries take only this much of the person's line. */
+/** A proxy may refuse a file for days. Its pause grows until the retries take only this much of the person's line. */
 const retryBytesPerMs = 16;
 
 export function unsentEditsFingerprint({ id, unsent }: DeviceDocumentEntry | DocumentPushOffer): string {
@@ -101,6 +101,9 @@ export class PushOutbox {
     const hasFailed = offers.some(({ id }) => this.delays.get(id)?.isSuspect === false);
     if (hasFailed && ms >= this.restEndMs)
       this.restEndMs = ms + syncBackOffMs(this.#failures++, unsentContentBytesOf(offers) / retryBytesPerMs);
+    // All delayed edits share the pause, so it is long only while all of them wait for a proxy.
+    if ([...this.delays.values()].some(({ error }) => error !== 'proxy'))
+      this.restEndMs = Math.min(this.restEndMs, ms + syncBackOffMs(this.#failures));
     const hasDeleted = !hasFailed && offers.some(({ revisions }) => revisions.some(({ deleted }) => deleted));
     if (hasDeleted || this.delays.size === 0) this.restEndMs = this.#failures = 0;
   }
