@@ -39,15 +39,23 @@ export function parseJwks(value: unknown): ParsedJwks {
   const keys = listed.flatMap((key) => publicSigningKey(key) ?? []);
   if (keys.length === 0)
     throw new Error(`the set has no public key for signatures: RSA from ${rsaBitsMin} bits, EC or Ed25519`);
-  const texts = [...new Set(keys.map((key) => JSON.stringify(key)))].sort();
   const finders = new Map<string | undefined, KeyFinder>();
   const finderFor = (issuer: string | undefined) => {
-    const own = () => texts.map((text) => JSON.parse(text)).filter((key) => isKeyOfIssuer(key, issuer));
-    const finder = finders.get(issuer) ?? createLocalJWKSet({ keys: own() });
+    const finder = finders.get(issuer) ?? createKeyFinder(keys.filter((key) => isKeyOfIssuer(key, issuer)));
     finders.set(issuer, finder);
     return finder;
   };
-  return { text: texts.join(), finderFor };
+  return { text: distinctTextsOf(keys).join(), finderFor };
+}
+
+/** A finder refuses a token that fits two keys, so a key that is listed for several issuers must count once. */
+function createKeyFinder(keys: readonly object[]): KeyFinder {
+  const texts = distinctTextsOf(keys.map((key) => ({ ...key, issuer: undefined })));
+  return createLocalJWKSet({ keys: texts.map((text) => JSON.parse(text)) });
+}
+
+function distinctTextsOf(keys: readonly object[]): readonly string[] {
+  return [...new Set(keys.map((key) => JSON.stringify(key)))].sort();
 }
 
 /** Entra's set for all tenants says whose tokens each key signs: those of one tenant, or with `{tenantid}` those of any. */

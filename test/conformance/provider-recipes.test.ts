@@ -77,6 +77,11 @@ describe('a cluster with required claims, two issuers and raised limits', () => 
     return device;
   }
 
+  test('a device does not sign in while the session still owes a step', async () => {
+    const signingIn = openSignedInDevice(() => tokenFor('anna', [], { step: 'done', sts: 'pending' }));
+    await expect(signingIn).rejects.toMatchObject({ status: 401, reason: expect.stringContaining('pending') });
+  });
+
   /** Collects the ids of a live feed. */
   function follow(name: string, token: () => string): readonly string[] {
     const [ids, stop] = [[] as string[], new AbortController()];

@@ -195,6 +195,14 @@ describe('a token', () => {
     expect(await judge(signed(one, claims))).toMatchObject({ status: 401 });
   });
 
+  test('is accepted where the set lists its key once for each of several issuers', async () => {
+    const key = signingKey('ES256', 'k');
+    const keys = { keys: ['one', 'other'].map((issuer) => ({ ...key.jwk, issuer })) };
+    const { judge } = openTokens({ one: { issuer: 'one', audience: 'a', keys } });
+    const token = signed(key, { iss: 'one', aud: 'a', sub: 'anna', exp: start });
+    expect(await judge(token)).toMatchObject({ name: 'one:anna' });
+  });
+
   test('costs one signature, then no promise, and still ends in time', async () => {
     const { pass, provider, statusOf, tokens } = await scene();
     const token = await provider.token();
