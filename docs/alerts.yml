@@ -91,7 +91,7 @@ groups:
         expr: sum without (instance) (tercet_replication_missing_documents) > 0
         for: 15m
         annotations:
-          summary: "Replications could not copy {{ $value }} documents: see /_scheduler/docs"
+          summary: "Replications could not copy {{ $value }} documents: see tercet status"
       - alert: TercetDiskNearlyFull
         expr: tercet_disk_free_bytes / tercet_disk_size_bytes < 0.1
         for: 5m

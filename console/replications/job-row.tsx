@@ -38,8 +38,6 @@ export interface Job {
     readonly error?: string;
     readonly changes_pending?: number | null;
     readonly docs_written?: number;
-    readonly doc_write_failures?: number;
-    readonly refused_docs?: SkippedDocuments;
     readonly missing?: { readonly count: number; readonly documents: SkippedDocuments };
   } | null;
 }
@@ -87,22 +85,19 @@ export function JobRow({
   );
 }
 
-/** A replication knows which documents are missing now. A link between nodes only counts those that it has skipped. */
-function Skipped({ job: { info, peer } }: Pick<JobProps, 'job'>) {
-  const isLink = peer !== undefined;
-  const count = isLink ? info?.doc_write_failures : info?.missing?.count;
-  if (!count) return null;
+function Skipped({ job: { info } }: Pick<JobProps, 'job'>) {
+  if (!info?.missing) return null;
   return (
     <details>
       <summary class="error">
-        {isLink ? words().refused : words().missing}: {shownCount(count)}
+        {words().missing}: {shownCount(info.missing.count)}
       </summary>
-      {(isLink ? info?.refused_docs : info?.missing?.documents)?.map(({ id, reason }, at) => (
-        <p key={at}>
+      {info.missing.documents.map(({ id, reason }) => (
+        <p key={id}>
           <code>{id}</code> {reason}
         </p>
       ))}
-      {!isLink && <p class="quiet">{words().aboutMissing}</p>}
+      <p class="quiet">{words().aboutMissing}</p>
     </details>
   );
 }

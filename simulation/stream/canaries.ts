@@ -20,7 +20,7 @@ export const streamBugs = {
   'replica-unannounced': {
     explanation: 'the reader is not told that a replica was created or replaced',
     checker: 'equality',
-    seedFirst: 2,
+    seedFirst: 4,
   },
   'checkpoint-outlives-replica': {
     explanation: 'an emptied replica keeps its checkpoints',
@@ -34,6 +34,16 @@ export const streamBugs = {
     explanation: 'the source goes on from a place that its disk has forgotten and given again',
     checker: 'claims',
     seedFirst: 5,
+  },
+  'missing-uncounted': {
+    explanation: 'a new leader does not read how many documents the checkpoint has passed',
+    checker: 'claims',
+    seedFirst: 12,
+  },
+  'recheck-trusted': {
+    explanation: 'a recheck that could not copy a document reports it as present',
+    checker: 'claims',
+    seedFirst: 2,
   },
   'one-write-at-a-time': {
     explanation: 'a batch waits for the batches of other databases',

@@ -13,7 +13,7 @@ interface Holder {
 export class StreamChecker {
   readonly violations: Violation[] = [];
   /** The work of all readers. */
-  readonly effects = { ask: 0, wake: 0, read: 0, write: 0, save: 0, reached: 0 };
+  readonly effects = { ask: 0, wake: 0, read: 0, write: 0, save: 0, recheck: 0, reached: 0 };
   compared = 0;
   readonly #world: SimulatedWorld;
   /** The revisions that a source had within each reach that it gave. */
@@ -43,9 +43,9 @@ export class StreamChecker {
     this.report('identity', `${replica.identity} in ${region} got ${foreign.id} of ${foreign.identity}`);
   }
 
-  /** A checkpoint is true of its replica. */
-  saved(region: string, replica: StreamReplica, { reach }: MultiLeaderStreamCheckpoint): void {
-    if (reach !== undefined) this.#mustHave('claims', region, replica, this.#within.get(reach)!);
+  /** A checkpoint is true of its replica, or says that documents are missing. */
+  saved(region: string, replica: StreamReplica, { passedOver, reach }: MultiLeaderStreamCheckpoint): void {
+    if (reach !== undefined && passedOver === 0) this.#mustHave('claims', region, replica, this.#within.get(reach)!);
   }
 
   /** Roaming clients and the removal of a node rely on this sequence. */

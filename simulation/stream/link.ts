@@ -1,7 +1,9 @@
 /** Drives the production reader of a stream over the simulated network and disk. */
 
+import { noMissingStreamDocuments } from '../../src/multi-leader/core/database-copy-state.ts';
 import type { MultiLeaderStreamEffect, MultiLeaderStreamEvent } from '../../src/multi-leader/core/stream-model.ts';
 import { MultiLeaderStreamReader } from '../../src/multi-leader/core/stream-reader.ts';
+import { updateMissingDocuments } from '../../src/replicator/core/missing-documents.ts';
 import { microsecondsOf } from '../world.ts';
 import { newsWaitMs, type StreamRegion, type StreamRunContext } from './region.ts';
 import type { StreamReplica, StreamRevisions } from './replica.ts';
@@ -26,6 +28,7 @@ export class SimulatedStreamLink {
     const checkpointOf = (database: string) => {
       const replica = target.replicas.get(database);
       const saved = around.bug === 'checkpoint-unread' ? undefined : replica?.checkpoints.get(source.name);
+      if (saved !== undefined && around.bug === 'missing-uncounted') return { ...saved, passedOver: 0 };
       return replica && (saved ?? { reach: undefined, passedOver: 0 });
     };
     this.reader = new MultiLeaderStreamReader({ pace: around.pace, checkpointOf }, this.#now);
@@ -73,6 +76,9 @@ export class SimulatedStreamLink {
       case 'save':
         this.#save(effect);
         return;
+      case 'recheck':
+        this.#recheck(effect);
+        return;
       case 'reached':
         this.#around.watch.reached(this.target.name, this.#replica(effect.database), effect.sequence);
     }
@@ -102,11 +108,43 @@ export class SimulatedStreamLink {
     this.#after(this.#writesEndAt - this.#now, () => {
       const { isDiskFull } = this.target;
       const taken = isDiskFull ? random.sample(rows, rows.length >> 1) : rows;
-      const written = this.target.commit(replica, taken);
-      const counts = { checked: rows.length, missing: written, written, passedOver: 0 };
+      const { skipped, written } = this.#commit(replica, taken);
+      const counts = { checked: rows.length, missing: written, written, passedOver: skipped.length };
       const hasFailed = isDiskFull && bug !== 'failed-write-counted';
-      this.#tell(hasFailed ? { kind: 'failed', task, reason: 'full disk' } : { kind: 'written', task, counts });
+      this.#tell(
+        hasFailed ? { kind: 'failed', task, reason: 'full disk' } : { kind: 'written', task, counts, skipped },
+      );
     });
+  }
+
+  #recheck({ database, ids, task }: Effect<'recheck'>): void {
+    const replica = this.#replica(database);
+    const failed = { kind: 'failed', task, reason: 'no answer' } as const;
+    this.#request(failed, (answer) => {
+      const offered = this.source.replicas.get(database);
+      if (offered === undefined || this.target.isDiskFull) return answer(failed);
+      const rows = offered.revisions().filter(({ id }) => ids?.includes(id) ?? true);
+      const { end } = offered;
+      this.#after(this.#around.random.between(1, 5 * diskMsMax), () => {
+        const { skipped } = this.#commit(replica, rows);
+        const reported = this.#around.bug === 'recheck-trusted' ? [] : skipped;
+        answer({
+          kind: 'rechecked',
+          task,
+          end,
+          missing: updateMissingDocuments(noMissingStreamDocuments, { skipped: reported }),
+        });
+      });
+    });
+  }
+
+  #commit(replica: StreamReplica, rows: StreamRevisions) {
+    const refused = rows.filter((row) => this.target.refusedIds.includes(row.id) && !replica.has(row));
+    const written = this.target.commit(
+      replica,
+      rows.filter((row) => !refused.includes(row)),
+    );
+    return { written, skipped: refused.map(({ id }) => ({ id, reason: 'refused' })) };
   }
 
   #save({ checkpoint, database, task }: Effect<'save'>): void {

@@ -49,6 +49,8 @@ export class StreamRegion {
   /** The links of the present leader, by the names of their sources. */
   readonly links = new Map<string, { replaced(database: string): void }>();
   isDiskFull = false;
+  /** The ids of the documents that the region cannot take from others for now. */
+  refusedIds: readonly string[] = [];
   readonly #around: StreamRunContext;
   /** By the names under which the stream knows them. */
   #replicas = new Map<string, StreamReplica>();

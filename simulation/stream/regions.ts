@@ -26,6 +26,8 @@ const pace: MultiLeaderStreamPacing = {
   savesMax: 2,
   saveMs: 200,
   retryMs: 100,
+  rechecksMax: 2,
+  recheckBackOff: { firstMs: 50, maxMs: 400 },
 };
 const databasesCount = 24;
 const tendMs = 50;
@@ -90,6 +92,9 @@ export class StreamRegions {
       'full disk': () => {
         region.isDiskFull = true;
       },
+      'refused documents': () => {
+        region.refusedIds = Array.from({ length: 4 }, () => `doc${random.between(0, 15)}`);
+      },
       'emptied replicas': () => {
         for (const replica of replicas) region.emptyReplica(replica);
       },
@@ -106,7 +111,10 @@ export class StreamRegions {
   heal(): void {
     this.#around.network.partition([]);
     this.#around.network.setEveryCondition(calmLink);
-    for (const region of this.all) region.isDiskFull = false;
+    for (const region of this.all) {
+      region.isDiskFull = false;
+      region.refusedIds = [];
+    }
   }
 
   #forget(region: StreamRegion): void {

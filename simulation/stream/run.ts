@@ -54,6 +54,7 @@ function checkEquality(world: SimulatedWorld, regions: StreamRegions): void {
   runUntilIdle(world, regions);
   watch.mustBeEqual('equality', all, all[0]!.replicas.keys());
   for (const { reader, source, target } of regions.links) {
+    if (reader.countMissing() > 0) watch.report('progress', `${target.name} shows missing documents of ${source.name}`);
     for (const [database, { end }] of source.replicas) {
       const progress = reader.progress(database, world.now() / 1_000);
       const { error, lagMs, pending, through = '0' } = progress;
@@ -103,7 +104,7 @@ function checkFairness(world: SimulatedWorld, regions: StreamRegions): void {
 
 /** Waits until no reader has work. */
 function runUntilIdle(world: SimulatedWorld, { watch }: StreamRegions): void {
-  const work = () => watch.effects.read + watch.effects.write + watch.effects.save;
+  const work = () => watch.effects.read + watch.effects.write + watch.effects.save + watch.effects.recheck;
   for (let waitedMs = 0; waitedMs < drainMsMax; waitedMs += calmMs) {
     const before = work();
     wait(world, calmMs);

@@ -3,7 +3,7 @@
  *
  * One document must never stop the replication of a whole database, because everybody who may write a document could
  * then stop it. A document that is refused for good is logged, counted and skipped. When reading or writing it merely
- * fails, that is tried a few times again before the document is skipped. A `ReplicationJob` then records it as
+ * fails, that is tried a few times again before the document is skipped. The caller then records it as
  * missing (core/missing-documents.ts).
  */
 

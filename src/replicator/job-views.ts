@@ -17,6 +17,7 @@ type ListedJobFields = Pick<
 export interface MultiLeaderStreamJobStatus extends ListedJobFields {
   readonly origin: { readonly kind: 'peer'; readonly name: string };
   readonly progress: MultiLeaderCopyProgress;
+  readonly missing: MissingDocuments | undefined;
 }
 
 type ListedReplication = ScheduledReplicationJob | MultiLeaderStreamJobStatus;
@@ -108,7 +109,8 @@ function counters(state: ReplicationJobCoreState): object {
 
 function streamedInfo(streamed: MultiLeaderStreamJobStatus): object {
   const { error } = streamed.progress;
-  return error === undefined ? { ...streamedCounters(streamed), ...refusalsView(streamed) } : { error };
+  const info = error === undefined ? { ...streamedCounters(streamed), ...refusalsView(streamed) } : { error };
+  return { ...info, ...missingDocumentsView(streamed.missing) };
 }
 
 function streamedCounters({ progress: { pending, read, saved, counts, through } }: MultiLeaderStreamJobStatus): object {

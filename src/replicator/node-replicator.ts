@@ -71,10 +71,16 @@ const replicationsPeerRequest = declarePeerRequest('replications', {
   timeoutMs: 2_000,
 });
 
+interface ShownStreams {
+  readonly streamedDatabases: ListStreamedDatabases;
+  metrics(): readonly ReplicationLinkMetrics[];
+  countMissing(): number;
+}
+
 export interface NodeReplicator extends ReplicatorService {
   readonly scheduler: ReplicationScheduler;
   /** Shows the databases of the streams between leaders beside the jobs of the scheduler. */
-  showStreams(streamed: ListStreamedDatabases, metrics: () => readonly ReplicationLinkMetrics[]): void;
+  showStreams(streams: ShownStreams): void;
   /** Stops all replications. They resume from their checkpoints at the next start. */
   close(): Promise<void>;
 }
@@ -96,8 +102,8 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
       }),
   });
   const documents = new ReplicatorDatabaseWatcher({ ...options, scheduler });
-  let streamed: ListStreamedDatabases = () => [];
-  let linkMetrics = (): readonly ReplicationLinkMetrics[] => [];
+  let streams: ShownStreams | undefined;
+  const streamed = () => streams?.streamedDatabases() ?? [];
   const allJobs = () => [...scheduler.jobs(), ...streamed()];
   const jobsOf = (jobs: readonly (ScheduledReplicationJob | MultiLeaderStreamJobStatus)[]) =>
     jobs.map((job) => toSchedulerJobRow(job, self));
@@ -128,9 +134,8 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
 
   return {
     scheduler,
-    showStreams: (list, metrics) => {
-      streamed = list;
-      linkMetrics = metrics;
+    showStreams: (shown) => {
+      streams = shown;
     },
     replicate: (request, principal) => replicate(scheduler, streamed, request, principal),
     async probeEndpoints(body) {
@@ -156,8 +161,8 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
     },
     activeTasks: async () => [...(await rowsFromPeers('tasks')), ...tasksOf(allJobs())],
     states: () => countReplicationStates(scheduler.jobs(), documents.countStranded()),
-    countMissing: () => countMissingDocumentsOfJobs(scheduler.jobs()),
-    links: () => sortLinksByBacklog(linkMetrics()),
+    countMissing: () => countMissingDocumentsOfJobs(scheduler.jobs()) + (streams?.countMissing() ?? 0),
+    links: () => sortLinksByBacklog(streams?.metrics() ?? []),
     close: async () => {
       await documents.close();
       await scheduler.close();

@@ -42,10 +42,7 @@ export function createMultiLeaderLinks(context: LinksContext) {
       'this node may have missed purges that its peer has forgotten: purge those documents again at this node, or start it with an empty directory',
     );
   const links = new PeerPullLinks({ ...context, copied, scheduler, onPurgesMissed, others: () => region.others() });
-  replications.showStreams(
-    () => links.streamedDatabases(),
-    () => links.metrics(),
-  );
+  replications.showStreams(links);
   const follow = () => links.follow(region.sources());
   return {
     copied,

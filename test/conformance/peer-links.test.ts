@@ -26,7 +26,12 @@ beforeEach(async () => {
     url: peers[name]!,
     open: () => {
       const listen = `127.0.0.1:${ports[index]}`;
-      return world.openNode(name, { dataDirectory: directories[index]!, listen, peers });
+      return world.openNode(name, {
+        dataDirectory: directories[index]!,
+        listen,
+        peers,
+        limits: { jsonDepthMax: 1_000 },
+      });
     },
   }));
   nodes = await Promise.all(members.map((member) => member.open()));
@@ -89,6 +94,29 @@ test('a node that was away catches up from its checkpoint', async () => {
     'it caught up',
   );
   for (const task of await link()) expect(task.revisions_checked).toBeLessThan(200);
+});
+
+test('a node reports a document that it cannot take from a peer, until it has a later revision', async () => {
+  const [source, target] = [members[0]!.url, members[1]!.url];
+  await createEverywhere('shared');
+  // Nodes take no more than the default depth from each other.
+  const { rev } = await ok(source, 'PUT', '/shared/deep', { deep: JSON.parse(`${'['.repeat(300)}${']'.repeat(300)}`) });
+  await ok(source, 'PUT', '/shared/flat', {});
+  const link = async () =>
+    (await ok(target, 'GET', '/_scheduler/jobs')).jobs.find(
+      (job: Record<string, unknown>) => job.peer === 'n1' && job.target === 'shared',
+    ).info;
+  await eventually(async () => (await link()).doc_write_failures === 1, 'it is skipped');
+  const overview = await ok(target, 'GET', '/_cluster/overview');
+  expect(overview.nodes.find(({ name }: Member) => name === 'n2').health.missing_documents).toBe(1);
+  expect(await (await nodes[1]!.fetch('/metrics')).text()).toContain('tercet_replication_missing_documents 1');
+  expect((await link()).missing).toEqual({
+    count: 1,
+    documents: [{ id: 'deep', reason: 'The JSON is nested too deeply.' }],
+  });
+  await ok(source, 'PUT', `/shared/deep?rev=${rev}`, {});
+  await eventually(async () => (await link()).missing === undefined, 'nothing is missing');
+  await ok(target, 'GET', '/shared/deep');
 });
 
 test('a database that a peer lacks is linked when it is made there, and unlinked when it is deleted here', async () => {

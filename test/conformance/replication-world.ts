@@ -70,6 +70,7 @@ export interface World {
       readonly listen?: string;
       readonly peers?: Readonly<Record<string, string>>;
       readonly region?: string;
+      readonly limits?: { readonly jsonDepthMax: number };
       readonly join?: string;
       readonly copy?: 'moved';
       readonly secret?: string;

@@ -196,8 +196,8 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   indexes: ['document', 'runtime', 'database', 'services', 'functions'],
   'indexes/thread': ['document', 'runtime', 'store', 'database', 'services', 'query', 'functions', 'indexes'],
   leaderless: ['document', 'leaderless/core', 'runtime', 'store', 'database', 'services', 'peers', 'cluster'],
-  'multi-leader/core': ['replication'],
   'replicator/core': ['document'],
+  'multi-leader/core': ['replication', 'replicator/core'],
   replicator: [
     'document',
     'replication',
@@ -221,7 +221,14 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'replicator/core',
     'replicator',
   ],
-  'multi-leader/links': ['replication', 'database', 'multi-leader/core', 'multi-leader/stream', 'replicator'],
+  'multi-leader/links': [
+    'replication',
+    'database',
+    'multi-leader/core',
+    'multi-leader/stream',
+    'replicator/core',
+    'replicator',
+  ],
   'multi-leader': [
     'database',
     'services',

@@ -7,12 +7,20 @@
  *                                              └── batches ──┘
  *
  * 1. The batches follow `committed` and each other without a gap, or begin at the start of the feed.
- * 2. `committed` moves only over a batch that is committed here, so the replica has everything up to it.
+ * 2. `committed` moves only over a batch that is committed here, so the replica has everything up to it, but for `missing`.
+ * 3. A document leaves `missing` only by a recheck in a feed that has all of `committed`, or when the feed is read from its start.
  */
 
 import { assert } from '../../errors/errors.ts';
 import type { FeedPosition } from '../../replication/feed-position.ts';
 import type { MultiLeaderRevisionCounts } from '../../replication/stream-progress.ts';
+import {
+  type MissingDocument,
+  type MissingDocuments,
+  noMissingDocumentsAfter,
+  undefinedIfNoneMissing,
+  updateMissingDocuments,
+} from '../../replicator/core/missing-documents.ts';
 import type {
   ChangeBatchSizeClass,
   ChangeFeedBatch,
@@ -33,6 +41,9 @@ export const zeroMultiLeaderRevisionCounts: MultiLeaderRevisionCounts = {
   passedOver: 0,
 };
 
+/** A recheck always begins at the start of the feed. */
+export const noMissingStreamDocuments = noMissingDocumentsAfter('0');
+
 export class DatabasePullState<Rows> {
   readonly database: string;
   saved: SourceFeedCursor | undefined;
@@ -40,6 +51,10 @@ export class DatabasePullState<Rows> {
   /** The first one is being written. */
   batches: readonly BufferedChangeBatch<Rows>[] = [];
   counts: MultiLeaderRevisionCounts;
+  /** The documents that were skipped. A checkpoint only counts them, and the first recheck finds their ids again. */
+  missing: MissingDocuments | undefined;
+  /** Why the last recheck had no result. */
+  recheckFailure: string | undefined;
   /** The task that reads the next batch. */
   reading: number | undefined;
   /** The source may have changes after `received`. */
@@ -53,12 +68,15 @@ export class DatabasePullState<Rows> {
   /** The end of the source's feed, as last heard. */
   #end: FeedPosition | undefined;
   #pendingAfterReceived = 0;
+  /** The running recheck: the end of the feed at its beginning, and the documents that batches have skipped since. */
+  #recheck: { readonly end: FeedPosition; skipped: MissingDocuments } | undefined;
 
   constructor(database: string, { passedOver, reach }: MultiLeaderStreamCheckpoint) {
     this.database = database;
     this.saved = reach;
     this.committed = reach;
     this.counts = passedOver === 0 ? zeroMultiLeaderRevisionCounts : { ...zeroMultiLeaderRevisionCounts, passedOver };
+    if (passedOver > 0) this.missing = { ...noMissingStreamDocuments, unnamed: passedOver };
   }
 
   get received(): SourceFeedCursor | undefined {
@@ -71,6 +89,10 @@ export class DatabasePullState<Rows> {
 
   get isBehind(): boolean {
     return this.mustRead || this.reading !== undefined || this.batches.length > 0;
+  }
+
+  get isRechecking(): boolean {
+    return this.#recheck !== undefined;
   }
 
   /** Whether the last batch was cut off at its size, and came without a fault. */
@@ -119,7 +141,10 @@ export class DatabasePullState<Rows> {
   }
 
   /** The first batch is committed here. */
-  commit({ checked, missing, passedOver, written }: MultiLeaderRevisionCounts): void {
+  commit(
+    { checked, missing, passedOver, written }: MultiLeaderRevisionCounts,
+    skipped: readonly MissingDocument[],
+  ): void {
     const [first, ...rest] = this.batches;
     assert(first !== undefined, 'only a received batch is written (2)');
     const before = this.counts;
@@ -130,9 +155,37 @@ export class DatabasePullState<Rows> {
       checked: before.checked + checked,
       missing: before.missing + missing,
       written: before.written + written,
-      // A feed that is read from its start offers all revisions again.
-      passedOver: (first.batch.after === 0 ? 0 : before.passedOver) + passedOver,
+      passedOver: before.passedOver + passedOver,
     };
+    // A feed that is read from its start offers all revisions again.
+    if (first.batch.after === 0) this.missing = undefined;
+    if (skipped.length === 0) return;
+    this.missing = updateMissingDocuments(this.missing ?? noMissingStreamDocuments, { skipped });
+    if (this.#recheck !== undefined) this.#recheck.skipped = updateMissingDocuments(this.#recheck.skipped, { skipped });
+  }
+
+  /** Returns the ids to look at; undefined: all, because some missing documents have no name. */
+  beginRecheck(): readonly string[] | undefined {
+    assert(this.committed !== undefined && this.missing !== undefined, 'a recheck follows a skipped document');
+    this.#recheck = { end: this.committed.end, skipped: noMissingStreamDocuments };
+    return this.missing.unnamed === 0 ? this.missing.documents.map(({ id }) => id) : undefined;
+  }
+
+  finishRecheck({ end, missing }: { readonly end: FeedPosition; readonly missing: MissingDocuments }): void {
+    assert(this.#recheck !== undefined, 'only a recheck that has begun ends');
+    const { end: before, skipped } = this.#recheck;
+    // An emptied node does not offer the documents, although its region may have them (invariant 3).
+    if (!areComparable(before, end) || end.place < before.place)
+      return this.failRecheck('the feed of the peer has changed');
+    const found = { ...missing, unnamed: missing.unnamed + skipped.unnamed };
+    this.missing = undefinedIfNoneMissing(updateMissingDocuments(found, { skipped: skipped.documents }));
+    this.#recheck = undefined;
+    this.recheckFailure = undefined;
+  }
+
+  failRecheck(reason: string): void {
+    this.#recheck = undefined;
+    this.recheckFailure = reason;
   }
 
   /** Goes back to `committed`. */

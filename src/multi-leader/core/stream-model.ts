@@ -5,6 +5,7 @@
 
 import type { FeedPosition } from '../../replication/feed-position.ts';
 import type { MultiLeaderRevisionCounts } from '../../replication/stream-progress.ts';
+import type { MissingDocument, MissingDocuments } from '../../replicator/core/missing-documents.ts';
 
 /** The range of a source's list of changed databases that a reader has been told; see changed-database-list.ts. */
 export interface ChangedDatabasesCursor {
@@ -33,8 +34,16 @@ export interface SourceFeedCursor {
 export interface MultiLeaderStreamCheckpoint {
   /** Undefined: nothing has been copied. */
   readonly reach: SourceFeedCursor | undefined;
-  /** The number of revisions within the reach that could not be copied. */
+  /** The number of documents within the reach that could not be copied, and may still be missing. */
   readonly passedOver: number;
+}
+
+export interface MissingStreamDocuments {
+  readonly missing: MissingDocuments;
+  /** Whether a recheck runs, or waits for its turn. */
+  readonly isRechecking: boolean;
+  /** Why the last recheck had no result. */
+  readonly recheckFailure: string | undefined;
 }
 
 /** All changes of one database between two places of its feed. */
@@ -84,7 +93,7 @@ export interface ChangeBatchRequest {
   readonly wantsBodies: boolean;
 }
 
-export type MultiLeaderStreamTimer = 'ask' | 'save' | 'retry';
+export type MultiLeaderStreamTimer = 'ask' | 'save' | 'retry' | 'recheck';
 
 export type MultiLeaderStreamEvent<Rows> =
   | { readonly kind: 'start' }
@@ -93,9 +102,23 @@ export type MultiLeaderStreamEvent<Rows> =
   | { readonly kind: 'no_news'; readonly reason: string }
   /** The replica here was created, deleted, or replaced by another one. */
   | { readonly kind: 'replaced'; readonly database: string }
+  /** A caller waits for a recheck of the missing documents, which then begins without a pause. */
+  | { readonly kind: 'recheck_wanted'; readonly database: string }
   /** Without a batch: the source does not have the database. */
   | { readonly kind: 'read'; readonly task: number; readonly batch: ChangeFeedBatch<Rows> | undefined }
-  | { readonly kind: 'written'; readonly task: number; readonly counts: MultiLeaderRevisionCounts }
+  | {
+      readonly kind: 'written';
+      readonly task: number;
+      readonly counts: MultiLeaderRevisionCounts;
+      readonly skipped: readonly MissingDocument[];
+    }
+  /** `end`: that of the feed in which the recheck has looked. */
+  | {
+      readonly kind: 'rechecked';
+      readonly task: number;
+      readonly missing: MissingDocuments;
+      readonly end: FeedPosition;
+    }
   | { readonly kind: 'saved'; readonly task: number }
   | { readonly kind: 'failed'; readonly task: number; readonly reason: string };
 
@@ -118,6 +141,13 @@ export type MultiLeaderStreamEffect<Rows> =
       readonly database: string;
       readonly checkpoint: MultiLeaderStreamCheckpoint;
     }
+  /** Compare these documents, or all, from the start of the source's feed to its end, and commit the revisions that the replica lacks. */
+  | {
+      readonly kind: 'recheck';
+      readonly task: number;
+      readonly database: string;
+      readonly ids: readonly string[] | undefined;
+    }
   /** The replica has everything up to this sequence of the source. */
   | {
       readonly kind: 'reached';
@@ -134,20 +164,25 @@ export interface MultiLeaderStreamPacing {
   readonly batchesMax: Readonly<Record<ChangeBatchSizeClass, number>>;
   readonly batchesOfOneMax: number;
   readonly savesMax: number;
+  readonly rechecksMax: number;
   /** The pause after updates, in which writes collect that then share a message and an fsync. */
   readonly restMs: number;
   /** The pause after updates without bodies. */
   readonly longRestMs: number;
   readonly saveMs: number;
   readonly retryMs: number;
+  /** The pause before each round of rechecks, which doubles while documents are missing. */
+  readonly recheckBackOff: { readonly firstMs: number; readonly maxMs: number };
 }
 
 export const defaultMultiLeaderStreamPacing: MultiLeaderStreamPacing = {
   batchesMax: { carried: 256, short: 64, long: 4 },
   batchesOfOneMax: 3,
   savesMax: 64,
+  rechecksMax: 4,
   restMs: 10,
   longRestMs: 50,
   saveMs: 5_000,
   retryMs: 1_000,
+  recheckBackOff: { firstMs: 2_000, maxMs: 600_000 },
 };

@@ -15,19 +15,23 @@
  * 1. A database of which the source has told more than is committed here is at work, waits for a slot, or waits for a retry.
  * 2. Results of work for a replica never count for the replica that replaced it.
  * 3. Databases take turns, and each holds only a few batches. The next request for updates waits for none of them.
- * 4. A database without changes causes no effect after its first update.
+ * 4. A database without changes or missing documents causes no effect after its first update.
+ * 5. A document that a batch has skipped is missing until a recheck finds it here, or no longer at the source. Rechecks run beside
+ *    the batches, in rounds with growing pauses.
  *
  * Left out: the places of one database (database-copy-state.ts), the source's end (changed-database-list.ts), and revisions (../stream/).
  */
 
 import { assert } from '../../errors/errors.ts';
 import type { MultiLeaderCopyProgress, MultiLeaderRevisionCounts } from '../../replication/stream-progress.ts';
+import { countMissingDocuments, type MissingDocument } from '../../replicator/core/missing-documents.ts';
 import { type BufferedChangeBatch, DatabasePullState, zeroMultiLeaderRevisionCounts } from './database-copy-state.ts';
 import type {
   ChangeBatchSizeClass,
   ChangedDatabasesCursor,
   ChangeFeedBatch,
   FeedUpdatesResponse,
+  MissingStreamDocuments,
   MultiLeaderStreamCheckpoint,
   MultiLeaderStreamEffect,
   MultiLeaderStreamEvent,
@@ -45,6 +49,7 @@ export interface MultiLeaderStreamReaderOptions {
 type Task<Rows> = { readonly copy: DatabasePullState<Rows> } & (
   | { readonly kind: 'read' | 'write'; readonly holds: ChangeBatchSizeClass }
   | { readonly kind: 'save'; readonly reach: SourceFeedCursor | undefined }
+  | { readonly kind: 'recheck' }
 );
 
 type TaskResult<Rows> = Extract<MultiLeaderStreamEvent<Rows>, { readonly task: number }>;
@@ -61,7 +66,12 @@ export class MultiLeaderStreamReader<Rows> {
   readonly #toRetry = new Set<DatabasePullState<Rows>>();
   readonly #toSaveLater = new Set<DatabasePullState<Rows>>();
   readonly #toSave = new Set<DatabasePullState<Rows>>();
+  readonly #toRecheck = new Set<DatabasePullState<Rows>>();
+  readonly #withMissing = new Set<DatabasePullState<Rows>>();
   #saves = 0;
+  #rechecks = 0;
+  /** The rounds of rechecks since nothing was missing. */
+  #recheckRounds = 0;
   #lastTask = 0;
   #position: ChangedDatabasesCursor | undefined;
   /** Why the last request for updates failed, and how many failed in a row. */
@@ -84,6 +94,7 @@ export class MultiLeaderStreamReader<Rows> {
     this.#record(event);
     this.#beginReads();
     this.#beginSaves();
+    this.#beginRechecks();
     const { retryMs, saveMs } = this.#options.pace;
     if (this.#toSaveLater.size > 0) this.#scheduleTimer('save', saveMs);
     if (this.#toRetry.size > 0) this.#scheduleTimer('retry', retryMs);
@@ -108,6 +119,18 @@ export class MultiLeaderStreamReader<Rows> {
   /** The databases whose replicas are known to lack something of the source. */
   get incomplete(): ReadonlySet<string> {
     return this.#incomplete;
+  }
+
+  countMissing(): number {
+    return [...this.#withMissing].reduce((sum, { missing }) => sum + countMissingDocuments(missing), 0);
+  }
+
+  /** The missing documents of a database, and how their recheck stands. Undefined: none is missing. */
+  missingOf(database: string): MissingStreamDocuments | undefined {
+    const copy = this.#copies.get(database);
+    if (copy?.missing === undefined) return undefined;
+    const isRechecking = copy.isRechecking || this.#toRecheck.has(copy);
+    return { missing: copy.missing, isRechecking, recheckFailure: copy.recheckFailure };
   }
 
   get position(): ChangedDatabasesCursor | undefined {
@@ -135,6 +158,9 @@ export class MultiLeaderStreamReader<Rows> {
       case 'replaced':
         this.#replace(event.database);
         return;
+      case 'recheck_wanted':
+        this.#queueRecheck(this.#copies.get(event.database));
+        return;
       default:
         this.#finish(event);
     }
@@ -149,6 +175,7 @@ export class MultiLeaderStreamReader<Rows> {
     this.#timers.delete(timer);
     if (timer === 'ask') this.#requestUpdates();
     else if (timer === 'retry') this.#retry(this.#options.pace.batchesMax.short);
+    else if (timer === 'recheck') this.#queueRecheckRound();
     else {
       for (const copy of this.#toSaveLater) this.#toSave.add(copy);
       this.#toSaveLater.clear();
@@ -196,7 +223,15 @@ export class MultiLeaderStreamReader<Rows> {
       this.#abandon(former);
       this.#copies.delete(database);
       this.#incomplete.delete(database);
-      for (const queue of [this.#toRead, this.#toRetry, this.#toSaveLater, this.#toSave]) queue.delete(former);
+      for (const queue of [
+        this.#toRead,
+        this.#toRetry,
+        this.#toSaveLater,
+        this.#toSave,
+        this.#toRecheck,
+        this.#withMissing,
+      ])
+        queue.delete(former);
     }
     // The source may have told of the database before this replica was here, and does not tell again.
     const copy = this.#position && this.#open(database);
@@ -210,6 +245,7 @@ export class MultiLeaderStreamReader<Rows> {
     assert(task !== undefined, 'a task has one result');
     this.#tasks.delete(result.task);
     if (task.kind === 'save') this.#saves -= 1;
+    else if (task.kind === 'recheck') this.#rechecks -= 1;
     else this.#batchSlotsUsed[task.holds] -= 1;
     const { copy } = task;
     if (this.#copies.get(copy.database) !== copy) return; // Invariant 2.
@@ -217,10 +253,11 @@ export class MultiLeaderStreamReader<Rows> {
       if (copy.reading !== result.task) return;
       copy.reading = undefined;
     }
-    if (result.kind === 'failed') this.#fail(task, result.reason);
+    if (task.kind === 'recheck') this.#onRechecked(copy, result);
+    else if (result.kind === 'failed') this.#fail(task, result.reason);
     else if (task.kind === 'save') copy.saved = task.reach;
     else if (result.kind === 'read') this.#onBatchRead(copy, result.batch, task.holds);
-    else if (result.kind === 'written') this.#onBatchWritten(copy, result.counts);
+    else if (result.kind === 'written') this.#onBatchWritten(copy, result.counts, result.skipped);
     this.#decide(copy);
   }
 
@@ -248,8 +285,12 @@ export class MultiLeaderStreamReader<Rows> {
     this.#effects.push({ kind: 'write', task, database: copy.database, batch: next.batch, purgesAfter });
   }
 
-  #onBatchWritten(copy: DatabasePullState<Rows>, counts: MultiLeaderRevisionCounts): void {
-    copy.commit(counts);
+  #onBatchWritten(
+    copy: DatabasePullState<Rows>,
+    counts: MultiLeaderRevisionCounts,
+    skipped: readonly MissingDocument[],
+  ): void {
+    copy.commit(counts, skipped);
     if (copy.error !== undefined && !this.#toRetry.has(copy)) {
       copy.error = undefined;
       // Many databases fail for one cause, such as a full disk. Few of them try again, until some succeed.
@@ -260,8 +301,18 @@ export class MultiLeaderStreamReader<Rows> {
     this.#writeNext(copy);
   }
 
-  #notifyReached({ committed, database, counts }: DatabasePullState<Rows>): void {
-    if (committed === undefined || committed.place === 0 || counts.passedOver > 0) return;
+  /** A recheck that fails does not hold up the batches. The next round repeats it. */
+  #onRechecked(copy: DatabasePullState<Rows>, result: TaskResult<Rows>): void {
+    const before = countMissingDocuments(copy.missing);
+    if (result.kind === 'rechecked') copy.finishRecheck(result);
+    else if (result.kind === 'failed') copy.failRecheck(result.reason);
+    if (countMissingDocuments(copy.missing) === before) return;
+    this.#toSaveLater.add(copy);
+    this.#notifyReached(copy);
+  }
+
+  #notifyReached({ committed, database, missing }: DatabasePullState<Rows>): void {
+    if (committed === undefined || committed.place === 0 || missing !== undefined) return;
     this.#effects.push({ kind: 'reached', database, sequence: committed.sequence, entry: committed.entry });
   }
 
@@ -298,8 +349,10 @@ export class MultiLeaderStreamReader<Rows> {
     if (copy.mustRead && mayReceive()) this.#toRead.add(copy);
     else this.#toRead.delete(copy);
     copy.behindSince = copy.isBehind ? (copy.behindSince ?? this.#unsureSince ?? this.#now) : undefined;
-    if (copy.isBehind || copy.counts.passedOver > 0) this.#incomplete.add(copy.database);
+    if (copy.isBehind || copy.missing !== undefined) this.#incomplete.add(copy.database);
     else this.#incomplete.delete(copy.database);
+    if (copy.missing !== undefined) this.#withMissing.add(copy);
+    else for (const set of [this.#withMissing, this.#toRecheck]) set.delete(copy);
   }
 
   #beginReads(): void {
@@ -325,9 +378,42 @@ export class MultiLeaderStreamReader<Rows> {
       if (this.#saves >= this.#options.pace.savesMax) return;
       this.#toSave.delete(copy);
       this.#saves += 1;
-      const { committed: reach, database, counts } = copy;
+      const { committed: reach, database, missing } = copy;
       const task = this.#begin({ kind: 'save', copy, reach });
-      this.#effects.push({ kind: 'save', task, database, checkpoint: { reach, passedOver: counts.passedOver } });
+      this.#effects.push({
+        kind: 'save',
+        task,
+        database,
+        checkpoint: { reach, passedOver: countMissingDocuments(missing) },
+      });
+    }
+  }
+
+  #queueRecheckRound(): void {
+    this.#recheckRounds += 1;
+    // A recheck reads to the end of the feed, and would copy a large backlog a second time.
+    for (const copy of this.#withMissing) if (!copy.isFarBehind) this.#queueRecheck(copy);
+  }
+
+  #queueRecheck(copy: DatabasePullState<Rows> | undefined): void {
+    if (copy?.missing !== undefined && !copy.isRechecking) this.#toRecheck.add(copy);
+  }
+
+  /** The pause before a round begins when the last round has ended (invariant 5). */
+  #beginRechecks(): void {
+    const {
+      recheckBackOff: { firstMs, maxMs },
+      rechecksMax,
+    } = this.#options.pace;
+    if (this.#withMissing.size === 0) this.#recheckRounds = 0;
+    else if (this.#toRecheck.size + this.#rechecks === 0)
+      this.#scheduleTimer('recheck', Math.min(maxMs, firstMs * 2 ** this.#recheckRounds));
+    for (const copy of this.#toRecheck) {
+      if (this.#updatesFailure !== undefined || this.#rechecks >= rechecksMax) return;
+      this.#toRecheck.delete(copy);
+      this.#rechecks += 1;
+      const task = this.#begin({ kind: 'recheck', copy });
+      this.#effects.push({ kind: 'recheck', task, database: copy.database, ids: copy.beginRecheck() });
     }
   }
 

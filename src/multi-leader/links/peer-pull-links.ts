@@ -72,6 +72,11 @@ export class PeerPullLinks {
     return this.all().flatMap((link) => link.streamedDatabases());
   }
 
+  /** A document that two peers offer counts twice. */
+  countMissing(): number {
+    return this.all().reduce((sum, link) => sum + link.countMissing(), 0);
+  }
+
   metrics(): readonly ReplicationLinkMetrics[] {
     return this.all().flatMap((link) => link.metrics());
   }

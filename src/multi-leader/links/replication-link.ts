@@ -61,7 +61,7 @@ export class ReplicationLink {
       checkpointIdOf: ({ name }) => context.scheduler.replicationIdOf(this.#requestFor(name)),
       onRefused: (replica, refusal) => this.#recordSkipped(replica, refusal),
     });
-    this.recheck = new SkippedDocumentRecheck(this.#stream, context);
+    this.recheck = new SkippedDocumentRecheck(this.#stream, context.copied);
   }
 
   #requestFor(database: string): ReplicationRequest {
@@ -101,6 +101,10 @@ export class ReplicationLink {
     return this.#listedIdentities().map((identity) => this.#statusOf(identity, replicas.get(identity)!));
   }
 
+  countMissing(): number {
+    return this.#stream.countMissing();
+  }
+
   metrics(): readonly ReplicationLinkMetrics[] {
     const { replicas } = this.#context.copied;
     return this.#listedIdentities().map((identity) => {
@@ -136,6 +140,7 @@ export class ReplicationLink {
       startedAt: this.#startedAt,
       updatedAt: clock.now() - progress.lagMs,
       refusals: this.#refusals.get(replica)?.refusals ?? [],
+      missing: this.#stream.missingOf(identity)?.missing,
       progress,
     };
   }

@@ -22,6 +22,7 @@ import { systemRandom } from '../../runtime/system-random.ts';
 import { DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import { MultiLeaderStrategy } from '../multi-leader-strategy.ts';
+import { readMultiLeaderStreamCheckpoint } from './checkpoints.ts';
 import { MultiLeaderReplicationStream, type MultiLeaderStreamContext } from './leader-stream.ts';
 import { MultiLeaderReplicaRegistry } from './replica-registry.ts';
 import { MultiLeaderStreamServer } from './stream-server.ts';
@@ -91,13 +92,13 @@ const withoutIds: MultiLeaderStreamContext['transport'] = {
   },
 };
 
-function startStream(heardElsewhere = ['n2']): void {
+function startStream(heardElsewhere = ['n2'], way = transport): void {
   stream?.close();
   stream = new MultiLeaderReplicationStream({
     peer: 'n1',
     copied: new MultiLeaderReplicaRegistry(here),
     clock: quickClock,
-    transport,
+    transport: way,
     checkpointIdOf: () => 'link',
     heardElsewhere: () => heardElsewhere,
     onRefused: (_replica, { id }) => refused.push(id),
@@ -264,7 +265,7 @@ test('documents that the disk of the source damaged are passed over, and the che
     await untilSaved('notes');
     expect(stream?.progress('notes').counts.passedOver).toBe(2);
   }
-  expect(refused.toSorted()).toEqual(['damaged', 'photo']);
+  expect(new Set(refused)).toEqual(new Set(['damaged', 'photo']));
   expect(readBodyValue(to, 'sound')).toEqual({});
   expect(from.feed.readThrough(to.currentSequence())).toBeUndefined();
 });
@@ -332,24 +333,41 @@ test.each([
   expect(stream?.progress('notes').counts.checked).toBe(checked);
 });
 
-test('a second comparison copies what the stream passed over, and names what is still missing', async () => {
-  const [from, to] = await createBoth('notes');
-  const keys = new DatabaseKeyBuilder(there.numberOf('notes'));
-  await writeDocument(from, 'damaged', {});
-  store.corrupt(keys.ofText(databaseKeyKinds.head, 'damaged'));
-  await attach(from, 'photo', Buffer.from('a cat'));
-  const unreadable = vi.spyOn(from, 'readBlob').mockImplementation(async function* () {});
-  startStream();
-  await untilSaved('notes');
-  expect(refused.toSorted()).toEqual(['damaged', 'photo']);
-  unreadable.mockRestore();
-  const missing: string[] = [];
-  const watch = { onPending: () => undefined, onRefused: ({ id }: { readonly id: string }) => missing.push(id) };
-  expect(await stream?.compareAgain('notes', watch)).toBeUndefined();
-  expect(missing).toEqual(['damaged']);
-  expect(publicStateOf(to, 'photo')).toEqual(publicStateOf(from, 'photo'));
-  await there.drop('notes', []);
-  expect(await stream?.compareAgain('notes', watch)).toContain('deleted');
+describe.each([
+  { peer: 'this release', way: transport },
+  { peer: 'release 0.3.0', way: withoutIds },
+])('a document that the stream from a peer of $peer has skipped', ({ way }) => {
+  const untilMissing = (...ids: string[]) =>
+    until(() => {
+      const { documents = [], unnamed = 0 } = stream?.missingOf('notes')?.missing ?? {};
+      expect([documents.map(({ id }) => id).toSorted(), unnamed]).toEqual([ids, 0]);
+    });
+
+  test.each([false, true])('is named until it arrives or is purged (restart: %s)', async (restarts) => {
+    const [from, to] = await createBoth('notes');
+    const keys = new DatabaseKeyBuilder(there.numberOf('notes'));
+    const head = keys.ofText(databaseKeyKinds.head, 'damaged');
+    for (const id of ['damaged', 'sound']) await writeDocument(from, id, {});
+    store.corrupt(keys.blob(await attach(from, 'lost', Buffer.from('a dog'))));
+    await attach(from, 'photo', Buffer.from('a cat'));
+    const sound = store.get(head)!;
+    store.corrupt(head);
+    const unreadable = vi.spyOn(from, 'readBlob').mockImplementation(async function* () {});
+    startStream(['n2'], way);
+    await untilSaved('notes');
+    if (restarts) startStream(['n2'], way);
+    unreadable.mockRestore();
+    await until(() => expect(to.read('photo').kind).toBe('found'));
+    await untilMissing('damaged', 'lost');
+    await store.commit([{ kind: 'put', key: head, value: sound }]);
+    await untilMissing('lost');
+    const revisions = publicStateOf(from, 'lost').flatMap((leaf) => ('body' in leaf ? leaf.revision : []));
+    await from.insertPurges([{ id: 'lost', revisions, ancestors: [], timeMs: Date.now() }]);
+    await untilMissing();
+    for (const id of ['damaged', 'photo']) expect(publicStateOf(to, id)).toEqual(publicStateOf(from, id));
+    await until(() => expect(readMultiLeaderStreamCheckpoint(to, 'link').passedOver).toBe(0));
+    expect(from.feed.readThrough(to.currentSequence())).toBe(from.place);
+  });
 });
 
 describe.each([

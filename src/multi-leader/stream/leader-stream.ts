@@ -5,14 +5,17 @@ import type { Database } from '../../database/database.ts';
 import { assert, TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import type { MultiLeaderCopyProgress, MultiLeaderRevisionCounts } from '../../replication/stream-progress.ts';
+import type { MultiLeaderCopyProgress } from '../../replication/stream-progress.ts';
+import { updateMissingDocuments } from '../../replicator/core/missing-documents.ts';
 import { classifyReplicationError, type RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { noMissingStreamDocuments } from '../core/database-copy-state.ts';
 import { StreamBacklog } from '../core/stream-backlog.ts';
 import {
   type ChangedDatabasesCursor,
   defaultMultiLeaderStreamPacing,
   type FeedUpdatesRequest,
+  type MissingStreamDocuments,
   type MultiLeaderStreamEffect,
   type MultiLeaderStreamEvent,
   type MultiLeaderStreamTimer,
@@ -39,11 +42,6 @@ export interface MultiLeaderStreamContext {
   /** The peer has forgotten purges that this node has not copied from it. */
   readonly onPurgesMissed?: (missed: { readonly database: string; readonly peer: string }) => void;
   readonly onDefect: (error: unknown) => void;
-}
-
-export interface FullReplicaComparisonCallbacks extends Pick<ChangeBatchApplyOptions, 'onRefused'> {
-  /** Called after each batch with the number of changes that are still to compare. */
-  readonly onPending: (changes: number) => void;
 }
 
 type Event = MultiLeaderStreamEvent<EncodedChangeRows>;
@@ -90,24 +88,17 @@ export class MultiLeaderReplicationStream {
     return new StreamBacklog(this.#reader, listEnd);
   }
 
-  /**
-   * Compares a database once more from the start of the peer's feed, and copies missing revisions. The stream goes on beside that,
-   * and keeps its checkpoint. Resolves with the reason if the comparison does not reach the end of the feed.
-   */
-  async compareAgain(database: string, callbacks: FullReplicaComparisonCallbacks): Promise<string | undefined> {
-    const replica = this.#replica(database);
-    try {
-      for await (const batch of this.#source.feed(database)) {
-        // The stream copies the purges.
-        const purgesAfter = batch.reach.purges;
-        await this.#write({ batch, database, purgesAfter, replica, onRefused: callbacks.onRefused });
-        if (batch.pending === 0) return undefined;
-        callbacks.onPending(batch.pending);
-      }
-      return 'the database was deleted there';
-    } catch (error) {
-      return this.#closing.signal.aborted ? 'it was stopped' : this.#reasonOf(error);
-    }
+  countMissing(): number {
+    return this.#reader.countMissing();
+  }
+
+  missingOf(identity: string): MissingStreamDocuments | undefined {
+    return this.#reader.missingOf(identity);
+  }
+
+  /** Tries the missing documents of a database again, without waiting for the next round. */
+  recheckNow(identity: string): void {
+    this.#dispatch({ kind: 'recheck_wanted', database: identity });
   }
 
   /** Work that has begun ends at its next step. The next stream goes on from the checkpoints. */
@@ -163,7 +154,7 @@ export class MultiLeaderReplicationStream {
   }
 
   async #execute(effect: Task): Promise<Event> {
-    const { checkpointIdOf, onPurgesMissed, onRefused, peer } = this.#context;
+    const { checkpointIdOf } = this.#context;
     const { task } = effect;
     if (effect.kind === 'read') return { kind: 'read', task, batch: await this.#source.batch(effect.request) };
     const replica = this.#replica(effect.database);
@@ -171,21 +162,45 @@ export class MultiLeaderReplicationStream {
       await writeMultiLeaderStreamCheckpoint(replica, checkpointIdOf(replica), effect.checkpoint);
       return { kind: 'saved', task };
     }
-    const { batch, database, purgesAfter } = effect;
-    const counts = await this.#write({
+    if (effect.kind === 'recheck') return this.#recheck(replica, effect);
+    return { kind: 'written', task, ...(await this.#write(replica, effect)) };
+  }
+
+  async #recheck(
+    replica: Database,
+    { database, ids, task }: Extract<Task, { readonly kind: 'recheck' }>,
+  ): Promise<Event> {
+    let missing = noMissingStreamDocuments;
+    for await (const batch of this.#source.feed(database, ids)) {
+      // The batches of the stream copy the purges.
+      const { skipped } = await this.#write(replica, { batch, database, purgesAfter: batch.reach.purges });
+      missing = updateMissingDocuments(missing, { skipped });
+      if (batch.pending === 0) return { kind: 'rechecked', task, missing, end: batch.reach.end };
+    }
+    return { kind: 'failed', task, reason: 'the database was deleted there' };
+  }
+
+  async #write(
+    replica: Database,
+    { batch, database, purgesAfter }: Pick<ChangeBatchApplyOptions, 'batch' | 'database' | 'purgesAfter'>,
+  ) {
+    const { clock, onPurgesMissed, onRefused, peer } = this.#context;
+    const skipped: RevisionSkippedByReplication[] = [];
+    const counts = await applyChangeBatch({
+      source: this.#source,
+      clock,
+      signal: this.#closing.signal,
       batch,
       database,
       purgesAfter,
       replica,
-      onRefused: (refusal) => onRefused(replica, refusal),
+      onRefused: (refusal) => {
+        skipped.push(refusal);
+        onRefused(replica, refusal);
+      },
       onPurgesMissed: () => onPurgesMissed?.({ database: replica.name, peer }),
     });
-    return { kind: 'written', task, counts };
-  }
-
-  #write(work: Omit<ChangeBatchApplyOptions, 'clock' | 'signal' | 'source'>): Promise<MultiLeaderRevisionCounts> {
-    const { clock } = this.#context;
-    return applyChangeBatch({ source: this.#source, clock, signal: this.#closing.signal, ...work });
+    return { counts, skipped };
   }
 
   #replica(identity: string): Database {

@@ -143,7 +143,7 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
     ],
     missingDocuments: ({ nodes }) => [
       `${nodes} 노드의 복제 작업이 일부 문서를 복사하지 못했습니다.`,
-      '콘솔이나 `/_scheduler/docs`에서 문서를 확인하세요. 원인을 없앤 뒤 복제를 일시 정지했다가 재개하거나, `selector`로 그 문서를 제외하세요.',
+      '콘솔이나 `/_scheduler/docs`, 또는 그 노드의 `/_scheduler/jobs`에서 문서를 확인하세요. 원인을 없애면 노드가 스스로 다시 시도합니다. 직접 시작한 복제에서는 `selector`로 그 문서를 제외할 수 있습니다.',
     ],
     certificateEnding: ({ nodes }) => [`${nodes} 노드의 인증서가 곧 만료됩니다.`, renew],
     choicesDiffer: ({ other }) => [

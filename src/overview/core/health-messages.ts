@@ -141,7 +141,7 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
     ],
     missingDocuments: ({ nodes }) => [
       `A replication on ${nodes} could not copy some documents.`,
-      'The console and `/_scheduler/docs` name them. Remove the cause, then pause and resume the replication. Or leave them out with a `selector`.',
+      'The console names them, and so does `/_scheduler/docs`, or `/_scheduler/jobs` of that node. Remove the cause: the node tries them again by itself. A replication that you started can leave them out with a `selector`.',
     ],
     certificateEnding: ({ nodes }) => [
       `The certificate ends soon on ${nodes}.`,

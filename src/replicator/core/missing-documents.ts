@@ -1,6 +1,6 @@
 /**
  * The record of the documents that a replication has passed although its target lacks them. The replicator's core keeps it,
- * and stores it with each checkpoint.
+ * and stores it with each checkpoint. The stream between leaders keeps one for each database.
  *
  * A target may refuse one document or a million, and the record must stay small. So it names only the first documents, and
  * counts the others. All of them are in the source's feed after the sequence `since`, where a retry finds them again:
