@@ -59,7 +59,7 @@ async function writeFile({ node, operands, progress, values }: CliCommandContext
   try {
     if (path === '-') await pipeline(text, process.stdout, { end: false });
     else await writeFileAtomically(path, write, (cause) => new OptionsError(`Cannot write ${path}: ${cause.message}.`));
-    progress.print(`Exported ${formatCountWithNoun(documents, 'document')} of ${name}.`);
+    progress.print(`Exported ${formatCountWithNoun(documents, 'document')} of ${name} as ${formatNameOf(options)}.`);
     if (options.fields?.includes('_id') && !options.fields.includes('_rev'))
       progress.print('To edit this file, add _rev to --fields: "tercet import --update" then keeps newer changes.');
     return 0;
@@ -80,6 +80,10 @@ function exportOptions(values: CliFlagValues, path: string): ExportOptions {
     withoutAttachments: values.has('no-attachments'),
     plain: values.has('plain'),
   };
+}
+
+function formatNameOf({ delimiter, format }: ExportOptions): string {
+  return { 'json-lines': 'JSON lines', json: 'JSON', csv: delimiter === '\t' ? 'TSV' : 'CSV' }[format];
 }
 
 function selectorOf(text: string): JsonObject {
