@@ -5,7 +5,6 @@
 
 import { type FieldPathAndValue, formatFieldPath, valueAtFieldPath } from '../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
-import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import {
   type CsvColumnType,
   type DecimalSeparator,
@@ -16,6 +15,7 @@ import {
   unescapeCsvCell,
   valueMatchesCsvCell,
 } from './csv-cells.ts';
+import { type DateOrder, isRespelledBySpreadsheet, ordersOfLocalDate } from './csv-respellings.ts';
 import { isItemOf, isSameFieldValue, withFieldEdits } from './field-edits.ts';
 import { type ImportFileOptions, quoteForImportMessage, type RowEditNote, type RowEdits } from './rows.ts';
 
@@ -25,6 +25,8 @@ export interface EditedTable {
   readonly paths: readonly (readonly string[])[];
   readonly decimal: DecimalSeparator;
   readonly options: ImportFileOptions;
+  /** For each column, the orders that fit all its local dates so far. The rows fill it. */
+  readonly dateOrders: Map<string, readonly DateOrder[]>;
 }
 
 interface Cell {
@@ -35,27 +37,28 @@ interface Cell {
   readonly before: unknown;
 }
 
+/** Tells whether some cells have a path above or below a given one. */
+type Nesting = Readonly<Record<'hasAbove' | 'hasBelow', (path: readonly string[]) => boolean>>;
+
 type CellResult =
   | { readonly kind: 'same' }
-  | { readonly kind: 'edited'; readonly value: unknown }
+  | { readonly kind: 'edited'; readonly value: unknown; readonly note?: RowEditNote }
   | { readonly kind: 'kept'; readonly note: RowEditNote }
   | { readonly kind: 'mistyped'; readonly expected: string };
 
-/** Excel cuts a longer text. */
-const cellLengthMax = 32_767;
-/** Excel saves a number as it shows it. Other spreadsheets save all the digits that they keep. */
-const spreadsheetDigits = { kept: 15, shown: 10, beforeExponent: 6 };
-const isoDay = /^\d{4}-\d\d-\d\d$/;
-const monthNames = 'jan feb mar apr may jun jul aug sep oct nov dec'.split(' ');
 const typeNames = { text: 'text', number: 'a number', boolean: 'true or false', json: 'JSON' };
 
 export function editsOfCsvRow(texts: readonly string[], table: EditedTable, stored: JsonObject): RowEdits {
   const cells = cellsOf(texts, table, stored);
+  const nesting = nestingOf(cells);
+  // An export has the ids, and points in its numbers. In another file `1.234` may be 1234, which an earlier import misread.
+  const mayHavePoints = table.options.decimal !== ',' || table.columns.some(({ name }) => name === '_id');
   const edits: FieldPathAndValue[] = [];
   const notes: RowEditNote[] = [];
   for (const cell of cells) {
-    const result = cell.text.trim() === '' ? readEmptyCell(cell, cells, stored) : readFilledCell(cell, table);
-    if (result.kind === 'kept') notes.push(result.note);
+    const result =
+      cell.text.trim() === '' ? readEmptyCell(cell, nesting, stored) : readFilledCell(cell, table, mayHavePoints);
+    if ('note' in result) notes.push(result.note);
     if (result.kind === 'edited') edits.push([cell.path, result.value]);
     if (result.kind !== 'mistyped') continue;
     const text = `The field ${quoteForImportMessage(cell.name)} holds ${result.expected}, but its cell has ${quoteForImportMessage(cell.text)}.`;
@@ -64,29 +67,40 @@ export function editsOfCsvRow(texts: readonly string[], table: EditedTable, stor
   // Removals go first, so that an emptied `a` makes place for `a.b`.
   const removals = edits.filter(([, value]) => value === undefined);
   const writes = edits.filter(([, value]) => value !== undefined);
-  let edited = withFieldEdits(stored, removals);
-  for (const write of writes) {
-    if (isBlocked(write[0], cells, edited)) {
-      const text = `The field ${quoteForImportMessage(formatFieldPath(write[0]))} has no place beside the other values of the document.`;
-      return { edits: [], notes: [], refusal: { text } };
-    }
-    edited = withFieldEdits(edited, [write]);
-  }
-  return { edits: [...removals, ...writes], notes };
+  const blocked = firstBlocked(writes, cells, withFieldEdits(stored, removals));
+  if (blocked === undefined) return { edits: [...removals, ...writes], notes };
+  const text = `The field ${quoteForImportMessage(formatFieldPath(blocked[0]))} has no place beside the other values of the document.`;
+  return { edits: [], notes: [], refusal: { text } };
 }
 
-/** Whether a write would replace a value that holds the field, or contradict another cell. */
-function isBlocked(path: readonly string[], cells: readonly Cell[], document: JsonObject): boolean {
-  const hasNoPlace = path.some((name, at) => {
-    const parent = valueAtFieldPath(document, path.slice(0, at)) ?? {};
-    return !isJsonObject(parent) && !isItemOf(parent, name);
-  });
-  const overlaps = (other: Cell) => isBelow(other.path, path) || isBelow(path, other.path);
-  return hasNoPlace || cells.some((other) => overlaps(other) && other.text.trim() !== '');
+/** The first write that would replace a value which holds its field, leave a gap in an array, or contradict another cell. */
+function firstBlocked(writes: readonly FieldPathAndValue[], cells: readonly Cell[], document: JsonObject) {
+  if (writes.length === 0) return undefined;
+  const filled = nestingOf(cells.filter(({ text }) => text.trim() !== ''));
+  const grown = new Map<unknown, unknown[]>();
+  const takesPlace = (parent: unknown, name: string) => {
+    if (!Array.isArray(parent)) return isJsonObject(parent ?? {});
+    const items = grown.get(parent) ?? grown.set(parent, [...parent]).get(parent)!;
+    if (!isItemOf(items, name)) return false;
+    items[Number(name)] = null;
+    return true;
+  };
+  return writes.find(
+    ([path]) =>
+      filled.hasAbove(path) ||
+      filled.hasBelow(path) ||
+      !path.every((name, at) => takesPlace(valueAtFieldPath(document, path.slice(0, at)), name)),
+  );
 }
 
-function isBelow(path: readonly string[], above: readonly string[]): boolean {
-  return path.length > above.length && above.every((name, at) => name === path[at]);
+function nestingOf(cells: readonly Cell[]): Nesting {
+  const parentsOf = (path: readonly string[]) => path.slice(1).map((_, at) => formatFieldPath(path.slice(0, at + 1)));
+  const names = new Set(cells.map(({ path }) => formatFieldPath(path)));
+  const parents = new Set(cells.flatMap(({ path }) => parentsOf(path)));
+  return {
+    hasAbove: (path) => parentsOf(path).some((name) => names.has(name)),
+    hasBelow: (path) => parents.has(formatFieldPath(path)),
+  };
 }
 
 /** The name `a.b c` may be one field or two. The stored document decides, and an export always means two. */
@@ -110,33 +124,44 @@ function cellsOf(texts: readonly string[], { columns, paths }: EditedTable, stor
 }
 
 /** An export also leaves the cell `a` empty if the document has `a.b`, and the cell `a.0` if `a` is an array. */
-function readEmptyCell({ before, name, path }: Cell, cells: readonly Cell[], stored: JsonObject): CellResult {
+function readEmptyCell({ before, name, path }: Cell, { hasAbove, hasBelow }: Nesting, stored: JsonObject): CellResult {
   if (before === undefined || before === null || (typeof before === 'string' && before.trim() === ''))
     return { kind: 'same' };
   const isBranch = isJsonObject(before) && Object.keys(before).length > 0;
   const isInArray = path.some((_, at) => Array.isArray(valueAtFieldPath(stored, path.slice(0, at))));
-  if (!isBranch && !isInArray) return { kind: 'edited', value: undefined };
-  if (cells.some((other) => (isBranch && isBelow(other.path, path)) || (isInArray && isBelow(path, other.path))))
-    return { kind: 'same' };
+  if (!isBranch && !isInArray) {
+    // The person may have added the column, and filled it for a few rows.
+    const text = `Empty cells remove the field ${quoteForImportMessage(name)} from their documents.`;
+    return { kind: 'edited', value: undefined, note: { topic: text, text } };
+  }
+  if ((isBranch && hasBelow(path)) || (isInArray && hasAbove(path))) return { kind: 'same' };
   const text = `An empty cell removes no ${isBranch ? 'object' : 'part of an array'}, so ${quoteForImportMessage(name)} stays.`;
   return { kind: 'kept', note: { topic: text, text } };
 }
 
-function readFilledCell({ before, name, text, type }: Cell, { columns, decimal, options }: EditedTable): CellResult {
-  // An export has the ids, and points in its numbers. In another file `1.234` may be 1234, which an earlier import misread.
-  const mayMatch =
-    options.decimal !== ',' || !isNumberOrExactNumber(before) || columns.some((one) => one.name === '_id');
-  if (mayMatch && valueMatchesCsvCell(before, text)) return { kind: 'same' };
+function readFilledCell(cell: Cell, table: EditedTable, mayHavePoints: boolean): CellResult {
+  const { before, name, text, type } = cell;
+  const { decimal, options } = table;
+  if ((mayHavePoints || !isNumberOrExactNumber(before)) && valueMatchesCsvCell(before, text)) return { kind: 'same' };
   const isNamedAsText = options.text?.includes(name) === true;
   const ownType = isNamedAsText ? 'text' : type === 'ObjectId' ? undefined : typeOf(before);
   const value = ownType ? readAs(ownType, text, decimal) : (parseCsvCell(text, type, decimal) ?? unescapeCsvCell(text));
   if (value !== undefined && isSameFieldValue(value, before)) return { kind: 'same' };
-  if (!isNamedAsText && isRewrittenBySpreadsheet(before, text, decimal)) {
-    const said = `${quoteForImportMessage(text)} in the column ${quoteForImportMessage(name)} is how a spreadsheet saves the stored value, so such values stay.`;
-    const option = typeof before === 'string' ? 'text' : undefined;
-    return { kind: 'kept', note: { topic: `rewritten ${name}`, text: said, option } };
-  }
+  const respelled = isNamedAsText ? undefined : readRespelledCell(cell, table);
+  if (respelled !== undefined) return respelled;
   return value === undefined ? { kind: 'mistyped', expected: typeNames[ownType!] } : { kind: 'edited', value };
+}
+
+/** Undefined: the cell is not in a spreadsheet's spelling. */
+function readRespelledCell({ before, name, text }: Cell, { dateOrders, decimal }: EditedTable): CellResult | undefined {
+  // A spreadsheet writes all dates of a column in one order, so another order is a swap of day and month.
+  const orders = ordersOfLocalDate(before, text)?.filter((order) => dateOrders.get(name)?.includes(order) ?? true);
+  if (orders?.length === 0) return { kind: 'mistyped', expected: 'a date in the form YYYY-MM-DD' };
+  if (orders !== undefined) dateOrders.set(name, orders);
+  else if (!isRespelledBySpreadsheet(before, text, decimal)) return undefined;
+  const said = `${quoteForImportMessage(text)} in the column ${quoteForImportMessage(name)} is how a spreadsheet saves the stored value, so such values stay.`;
+  const option = typeof before === 'string' ? 'text' : undefined;
+  return { kind: 'kept', note: { topic: `rewritten ${name}`, text: said, option } };
 }
 
 function readAs(type: CsvColumnType, text: string, decimal: DecimalSeparator): unknown {
@@ -149,35 +174,4 @@ function typeOf(value: unknown): keyof typeof typeNames | undefined {
   if (value === undefined || value === null) return undefined;
   if (typeof value === 'string') return value.trim() === '' || missingValueWords.test(value) ? undefined : 'text';
   return isNumberOrExactNumber(value) ? 'number' : typeof value === 'boolean' ? 'boolean' : 'json';
-}
-
-/** A spreadsheet saves `007` as `7`, `true` as `TRUE`, and 1700000000123 as `1.7E+12`. */
-function isRewrittenBySpreadsheet(before: unknown, cell: string, decimal: DecimalSeparator): boolean {
-  if (before === undefined) return false;
-  const stored = typeof before === 'string' ? before : stringifyLosslessJson(before);
-  if (cell.length === cellLengthMax && stored.startsWith(cell)) return true;
-  if (stored === before && (stored.normalize() === cell.normalize() || isSameDay(stored, cell))) return true;
-  if (/^(?:TRUE|FALSE)$/.test(cell)) return stored.toUpperCase() === cell;
-  if (decimal === ',' && cell.includes('.')) return false;
-  const shown = /^-?((?:0|[1-9]\d*)(?:\.\d*[1-9])?)(E[+-]\d+)?$/.exec(cell.replace(decimal, '.'));
-  if (shown === null || !/^[+-]?[\d.]+(?:e[+-]?\d+)?$/i.test(stored)) return false;
-  const [whole, digits = '', exponent] = shown;
-  const number = Number(stored);
-  if (number === 0 || Number(whole) === 0) return number === Number(whole);
-  if (digits.replace('.', '').replace(/^0+|0+$/g, '').length > spreadsheetDigits.kept) return false;
-  const places = Math.max(0, spreadsheetDigits.shown - String(Math.trunc(Math.abs(number))).length);
-  const short = exponent ? number.toPrecision(spreadsheetDigits.beforeExponent) : number.toFixed(places);
-  return [short, number.toPrecision(spreadsheetDigits.kept)].some((rounded) => Number(rounded) === Number(whole));
-}
-
-/** Whether the cell has a day such as `2024-03-11` in a local form, or as a spreadsheet's count of days. */
-function isSameDay(stored: string, cell: string): boolean {
-  if (!isoDay.test(stored) || isoDay.test(cell)) return false;
-  const [year = 0, month = 0, day = 0] = stored.split('-').map(Number);
-  if (Number(cell) === (Date.UTC(year, month - 1, day) - Date.UTC(1899, 11, 30)) / 86_400_000) return true;
-  const numeric = cell.replace(/[a-z]+/i, (name) => ` ${monthNames.indexOf(name.slice(0, 3).toLowerCase()) + 1} `);
-  const parts = (numeric.match(/\d+/g) ?? []).map(Number).join();
-  return [year, year % 100].some((shown) =>
-    [`${day},${month},${shown}`, `${month},${day},${shown}`, `${shown},${month},${day}`].includes(parts),
-  );
 }

@@ -120,6 +120,7 @@ function recordReader(
   let itemColumn = columns.find((_, at) => itemPaths.has(paths[at]!))?.name;
   // An export has the ids, and points in its numbers. Other files must be able to correct the types of an earlier import.
   const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
+  const table = { columns, paths, decimal, options, dateOrders: new Map() };
   const revisionAt = columns.findIndex(({ name }) => name === '_rev');
   const warned = new Set<string | RegExp>();
   const lostZeros = columns.map(() => createCsvVersionNumberDetector(decimal));
@@ -146,6 +147,11 @@ function recordReader(
       if (isNumberOrExactNumber(value) && /[.,]/.test(cell)) knownDecimal ??= decimalOf([[cell]], [name], delimiter);
       fields.push([paths[at]!, value ?? unescapeCsvCell(cell)]);
       if (type === 'ObjectId') texts.set(paths[at]!, unescapeCsvCell(cell));
+      if (type === 'ObjectId' && name === (options.id ?? '_id') && !warned.has(name) && objectIdCell.test(cell)) {
+        warned.add(name);
+        const text = `Ids such as ${quoteForImportMessage(cell)} become their digits, so they match no stored id that has the whole text.`;
+        yield { ...importRowWarning(line, text, 'text'), suggested: name };
+      }
       const padded = isNumberOrExactNumber(value) ? lostZeros[at]!(cell) : undefined;
       if (padded !== undefined)
         yield importRowWarning(
@@ -174,8 +180,7 @@ function recordReader(
     const over = (stored: JsonObject) =>
       buildCsvDocument([...fieldsOverStored(stored, cells, paths, layout, options)], itemPaths);
     const value = buildCsvDocument(fields, itemPaths);
-    const editsTo = (stored: JsonObject) =>
-      editsOfCsvRowWithItems({ cells, row: value, stored }, { columns, paths, decimal, options }, itemPaths);
+    const editsTo = (stored: JsonObject) => editsOfCsvRowWithItems({ cells, row: value, stored }, table, itemPaths);
     const revision = revisionAt < 0 ? undefined : unescapeCsvCell(cells[revisionAt] ?? '').trim();
     yield { kind: 'value', line, value, identity, over: mayBeExport ? over : undefined, editsTo, revision };
   };

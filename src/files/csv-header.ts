@@ -20,9 +20,9 @@ const valueForms: readonly RegExp[] = [
   /^(?:1[89]|20)\d\d$/,
   /^(?:\d{4}(?:[-/.] ?\d\d?){2}|(?:\d\d?[-/.]){2}\d{4})(?:$|[T .])/,
   /^(?:[\da-f-]{24,}|ObjectId\(.*\))$/i,
-  /^[-+(]?[$€£₩]?\d[\d\s.,:()-]*[%$€£원]?$/,
   /^[[{].*[\]}]$/s,
 ];
+const figures = /^[-+(]?[$€£₩]?\d[\d\s.,:()-]*[%$€£원]?$/;
 const usualName = /^(?:_?id|name|title|이름)$/i;
 
 /**
@@ -48,7 +48,7 @@ export function checkCsvHeader(
       .map(formOf);
     const alike = below.filter((other) => other === form).length;
     if (form === undefined) hasName ||= usualName.test(cell.trim()) || 2 * alike < below.length;
-    else if (2 * alike > below.length || sample.length === 0) value ??= cell;
+    else if (2 * alike > below.length) value ??= cell;
   }
   if (value !== undefined && !hasName)
     throw new ImportExportError(
@@ -59,9 +59,12 @@ export function checkCsvHeader(
   return importRowWarning(line, 'The line is taken as the header, but it may be a row of data.', 'header');
 }
 
-function formOf(cell: string): RegExp | undefined {
+/** The form of figures is their signs, because `2024-01`, `09:00` and `25%` name columns of plain numbers. */
+function formOf(cell: string): RegExp | string | undefined {
   const bare = cell.trim().replace(/^="(.*)"$/, '$1');
-  return bare.length > comparedLengthMax ? undefined : valueForms.find((form) => form.test(bare));
+  if (bare.length > comparedLengthMax) return undefined;
+  const signs = figures.test(bare) ? bare.replace(/^-|[\d.,]/g, '') : undefined;
+  return valueForms.find((form) => form.test(bare)) ?? signs;
 }
 
 function isGiven(cell: string): boolean {

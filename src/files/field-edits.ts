@@ -74,25 +74,33 @@ function isSameAttachment(one: unknown, other: unknown): boolean {
 
 /** A copy with these values. Undefined removes a field, and the objects that had no other field. */
 export function withFieldEdits(document: JsonObject, edits: readonly FieldPathAndValue[]): JsonObject {
-  let edited = document;
-  for (const [path, value] of edits) edited = withValueAt(edited, path, value) as JsonObject;
-  return edited;
+  return withEdits(document, edits) as JsonObject;
 }
 
-function withValueAt(parent: unknown, [name, ...below]: readonly string[], value: unknown): unknown {
-  if (name === undefined) return value;
-  const before = valueAtFieldPath(parent, [name]);
-  if (before === undefined && value === undefined) return parent;
-  const after = withValueAt(before, below, value);
-  if (isItemOf(parent, name)) return parent.toSpliced(Number(name), 1, after);
-  const fields = new Map(Object.entries(isJsonObject(parent) ? parent : {}));
-  if (after === undefined) fields.delete(name);
-  else fields.set(name, after);
-  return fields.size === 0 ? undefined : Object.fromEntries(fields);
+/** Copies each object once, however many of its fields change. */
+function withEdits(parent: unknown, edits: readonly FieldPathAndValue[]): unknown {
+  const whole = edits.findLastIndex(([path]) => path.length === 0);
+  if (whole >= 0) return withEdits(edits[whole]![1], edits.slice(whole + 1));
+  const byName = new Map<string, FieldPathAndValue[]>();
+  for (const [[name = '', ...below], value] of edits)
+    (byName.get(name) ?? byName.set(name, []).get(name)!).push([below, value]);
+  let edited: unknown[] | Map<string, unknown> | undefined;
+  for (const [name, below] of byName) {
+    const before = valueAtFieldPath(parent, [name]);
+    const after = withEdits(before, below);
+    if (after === before) continue;
+    edited ??= Array.isArray(parent) ? [...parent] : new Map(Object.entries(isJsonObject(parent) ? parent : {}));
+    if (Array.isArray(edited) && !isItemOf(edited, name)) edited = new Map();
+    if (Array.isArray(edited)) edited[Number(name)] = after ?? null;
+    else if (after === undefined) edited.delete(name);
+    else edited.set(name, after);
+  }
+  if (!(edited instanceof Map)) return edited ?? parent;
+  return edited.size === 0 ? undefined : Object.fromEntries(edited);
 }
 
 /** Whether the name is the position of an item, or the one behind the last item. */
-export function isItemOf(parent: unknown, name: string): parent is readonly unknown[] {
+export function isItemOf(parent: unknown, name: string): boolean {
   return Array.isArray(parent) && /^(?:0|[1-9]\d*)$/.test(name) && Number(name) <= parent.length;
 }
 
@@ -103,14 +111,16 @@ export function isItemOf(parent: unknown, name: string): parent is readonly unkn
 export function editsOfJsonRow(row: JsonObject, stored: JsonObject, isWhole: boolean): RowEdits {
   const changes = changedFields(stored, { _attachments: stored._attachments, ...row });
   const isLacking = ({ after }: ImportFieldChange) => after === undefined;
+  const emptiness = new Map<unknown, boolean>();
   const edits = changes.flatMap((change) => {
     const { after, before, path } = change;
     if (!isLacking(change)) return editsOfValue(path, before, after);
     if (!isWhole) return [];
     // A removal takes an emptied object along, but the row has that object.
     const parent = path.slice(0, -1);
-    const isEmptied = isSameFieldValue(valueAtFieldPath(row, parent), {});
-    return [isEmptied ? [parent, {}] : [path, undefined]] satisfies FieldPathAndValue[];
+    const object = valueAtFieldPath(row, parent);
+    if (!emptiness.has(object)) emptiness.set(object, isJsonObject(object) && Object.keys(object).length === 0);
+    return [emptiness.get(object) ? [parent, {}] : [path, undefined]] satisfies FieldPathAndValue[];
   });
   const lacking = isWhole ? undefined : changes.find(isLacking);
   if (lacking === undefined) return { edits, notes: [] };

@@ -3,7 +3,8 @@
  * carries the plans out, or shows them in a dry run.
  *
  *     the database has      create      overwrite   update
- *     nothing               created     created     created; bad if the row has a `_rev`, or the file has no ids
+ *     nothing               created     created     created; bad if the file has no ids, or if the row has a `_rev`
+ *                                                   and the database was not empty
  *     a deletion            created     created     left alone
  *     the row's values      unchanged   unchanged   unchanged
  *     other values          bad         replaced    updated; left alone if the row has another `_rev`
@@ -14,6 +15,7 @@
 
 import { formatFieldPath } from '../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
+import { withLineFeeds } from './byte-streams.ts';
 import { changedFields, editsOfJsonRow, type ImportFieldChange, withFieldEdits } from './field-edits.ts';
 import {
   type ImportDocumentRow,
@@ -25,7 +27,12 @@ import {
   type RowEdits,
   rejectedImportRow,
 } from './rows.ts';
-import { type PostJsonToDatabase, streamDocumentsFromAllDocs, streamStoredRevisions } from './stored-documents.ts';
+import {
+  idsOfUnknownRevisions,
+  type PostJsonToDatabase,
+  streamDocumentsFromAllDocs,
+  streamStoredRevisions,
+} from './stored-documents.ts';
 
 export interface ImportWriteOptions {
   /** Replaces a document that differs from its row. */
@@ -62,6 +69,8 @@ export interface ImportPlanOptions extends ImportWriteOptions {
   readonly hasIds: boolean;
   /** Rows name their revisions, so a row without one was added as a new document. */
   readonly hasRevisions: boolean;
+  /** The database had no documents at the start, so the revisions of the rows are those of another one. */
+  readonly wasEmpty: boolean;
 }
 
 const namedFieldsMax = 8;
@@ -77,20 +86,23 @@ export async function planImportRows(
   const attachments = rows.some(({ document }) => '_attachments' in document);
   for await (const stored of streamDocumentsFromAllDocs(post, { attachments, deleted: true, keys: [...byId.keys()] })) {
     const row = byId.get(stored._id as string)!;
-    if (!options.update) plans.set(row.id, planWholeDocument(row, stored, options));
-    else if (row.revision && row.revision !== stored._rev) outdated.set(row.id, stored);
-    else plans.set(row.id, planUpdate(row, stored, options));
+    if (row.revision && row.revision !== stored._rev && (options.update || options.overwrite))
+      outdated.set(row.id, stored);
+    else plans.set(row.id, (options.update ? planUpdate : planWholeDocument)(row, stored, options));
   }
   const asked = [...outdated.keys()].map((id) => ({ id, rev: byId.get(id)!.revision! }));
-  for await (const base of streamStoredRevisions(post, asked)) {
+  const unknown = await idsOfUnknownRevisions(post, asked);
+  for await (const base of streamStoredRevisions(post, options.update ? asked : [])) {
     const row = byId.get(base._id as string)!;
     const stored = outdated.get(row.id)!;
     plans.set(row.id, planOutdatedRow(row, { stored, base: withContentsOf(stored, base) }, options));
   }
-  return rows.map((row) => {
-    const stored = outdated.get(row.id);
-    return plans.get(row.id) ?? (stored ? planOutdatedRow(row, { stored }, options) : planMissing(row, options));
-  });
+  for (const [id, stored] of outdated) {
+    const row = byId.get(id)!;
+    if (!options.update) plans.set(id, planWholeDocument(row, stored, options, unknown.has(id) ? undefined : 'change'));
+    else if (!plans.has(id)) plans.set(id, planRowWithoutBase(row, { stored, isUnknown: unknown.has(id) }, options));
+  }
+  return rows.map((row) => plans.get(row.id) ?? planMissing(row, options));
 }
 
 export function plannedCreation(row: ImportDocumentRow): PlannedWrite {
@@ -101,25 +113,32 @@ export function plannedRejection(row: ImportDocumentRow, text: string, option?: 
   return { kind: 'bad', row, remark: rejectedImportRow(row.line, text, option) };
 }
 
-function planMissing(row: ImportDocumentRow, { hasIds, update }: ImportPlanOptions): ImportPlan {
+function planMissing(row: ImportDocumentRow, { hasIds, update, wasEmpty }: ImportPlanOptions): ImportPlan {
   if (update && !hasIds)
     return plannedRejection(row, 'The row has no id, so an update cannot find its document.', 'id');
   // A purge leaves no trace, so only the `_rev` tells an erased document from a new one.
-  if (!update || !row.revision) return plannedCreation(row);
+  if (!update || !row.revision || wasEmpty) return plannedCreation(row);
   return plannedRejection(
     row,
-    `The row has a _rev, but the database has no document ${quoteForImportMessage(row.id)}. Remove the _rev to create it.`,
+    `The row has a _rev, but the database has no document ${quoteForImportMessage(row.id)}. An import that does not update creates it.`,
   );
 }
 
-function planWholeDocument(row: ImportDocumentRow, stored: JsonObject, { overwrite }: ImportWriteOptions): ImportPlan {
+function planWholeDocument(
+  row: ImportDocumentRow,
+  stored: JsonObject,
+  { overwrite }: ImportWriteOptions,
+  undoes?: 'change',
+): ImportPlan {
   if (stored._deleted) return { ...plannedCreation(row), undoes: 'deletion' };
   const replacement = replacementOf(row, stored);
   const fields = changedFields(stored, replacement);
-  if (fields.length === 0) return { kind: 'unchanged', row };
+  // Releases up to 0.4.0 have stored the line ends in a cell as line feeds.
+  const isOfLineEnds = ({ after, before }: ImportFieldChange) =>
+    !overwrite && row.editsTo !== undefined && typeof after === 'string' && withLineFeeds(after) === before;
+  if (fields.every(isOfLineEnds)) return { kind: 'unchanged', row };
   if (!overwrite)
     return plannedRejection(row, `Another document has the id ${quoteForImportMessage(row.id)}.`, 'update');
-  const undoes = row.revision && row.revision !== stored._rev ? 'change' : undefined;
   return { kind: 'replaced', row, document: writeOver(stored, replacement), fields, undoes };
 }
 
@@ -171,38 +190,52 @@ function rejectionOfDeleted(row: ImportDocumentRow): PlannedSkip {
   );
 }
 
-/** @param base the revision that the row names. Undefined: compaction has removed it, or it is of another database */
+/** @param isUnknown the database has no trace of the row's revision. Otherwise compaction has removed its content */
+function planRowWithoutBase(
+  row: ImportDocumentRow,
+  { isUnknown, stored }: { readonly stored: JsonObject; readonly isUnknown: boolean },
+  options: ImportWriteOptions,
+): PlannedSkip {
+  if (stored._deleted) return rejectionOfDeleted(row);
+  const subject = `The document ${quoteForImportMessage(row.id)}`;
+  const { edits, refusal } = editsOf(row, stored, options);
+  if (edits.length === 0 && refusal === undefined)
+    return isUnknown
+      ? { kind: 'unchanged', row }
+      : notedSkip(row, `${subject} has changed since the export, and has the values of the row.`);
+  const differing = refusal ? '' : ` They differ in ${namesOf(changedFields(stored, withFieldEdits(stored, edits)))}.`;
+  return plannedRejection(
+    row,
+    isUnknown
+      ? `${subject} does not have the row's _rev in its history.${differing} If the file comes from another database, remove the _rev.`
+      : `${subject} has changed since the export. The database lacks the exported revision, so the import cannot tell whether the row was edited.${differing}`,
+  );
+}
+
+function notedSkip(row: ImportDocumentRow, text: string): PlannedSkip {
+  return { kind: 'unchanged', row, remark: importRowWarning(row.line, text) };
+}
+
+/** @param base the revision that the row names */
 function planOutdatedRow(
   row: ImportDocumentRow,
-  { base, stored }: { readonly stored: JsonObject; readonly base?: JsonObject },
+  { base, stored }: { readonly stored: JsonObject; readonly base: JsonObject },
   options: ImportWriteOptions,
 ): PlannedSkip {
   const subject = `The document ${quoteForImportMessage(row.id)}`;
-  const noted = (text: string): PlannedSkip => ({ kind: 'unchanged', row, remark: importRowWarning(row.line, text) });
-  const own = base && editsOf(row, base, options);
-  if (own?.refusal !== undefined) return plannedRejection(row, own.refusal.text, own.refusal.option);
+  const own = editsOf(row, base, options);
+  if (own.refusal !== undefined) return plannedRejection(row, own.refusal.text, own.refusal.option);
   if (stored._deleted)
-    return own?.edits.length === 0
-      ? noted(`${subject} has been deleted since the export. The row has no edits.`)
+    return own.edits.length === 0
+      ? notedSkip(row, `${subject} has been deleted since the export. The row has no edits.`)
       : rejectionOfDeleted(row);
-  if (base === undefined || own === undefined) {
-    const { edits, refusal } = editsOf(row, stored, options);
-    if (edits.length === 0 && refusal === undefined)
-      return noted(`${subject} has changed since the export, and has the values of the row.`);
-    const differing = refusal
-      ? ''
-      : ` They differ in ${namesOf(changedFields(stored, withFieldEdits(stored, edits)))}.`;
-    return plannedRejection(
-      row,
-      `${subject} has changed since the export. The database lacks the exported revision, so the import cannot tell whether the row was edited.${differing}`,
-    );
-  }
   const wanted = withFieldEdits(base, own.edits);
   const theirs = changedFields(wanted, stored);
   // This is the second run, or the first one has lost an answer.
   if (theirs.length === 0) return { kind: 'unchanged', row };
   if (changedFields(stored, withFieldEdits(stored, own.edits)).length === 0)
-    return noted(
+    return notedSkip(
+      row,
       `${subject} has changed in ${namesOf(theirs)} since the export. ${own.edits.length === 0 ? 'The row has no edits.' : 'It has the edits of the row already.'}`,
     );
   const since = changedFields(base, stored);

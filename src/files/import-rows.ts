@@ -1,7 +1,7 @@
 /**
  * Writes the rows of an import file into a database in batches, for `tercet import` and the admin console. It keeps no
  * state between runs: the ids tell what is there already, and import-plans.ts decides what becomes of each row.
- * A row with `_revisions` is joined with its history, as replication does it.
+ * A row with `_revisions` is joined with its history, as replication does it. An update compares it if that revision is there.
  */
 
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
@@ -23,7 +23,12 @@ import {
   importRowWarning,
   quoteForImportMessage,
 } from './rows.ts';
-import { type PostJsonToDatabase, readJsonResponseBody } from './stored-documents.ts';
+import {
+  idsOfUnknownRevisions,
+  isDatabaseEmpty,
+  type PostJsonToDatabase,
+  readJsonResponseBody,
+} from './stored-documents.ts';
 
 export type ImportCounts = Readonly<Record<ImportPlan['kind'], number>>;
 
@@ -66,6 +71,8 @@ interface WriteResult {
   readonly rev?: string;
   readonly error?: string;
   readonly reason?: string;
+  /** The whole request has failed, perhaps at a proxy. The reason says who has refused it. */
+  readonly isOfRequest?: boolean;
 }
 
 /** Gives a step after each batch, and at least one. Leaving the loop stops the import. @throws ImportExportError, and what `post` throws */
@@ -77,15 +84,17 @@ export async function* importRows(
   const counts = { created: 0, unchanged: 0, replaced: 0, updated: 0, bad: 0 };
   const losses = { fields: 0, change: 0, deletion: 0 };
   const topics = new Set<string>();
+  const wasEmpty = options.update === true && (await isDatabaseEmpty(post));
   let hasIds = false;
   let hasRevisions = false;
   for await (const { documents, remarks } of batchesOf(rows, options.batchRowsMax ?? 1_000)) {
     const edits = documents.filter((row) => !hasHistory(row));
     hasRevisions ||= edits.some(({ revision }) => revision !== undefined);
     hasIds ||= hasRevisions || edits.some(({ hasId }) => hasId);
+    const ofBatch = { ...options, hasIds, hasRevisions, wasEmpty };
     const plans = [
-      ...(await writeAsRevisions(post, documents.filter(hasHistory), options)),
-      ...(await writeAsEdits(post, edits, { ...options, hasIds, hasRevisions })),
+      ...(await writeAsRevisions(post, documents.filter(hasHistory), ofBatch)),
+      ...(await writeAsEdits(post, edits, ofBatch)),
     ];
     counts.bad += remarks.filter(({ kind }) => kind === 'bad').length;
     for (const plan of plans) {
@@ -189,15 +198,27 @@ async function carryOut(
 async function writeAsRevisions(
   post: PostJsonToDatabase,
   rows: readonly SerializedRow[],
-  { dryRun }: ImportOptions,
+  options: BatchOptions,
 ): Promise<ImportPlan[]> {
-  if (rows.length === 0) return [];
-  const named = rows.filter(({ document }) => /^[1-9]\d*-./.test(String(document._rev)));
-  const asked = Object.fromEntries(named.map(({ document, id }) => [id, [document._rev]]));
-  const missing = await readJsonResponseBody<object>(await post('/_revs_diff', JSON.stringify(asked)));
-  const isNew = ({ id }: SerializedRow) => Object.hasOwn(missing, id) || !Object.hasOwn(asked, id);
-  const results = await write(post, dryRun ? [] : rows.filter(isNew), false);
-  return rows.map((row) => (isNew(row) ? outcomeOf(plannedCreation(row), results) : { kind: 'unchanged', row }));
+  const unknown = await idsOfUnknownRevisions(
+    post,
+    rows.map(({ document, id }) => ({ id, rev: String(document._rev) })),
+  );
+  const added = rows.filter(({ id }) => unknown.has(id));
+  const results = await write(post, options.dryRun ? [] : added, false);
+  const known = rows.filter(({ id }) => !unknown.has(id));
+  const mayBeEdited = ({ document }: SerializedRow) => options.update && !document._deleted;
+  const edits = known.filter(mayBeEdited).map(withoutHistory);
+  return [
+    ...added.map((row) => outcomeOf(plannedCreation(row), results)),
+    ...known.filter((row) => !mayBeEdited(row)).map((row) => ({ kind: 'unchanged' as const, row })),
+    ...(await writeAsEdits(post, edits, { ...options, hasIds: true })),
+  ];
+}
+
+function withoutHistory(row: SerializedRow): SerializedRow {
+  const fields = Object.entries(row.document).filter(([name]) => /^(?:_id|_attachments)$|^(?!_)/.test(name));
+  return { ...row, document: Object.fromEntries(fields) };
 }
 
 /** The results by id. When the node refuses the whole request for the sake of one row, halving finds that row. */
@@ -217,16 +238,19 @@ async function write(
     await sendBisectingOnRefusal<(typeof rows)[number], [string, WriteResult]>(rows, {
       send,
       isCausedByRows: (error) => [400, 413].includes((error as { readonly status?: number }).status ?? 0),
-      onRowRefused: ({ id }, { message }) => [[id, { error: 'bad_request', reason: message }]],
+      onRowRefused: ({ id }, { message }) => [[id, { error: 'bad_request', reason: message, isOfRequest: true }]],
     }),
   );
 }
 
 function outcomeOf(plan: PlannedWrite, results: ReadonlyMap<string, WriteResult>): ImportPlan {
   const { id } = plan.row;
-  const { error, reason = '', rev = '1-' } = results.get(id) ?? {};
-  if (error)
-    return plannedRejection(plan.row, `The node refuses ${quoteForImportMessage(id)}: ${reason.replace(/\.?$/, '.')}`);
+  const { error, isOfRequest, reason = '', rev = '1-' } = results.get(id) ?? {};
+  if (error) {
+    const named = quoteForImportMessage(id);
+    const refusal = isOfRequest ? `The document ${named} is not written` : `The node refuses ${named}`;
+    return plannedRejection(plan.row, `${refusal}: ${reason.replace(/\.?$/, '.')}`);
+  }
   // A new document that does not begin with the first generation continues a deleted one.
   return plan.kind === 'created' && !rev.startsWith('1-') ? { ...plan, undoes: 'deletion' } : plan;
 }

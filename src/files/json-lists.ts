@@ -68,10 +68,11 @@ export async function* noteListsInFewRows(rows: AsyncIterable<Row>): AsyncGenera
     ({ fields, isWholeRow, length }) => count === 1 || isWholeRow || length > Math.max(count, fields),
   );
   if (count > fewRowsMax || long.length === 0) return;
-  const names = [...new Set(long.map(({ path }) => quoteForImportMessage(formatJsonListPath(path))))];
+  const paths = [...new Set(long.map(({ path }) => formatJsonListPath(path)))].slice(0, namedListsMax);
+  const names = paths.map((path) => quoteForImportMessage(path) + (path === '.' ? ' (the outermost object)' : ''));
   const result = count === 1 ? 'one document' : `only ${count} documents`;
-  const text = `The file gives ${result}. The real documents may be in the list ${names.slice(0, namedListsMax).join(' or ')}.`;
-  yield importRowWarning(long[0]!.line, text, 'list');
+  const text = `The file gives ${result}. The real documents may be in the list ${names.join(' or ')}.`;
+  yield { ...importRowWarning(long[0]!.line, text, 'list'), suggested: paths[0]! };
 }
 
 /** The arrays of records, and the objects that have records under their ids. */

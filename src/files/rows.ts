@@ -42,6 +42,8 @@ export interface ImportRowDiagnostic {
   readonly line: number;
   readonly text: string;
   readonly option?: ImportExportOptionName | undefined;
+  /** The most likely value for `option`. */
+  readonly suggested?: string;
 }
 
 /** A note that many rows may cause. An import gives one for each topic. */

@@ -50,6 +50,27 @@ export async function* streamStoredRevisions(
   }
 }
 
+/** The ids whose revision is not in the history of their document. */
+export async function idsOfUnknownRevisions(
+  post: PostJsonToDatabase,
+  docs: readonly { readonly id: string; readonly rev: string }[],
+): Promise<Set<string>> {
+  const named = docs.filter(({ rev }) => /^[1-9]\d*-./.test(rev));
+  const known = new Set(named.map(({ id }) => id));
+  if (named.length > 0) {
+    const asked = JSON.stringify(Object.fromEntries(named.map(({ id, rev }) => [id, [rev]])));
+    for (const id of Object.keys(await readJsonResponseBody<object>(await post('/_revs_diff', asked))))
+      known.delete(id);
+  }
+  return new Set(docs.map(({ id }) => id).filter((id) => !known.has(id)));
+}
+
+/** Design documents do not count, because a template may have added them. */
+export async function isDatabaseEmpty(post: PostJsonToDatabase): Promise<boolean> {
+  const answer = await post('/_find', JSON.stringify({ selector: {}, fields: ['_id'], limit: 1 }));
+  return (await readJsonResponseBody<{ readonly docs: readonly unknown[] }>(answer)).docs.length === 0;
+}
+
 /** The items of one field of an answer. @throws ImportExportError */
 export async function* parseJsonResponseItems({ body }: Response, listField: string): AsyncGenerator<JsonObject> {
   try {

@@ -49,7 +49,9 @@ it('imports a file, the rest of it in a second run, and its own export', async (
   expect(await tercet('import people people.csv --short-rows')).toMatchObject(
     ended(0, 'people: 1 document created, 2 there already'),
   );
-  expect(await tercet('export people people.json.gz')).toMatchObject(ended(0, 'Exported 3 documents of people.'));
+  expect(await tercet('export people people.json.gz')).toMatchObject(
+    ended(0, 'Exported 3 documents of people as JSON.'),
+  );
   expect(await tercet('import copy people.json.gz')).toMatchObject(ended(0, 'copy: 3 documents created'));
   const { out } = await tercet('export copy - --format csv --selector {"zip":"01234"}');
   expect(await tercet('import people -', out)).toMatchObject(ended(0, 'people: 0 documents created, 1 there already'));
@@ -60,7 +62,9 @@ it('advises an update for an edited export, previews it, and says what overwriti
   const { errors, out } = await tercet('export shop - --format csv --fields _id,price');
   expect(errors).toContain('add _rev to --fields');
   const edited = out.replace('10', '12');
-  expect((await tercet('import shop -', edited)).errors).toMatch(/Line 2: .*--update.*--overwrite replaces the whole/);
+  expect((await tercet('import shop -', edited)).errors).toMatch(
+    /Line 2: .*--update.*newer.*--overwrite replaces the whole/,
+  );
   expect(await tercet('import shop - --overwrite --dry-run', edited)).toMatchObject({
     code: 0,
     errors: expect.stringContaining(
@@ -71,6 +75,11 @@ it('advises an update for an edited export, previews it, and says what overwriti
     code: 0,
     errors: expect.stringMatching(/no _rev.*\nshop: 0 documents created, 1 updated\n/s),
   });
+});
+
+it('names the flag that reads a dump which gives one document', async () => {
+  const { errors } = await tercet('import dump - --dry-run', '{"my users":{"k1":{"n":1},"k2":{"n":2}}}');
+  expect(errors).toContain("Give --list 'my users'");
 });
 
 it('shows no progress at a fault of the encoding, and does not advise the same import', async () => {

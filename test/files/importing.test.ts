@@ -322,3 +322,16 @@ it.each([',', '\t'] as const)(
     expect(await stored(target)).toBe(await stored(post));
   },
 );
+
+it('finds the rows of a table that an earlier release has stored with line feeds', async () => {
+  const post = await database();
+  await imported(post, 'name,n\n"a\nb",1');
+  expect(await imported(post, 'name,n\r\n"a\r\nb",1')).toEqual({ ...none, unchanged: 1 });
+});
+
+it('does not blame the node for a row that a proxy refuses', async () => {
+  const proxy = () => Promise.reject(Object.assign(new Error('A proxy answers 413.'), { status: 413 }));
+  expect(await imported(proxy, '{"_id":"a"}')).toMatchObject({
+    said: ['1: The document "a" is not written: A proxy answers 413.'],
+  });
+});

@@ -77,7 +77,7 @@ const tools: Readonly<Record<string, Tool>> = {
   },
   'Firebase, from one list': {
     write: (people, json) => json(keyed(people)),
-    needs: [{ list: '.' }, /^note \d+: .*one document.* "\."\. \[list/],
+    needs: [{ list: '.' }, /^note \d+: .*one document.* "\." \(the outermost object\)\. \[list/],
   },
   'Firebase, with numbers as keys': {
     write: (people, json) => json(people.flatMap((one) => [null, one])),
@@ -126,6 +126,7 @@ const tools: Readonly<Record<string, Tool>> = {
         lineEnd,
       ),
     idAt: hex,
+    note: /^note 1: Ids such as "ObjectId.*\[text/,
     needs: [{ columns: ['_id', 'name', 'born', 'tags', 'lines'] }, /^fault: Line 1 .*no header\. \[header/],
   },
 };

@@ -212,6 +212,10 @@ it.each<[string, string | Uint8Array, ImportFileOptions, readonly object[], ...R
   ['no header above years', 'Ada,1990\nBo,2005', {}, [], /^fault: Line 1 .*"1990".*\[header/],
   ['no header above words', 'Ada,London\nBo,Seoul', {}, [{ Ada: 'Bo', London: 'Seoul' }], unsure],
   ['years and dates as names', 'city,2024,2025-01-31\nx,1,2', {}, [{ city: 'x', 2024: 1, '2025-01-31': 2 }], unsure],
+  ['no header above phone numbers', 'Ada,010-1234-5678\nBo,02-123-4567', {}, [], /^fault: Line 1 .*"010-.*\[header/],
+  ['months as names', 'Metric,2024-01\nSales,12', {}, [{ Metric: 'Sales', '2024-01': 12 }], unsure],
+  ['hours and prices as names', 'Day,09:00,$10\nMon,1,2', {}, [{ Day: 'Mon', '09:00': 1, $10: 2 }], unsure],
+  ['years as names, and no rows', 'Region,2024', {}, [], unsure, /^note 1: The file has no rows/],
   ['Korean names', '메일,도시\na@example.com,서울', {}, [{ 메일: 'a@example.com', 도시: '서울' }]],
   [
     'line ends in a cell',

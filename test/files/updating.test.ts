@@ -257,6 +257,21 @@ it.each<[JsonObject, string, JsonObject | undefined, string, ImportFileOptions?]
   [{ n: '2024-03-11' }, '_id,n\na,11 Mar 2024', undefined, 'noted'],
   [{ n: '2024-03-11' }, '_id,n\na,45362', undefined, 'noted'],
   [{ n: '2024-03-11' }, '_id,n\na,2024-11-03', { n: '2024-11-03' }, ''],
+  [{ n: '2024-03-11' }, '_id,n\na,2024-03-11 취소', { n: '2024-03-11 취소' }, ''],
+  [{ n: '2024-03-11' }, '_id,n\na,3 Nov 2024', undefined, 'refused'],
+  [{ n: '2024-03-11' }, '_id,n\na,3/12/2024', undefined, 'refused'],
+  [{ n: '2024-03-11' }, '_id,n\na,3/12/2024', { n: '3/12/2024' }, '', { text: ['n'] }],
+  [{ n: '2024-03-11' }, '_id,n\na,2024. 3. 11.', undefined, 'noted'],
+  [{ n: '2026-01-02T15:04:05Z' }, '_id,n\na,1/2/26 3:04 PM', undefined, 'noted'],
+  [{ n: '2026-01-02T03:04:05.678Z' }, '_id,n\na,2026-01-02 3:04:05', undefined, 'noted'],
+  [{ n: '2026-01-02 03:04' }, '_id,n\na,02.01.2026 03:04:00', undefined, 'noted'],
+  [{ n: '2026-01-02 03:04' }, '_id,n\na,1/2/2026 3:05', undefined, 'refused'],
+  [{ n: '2026-01-02 03:04' }, '_id,n\na,2026-01-02 03:05', { n: '2026-01-02 03:05' }, ''],
+  [{ n: '2026-01-02 03:04' }, '_id,n\na,2026-01-02', { n: '2026-01-02' }, ''],
+  [{ n: '2026-01-02T03:04:05Z' }, '_id,n\na,2026-01-02T03:04:05+09:00', { n: '2026-01-02T03:04:05+09:00' }, ''],
+  [{ n: '1234567890123456789' }, '_id,n\na,1234567890123450000', undefined, 'noted'],
+  [{ n: 1, m: 1 }, '_id,n\na,', { m: 1 }, 'noted'],
+  [{ n: ['x'] }, '_id,n.1,n.2\na,y,z', { n: ['x', 'y', 'z'] }, ''],
   [{ n: 'Köln' }, '_id,n\na,Ko\u0308ln', undefined, 'noted'],
   [{ n: 1e-12 }, '_id,n\na,0', { n: 0 }, ''],
   [{ n: 1.5 }, '_id;n\na;1,5', undefined, ''],
@@ -269,7 +284,7 @@ it.each<[JsonObject, string, JsonObject | undefined, string, ImportFileOptions?]
   [{ n: ['x'] }, '_id,n.5\na,z', undefined, 'refused'],
   [{ n: { b: 1 } }, '_id,n\na,', undefined, 'noted'],
   [{ n: { b: 1 } }, '_id,n,n.b\na,,2', { n: { b: 2 } }, ''],
-  [{ n: 1 }, '_id,n,n.b,_rev\na,,2,1-a', { n: { b: 2 } }, ''],
+  [{ n: 1 }, '_id,n,n.b,_rev\na,,2,1-a', { n: { b: 2 } }, 'noted'],
   [{ n: 1 }, '_id,n.b\na,2', undefined, 'refused'],
   [{ v__: 1 }, '_id,__v\na,2', { v__: 2 }, ''],
   [{ n: ['x', 'y'] }, '{"_id":"a","n":{"1":"z"}}', { n: ['x', 'z'] }, ''],
@@ -298,9 +313,12 @@ it('writes no row of another database, no added row over a document, and none th
   const before = await db.all();
   const file = `_id,n,_rev\na,2,1-abc\nb,,\nc,-1,${before.c!._rev}\npurged,1,1-abc`;
   expect((await imported(db.post, file, update)).said).toEqual(
-    [/^bad 2: .*lacks the exported.*"n"/, /^bad 3: .*exists/, /^bad 4: .*negative/, /^bad 5: .*has no document/].map(
-      (text) => expect.stringMatching(text),
-    ),
+    [
+      /^bad 2: .*in its history.*"n".*remove the _rev/,
+      /^bad 3: .*exists/,
+      /^bad 4: .*negative/,
+      /^bad 5: .*has no document/,
+    ].map((text) => expect.stringMatching(text)),
   );
   expect(await db.all()).toEqual(before);
 });
@@ -346,4 +364,43 @@ it('puts an old export back with overwrite, and counts what that destroys', asyn
   expect(Object.values(await db.all()).map(({ _rev, ...fields }) => fields)).toEqual(
     ['a', 'b', 'c'].map((_id) => ({ _id, n: 1 })),
   );
+});
+
+it('does not take a swap of day and month for the spelling of a spreadsheet', async () => {
+  const db = await database(['a', 'b'].map((_id) => ({ _id, day: '2024-03-11' })));
+  expect((await imported(db.post, '_id,day\na,3/11/2024\nb,11/3/2024', update)).said).toEqual([
+    expect.stringMatching(/^note 2: .*spreadsheet/),
+    expect.stringMatching(/^bad 3: .*"11\/3\/2024"/),
+  ]);
+});
+
+it.each([{}, update, { overwrite: true }])('takes an export into another database with %j', async (options) => {
+  const source = await database([{ _id: 'a', n: 1 }]);
+  await source.change('a', { n: 2 });
+  const file = await exported(source.post, { format: 'csv' });
+  const target = await database([{ _id: '_design/a' }]);
+  expect(await imported(target.post, file, options)).toMatchObject({ counts: { created: 1 }, said: [] });
+  expect(await imported(target.post, file, options)).toMatchObject({ counts: { unchanged: 1 }, said: [] });
+  expect((await imported(target.post, file.replace('a,2', 'a,3'), options)).losses.change).toBe(0);
+});
+
+it('updates by an edited row that has its history, and still joins new revisions', async () => {
+  const db = await database([]);
+  const row = (_id: string, n: number) => JSON.stringify({ _id, _rev: '1-a', _revisions: { start: 1, ids: ['a'] }, n });
+  await imported(db.post, `${row('a', 1)}\n${row('b', 1)}`, {});
+  const file = [row('a', 2), row('b', 1), row('c', 1)].join('\n');
+  expect(await imported(db.post, file, update)).toMatchObject({ counts: { updated: 1, unchanged: 1, created: 1 } });
+  expect(await imported(db.post, file, update)).toMatchObject({ counts: { unchanged: 3 }, said: [] });
+  expect(await db.all()).toMatchObject({ a: { n: 2 }, b: { _rev: '1-a' }, c: { _rev: '1-a' } });
+});
+
+it('reads each field of a wide row a few times, however many fields it removes', () => {
+  const names = Array.from({ length: 500 }, (_, at) => `f${at}`);
+  let reads = 0;
+  const counted = (target: object) =>
+    new Proxy(target, { get: (...asked) => ++reads && Reflect.get(...asked) }) as JsonObject;
+  const wide = () => Object.fromEntries(names.map((name) => [name, 1]));
+  const stored = { ...wide(), ...Object.fromEntries(names.map((name) => [`old ${name}`, 1])) };
+  expect(editsOfJsonRow(counted(wide()), stored, true).edits).toHaveLength(500);
+  expect(reads).toBeLessThan(10 * names.length);
 });

@@ -16,7 +16,8 @@ const advice: Readonly<Record<ImportExportOptionName, string>> = {
   columns: '--header LINE --columns A,B,C gives the columns other names.',
   text: '--text A,B keeps whole columns as text.',
   shortRows: '--short-rows takes the last cells for empty.',
-  update: '--update changes the fields that differ. --overwrite replaces the whole document.',
+  update:
+    '--update changes the fields that differ, also newer ones if the file has no _rev. --overwrite replaces the whole document.',
   removeMissing: '--remove-missing removes them.',
   fields: 'Choose the fields with --fields A,B.',
 };
