@@ -1,5 +1,6 @@
 /** Streams documents from a node over HTTP with exact numbers, for exports and for an import's comparisons. */
 
+import { parseRevision } from '../document/graph/revision.ts';
 import { valueAtFieldPath } from '../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { iterateByteStream } from './byte-streams.ts';
@@ -55,7 +56,7 @@ export async function idsOfUnknownRevisions(
   post: PostJsonToDatabase,
   docs: readonly { readonly id: string; readonly rev: string }[],
 ): Promise<Set<string>> {
-  const named = docs.filter(({ rev }) => /^[1-9]\d*-./.test(rev));
+  const named = docs.filter(({ rev }) => parseRevision(rev) !== undefined);
   const known = new Set(named.map(({ id }) => id));
   if (named.length > 0) {
     const asked = JSON.stringify(Object.fromEntries(named.map(({ id, rev }) => [id, [rev]])));

@@ -382,6 +382,8 @@ it.each([{}, update, { overwrite: true }])('takes an export into another databas
   expect(await imported(target.post, file, options)).toMatchObject({ counts: { created: 1 }, said: [] });
   expect(await imported(target.post, file, options)).toMatchObject({ counts: { unchanged: 1 }, said: [] });
   expect((await imported(target.post, file.replace('a,2', 'a,3'), options)).losses.change).toBe(0);
+  // The node refuses a request that names such a revision.
+  expect((await imported(target.post, `_id,n,_rev\na,4,${'9'.repeat(20)}-x`, options)).counts.created).toBe(0);
 });
 
 it('updates by an edited row that has its history, and still joins new revisions', async () => {
