@@ -1,11 +1,9 @@
 /** Runs one CouchDB-style replication for the scheduler: performs the core's effects on the source and the target. */
 
-import { looksLikeDerivedTombstone } from '../document/graph/tree-projection.ts';
-import type { Clock, RandomSource } from '../runtime/ports.ts';
+import type { RandomSource } from '../runtime/ports.ts';
 import { TimerGroup } from '../runtime/timer-group.ts';
-import type { ReplicationCheckpointIds } from './checkpoint-id.ts';
 import { compareChangeRows, copyChangeRowsAgain, fetchLackingRevisions } from './copy-revisions.ts';
-import { checkpointForTarget, type ReplicationCheckpoint } from './core/checkpoint.ts';
+import type { ReplicationCheckpoint } from './core/checkpoint.ts';
 import type { MissingDocuments } from './core/missing-documents.ts';
 import { buildReplicationReport, createReplicationJobCoreState, stepReplicationJob } from './core/replicator.ts';
 import { replicationAttemptStateOf } from './core/replicator-attempt.ts';
@@ -20,12 +18,13 @@ import type {
 import type { ReplicationEndpoints } from './create-endpoints.ts';
 import { type ReplicationDocumentRetryContext, writeDocumentsWithRetries } from './document-retries.ts';
 import {
+  isCheckpointChangedError,
+  ReplicationJobCheckpoints,
+  type ReplicationJobCheckpointsOptions,
+} from './job-checkpoints.ts';
+import {
   type ClassifiedReplicationError,
-  checkpointChangedError,
   classifyReplicationError,
-  type ReplicationCheckpointStore,
-  type ReplicationEndpoint,
-  ReplicationEndpointError,
   type RevisionInTransit,
   type RevisionSkippedByReplication,
   type SourceChangeRow,
@@ -44,21 +43,12 @@ const goalsMax = 3;
  */
 const targetCheckMs = 30_000;
 
-/**
- * Some servers forget checkpoints, or have others on each node behind one address. A one-shot replication with such an end
- * would begin anew for ever. So it ends without a checkpoint after this many were lost in a row.
- */
-const lostCheckpointsMax = 3;
-
-export interface ReplicationJobOptions {
-  /** The id of the `_local` documents. It changes with the source's filter function. */
-  readonly checkpointIds: (source: ReplicationEndpoint, signal: AbortSignal) => Promise<ReplicationCheckpointIds>;
+export interface ReplicationJobOptions extends ReplicationJobCheckpointsOptions {
   /** Called for every attempt, because the place where a database takes its writes may have changed. */
   readonly createEndpoints: () => ReplicationEndpoints;
   readonly replicator: ReplicationJobCoreOptions;
   /** The record that an earlier job of this replication has left. */
   readonly missing: MissingDocuments | undefined;
-  readonly clock: Clock;
   readonly random: RandomSource;
   /** Called with errors that are mistakes of this program. The job then ends as failed. */
   readonly onDefect: (error: unknown) => void;
@@ -88,25 +78,22 @@ export class ReplicationJob {
   readonly #options: ReplicationJobOptions;
   readonly #batches = new Map<number, BatchContent>();
   readonly #timers = new TimerGroup();
+  readonly #checkpoints: ReplicationJobCheckpoints;
   #state: ReplicationJobCoreState;
   /** The endpoints of the present attempt, or of the last one. */
   #endpoints: ReplicationEndpoints | undefined;
-  /** The id under which the present attempt has read its checkpoints. */
-  #checkpointId = '';
   #abort = new AbortController();
   #resolveEnded: (result: ReplicationJobResult) => void = () => undefined;
   #lastFault: ClassifiedReplicationError | undefined;
   /** For a one-shot job: the sequence up to which it must at least read. It stays the same in later attempts. */
   #goal: string | undefined;
   #goalsReached = 0;
-  #checkpointsLost = 0;
-  /** The first revision that the target has taken since the last checkpoint began. */
-  #firstWritten: Pick<RevisionInTransit, 'id' | 'revision'> | undefined;
   #cancelTick: (() => void) | undefined;
 
   constructor(options: ReplicationJobOptions) {
     this.#options = options;
     const { clock, missing, random, replicator } = options;
+    this.#checkpoints = new ReplicationJobCheckpoints(options, replicator.continuous);
     this.#state = createReplicationJobCoreState(replicator, random.hex(16), clock.now(), missing);
     this.ended = new Promise((resolve) => {
       this.#resolveEnded = resolve;
@@ -208,51 +195,30 @@ export class ReplicationJob {
     const { createEndpoints, replicator } = this.#options;
     this.#endpoints?.close();
     this.#endpoints = createEndpoints();
-    const { admit, checkpoints, source, target, verifyMergeSettings } = this.#endpoints;
+    const endpoints = this.#endpoints;
+    const { admit, source, target, verifyMergeSettings } = endpoints;
     await source.open(signal);
     await target.open(signal);
     await admit?.(signal);
     await verifyMergeSettings?.(signal);
     if (!replicator.continuous) this.#goal ??= await source.newestSequence(signal);
     if (!replicator.useCheckpoints) return { kind: 'checkpoints_read', source: undefined, target: undefined };
-    const { former, id } = await this.#options.checkpointIds(source, signal);
-    this.#checkpointId = id;
-    const read = (from: ReplicationEndpoints['checkpoints'], name: string) =>
-      Promise.all([from.source.readCheckpoint(name, signal), from.target.readCheckpoint(name, signal)]);
-    let found = await read(checkpoints, id);
-    for (const name of found.every((each) => each === undefined) ? former : []) {
-      found = await read({ source, target }, name);
-      if (!found.includes(undefined)) break;
-    }
-    const [onSource, onTarget] = found;
+    const found = await this.#checkpoints.read(endpoints, signal);
     if (replicator.continuous) this.#checkTargetLater(this.#state.attempt);
-    return { kind: 'checkpoints_read', source: onSource, target: onTarget };
+    return { kind: 'checkpoints_read', ...found };
   }
 
   #checkTargetLater(attempt: number): void {
     this.#timers.after(this.#options.clock, targetCheckMs, async () => {
       if (attempt !== this.#state.attempt || this.#state.phase.kind !== 'running') return;
       try {
-        for (const store of this.#checkpointStores)
-          await store.verifyCheckpoint(this.#checkpointId, this.#abort.signal);
-        await this.#verifyFilter(this.#abort.signal);
+        await this.#checkpoints.verify(this.#openEndpoints, this.#abort.signal);
       } catch (error) {
         // Other faults will show when they hinder the work.
-        if (isCheckpointChanged(error) && !this.#isSaving) this.#fail(attempt, error);
+        if (isCheckpointChangedError(error) && !this.#isSaving) this.#fail(attempt, error);
       }
       if (attempt === this.#state.attempt && this.#state.phase.kind === 'running') this.#checkTargetLater(attempt);
     });
-  }
-
-  /** Another filter function may want changes that this attempt has passed over. The next attempt reads them. */
-  async #verifyFilter(signal: AbortSignal): Promise<void> {
-    const { source } = this.#openEndpoints;
-    if ((await this.#options.checkpointIds(source, signal)).id === this.#checkpointId) return;
-    throw new ReplicationEndpointError(
-      'transient',
-      'checkpoint_changed',
-      `the filter in ${source.displayName} has changed`,
-    );
   }
 
   /** While this job writes a checkpoint, the changed one must not count as another replicator's. */
@@ -362,57 +328,14 @@ export class ReplicationJob {
 
   async #writeDocuments(documents: readonly RevisionInTransit[], signal: AbortSignal) {
     const report = await this.#openEndpoints.target.writeDocuments(documents, signal);
-    if (this.#firstWritten !== undefined || signal.aborted) return report;
-    const skipped = new Set([...report.refused, ...report.failed].map(({ id }) => id));
-    // A target may ask again for the tombstone of a merged branch although it has taken it.
-    const first = documents.find(({ id, revision }) => !skipped.has(id) && !looksLikeDerivedTombstone(revision));
-    this.#firstWritten = first && { id: first.id, revision: first.revision };
+    if (this.#options.replicator.useCheckpoints && !signal.aborted) this.#checkpoints.recordWrite(documents, report);
     return report;
   }
 
-  /**
-   * A target that is restored from a backup with the last checkpoint still has that checkpoint, but lacks the writes after it.
-   * The question comes after the new checkpoint, which a later restore would remove.
-   */
-  async #verifyWritten(
-    { id, revision }: Pick<RevisionInTransit, 'id' | 'revision'>,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { target } = this.#openEndpoints;
-    const lacking = await target.missingRevisions(new Map([[id, [revision]]]), signal);
-    if (lacking.get(id)?.includes(revision)) throw checkpointChangedError(target.displayName);
-  }
-
-  /** The target comes first. After a crash in between it is ahead, and the next comparison uses the lower entry. */
   async #writeCheckpoint(checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<ReplicationJobEffectResult> {
-    const [onTarget, onSource] = this.#checkpointStores;
-    const checkpointId = this.#checkpointId;
-    await this.#verifyFilter(signal);
-    signal.throwIfAborted();
     const isFirst = replicationAttemptStateOf(this.#state)?.saved === undefined;
-    const written = this.#firstWritten;
-    this.#firstWritten = undefined;
-    try {
-      await onTarget.writeCheckpoint(checkpointId, checkpointForTarget(checkpoint), signal);
-      // A target that drops a revision on purpose must not stop the replication.
-      if (written !== undefined && this.#checkpointsLost < lostCheckpointsMax)
-        await this.#verifyWritten(written, signal);
-      await onSource?.writeCheckpoint(checkpointId, checkpoint, signal).catch((error: unknown) => {
-        if (!isReadOnlySource(error, isFirst)) throw error;
-      });
-      if (!isFirst) this.#checkpointsLost = 0;
-    } catch (error) {
-      if (!isCheckpointChanged(error)) throw error;
-      this.#checkpointsLost += 1;
-      if (this.#options.replicator.continuous || this.#checkpointsLost < lostCheckpointsMax) throw error;
-    }
+    await this.#checkpoints.write(this.#openEndpoints, { checkpoint, isFirst }, signal);
     return { kind: 'checkpoint_written' };
-  }
-
-  /** The target's store, and the source's. A database that is replicated into itself has only one checkpoint. */
-  get #checkpointStores(): readonly [ReplicationCheckpointStore, ...ReplicationCheckpointStore[]] {
-    const { checkpoints, source, target } = this.#openEndpoints;
-    return source.identity === target.identity ? [checkpoints.target] : [checkpoints.target, checkpoints.source];
   }
 
   /** Every attempt begins by opening the endpoints. */
@@ -431,7 +354,6 @@ export class ReplicationJob {
     this.#abort.abort();
     this.#abort = new AbortController();
     this.#batches.clear();
-    this.#firstWritten = undefined;
   }
 
   #finish(outcome: ReplicationEndReason): void {
@@ -444,18 +366,4 @@ export class ReplicationJob {
     const report = buildReplicationReport(this.#state, clock.now());
     this.#resolveEnded({ outcome, error, report, missing: this.#state.missing });
   }
-}
-
-function isCheckpointChanged(error: unknown): boolean {
-  return error instanceof ReplicationEndpointError && error.error === 'checkpoint_changed';
-}
-
-/**
- * A source that takes no checkpoint can still be copied. Each attempt then compares everything, which also finds missing documents.
- * The first checkpoint comes before all documents, so even a full disk at the source must not stop it.
- */
-function isReadOnlySource(error: unknown, isFirst: boolean): boolean {
-  const { error: name, isDefect } = classifyReplicationError(error);
-  if (name === 'forbidden' || name === 'unauthorized') return true;
-  return isFirst && !isDefect && name !== 'checkpoint_changed' && name !== 'unreachable';
 }
