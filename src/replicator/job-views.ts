@@ -70,7 +70,7 @@ export function schedulerJobInfoOf(job: ScheduledReplicationJob): object {
   return { ...counters(job.job.state), ...refusalsView(job), ...missing };
 }
 
-function missingDocumentsOfJob({ job, missing }: ScheduledReplicationJob): MissingDocuments | undefined {
+export function missingDocumentsOfJob({ job, missing }: ScheduledReplicationJob): MissingDocuments | undefined {
   return job === undefined ? missing : job.state.missing;
 }
 

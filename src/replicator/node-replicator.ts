@@ -161,7 +161,10 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
     },
     activeTasks: async () => [...(await rowsFromPeers('tasks')), ...tasksOf(allJobs())],
     states: () => countReplicationStates(scheduler.jobs(), documents.countStranded()),
-    countMissing: () => countMissingDocumentsOfJobs(scheduler.jobs()) + (streams?.countMissing() ?? 0),
+    countMissing: () =>
+      countMissingDocumentsOfJobs(scheduler.jobs()) +
+      documents.countMissingWithoutJob() +
+      (streams?.countMissing() ?? 0),
     links: () => sortLinksByBacklog(streams?.metrics() ?? []),
     close: async () => {
       await documents.close();

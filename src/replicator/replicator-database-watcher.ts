@@ -11,7 +11,8 @@
  * A replication that has completed with missing documents lists them in `_replication_stats`. A job then tries only these,
  * and removes the list when they have arrived.
  *
- * A user who writes `paused` into that field stops the replication in the same way, and keeps its checkpoints.
+ * A user who writes `paused` into that field stops the replication in the same way, and keeps its checkpoints. The node that ran it remembers
+ * the missing documents. It does not write them into the document, because the user's next edit would then conflict.
  */
 
 import { limits } from '../config/config.ts';
@@ -24,8 +25,10 @@ import { failure, TercetError } from '../errors/errors.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { TimerGroup } from '../runtime/timer-group.ts';
+import { countMissingDocuments, type MissingDocuments } from './core/missing-documents.ts';
 import {
   formatIsoSeconds,
+  missingDocumentsOfJob,
   missingDocumentsView,
   replicationEndpointDisplayName,
   schedulerDocStateOf,
@@ -130,7 +133,9 @@ export class ReplicatorDatabaseWatcher {
   /** The rows of the replications that are assigned to this node. */
   ownRows({ withEnded }: { readonly withEnded: boolean }): readonly SchedulerDocsRow[] {
     return [...this.#tracked.values()]
-      .filter((tracked) => tracked.role !== 'none' && (withEnded || needsJob(tracked) || !tracked.ended?.isWritten))
+      .filter(
+        (tracked) => tracked.role !== 'none' && (withEnded || isReportedByRunner(tracked) || !tracked.ended?.isWritten),
+      )
       .map((tracked) => this.#row(tracked));
   }
 
@@ -146,6 +151,13 @@ export class ReplicatorDatabaseWatcher {
     return this.#assignedElsewhere().filter((tracked) => this.#whyStranded(tracked) !== undefined).length;
   }
 
+  /** The number of documents that this node's paused and failed replications lack. */
+  countMissingWithoutJob(): number {
+    return [...this.#tracked.values()]
+      .filter(({ jobId, role }) => role !== 'none' && jobId === undefined)
+      .reduce((sum, { ended }) => sum + countMissingDocuments(ended?.missing), 0);
+  }
+
   async close(): Promise<void> {
     for (const stop of this.#stops) stop();
     this.#retries.cancelAll();
@@ -153,7 +165,7 @@ export class ReplicatorDatabaseWatcher {
   }
 
   #assignedElsewhere(): readonly TrackedDocument[] {
-    return [...this.#tracked.values()].filter((tracked) => tracked.role === 'none' && needsJob(tracked));
+    return [...this.#tracked.values()].filter((tracked) => tracked.role === 'none' && isReportedByRunner(tracked));
   }
 
   #whyStranded({ role, ended, pinnedNode }: TrackedDocument): string | undefined {
@@ -232,9 +244,11 @@ export class ReplicatorDatabaseWatcher {
       before.revision = revision;
       return;
     }
+    const isPausedHere = end?.state === 'paused' && before !== undefined && before.role !== 'none';
+    const remembered = isPausedHere && { missing: this.#missingDocumentsOf(before) };
     await this.#forget(id);
     const pinnedNode = pinnedReplicationNodeOf(body);
-    const writtenEnd = end && { ...end, isWritten: true };
+    const writtenEnd = end && { ...end, ...remembered, isWritten: true };
     const tracked: TrackedDocument = {
       id,
       revision,
@@ -249,6 +263,15 @@ export class ReplicatorDatabaseWatcher {
     };
     this.#tracked.set(id, tracked);
     await this.#begin(tracked);
+  }
+
+  #missingDocumentsOf(tracked: TrackedDocument): MissingDocuments | undefined {
+    const job = this.#jobOf(tracked);
+    return job === undefined ? tracked.ended?.missing : missingDocumentsOfJob(job);
+  }
+
+  #jobOf({ jobId }: TrackedDocument): ScheduledReplicationJob | undefined {
+    return jobId === undefined ? undefined : this.#options.scheduler.find(jobId);
   }
 
   async #updateRoles(): Promise<void> {
@@ -293,7 +316,7 @@ export class ReplicatorDatabaseWatcher {
       tracked.jobId = jobId;
     } catch (error) {
       if (!(error instanceof TercetError)) throw error;
-      this.#end(tracked, { state: 'failed', reason: error.reason });
+      this.#end(tracked, { state: 'failed', reason: error.reason, missing: ended?.missing });
     }
   }
 
@@ -332,7 +355,7 @@ export class ReplicatorDatabaseWatcher {
 
   #row(tracked: TrackedDocument): SchedulerDocsRow {
     const { changedAt, role, ended, id, jobId, pinnedNode, request } = tracked;
-    const job = jobId === undefined ? undefined : this.#options.scheduler.find(jobId);
+    const job = this.#jobOf(tracked);
     const stranded = this.#whyStranded(tracked);
     const waiting = stranded === undefined ? 'initializing' : 'crashing';
     return {
@@ -354,13 +377,21 @@ export class ReplicatorDatabaseWatcher {
 }
 
 function needsJob({ ended }: TrackedDocument): boolean {
-  return ended === undefined || (ended.isWritten && ended.missing !== undefined);
+  return ended === undefined || (ended.isWritten && ended.state === 'completed' && ended.missing !== undefined);
+}
+
+/** Whether the node to which the replication is assigned knows more than its document says. */
+function isReportedByRunner(tracked: TrackedDocument): boolean {
+  return needsJob(tracked) || tracked.ended?.state === 'paused';
 }
 
 /** @param job the one that tries the missing documents, which knows better than the document which are left */
 function infoOfEnd({ missing, reason, stats }: ReplicationDocumentEnd, job: ScheduledReplicationJob | undefined) {
-  if (stats === undefined) return errorInfo(reason);
-  return { ...stats, ...(job === undefined ? missingDocumentsView(missing) : schedulerJobInfoOf(job)) };
+  if (stats === undefined && missing === undefined) return errorInfo(reason);
+  return {
+    ...(stats ?? errorInfo(reason)),
+    ...(job === undefined ? missingDocumentsView(missing) : schedulerJobInfoOf(job)),
+  };
 }
 
 function parseBody(document: DocumentRevision): ReplicatorDocumentBody {

@@ -26,7 +26,7 @@ export interface ReplicationDocumentEnd {
   /** `_replication_stats`, without the missing documents. */
   readonly stats?: object | undefined;
   readonly reason?: string | undefined;
-  /** The documents that a completed replication has not copied yet. */
+  /** The documents that the replication has passed over. */
   readonly missing?: MissingDocuments | undefined;
 }
 
@@ -38,9 +38,11 @@ export function replicationRequestJsonOf(body: ReplicatorDocumentBody): string {
 export function parseReplicationDocumentEnd(body: ReplicatorDocumentBody): ReplicationDocumentEnd | undefined {
   const { _replication_state: state, _replication_state_reason: reason, _replication_stats: stored } = body;
   if (state !== 'completed' && state !== 'failed' && state !== 'paused') return undefined;
-  if (!isJsonObject(stored)) return { state, reason: typeof reason === 'string' ? reason : undefined };
-  const { missing, ...stats } = stored;
-  return { state, stats, missing: state === 'completed' ? parseMissing(missing) : undefined };
+  const { missing, ...stats } = isJsonObject(stored) ? stored : {};
+  const end = { state, missing: parseMissing(missing) } as const;
+  return Object.keys(stats).length > 0
+    ? { ...end, stats }
+    : { ...end, reason: typeof reason === 'string' ? reason : undefined };
 }
 
 export function withReplicationDocumentEnd(
@@ -54,7 +56,7 @@ export function withReplicationDocumentEnd(
     _replication_state: state,
     _replication_state_time: formatIsoSeconds(nowMs),
     ...(reason !== undefined && { _replication_state_reason: reason }),
-    ...(stats && { _replication_stats: { ...stats, ...record } }),
+    ...((stats ?? record) && { _replication_stats: { ...stats, ...record } }),
   };
 }
 
@@ -64,7 +66,7 @@ export function replicationDocumentEndOf({
   outcome,
   report,
 }: ReplicationJobResult): ReplicationDocumentEnd {
-  if (outcome.kind === 'failed') return { state: 'failed', reason: `${error ?? 'failed'}: ${outcome.reason}` };
+  if (outcome.kind === 'failed') return { state: 'failed', reason: `${error ?? 'failed'}: ${outcome.reason}`, missing };
   const entry = report?.history[0];
   const stats = entry && {
     revisions_checked: entry.missing_checked,

@@ -113,6 +113,35 @@ test.for([
   },
 );
 
+test('every node names a missing document after a failover and in a pause, until it arrives', {
+  timeout: 4 * timeout,
+}, async (context) => {
+  const [nodes, outside] = await Promise.all([openCluster(context, alone), openOutside(context)]);
+  const [n1, n2, n3] = nodes;
+  const edit = async (url: string, path: string, fields: object) =>
+    ok(url, 'PUT', path, { ...(await ok(url, 'GET', path)), ...fields });
+  const expectNamed = (state: string) =>
+    soon(async () => {
+      const missing = { documents: [{ id: 'photo', reason: expect.stringContaining('no photos') }] };
+      for (const node of nodes) expect(await rowAt(node, 'out')).toMatchObject({ state, info: { missing } });
+    });
+  await lead(nodes, n1);
+  await ok(outside.url, 'PUT', '/copy');
+  const rule = 'function (doc) { if (doc._id === "photo") throw { forbidden: "no photos" }; }';
+  await ok(outside.url, 'PUT', '/copy/_design/rule', { validate_doc_update: rule });
+  await ok(n1.url, 'PUT', '/ledger/photo', {});
+  await ok(n1.url, 'PUT', '/_replicator/out', { ...lasting, source: 'ledger', target: `${outside.url}/copy` });
+  await untilCheckpointedAt(n1, 'out');
+  await lead(nodes, n2);
+  await untilCheckpointedAt(n2, 'out', n3);
+  await expectNamed('running');
+  await edit(n2.url, '/_replicator/out', { _replication_state: 'paused' });
+  await expectNamed('paused');
+  await edit(outside.url, '/copy/_design/rule', { _deleted: true });
+  await edit(n2.url, '/_replicator/out', { _replication_state: undefined });
+  await soon(() => ok(outside.url, 'GET', '/copy/photo'));
+});
+
 test('a document may name its node, and every node tells of a replication that fails', {
   timeout: 4 * timeout,
 }, async (context) => {

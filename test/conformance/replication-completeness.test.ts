@@ -92,10 +92,29 @@ describe('a document that the target refuses', () => {
     expect(JSON.stringify(checkpoints)).toMatch(/^(?!.*photo).*"count":1/);
 
     await pair.edit({ _replication_state: 'paused' });
+    await eventually(async () => (await pair.row()).state === 'paused', 'it is paused');
+    expect((await pair.row()).info).toEqual({ missing: missingPhoto });
+    expect(await (await here.fetch('/metrics')).text()).toContain('tercet_replication_missing_documents 1');
     pair.acceptAll();
     await pair.edit({ _replication_state: undefined });
     await pair.untilCopied(3);
     await pair.untilMissing(undefined);
+  });
+
+  test('is named by a replication that fails afterwards, also when that is paused and the node restarts', async () => {
+    const pair = await openPair();
+    const refusePhoto = pair.proxy.judge;
+    const locked = { status: 401, body: { error: 'unauthorized', reason: 'locked' } };
+    pair.proxy.judge = (request) => (request.path.endsWith('/_ensure_full_commit') ? locked : refusePhoto(request));
+    await pair.start({});
+    const stored = () => ok(here.url, 'GET', `/_replicator/${pair.name}`);
+    await eventually(async () => (await stored())._replication_state === 'failed', 'the end is written');
+    expect((await pair.row()).info).toEqual({ error: expect.stringContaining('locked'), missing: missingPhoto });
+    await pair.edit({ _replication_state: 'paused' });
+    await restart();
+    await eventually(async () => (await pair.row()).state === 'paused', 'it is paused');
+    expect((await pair.row()).info.missing).toEqual(missingPhoto);
+    await pair.edit({ _deleted: true });
   });
 
   test.each([true, false])(
