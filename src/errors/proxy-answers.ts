@@ -1,6 +1,6 @@
 /**
- * Tells a node's refusal from the answer of a server in between, and words the latter. The client, the device, the commands and the
- * console share the rule: Tercet and CouchDB refuse in JSON with a `reason`, and answer no call of their API with a page.
+ * Tells a node's refusal from the answer of a server in between, and words the latter. The client, the device, the commands, the
+ * console and the replicator share the rule: Tercet and CouchDB refuse in JSON with a `reason`, and answer no call of their API with a page.
  *
  * The sentences are short, because every page downloads them. They cannot come on demand through a proxy that fails.
  */
@@ -13,13 +13,17 @@ export interface RefusalBody {
   readonly isFromProxy: boolean;
 }
 
+export function isProxyErrorBody(body: { readonly reason?: unknown }): boolean {
+  return body.reason === undefined;
+}
+
 /** @throws SyntaxError for JSON that was cut short, which must not pass for a proxy's answer */
 export function parseRefusalBody(answer: AnswerHead, text: string): RefusalBody {
-  const { error = 'unknown', reason } = text[0] === '{' ? JSON.parse(text) : ({} as Partial<RefusalBody>);
-  const isFromProxy = reason === undefined;
+  const body = text[0] === '{' ? JSON.parse(text) : {};
+  const isFromProxy = isProxyErrorBody(body);
   return {
-    error: String(error),
-    reason: isFromProxy ? describeProxyAnswer(answer, text) : `${reason ?? ''}`,
+    error: `${body.error ?? 'unknown'}`,
+    reason: isFromProxy ? describeProxyAnswer(answer, text) : `${body.reason ?? ''}`,
     isFromProxy,
   };
 }

@@ -5,9 +5,12 @@
  * then stop it. A document that is refused for good is logged, counted and skipped. When reading or writing it merely
  * fails, that is tried a few times again before the document is skipped. The caller then records it as
  * missing (core/missing-documents.ts).
+ *
+ * An end that fails over all documents of a request counts as broken. So revisions that have failed are tried one by one.
  */
 
 import type { Clock } from '../runtime/ports.ts';
+import { sleepUnlessAborted } from '../runtime/sleep.ts';
 import type {
   ReplicationEndpoint,
   RevisionInTransit,
@@ -34,21 +37,22 @@ export async function writeDocumentsWithRetries(
 ): Promise<{ readonly written: number }> {
   const { target, onRefused, signal, triesMax = triesMaxDefault } = retryContext;
   let written = 0;
-  let waiting = documents;
-  for (let tries = 1; waiting.length > 0; tries++) {
-    const report = await target.writeDocuments(waiting, signal);
-    signal.throwIfAborted();
+  let requests = documents.length > 0 ? [documents] : [];
+  for (let tries = 1; requests.length > 0; tries++) {
     const isLast = tries === triesMax;
-    const skipped = isLast ? [...report.refused, ...report.failed] : report.refused;
-    for (const refusal of skipped) onRefused(refusal);
-    written += report.written;
-    waiting = [];
-    if (isLast || report.failed.length === 0) break;
-    await pauseBeforeRetry(tries, retryContext);
-    // The documents are read again: a missing content may have belonged to a revision that was replaced in the meantime.
-    for await (const chunk of fetchDocumentsWithRetries(toRevisionsByDocument(report.failed), retryContext)) {
-      waiting = [...waiting, ...chunk.documents];
+    const failed: RevisionSkippedByReplication[] = [];
+    for (const request of requests) {
+      const report = await target.writeDocuments(request, signal);
+      signal.throwIfAborted();
+      for (const refusal of isLast ? [...report.refused, ...report.failed] : report.refused) onRefused(refusal);
+      if (!isLast) failed.push(...report.failed);
+      written += report.written;
     }
+    requests = [];
+    if (failed.length > 0) await pauseBeforeRetry(tries, retryContext);
+    // The documents are read again: a missing content may have belonged to a revision that was replaced in the meantime.
+    for await (const chunk of fetchDocumentsWithRetries(toRevisionsByDocument(failed), retryContext))
+      requests.push(...chunk.documents.map((document) => [document]));
   }
   return { written };
 }
@@ -59,19 +63,21 @@ export async function* fetchDocumentsWithRetries(
   retryContext: ReplicationDocumentRetryContext,
 ): AsyncIterable<{ readonly documents: readonly RevisionInTransit[]; readonly refused: number }> {
   const { source, onRefused, signal, triesMax = triesMaxDefault } = retryContext;
-  let waiting = wanted;
-  for (let tries = 1; waiting.size > 0; tries++) {
+  let requests = wanted.size > 0 ? [wanted] : [];
+  for (let tries = 1; requests.length > 0; tries++) {
     const isLast = tries === triesMax;
     const failed: RevisionSkippedByReplication[] = [];
-    for await (const chunk of source.fetchDocuments(waiting, signal)) {
-      signal.throwIfAborted();
-      const skipped = isLast ? [...chunk.refused, ...chunk.failed] : chunk.refused;
-      for (const refusal of skipped) onRefused(refusal);
-      if (!isLast) failed.push(...chunk.failed);
-      yield { documents: chunk.documents, refused: skipped.length };
+    for (const request of requests) {
+      for await (const chunk of source.fetchDocuments(request, signal)) {
+        signal.throwIfAborted();
+        const skipped = isLast ? [...chunk.refused, ...chunk.failed] : chunk.refused;
+        for (const refusal of skipped) onRefused(refusal);
+        if (!isLast) failed.push(...chunk.failed);
+        yield { documents: chunk.documents, refused: skipped.length };
+      }
     }
-    waiting = toRevisionsByDocument(failed);
-    if (waiting.size > 0) await pauseBeforeRetry(tries, retryContext);
+    requests = failed.map((revision) => toRevisionsByDocument([revision]));
+    if (failed.length > 0) await pauseBeforeRetry(tries, retryContext);
   }
 }
 
@@ -88,14 +94,6 @@ async function pauseBeforeRetry(
   tries: number,
   { clock, pauses, signal }: ReplicationDocumentRetryContext,
 ): Promise<void> {
-  await new Promise<void>((resolve) => {
-    const done = () => {
-      cancel();
-      signal.removeEventListener('abort', done);
-      resolve();
-    };
-    const cancel = clock.after(Math.min(pauses.maxMs, pauses.firstMs * 2 ** (tries - 1)), done);
-    signal.addEventListener('abort', done);
-  });
+  await sleepUnlessAborted(clock, Math.min(pauses.maxMs, pauses.firstMs * 2 ** (tries - 1)), signal);
   signal.throwIfAborted();
 }

@@ -2,6 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
+import { isProxyErrorBody } from '../errors/proxy-answers.ts';
 import { PassingRequestError } from './request-retrier.ts';
 
 export interface RemoteJsonResponse {
@@ -10,9 +11,18 @@ export interface RemoteJsonResponse {
   readonly body: unknown;
 }
 
-/** A database refuses in JSON with a `reason`, as errors/proxy-answers.ts says too. Any other error comes from a proxy in between. */
 export function isDatabaseErrorBody(body: unknown): body is JsonObject {
-  return isJsonObject(body) && body.reason !== undefined;
+  return isJsonObject(body) && !isProxyErrorBody(body);
+}
+
+/** A firewall refuses a request for a word in it, such as a piece of SQL in one document. */
+export function isFirewallRefusal({ status, body }: RemoteJsonResponse): boolean {
+  return (status === 403 || status === 406) && !isDatabaseErrorBody(body);
+}
+
+/** A proxy has no route while its server restarts. Some never have one for an id with an encoded slash. */
+export function isProxyWithoutRoute({ status, body }: RemoteJsonResponse): boolean {
+  return status === 404 && !isDatabaseErrorBody(body);
 }
 
 export function describeErrorResponse({ status, headers, body }: RemoteJsonResponse, action: string): string {
@@ -33,8 +43,9 @@ export function isPassingStatus(status: number): boolean {
 export function passingResponseError(response: RemoteJsonResponse, action: string, nowMs: number): PassingRequestError {
   const { status, headers, body } = response;
   const isLimited = status === 429 || (isJsonObject(body) && body.error === 'too_many_requests');
+  const isUnavailable = status === 503 && !isDatabaseErrorBody(body);
   return new PassingRequestError({
-    kind: isLimited ? 'rate_limited' : 'failed',
+    kind: isLimited ? 'rate_limited' : isUnavailable ? 'unavailable' : 'failed',
     error: 'failed',
     reason: describeErrorResponse(response, action),
     retryAfterMs: parseRetryAfterMs(headers, nowMs),

@@ -6,7 +6,7 @@ import { parseRevision } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { parseReplicationCheckpoint, type ReplicationCheckpoint } from './core/checkpoint.ts';
-import type { RemoteJsonResponse } from './error-responses.ts';
+import { isFirewallRefusal, isProxyWithoutRoute, type RemoteJsonResponse } from './error-responses.ts';
 import { type RemoteDatabaseAddress, ReplicatorHttpClient, type ReplicatorHttpClientOptions } from './http-client.ts';
 import { HttpRevisionFetcher } from './http-revision-fetcher.ts';
 import { HttpRevisionPusher } from './http-revision-pusher.ts';
@@ -156,7 +156,7 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
       pathWithoutWaiting: request.wait ? changesRequest(this.#options, { ...request, wait: false }).path : undefined,
       signal,
     });
-    if (response.status === 404 && selection.filter !== undefined) {
+    if (response.status === 404 && selection.filter !== undefined && !isProxyWithoutRoute(response)) {
       throw missingReplicationFilterError(address.url, selection.filter.name);
     }
     this.#client.requireSuccess(response, 'reading changes');
@@ -168,7 +168,7 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
     const fields = [...named].map(([id, revisions]) => `${JSON.stringify(id)}:${JSON.stringify(revisions)}`);
     const body = Buffer.from(`{${fields.join(',')}}`);
     const response = await this.#client.json({ method: 'POST', path: '/_revs_diff', body, signal });
-    const isRefused = response.status === 400 || response.status === 413;
+    const isRefused = response.status === 400 || response.status === 413 || isFirewallRefusal(response);
     if (isRefused && named.size > 0) return this.#findMissingByBisection(named, response, signal);
     this.#client.requireSuccess(response, 'comparing revisions');
     return readRevsDiff(response.body, named);

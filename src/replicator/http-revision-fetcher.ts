@@ -5,7 +5,13 @@
 
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { toRevisionsByDocument } from './document-retries.ts';
-import { describeErrorResponse, isDatabaseErrorBody, type RemoteJsonResponse } from './error-responses.ts';
+import {
+  describeErrorResponse,
+  isDatabaseErrorBody,
+  isFirewallRefusal,
+  isProxyWithoutRoute,
+  type RemoteJsonResponse,
+} from './error-responses.ts';
 import { type ReplicatorHttpClient, ResponseTooLargeError } from './http-client.ts';
 import {
   AttachmentReadError,
@@ -90,7 +96,7 @@ export class HttpRevisionFetcher {
     });
     if (response.status === 413 && chunk.length > 1) return 'too_large';
     this.#hasBulkGet = this.givesOrigins || !bulkGetUnsupportedStatuses.has(response.status);
-    if (!this.#hasBulkGet) return undefined;
+    if (!this.#hasBulkGet || (isFirewallRefusal(response) && !this.givesOrigins)) return undefined;
     this.#client.requireSuccess(response, 'reading documents');
     return readBulkGet(response.body, this.#openAttachment);
   }
@@ -120,11 +126,9 @@ export class HttpRevisionFetcher {
       return { ...emptyChunk, failed: wanted.map(skippedBecause(error.message)) };
     }
     if (isGone(response)) return emptyChunk;
-    if (documentRefusalStatuses.has(response.status))
-      return {
-        ...emptyChunk,
-        refused: wanted.map(skippedBecause(describeErrorResponse(response, 'reading the document'))),
-      };
+    const skipped = () => wanted.map(skippedBecause(describeErrorResponse(response, 'reading the document')));
+    if (isDocumentRefusal(response)) return { ...emptyChunk, refused: skipped() };
+    if (isProxyWithoutRoute(response)) return { ...emptyChunk, failed: skipped() };
     this.#client.requireSuccess(response, 'reading a document');
     if (!Array.isArray(response.body)) throw malformedResponseError('open_revs is not answered by an array');
     const found = response.body.filter((row) => isJsonObject(row) && row.ok !== undefined);
@@ -140,7 +144,7 @@ export class HttpRevisionFetcher {
 
   #refuse(name: string, response: RemoteJsonResponse): never {
     const action = `reading attachment ${name}`;
-    if (!isGone(response) && !documentRefusalStatuses.has(response.status))
+    if (!isGone(response) && !isDocumentRefusal(response) && !isProxyWithoutRoute(response))
       this.#client.requireSuccess(response, action);
     throw new AttachmentReadError(describeErrorResponse(response, action));
   }
@@ -151,8 +155,10 @@ function isGone({ status, body }: RemoteJsonResponse): boolean {
   return (status === 404 || status === 410) && isDatabaseErrorBody(body);
 }
 
-/** Statuses by which a source refuses a request because of its content. */
-const documentRefusalStatuses: ReadonlySet<number> = new Set([400, 406, 413, 414, 416, 422]);
+/** Whether a source refuses a request because of the document that it names. */
+function isDocumentRefusal(response: RemoteJsonResponse): boolean {
+  return [400, 406, 413, 414, 416, 422].includes(response.status) || isFirewallRefusal(response);
+}
 
 const emptyChunk: FetchedRevisionsChunk = { documents: [], refused: [], failed: [] };
 

@@ -6,7 +6,12 @@
 import { randomUUID } from 'node:crypto';
 import { limits } from '../config/config.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { describeErrorResponse, type RemoteJsonResponse } from './error-responses.ts';
+import {
+  describeErrorResponse,
+  isFirewallRefusal,
+  isProxyWithoutRoute,
+  type RemoteJsonResponse,
+} from './error-responses.ts';
 import type { RemoteDatabaseRequest, ReplicatorHttpClient } from './http-client.ts';
 import { encodeDocumentIdForUrl } from './http-revision-fetcher.ts';
 import {
@@ -78,8 +83,7 @@ export class HttpRevisionPusher {
     const { document } = rows[0]!;
     try {
       const response = await this.#postBulk({ body, carries, signal });
-      const { status } = response;
-      if (!contentRefusalStatuses.has(status) || (status !== 413 && (await this.#refusesAll(signal)))) {
+      if (!isContentRefusal(response) || (response.status !== 413 && (await this.#refusesAll(signal)))) {
         this.#client.requireSuccess(response, 'writing documents');
         return readRows(response.body, rows, results);
       }
@@ -100,7 +104,7 @@ export class HttpRevisionPusher {
   /** A target that refuses even an empty list of documents does not refuse because of their content. */
   async #refusesAll(signal: AbortSignal): Promise<boolean> {
     const response = await this.#postBulk({ body: bulkBody([], false), signal });
-    return contentRefusalStatuses.has(response.status);
+    return isContentRefusal(response);
   }
 
   /** A PUT has no place for an origin that earlier releases would ignore. */
@@ -116,8 +120,7 @@ export class HttpRevisionPusher {
     }
     const response = await results.unlessUnreadable(document, () => this.#postBulk({ body, carries: 'large', signal }));
     if (response === undefined) return;
-    if (contentRefusalStatuses.has(response.status))
-      return results.refuse(document, describeErrorResponse(response, writeAction));
+    if (isContentRefusal(response)) return results.refuse(document, describeErrorResponse(response, writeAction));
     this.#client.requireSuccess(response, 'writing a document');
     readRows(response.body, [{ document }], results);
   }
@@ -142,8 +145,9 @@ export class HttpRevisionPusher {
     if (response === undefined) return;
     const error = isJsonObject(response.body) ? response.body.error : undefined;
     const wasRefused = response.status !== 401 && typeof error === 'string' && isPermanentDocumentError(error);
-    if (contentRefusalStatuses.has(response.status) || wasRefused)
+    if (isContentRefusal(response) || wasRefused)
       results.refuse(document, describeErrorResponse(response, writeAction));
+    else if (isProxyWithoutRoute(response)) results.fail(document, describeErrorResponse(response, writeAction));
     else this.#client.requireSuccess(response, 'writing a document');
   }
 }
@@ -155,8 +159,10 @@ interface BulkRow {
 
 const writeAction = 'writing the document';
 
-/** Statuses by which a target refuses a request because of its content. */
-const contentRefusalStatuses: ReadonlySet<number> = new Set([400, 413, 422]);
+/** Whether a target refuses a request because of its content. */
+function isContentRefusal(response: RemoteJsonResponse): boolean {
+  return [400, 413, 422].includes(response.status) || isFirewallRefusal(response);
+}
 
 /** A target that reads JSON into objects sees names such as `10` first, and expects the parts in that order. */
 function inObjectOrder(document: RevisionInTransit): RevisionInTransit {

@@ -1,5 +1,5 @@
 /**
- * Spaces out the requests that the replications of a node send to a server which answers 429, for `RequestRetrier`.
+ * Spaces out the requests that the replications of a node send to a server which limits their rate, for `RequestRetrier`.
  *
  * As in TCP, a refusal halves the rate and each answer adds a little to it. So the rate stays near a fixed limit, does not collapse when a
  * server refuses at random, and soon grows without bound when the limit is gone. Requests start in the order in which they came.

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { TestClock } from '../../test/support/test-clock.ts';
@@ -10,6 +11,7 @@ const refusal = (status: number, headers = {}) => passingResponseError({ status,
 function openRetriers() {
   const [clock, pacers, abort] = [new TestClock(), createRequestPacers(), new AbortController()];
   const request = { server: 'one', hasServerAnswered: true, isLongPoll: false, signal: abort.signal };
+  setMaxListeners(0, abort.signal);
   const retrierOf = (mode: 'lasting' | 'awaited' | 'brief' = 'lasting') => new RequestRetrier({ clock, mode, pacers });
   async function finish<Result>(work: Promise<Result>, stepMs = 50): Promise<Result> {
     let isDone = false;
@@ -82,6 +84,20 @@ test('a pause holds the other replications of that server alone, shows at once w
   abort.abort();
   await Promise.all([refused, held].map((work) => expect(work).rejects.toThrow('aborted')));
   expect(one.stalledBy).toBeUndefined();
+});
+
+test("a proxy's 503 is a limit while other requests pass, and a failure when none does", async () => {
+  const { clock, finish, request, retrierOf, triesOf } = openRetriers();
+  const retrier = retrierOf();
+  let passedAt = Number.NEGATIVE_INFINITY;
+  // As `limit_req` of nginx with `rate=5r/s` and no burst.
+  async function serve() {
+    await nextTick();
+    if (clock.monotonic() - passedAt < 200) throw refusal(503);
+    passedAt = clock.monotonic();
+  }
+  await finish(Promise.all(Array.from({ length: 30 }, () => retrier.run(request, serve))), 20);
+  expect((await triesOf(always(refusal(503)), retrier)).times).toHaveLength(8);
 });
 
 describe.each([

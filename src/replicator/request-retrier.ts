@@ -3,6 +3,7 @@
  * may be repeated. The attempt goes on meanwhile, with all that it has fetched, and only a failure that lasts ends it.
  *
  * - A 429 never counts as a failure. It slows all requests to that server (request-pacer.ts), and the request waits for as long as it takes.
+ * - A proxy's 503 counts as a 429 while the server answers other requests. That is how nginx limits a rate.
  * - Another failure is repeated at once, and then after growing pauses of six seconds in all, or after `Retry-After`.
  * - A server that has not answered in this attempt gets only the repeat at once. So a wrong address shows without delay.
  */
@@ -28,7 +29,7 @@ const stalledMs = 30_000;
 const pacedServersMax = 1_000;
 
 interface PassingFailure {
-  readonly kind: 'rate_limited' | 'silent' | 'failed';
+  readonly kind: 'rate_limited' | 'unavailable' | 'silent' | 'failed';
   readonly error: ReplicationEndpointError['error'];
   readonly reason: string;
   readonly retryAfterMs?: number;
@@ -78,6 +79,8 @@ interface RequestTries {
   silences: number;
   sentAt: number;
   isSent: boolean;
+  /** The number of the server's answers when the request last failed. */
+  answersSeen?: number;
   wait?: RequestWait;
 }
 
@@ -86,6 +89,8 @@ export class RequestRetrier {
   readonly #mode: RequestRetrierOptions['mode'];
   readonly #pacers: Map<string, RequestPacer>;
   readonly #underWay = new Set<RequestTries>();
+  /** The number of requests that each server has answered. */
+  readonly #answers = new Map<string, number>();
 
   constructor({ clock, mode, pacers = new Map() }: RequestRetrierOptions) {
     this.clock = clock;
@@ -120,6 +125,7 @@ export class RequestRetrier {
         try {
           const result = await tryOnce(tries.wait !== undefined);
           pacer?.speedUp();
+          this.#answers.set(request.server, (this.#answers.get(request.server) ?? 0) + 1);
           return result;
         } catch (error) {
           if (!(error instanceof PassingRequestError)) throw error;
@@ -139,7 +145,11 @@ export class RequestRetrier {
     const { error, kind, reason } = failure;
     const askedMs = Math.min(failure.retryAfterMs ?? 0, retryAfterMsMax);
     const tookMs = this.clock.monotonic() - tries.sentAt;
-    if (kind === 'rate_limited' && this.#mode !== 'brief') {
+    const answers = this.#answers.get(request.server) ?? 0;
+    const haveOthersPassed = answers > (tries.answersSeen ?? answers);
+    tries.answersSeen = answers;
+    if ((kind === 'rate_limited' || (kind === 'unavailable' && haveOthersPassed)) && this.#mode !== 'brief') {
+      if (kind === 'unavailable') tries.failures = 0;
       const pacer = this.#pacers.get(request.server) ?? new RequestPacer(this.clock);
       this.#pacers.set(request.server, pacer);
       pacer.slowDown({ sentAt: tries.sentAt, pauseMs: askedMs, reason });

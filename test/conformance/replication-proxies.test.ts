@@ -152,6 +152,91 @@ test('the 404 of a proxy is not taken for a document that is gone', async () => 
   await expectEqualEnds();
 });
 
+/** A proxy that answers some requests itself, without the JSON of a database. */
+async function startFirewall(status: number, refuses: (request: { path: string; body: string }) => boolean) {
+  const firewall = await startJudge(remote, (request) => (refuses(request) ? { status, body: 'No.' } : undefined));
+  onTestFinished(firewall.close);
+  return firewall.url;
+}
+
+test.each([
+  ['push', 403, 'content', [{ _id: 'a', text: 'drop-table' }]],
+  ['push', 403, 'id', [{ _id: 'drop-table' }]],
+  ['push', 404, 'id', [{ _id: 'drop-table', ...file(300_000) }]],
+  ['pull', 403, 'id', [{ _id: 'drop-table' }]],
+  ['pull', 404, 'id', [{ _id: 'drop-table', ...file(10) }]],
+] as const)('a %s names a document that gets a %i for its %s, and goes on', async (direction, status, _, docs) => {
+  const firewall = await startFirewall(status, ({ path, body }) =>
+    (status === 404 ? path : path + body).includes('drop-table'),
+  );
+  const { replicate } = await connect(direction, [...docs, { _id: 'z' }], {}, firewall);
+  const documents = [{ id: docs[0]._id, reason: expect.stringContaining(`${status} by a proxy`) }];
+  expect((await replicate()).body).toMatchObject({ history: [{ docs_written: 1 }], missing: { documents } });
+});
+
+test('the 404 of a proxy is not taken for a filter that is gone', async () => {
+  let left = 1;
+  const restarting = await startFirewall(404, ({ path }) => path.includes('_changes') && left-- > 0);
+  const docs = [{ _id: '_design/app', filters: { all: 'function () { return true; }' } }];
+  const { expectEqualEnds, request } = await connect('pull', docs, {}, restarting);
+  await ok(runner.url, 'POST', '/_replicate', { ...request, filter: 'app/all' });
+  await expectEqualEnds();
+});
+
+describe('a target that', () => {
+  const idsIn = (body: string): string[] => JSON.parse(body).docs.map(({ _id }: { _id: string }) => _id);
+  const acknowledged = { status: 201, body: [] };
+  const docs = ['a', 'b', 'c'].map((_id) => ({ _id }));
+
+  async function pushTo(judge: Parameters<typeof startJudge>[1], options = {}) {
+    const target = await startJudge(remote, judge);
+    onTestFinished(target.close);
+    const { expectEqualEnds, request } = await connect('push', docs, {}, target.url);
+    const body = { ...request, checkpoint_interval: 600_000, ...options };
+    return { expectEqualEnds, reply: (await call(runner.url, 'POST', '/_replicate', body)).body };
+  }
+
+  test('always fails over two documents of a batch gets the others', async () => {
+    const { reply } = await pushTo(({ path, body }) => {
+      if (!path.endsWith('/_bulk_docs')) return undefined;
+      const failed = idsIn(body).filter((id) => id !== 'a');
+      return { status: 201, body: failed.map((id) => ({ id, error: 'unknown_error', reason: 'a function throws' })) };
+    });
+    expect(reply).toMatchObject({ ok: true, missing: { documents: [{ id: 'b' }, { id: 'c' }] } });
+  });
+
+  test('loses a later one of the writes between two checkpoints gets it again', async () => {
+    let writes = 0;
+    const judge = ({ path }: { path: string }) =>
+      path.endsWith('/_bulk_docs') && ++writes === 3 ? acknowledged : undefined;
+    await (await pushTo(judge, { worker_batch_size: 1 })).expectEqualEnds();
+  });
+
+  test('shows a write a moment late is not taken for a restored one', async () => {
+    let comparisons = 0;
+    const { reply } = await pushTo(({ path, body }) => {
+      if (!path.endsWith('/_revs_diff') || ++comparisons !== 2) return undefined;
+      const rows = Object.entries(JSON.parse(body)).map(([id, missing]) => [id, { missing }]);
+      return { status: 200, body: Object.fromEntries(rows) };
+    });
+    expect(reply.history[0]).toMatchObject({ missing_checked: 3, docs_written: 3 });
+  });
+
+  test('drops its documents on purpose does not keep the replication for ever', async () => {
+    const { reply } = await pushTo(({ path }) => (path.endsWith('/_bulk_docs') ? acknowledged : undefined));
+    expect(reply).toMatchObject({ ok: true, history: [{ docs_written: 9 }] });
+  });
+
+  test('is created again before each checkpoint fails the replication', async () => {
+    const { reply } = await pushTo(async ({ path }) => {
+      if (!path.endsWith('/_ensure_full_commit')) return undefined;
+      for (const method of ['DELETE', 'PUT']) await ok(remote, method, path.replace('/_ensure_full_commit', ''));
+      return undefined;
+    });
+    expect(reply).toMatchObject({ error: 'replication_failed', reason: expect.stringContaining('loses') });
+  });
+});
+
 test.each([
   ['refuses', { bodyBytesMax: 100_000 }, /413 by a proxy \(nginx\).*limit/],
   ['always fails', first(1_000, /PUT .*\/large/, '502'), /502 by a proxy \(nginx\)/],
