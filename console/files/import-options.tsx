@@ -1,6 +1,6 @@
 /** The options that settle what the content of a file does not tell, and the way from a remark to its option. */
 
-import type { ImportExportOptionName } from '../../src/files/rows.ts';
+import type { ImportExportOptionName, ImportFileOptions } from '../../src/files/rows.ts';
 import { fieldsInList } from '../documents/completions.ts';
 import { Field, submitted } from '../parts/field.tsx';
 import type { ImportOptions } from './imports.ts';
@@ -42,7 +42,7 @@ interface OptionsFormProps {
 
 export function OptionsForm({ options, fields, isTable, isDisabled, onChange }: OptionsFormProps) {
   const labels = words().options;
-  const typed = (name: keyof ImportOptions) => ({
+  const typed = (name: keyof ImportFileOptions) => ({
     name,
     label: labels[name],
     defaultValue: [options[name] ?? []].flat().join(', '),
