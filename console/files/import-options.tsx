@@ -86,7 +86,6 @@ export function OptionsForm({ options, fields, isTable, isDisabled, onChange }: 
           <Field {...typed('encoding')} suggestions={encodings} placeholder={words().byContent} />
           <div class="contents" hidden={isTable === true}>
             <Field {...typed('list')} suggestions={fields} />
-            {options.update && check('removeMissing')}
           </div>
           <div class="contents" hidden={isTable === false}>
             {choice('delimiter', [',', ';', '\t', '|'])}
@@ -96,6 +95,7 @@ export function OptionsForm({ options, fields, isTable, isDisabled, onChange }: 
             <Field {...typed('text')} suggestions={fields} />
             {check('shortRows')}
           </div>
+          {options.update && check('removeMissing')}
           {check('withoutAttachments')}
         </fieldset>
         <small>{words().ids}</small>

@@ -10,6 +10,7 @@ import { type Import, type ImportRun, importOf, isRunning, type ShownWrite } fro
 import { postTo } from './posting.ts';
 
 const previewRowsMax = 10;
+const keptCellsMax = 200;
 const pieceBytes = 65_536;
 export const remarksMax = 1_000;
 
@@ -60,13 +61,15 @@ export async function startImport(db: string, isDryRun: boolean): Promise<void> 
   try {
     const { rows } = await openImportFile(counted(), options);
     let created = 0;
+    let kept = 0;
     for await (const step of importRows(rows, postTo(db), { ...options, dryRun: isDryRun })) {
       const { remarks: earlier, state } = present.value.run!;
-      // New documents would crowd the changes out of the list.
+      // New documents and unwritten cells would crowd the changes out of the list.
       const writes = step.writes.filter(
         ({ kind, undoes }) => kind !== 'created' || undoes || ++created <= previewRowsMax,
       );
-      const added = [...step.remarks, ...(isDryRun ? writes.map(shownWrite) : [])].sort(
+      const cells = step.keptCells.filter(() => ++kept <= keptCellsMax);
+      const added = [...step.remarks, ...(isDryRun ? [...cells, ...writes.map(shownWrite)] : [])].sort(
         (one, other) => one.line - other.line,
       );
       amend(db, {

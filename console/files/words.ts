@@ -39,7 +39,7 @@ export const words = dictionary({
       shortRows: 'Accept short rows',
       withoutAttachments: 'Leave out attachments',
       update: 'If a document has the id of a row',
-      removeMissing: 'Remove the fields that a row lacks',
+      removeMissing: 'Remove missing fields and those of empty cells',
       fields: 'Fields, with commas (empty for all)',
     },
     existing: {
@@ -134,7 +134,7 @@ export const words = dictionary({
       shortRows: '칸이 모자란 행 허용',
       withoutAttachments: '첨부 파일 제외',
       update: 'ID가 같은 문서가 있으면',
-      removeMissing: '행에 없는 필드 삭제',
+      removeMissing: '행에 없거나 칸이 빈 필드 삭제',
       fields: '필드 (쉼표로 구분, 비워 두면 전체)',
     },
     existing: {

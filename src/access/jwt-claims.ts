@@ -6,7 +6,7 @@
 import type { JWSHeaderParameters } from 'jose';
 import { decodeProtectedHeader } from 'jose/decode/protected_header';
 import { decodeJwt } from 'jose/jwt/decode';
-import { type AdjustableLimits, limits } from '../config/config.ts';
+import { type AdjustableLimits, limits, tokenRolesBytesHardMax } from '../config/config.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import { failure, type TercetError } from '../errors/errors.ts';
 import type { Principal } from '../services/node-services.ts';
@@ -157,10 +157,9 @@ function rolesOf(
     throw invalidTokenError(`its ${claim.pointer} must be a text or a list of texts`);
   const roles = given.filter(isGrantableRole);
   const bytes = Buffer.byteLength(JSON.stringify(roles));
+  const advice = bytes > tokenRolesBytesHardMax ? 'let the provider send fewer roles' : 'raise tokenRolesBytesMax';
   if (bytes > tokenRolesBytesMax)
-    throw invalidTokenError(
-      `its ${claim.pointer} has ${bytes} bytes, more than ${tokenRolesBytesMax} (raise tokenRolesBytesMax)`,
-    );
+    throw invalidTokenError(`its ${claim.pointer} has ${bytes} bytes, more than ${tokenRolesBytesMax} (${advice})`);
   return roles;
 }
 

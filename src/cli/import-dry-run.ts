@@ -14,6 +14,7 @@ import {
   formatImportLosses,
   formatImportRemark,
   formatPlannedImportWrite,
+  missingDatabaseError,
 } from './output/import-text.ts';
 import type { CliCommandContext } from './run-command.ts';
 
@@ -35,7 +36,7 @@ export async function dryRunImport(
   { database, rows, source, writing }: ImportDryRun,
 ): Promise<number> {
   const { progress } = command;
-  const post = await posterIfComparable(command, database);
+  const post = await posterIfComparable(command, database, writing);
   let documents = 0;
   let bad = 0;
   async function* counted(): AsyncGenerator<ImportDocumentOrDiagnostic> {
@@ -58,7 +59,7 @@ export async function dryRunImport(
         ({ kind, undoes }) => kind !== 'created' || undoes || ++created <= shownCreationsMax,
       );
       const lines = [
-        ...last.remarks.map((remark) => [remark.line, formatImportRemark(remark)] as const),
+        ...[...last.keptCells, ...last.remarks].map((remark) => [remark.line, formatImportRemark(remark)] as const),
         ...shown.map((write) => [write.row.line, formatPlannedImportWrite(write)] as const),
       ];
       for (const [, text] of lines.sort(([one], [other]) => one - other)) progress.print(text);
@@ -78,12 +79,14 @@ export async function dryRunImport(
 async function posterIfComparable(
   { node, operands, progress }: CliCommandContext,
   database: string,
+  { update }: ImportWriteOptions,
 ): Promise<PostJsonToDatabase | undefined> {
   try {
     await node.json('GET', database, { timeoutMs: dryRunProbeTimeoutMs });
     return jsonPosterForDatabase(node, database);
   } catch (error) {
     if (!(error instanceof NodeAdminRequestError)) throw error;
+    if (update && error.isFromNodeWith(404)) throw missingDatabaseError(operands[0]!);
     progress.print(
       error.isFromNodeWith(404)
         ? `The database ${operands[0]} does not exist, and would be made.`

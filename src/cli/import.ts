@@ -1,6 +1,11 @@
 /** The CLI command `tercet import`, run by main.ts: loads the rows of a JSON or CSV file into a database. */
 
-import { createDatabaseIfMissing, jsonPosterForDatabase } from '../admin/database-requests.ts';
+import {
+  createDatabaseIfMissing,
+  ignoreNotFound,
+  jsonPosterForDatabase,
+  requestJsonWithRetry,
+} from '../admin/database-requests.ts';
 import { OptionsError } from '../config/config.ts';
 import { openImportFile } from '../files/import-file.ts';
 import type { ImportWriteOptions } from '../files/import-plans.ts';
@@ -17,14 +22,17 @@ import {
   formatImportFileLayout,
   formatImportLosses,
   formatImportRemark,
+  missingDatabaseError,
 } from './output/import-text.ts';
 import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 
 const importFlags = {
   'dry-run': { help: 'Write nothing: show the first documents, the bad rows, and each field that would change.' },
   id: { value: 'FIELD', help: 'The field or column whose value becomes the id (default _id).' },
-  update: { help: 'Change only the edited fields. A row whose _rev is outdated is reported and not written.' },
-  'remove-missing': { help: 'JSON, with --update: remove the fields that a row lacks.' },
+  update: {
+    help: 'Change only the edited fields, in an existing database. A row whose _rev is outdated is reported and not written.',
+  },
+  'remove-missing': { help: 'With --update: remove the fields that a JSON row lacks, or whose CSV cell is empty.' },
   overwrite: { help: 'Replace whole documents, with their other fields and newer changes.' },
   'no-attachments': { help: 'Leave attachments out.' },
   format: { value: 'FORMAT', help: 'json or csv, where the content misleads.' },
@@ -81,7 +89,9 @@ async function loadFile(command: CliCommandContext): Promise<number> {
     const file = await openImportFile(source.bytes, options, nodeJsImportDecodersAndDigest);
     progress.print(formatImportFileLayout(file));
     if (values.has('dry-run')) return await dryRunImport(command, { database, source, rows: file.rows, writing });
-    if (await createDatabaseIfMissing(node, database)) progress.print(`Made the database ${name}.`);
+    if (writing.update) {
+      if (!(await ignoreNotFound(requestJsonWithRetry(node, 'GET', database)))) throw missingDatabaseError(name);
+    } else if (await createDatabaseIfMissing(node, database)) progress.print(`Made the database ${name}.`);
     for await (last of importRows(watched(file.rows), jsonPosterForDatabase(node, database), writing)) {
       for (const remark of last.remarks) progress.print(formatImportRemark(remark));
       if (!isFileAtFault) progress.show(`${source.progressText()}: ${formatImportCounts(last.counts)}`);

@@ -160,7 +160,7 @@ export const leaderWaitTimeoutMs = 5_000;
 export const jsonDepthHardMax = 1_000;
 
 /** A node that forwards a request names the roles to its peer, in a header or in a field whose length has 16 bits. */
-const tokenRolesBytesHardMax = 16_384;
+export const tokenRolesBytesHardMax = 16_384;
 
 /** The target and the other headers of a request with the largest token. */
 const headerBytesBesideToken = 8_192;

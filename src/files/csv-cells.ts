@@ -4,6 +4,7 @@
  */
 
 import { ExactNumber, fitsDoubleExactly } from '../document/json/exact-number.ts';
+import { formatFieldPath } from '../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { withLineFeeds } from './byte-streams.ts';
@@ -86,6 +87,13 @@ export function unescapeCsvCell(cell: string): string {
   return /^="([^"]*)"$/.exec(cell)?.[1] ?? cell;
 }
 
+/** Undefined unless the cell is marked as meant literally: as an export does it, or by an apostrophe before a number or date. */
+export function textOfEscapedCsvCell(cell: string): string | undefined {
+  const bare = cell.slice(1);
+  if (cell.startsWith("'") && bare.length <= literalLengthMax && convertible.test(bare)) return bare;
+  return unescapeCsvCell(cell) === cell ? undefined : unescapeCsvCell(cell);
+}
+
 /** @param plain for programs, which need no guard against the conversions of a spreadsheet */
 export function formatCsvCell(value: unknown, plain: boolean): string {
   if (value === undefined || value === null) return '';
@@ -105,6 +113,12 @@ export function valueMatchesCsvCell(value: unknown, cell: string): boolean {
 
 export function isNumberOrExactNumber(value: unknown): boolean {
   return typeof value === 'number' || value instanceof ExactNumber;
+}
+
+/** The name of a column has no spaces around it, unless they tell it from another one. */
+export function csvColumnNameOf(path: readonly string[], columns: readonly { readonly name: string }[]): string {
+  const exact = formatFieldPath(path);
+  return exact === exact.trim() || columns.some(({ name }) => name === exact) ? exact : exact.trim();
 }
 
 /** The paths of the values that get a cell each. */

@@ -13,15 +13,18 @@ import { buildCsvDocument, type CsvItemPaths, csvItemPathsOf, editsOfCsvRowWithI
 import {
   type CsvColumnType,
   createCsvVersionNumberDetector,
+  csvColumnNameOf,
   type DecimalSeparator,
   flattenedFieldPaths,
   inferCsvColumnType,
   isNumberOrExactNumber,
+  missingValueWords,
   objectIdCell,
   parseCsvCell,
   unescapeCsvCell,
   valueMatchesCsvCell,
 } from './csv-cells.ts';
+import { learnCsvColumnTypes } from './csv-edits.ts';
 import { checkCsvHeader } from './csv-header.ts';
 import { type CsvDialect, type CsvRecord, csvRecordLineCount, parseCsvRecords } from './csv-records.ts';
 import {
@@ -71,10 +74,12 @@ export async function readCsvFile(
   const headerNote = isNamed ? undefined : checkCsvHeader(header, body, options);
   const names = namesOf(header, body, options);
   const wellFormed = body.filter(({ cells }) => fits(cells, names.length, options));
+  const isText = (name: string) => name === '_id' || name === options.id || options.text?.includes(name);
   const cells = names.map((name, at) =>
-    name === '_id' || name === options.id || options.text?.includes(name)
-      ? []
-      : wellFormed.map((record) => record.cells[at] ?? '').filter(hasContent),
+    isText(name) ? [] : wellFormed.map((record) => record.cells[at] ?? '').filter(hasContent),
+  );
+  const unsampled = new Set(
+    names.filter((name, at) => !isText(name) && cells[at]!.every((cell) => missingValueWords.test(cell.trim()))),
   );
   const knownDecimal = options.decimal ?? decimalOf(cells, names, dialect.delimiter);
   const decimal = knownDecimal ?? '.';
@@ -100,7 +105,7 @@ export async function readCsvFile(
         'header',
       );
     else if (headerNote !== undefined) yield headerNote;
-    const valuesOf = recordReader(layout, { itemPaths, paths }, options, knownDecimal);
+    const valuesOf = recordReader(layout, { itemPaths, paths, unsampled }, options, knownDecimal);
     for await (const read of all) {
       if (read.kind !== 'record') yield read;
       else if (read.line >= firstLine && isOfBody(read, header)) yield* valuesOf(read);
@@ -109,10 +114,17 @@ export async function readCsvFile(
   return { layout, values: values() };
 }
 
+interface ColumnFindings {
+  readonly paths: readonly (readonly string[])[];
+  readonly itemPaths: CsvItemPaths;
+  /** The columns that are text only because the sample has no value for them. */
+  readonly unsampled: ReadonlySet<string>;
+}
+
 /** @param knownDecimal undefined: the sample did not tell the decimal separator, so a later number may be ambiguous */
 function recordReader(
   layout: CsvLayout,
-  { itemPaths, paths }: { readonly itemPaths: CsvItemPaths; readonly paths: readonly (readonly string[])[] },
+  { itemPaths, paths, unsampled }: ColumnFindings,
   options: ImportFileOptions,
   knownDecimal: DecimalSeparator | undefined,
 ) {
@@ -120,7 +132,13 @@ function recordReader(
   let itemColumn = columns.find((_, at) => itemPaths.has(paths[at]!))?.name;
   // An export has the ids, and points in its numbers. Other files must be able to correct the types of an earlier import.
   const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
-  const table = { columns, paths, decimal, options, dateOrders: new Map() };
+  const table = { columns, paths, decimal, options, storedTypes: new Map() };
+  const learnTypesFrom = (stored: JsonObject) => learnCsvColumnTypes(table, stored);
+  const shadowed = shadowedColumnsOf(
+    columns.map(({ name }) => name),
+    paths,
+    itemPaths,
+  );
   const revisionAt = columns.findIndex(({ name }) => name === '_rev');
   const warned = new Set<string | RegExp>();
   const lostZeros = columns.map(() => createCsvVersionNumberDetector(decimal));
@@ -159,6 +177,11 @@ function recordReader(
           `The column ${quoteForImportMessage(name)} becomes numbers, so ${quoteForImportMessage(padded)} loses the zero at its end.`,
           'text',
         );
+      if (unsampled.has(name) && !warned.has(name) && inferCsvColumnType([cell], decimal) !== 'text') {
+        warned.add(name);
+        const text = `The first rows have no value in the column ${quoteForImportMessage(name)}, so it is read as text, also ${quoteForImportMessage(cell)}. For another type, move this row to the top.`;
+        yield importRowWarning(line, text);
+      }
       if (value !== undefined || warned.has(name)) continue;
       warned.add(name);
       yield importRowWarning(
@@ -177,12 +200,30 @@ function recordReader(
           return [path, parseCsvCell(text, inferCsvColumnType([text], decimal), decimal)];
         }),
       );
-    const over = (stored: JsonObject) =>
-      buildCsvDocument([...fieldsOverStored(stored, cells, paths, layout, options)], itemPaths);
-    const value = buildCsvDocument(fields, itemPaths);
-    const editsTo = (stored: JsonObject) => editsOfCsvRowWithItems({ cells, row: value, stored }, table, itemPaths);
+    // Releases up to 0.4.0 have stored `a.b` beside the column `a` as one name. A document that has it keeps it.
+    const placed = (path: readonly string[], stored: JsonObject) => {
+      const { nested, parents } = shadowed.get(path) ?? {};
+      const isFree = parents?.every((at) => !hasContent(cells[at] ?? '')) && !Object.hasOwn(stored, path[0]!);
+      return isFree ? nested! : path;
+    };
+    const pathsOver = (stored: JsonObject) => paths.map((path) => placed(path, stored));
+    const valueOver = (stored: JsonObject) =>
+      buildCsvDocument(
+        fields.map(([path, one]) => [placed(path, stored), one]),
+        itemPaths,
+      );
+    const exportOver = (stored: JsonObject) =>
+      buildCsvDocument([...fieldsOverStored(stored, cells, pathsOver(stored), layout, options)], itemPaths);
+    const over = mayBeExport ? exportOver : shadowed.size > 0 ? valueOver : undefined;
+    const value = valueOver({});
+    const editsTo = (stored: JsonObject, removeMissing?: boolean) =>
+      editsOfCsvRowWithItems(
+        { cells, row: value, stored },
+        { ...table, paths: pathsOver(stored), removeMissing },
+        itemPaths,
+      );
     const revision = revisionAt < 0 ? undefined : unescapeCsvCell(cells[revisionAt] ?? '').trim();
-    yield { kind: 'value', line, value, identity, over: mayBeExport ? over : undefined, editsTo, revision };
+    yield { kind: 'value', line, value, identity, over, editsTo, learnTypesFrom, revision };
   };
 }
 
@@ -199,13 +240,15 @@ function* fieldsOverStored(
     flattenedFieldPaths(stored)
       // A value in the column `a` leaves no place for the stored `a.b`.
       .filter((path) => !path.some((_, at) => filled.has(formatFieldPath(path.slice(0, at)))))
-      .map((path) => [formatFieldPath(path).trim(), path]),
+      .map((path) => [csvColumnNameOf(path, columns), path]),
   );
   for (const [at, { name, type }] of columns.entries()) {
     const cell = cells[at] ?? '';
     const leaf = leaves.get(name);
     const before = leaf && valueAtFieldPath(stored, leaf);
     const path = leaf ?? paths[at]!;
+    // A stored `null` makes place for the fields below it.
+    if (leaf && !filled.has(name) && [...filled].some((other) => other.startsWith(`${name}.`))) continue;
     if (filled.has(name) && options.text?.includes(name)) yield [path, unescapeCsvCell(cell)];
     else if (leaf && valueMatchesCsvCell(before, cell)) yield [path, before];
     else if (filled.has(name))
@@ -229,14 +272,24 @@ function typesOf(
 }
 
 /** `address.city` is a field of `address`, unless that is a column too. `No.` and `Price incl. tax` are plain names. */
-function pathsOf(names: readonly string[]): readonly (readonly string[])[] {
-  const all = new Set(names);
+function pathsOf(names: readonly string[], all = new Set(names)): readonly (readonly string[])[] {
   return names.map((name) => {
     const path = /^[^.\s\\]+(?:\.[^.\s\\]+){1,32}$/.test(name)
       ? name.split('.')
       : [name.replace(/\\(?=\.|\[\d+\])/g, '')];
     return path.some((_, at) => at > 0 && all.has(path.slice(0, at).join('.'))) ? [name] : path;
   });
+}
+
+/** By their paths, the columns such as `address.city` beside `address`. They nest in the rows that leave their parents empty. */
+function shadowedColumnsOf(names: readonly string[], paths: readonly (readonly string[])[], itemPaths: CsvItemPaths) {
+  const places = new Map(names.map((name, at) => [name, at]));
+  return new Map(
+    pathsOf(names, new Set()).flatMap((nested, at) => {
+      const parents = nested.slice(1).flatMap((_, depth) => places.get(nested.slice(0, depth + 1).join('.')) ?? []);
+      return parents.length === 0 || itemPaths.has(paths[at]!) ? [] : [[paths[at]!, { nested, parents }] as const];
+    }),
+  );
 }
 
 /** The delimiter that gives the most rows one number of cells. */
@@ -299,7 +352,12 @@ function namesOf(
   body: readonly CsvRecord[],
   options: ImportFileOptions,
 ): readonly string[] {
-  const given = options.columns ?? header?.cells.map((cell) => unescapeCsvCell(withLineFeeds(cell)).trim()) ?? [];
+  const exact = header?.cells.map((cell) => unescapeCsvCell(withLineFeeds(cell))) ?? [];
+  // The spaces around a name count only where they tell two columns apart.
+  const counts = new Map<string, number>();
+  for (const name of exact) counts.set(name.trim(), (counts.get(name.trim()) ?? 0) + 1);
+  const trimmed = (name: string) => (name.trim() !== '' && counts.get(name.trim())! > 1 ? name : name.trim());
+  const given = options.columns ?? exact.map(trimmed);
   // Spreadsheets add delimiters for columns that were once used.
   const isUsed = (name: string, at: number) => name !== '' || body.some(({ cells }) => hasContent(cells[at] ?? ''));
   const names = given.slice(0, given.findLastIndex(isUsed) + 1).map((name, at) => name || `column${at + 1}`);

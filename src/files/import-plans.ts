@@ -16,6 +16,7 @@
 import { formatFieldPath } from '../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { withLineFeeds } from './byte-streams.ts';
+import { fromMongoExtendedJson } from './extended-json.ts';
 import { changedFields, editsOfJsonRow, type ImportFieldChange, withFieldEdits } from './field-edits.ts';
 import {
   type ImportDocumentRow,
@@ -39,7 +40,7 @@ export interface ImportWriteOptions {
   readonly overwrite?: boolean | undefined;
   /** Changes the edited fields of a document. It goes before `overwrite`. */
   readonly update?: boolean | undefined;
-  /** With `update`: a JSON row is a whole document. */
+  /** With `update`: a JSON row is a whole document, and an empty cell removes its field. */
   readonly removeMissing?: boolean | undefined;
 }
 
@@ -83,13 +84,21 @@ export async function planImportRows(
   const byId = new Map(rows.map((row) => [row.id, row]));
   const plans = new Map<string, ImportPlan>();
   const outdated = new Map<string, JsonObject>();
+  const edited = new Map<ImportDocumentRow, JsonObject>();
   const attachments = rows.some(({ document }) => '_attachments' in document);
   for await (const stored of streamDocumentsFromAllDocs(post, { attachments, deleted: true, keys: [...byId.keys()] })) {
     const row = byId.get(stored._id as string)!;
+    if (options.update) row.learnTypesFrom?.(stored);
     if (row.revision && row.revision !== stored._rev && (options.update || options.overwrite))
       outdated.set(row.id, stored);
-    else plans.set(row.id, (options.update ? planUpdate : planWholeDocument)(row, stored, options));
+    else {
+      const plan = (options.update ? planUpdate : planWholeDocument)(row, stored, options);
+      plans.set(row.id, plan);
+      if (row.learnTypesFrom && options.update && plan.kind !== 'unchanged') edited.set(row, stored);
+    }
   }
+  // The type of a new field may show only in a later document of the batch.
+  for (const [row, stored] of edited) plans.set(row.id, planUpdate(row, stored, options));
   const asked = [...outdated.keys()].map((id) => ({ id, rev: byId.get(id)!.revision! }));
   const unknown = await idsOfUnknownRevisions(post, asked);
   for await (const base of streamStoredRevisions(post, options.update ? asked : [])) {
@@ -117,11 +126,23 @@ function planMissing(row: ImportDocumentRow, { hasIds, update, wasEmpty }: Impor
   if (update && !hasIds)
     return plannedRejection(row, 'The row has no id, so an update cannot find its document.', 'id');
   // A purge leaves no trace, so only the `_rev` tells an erased document from a new one.
-  if (!update || !row.revision || wasEmpty) return plannedCreation(row);
+  if (!update || wasEmpty) return plannedCreation(row);
+  if (!row.revision) return planAddedRow(row);
   return plannedRejection(
     row,
     `The row has a _rev, but the database has no document ${quoteForImportMessage(row.id)}. An import that does not update creates it.`,
   );
+}
+
+/** A row that was added to a table edits an empty document, so its fields get the types of the other documents. */
+function planAddedRow(row: ImportDocumentRow): ImportPlan {
+  if (row.editsTo === undefined) return plannedCreation(row);
+  const { edits, refusal } = row.editsTo({});
+  if (refusal !== undefined) return plannedRejection(row, refusal.text, refusal.option);
+  const document = withFieldEdits({ _id: row.id }, edits);
+  // A table without revisions may come from MongoDB.
+  const plain = row.revision === undefined ? (fromMongoExtendedJson(document) as JsonObject) : document;
+  return { ...plannedCreation(row), document: plain };
 }
 
 function planWholeDocument(
@@ -158,7 +179,7 @@ function writeOver(stored: JsonObject, { _attachments = {}, ...fields }: JsonObj
 }
 
 function editsOf(row: ImportDocumentRow, stored: JsonObject, { removeMissing }: ImportWriteOptions): RowEdits {
-  if (row.editsTo !== undefined) return row.editsTo(stored);
+  if (row.editsTo !== undefined) return row.editsTo(stored, removeMissing);
   return editsOfJsonRow(row.document, stored, removeMissing === true);
 }
 
@@ -198,11 +219,11 @@ function planRowWithoutBase(
 ): PlannedSkip {
   if (stored._deleted) return rejectionOfDeleted(row);
   const subject = `The document ${quoteForImportMessage(row.id)}`;
-  const { edits, refusal } = editsOf(row, stored, options);
+  const { edits, notes, refusal } = editsOf(row, stored, options);
   if (edits.length === 0 && refusal === undefined)
     return isUnknown
-      ? { kind: 'unchanged', row }
-      : notedSkip(row, `${subject} has changed since the export, and has the values of the row.`);
+      ? { kind: 'unchanged', row, notes }
+      : { ...notedSkip(row, `${subject} has changed since the export, and has the values of the row.`), notes };
   const differing = refusal ? '' : ` They differ in ${namesOf(changedFields(stored, withFieldEdits(stored, edits)))}.`;
   return plannedRejection(
     row,
@@ -231,13 +252,11 @@ function planOutdatedRow(
       : rejectionOfDeleted(row);
   const wanted = withFieldEdits(base, own.edits);
   const theirs = changedFields(wanted, stored);
-  // This is the second run, or the first one has lost an answer.
-  if (theirs.length === 0) return { kind: 'unchanged', row };
-  if (changedFields(stored, withFieldEdits(stored, own.edits)).length === 0)
-    return notedSkip(
-      row,
-      `${subject} has changed in ${namesOf(theirs)} since the export. ${own.edits.length === 0 ? 'The row has no edits.' : 'It has the edits of the row already.'}`,
-    );
+  // This may be a second run. But if a colleague has also raised a count from 3 to 4, the person must learn of it.
+  if (changedFields(stored, withFieldEdits(stored, own.edits)).length === 0) {
+    const text = `${subject} has changed${theirs.length === 0 ? '' : ` in ${namesOf(theirs)}`} since the export. ${own.edits.length === 0 ? 'The row has no edits.' : 'It has the edits of the row already, from an earlier import or from somebody else.'}`;
+    return { ...notedSkip(row, text), notes: own.notes };
+  }
   const since = changedFields(base, stored);
   return plannedRejection(
     row,

@@ -22,6 +22,7 @@ import {
   type ImportRowDiagnostic,
   importRowWarning,
   quoteForImportMessage,
+  type RowEditNote,
 } from './rows.ts';
 import {
   idsOfUnknownRevisions,
@@ -44,6 +45,8 @@ export interface ImportProgress {
   readonly remarks: readonly ImportRowDiagnostic[];
   /** Since the last step. */
   readonly writes: readonly PlannedWrite[];
+  /** Since the last step, each cell that an update does not write. The remarks of the last step count them by column. */
+  readonly keptCells: readonly ImportRowDiagnostic[];
 }
 
 export interface ImportOptions extends ImportWriteOptions {
@@ -84,6 +87,7 @@ export async function* importRows(
   const counts = { created: 0, unchanged: 0, replaced: 0, updated: 0, bad: 0 };
   const losses = { fields: 0, change: 0, deletion: 0 };
   const topics = new Set<string>();
+  const totals = new Map<string, { readonly line: number; readonly note: RowEditNote; count: number }>();
   const wasEmpty = options.update === true && (await isDatabaseEmpty(post));
   let hasIds = false;
   let hasRevisions = false;
@@ -97,13 +101,20 @@ export async function* importRows(
       ...(await writeAsEdits(post, edits, ofBatch)),
     ];
     counts.bad += remarks.filter(({ kind }) => kind === 'bad').length;
+    const keptCells: ImportRowDiagnostic[] = [];
     for (const plan of plans) {
       counts[plan.kind] += 1;
       if (!isWrite(plan) && plan.remark) remarks.push(plan.remark);
-      for (const { option, text, topic } of plan.notes ?? []) {
-        if (topics.has(topic) || topics.size >= noteTopicsMax) continue;
-        topics.add(topic);
-        remarks.push(importRowWarning(plan.row.line, text, option));
+      const { line } = plan.row;
+      for (const note of plan.notes ?? []) {
+        const { option, text, topic } = note;
+        if (note.total !== undefined) {
+          keptCells.push(importRowWarning(line, text));
+          (totals.get(topic) ?? totals.set(topic, { line, note, count: 0 }).get(topic)!).count += 1;
+        } else if (!topics.has(topic) && topics.size < noteTopicsMax) {
+          topics.add(topic);
+          remarks.push(importRowWarning(line, text, option));
+        }
       }
     }
     const writes = plans.filter(isWrite);
@@ -112,8 +123,12 @@ export async function* importRows(
       if (kind === 'replaced' && fields.some(({ after }) => after === undefined)) losses.fields += 1;
     }
     remarks.sort((one, other) => one.line - other.line);
-    yield { counts: { ...counts }, losses: { ...losses }, remarks, writes };
+    yield { counts: { ...counts }, losses: { ...losses }, remarks, writes, keptCells };
   }
+  const remarks = [...totals.values()].map(({ count, line, note }) =>
+    importRowWarning(line, note.total!(count), note.option),
+  );
+  if (remarks.length > 0) yield { counts, losses, remarks, writes: [], keptCells: [] };
 }
 
 function isWrite(plan: ImportPlan): plan is PlannedWrite {

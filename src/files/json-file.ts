@@ -6,7 +6,13 @@ import { withLineFeeds } from './byte-streams.ts';
 import { openDexieTable } from './dexie-export.ts';
 import { importRowTooLongError, parseJsonImportRow, parseJsonItemStream } from './json-items.ts';
 import { noteListsInFewRows, withKeysAsIds } from './json-lists.ts';
-import { type ImportFileOptions, importRowBytesMax, type RawImportRowOrDiagnostic, rejectedImportRow } from './rows.ts';
+import {
+  type ImportFileOptions,
+  importRowBytesMax,
+  importRowWarning,
+  type RawImportRowOrDiagnostic,
+  rejectedImportRow,
+} from './rows.ts';
 
 export type JsonImportFormat = 'json' | 'json-lines' | 'all-docs' | 'couchbackup' | 'pouchdb-dump' | 'dexie';
 type Values = AsyncGenerator<RawImportRowOrDiagnostic>;
@@ -107,13 +113,27 @@ async function* couchbackupValues(text: AsyncIterable<string>): Values {
 
 /** Between the batches stand lines with a sequence. Each part of a dump that was split repeats the header. */
 async function* pouchdbValues(text: AsyncIterable<string>): Values {
+  let announced: unknown;
+  let present = 0;
+  let lastLine = 1;
   for await (const [whole, line] of linesOf(text)) {
     const read = parseJsonImportRow(encoder.encode(whole), line);
     const { db_info, docs, seq } = read.kind === 'value' && isJsonObject(read.value) ? read.value : ({} as JsonObject);
+    announced ??= valueAtFieldPath(db_info, ['doc_count']);
+    lastLine = line;
     if (read.kind !== 'value') yield read;
-    else if (Array.isArray(docs)) for (const one of docs) yield { kind: 'value', line, value: pouchdbRevision(one) };
-    else if ((seq ?? db_info) === undefined) yield rejectedImportRow(line, 'The line is no part of a dump of PouchDB.');
+    else if (Array.isArray(docs)) {
+      // The count of the header has no deletions and no conflicts.
+      present += new Set(docs.flatMap((one) => (isJsonObject(one) && !one._deleted ? [one._id] : []))).size;
+      for (const one of docs) yield { kind: 'value', line, value: pouchdbRevision(one) };
+    } else if ((seq ?? db_info) === undefined)
+      yield rejectedImportRow(line, 'The line is no part of a dump of PouchDB.');
   }
+  if (typeof announced === 'number' && present < announced)
+    yield importRowWarning(
+      lastLine,
+      `The dump has only ${present} of the ${announced} documents that its header counts. Unless it was filtered or split, it is cut off.`,
+    );
 }
 
 /** Some releases of PouchDB give a first revision no history, and some give attachments as the JSON of Node's `Buffer`. */

@@ -108,7 +108,7 @@ interface ConvertedRow {
 }
 
 function documentOf(
-  { editsTo, identity, key, line, over, revision, value }: RawImportRow,
+  { editsTo, identity, key, learnTypesFrom, line, over, revision, value }: RawImportRow,
   options: ImportFileOptions,
   idOfContent: (content: JsonObject) => string,
 ): ConvertedRow {
@@ -164,6 +164,10 @@ function documentOf(
     const { row } = documentOf({ kind: 'value', line, value: { ...over!(stored), ...own } }, options, () => id);
     return row.kind === 'document' && row.id === id ? row.document : document;
   };
-  const edited = { editsTo, revision: revision ?? (typeof given._rev === 'string' ? given._rev : undefined) };
+  const edited = {
+    editsTo,
+    learnTypesFrom,
+    revision: revision ?? (typeof given._rev === 'string' ? given._rev : undefined),
+  };
   return { row: { kind: 'document', line, id, hasId, document, over: over && documentOver, ...edited }, renamed };
 }

@@ -49,6 +49,8 @@ export interface ImportRowDiagnostic {
 /** A note that many rows may cause. An import gives one for each topic. */
 export interface RowEditNote extends Pick<ImportRowDiagnostic, 'text' | 'option'> {
   readonly topic: string;
+  /** For a cell that is not written: what the import says at its end about all cells of the topic. */
+  readonly total?: (count: number) => string;
 }
 
 /** What a person has changed in a row, if the row was exported from a certain document. */
@@ -61,7 +63,7 @@ export interface RowEdits {
 }
 
 /** A value as the file has it. */
-export interface RawImportRow extends Pick<ImportDocumentRow, 'revision' | 'editsTo'> {
+export interface RawImportRow extends Pick<ImportDocumentRow, 'revision' | 'editsTo' | 'learnTypesFrom'> {
   readonly kind: 'value';
   readonly line: number;
   readonly value: unknown;
@@ -88,7 +90,9 @@ export interface ImportDocumentRow {
   /** The `_rev` that the row was exported from. It is empty if the row has no value in such a column. */
   readonly revision?: string | undefined;
   /** Default: the fields of `document` that differ. */
-  readonly editsTo?: ((stored: JsonObject) => RowEdits) | undefined;
+  readonly editsTo?: ((stored: JsonObject, removeMissing?: boolean) => RowEdits) | undefined;
+  /** Shows the table the row's document. The edits of all rows then give a new field the type that it has there. */
+  readonly learnTypesFrom?: ((stored: JsonObject) => void) | undefined;
 }
 
 export type ImportDocumentOrDiagnostic = ImportDocumentRow | ImportRowDiagnostic;

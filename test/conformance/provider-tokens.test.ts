@@ -4,6 +4,7 @@ import { createHmac, generateKeyPairSync, subtle } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parseIdentityProviders } from '../../src/access/identity-providers.ts';
+import type { TokenLimits } from '../../src/access/jwt-claims.ts';
 import { JwtVerifier } from '../../src/access/jwt-verifier.ts';
 import { cloneKeyPairForSafeExport } from '../../src/access/key-pair.ts';
 import { readServeCommandOptions } from '../../src/cli/input/serve-options.ts';
@@ -25,10 +26,15 @@ class Time {
   readonly trueMs = () => start * secondMs + this.timers.now();
 }
 
-function openTokens(providers: Record<string, ProviderOptions>, time = new Time(), send = fetch) {
+function openTokens(
+  providers: Record<string, ProviderOptions>,
+  time = new Time(),
+  send = fetch,
+  tokenLimits: TokenLimits = limits,
+) {
   const log = { info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const { timers } = time;
-  const tokens = new JwtVerifier(parseIdentityProviders(providers, { hasAdmin: true, hasSignUp: false }), limits, {
+  const tokens = new JwtVerifier(parseIdentityProviders(providers, { hasAdmin: true, hasSignUp: false }), tokenLimits, {
     clock: {
       now: () => time.trueMs() + time.aheadMs,
       monotonic: timers.now,
@@ -120,6 +126,13 @@ describe('a token', () => {
       status: 401,
       reason: expect.stringContaining(named),
     });
+  });
+
+  test('with more roles than any limit allows gets no advice to raise one', async () => {
+    const { provider, time } = await scene();
+    const { judge, state } = openTokens(provider.providers, time, fetch, { ...limits, tokenBytesMax: 40_000 });
+    await expect.poll(() => state().hasKeys).toBe(true);
+    expect((await judge(provider.token({ roles: ['r'.repeat(16_384)] }))).reason).toContain('fewer roles');
   });
 
   test.each([

@@ -93,6 +93,8 @@ it('shows no progress at a fault of the encoding, and does not advise the same i
 it.each([
   ['import people.csv people', 2, 'the database comes first'],
   ['import people people.csv --update --overwrite', 2, 'give one of them'],
+  ['import poeple people.csv --update', 1, 'poeple does not exist'],
+  ['import poeple people.csv --update --dry-run', 1, 'poeple does not exist'],
   ['import people nothing.csv', 2, 'Cannot read nothing.csv'],
   ['import people people.csv --decimal dot', 2, 'point'],
   ['import people people.csv --encoding klingon', 1, '"klingon" is no known encoding'],

@@ -240,11 +240,11 @@ it('changes only the edited cell when an export of CSV comes back', () => {
 it.each<[string, ImportFileOptions, unknown]>([
   ['_id,n\na,1.234', { text: ['n'] }, '1.234'],
   ['_id,n\na,1.234', { decimal: ',' }, 1234],
-  ['_id,n,n.b\na,,2', {}, undefined],
+  ['_id,n,n.b\na,,2', {}, { b: 2 }],
 ])('replaces a stored number by %j with %j', async (file, options, n) => {
   const post = await database([{ _id: 'a', n: 1.234 }]);
   expect(await imported(post, file, { ...options, overwrite: true })).toEqual({ ...none, replaced: 1 });
-  expect(JSON.parse(await exported(post, { format: 'json' }))[0].n).toBe(n);
+  expect(JSON.parse(await exported(post, { format: 'json' }))[0].n).toEqual(n);
 });
 
 it('exports all that a selector finds, and fails when the answer breaks off', async () => {

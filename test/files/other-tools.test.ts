@@ -155,6 +155,18 @@ it.each(Object.entries(tools))('reads the file of %s, or says what it needs', (_
   ),
 );
 
+it('says that a dump of PouchDB has fewer documents than its header counts', async () => {
+  const docs = [
+    { _id: 'a', _rev: '1-a' },
+    { _id: 'a', _rev: '1-b' },
+    { _id: 'b', _rev: '1-a', _deleted: true },
+  ];
+  const dump = (doc_count: number) =>
+    [{ start_time: '', db_info: { doc_count } }, { docs }].map((line) => JSON.stringify(line)).join('\n');
+  expect((await read(dump(1))).said).toEqual([]);
+  expect((await read(dump(2))).said).toEqual([expect.stringMatching(/^note 2: .*only 1 of the 2 documents/)]);
+});
+
 it('names the types of Dexie that JSON lacks, and makes ids of compound keys', async () => {
   const row = {
     a: 1,

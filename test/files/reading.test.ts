@@ -167,6 +167,8 @@ it.each<[string, string | Uint8Array, ImportFileOptions, readonly object[], ...R
   ],
   ['paths and lists', 'a.b,No.,c\n1,2,"[1]"', {}, [{ a: { b: 1 }, 'No.': 2, c: [1] }]],
   ['a path beside its parent', 'a,a.b\n1,2', {}, [{ a: 1, 'a.b': 2 }]],
+  ['a path beside its empty parent', 'a,a.b\n,2', {}, [{ a: { b: 2 } }]],
+  ['names that differ in spaces', 'a ,a,b \n1,2,3', {}, [{ 'a ': 1, a: 2, b: 3 }]],
   ["Excel's line for the delimiter", 'sep=;\na;b,c\nx;y,z', {}, [{ a: 'x', 'b,c': 'y,z' }], unsure],
   ['spaces behind commas', 'a, b\nx, "y, z"\n  ', {}, [{ a: 'x', b: 'y, z' }], unsure],
   ['a column without a name', ',a\n0,x', {}, [{ column1: 0, a: 'x' }], unsure],
@@ -317,6 +319,11 @@ it('stops at a number of two meanings that comes after the sampled rows', async 
   expect(await lastOf('y;1,234')).toMatch(/^fault: .*"1,234".*\[decimal/);
   expect(await lastOf('y;1,234', { decimal: ',' })).toEqual({ a: 'y', b: 1.234 });
   expect(await lastOf('x;1.5\ny;1.234')).toEqual({ a: 'y', b: 1.234 });
+});
+
+it('says that a column stays text whose numbers come after the sampled rows', async () => {
+  const { said } = await read(`name,late\n${`${'x'.repeat(100_000)},\n`.repeat(41)}y,5\nz,6`);
+  expect(said).toEqual([expect.stringMatching(/^note 43: .*"late".*text/)]);
 });
 
 it('keeps the digits of long numbers, and the zeros of ids', async () => {

@@ -54,7 +54,8 @@ async function imported(post: PostJsonToDatabase, file: string, options: ImportO
     steps.push(step);
   const remarks = steps.flatMap((step) => step.remarks);
   const said = remarks.map(({ kind, line, text }) => `${kind} ${line}: ${text}`);
-  return { ...steps.at(-1)!, remarks, said, writes: steps.flatMap((step) => step.writes) };
+  const keptCells = steps.flatMap((step) => step.keptCells);
+  return { ...steps.at(-1)!, remarks, said, keptCells, writes: steps.flatMap((step) => step.writes) };
 }
 
 async function exported(post: PostJsonToDatabase, options: ExportOptions): Promise<string> {
@@ -70,6 +71,7 @@ const attached = { 'a.txt': { content_type: 'text/plain', data: 'aGk=' } };
 const values: Readonly<Record<string, readonly unknown[]>> = {
   price: [1, 2.5, 1_700_000_000_123],
   zip: ['01234', '10115', '=1'],
+  seen: ['2024-01-02 10:30:45', '09:30', '2025-03'],
   ok: [true, false],
   tags: [[], ['x', 'y']],
   'at.city': ['Seoul', 'a;\n"b"'],
@@ -87,10 +89,19 @@ const nested = (fields: Flat) =>
     Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name.split('.'), value] as const])),
   );
 
-/** A spreadsheet evaluates the guards of texts, and has its own way to show numbers and truth values. */
+const respellings: Readonly<Record<string, string>> = {
+  1700000000123: '1.7E+12',
+  '01234': '1234',
+  '1.10': '1.1',
+  '2024-01-02 10:30:45': '1/2/2024 10:30',
+  '09:30': '9:30',
+  '2025-03': 'Mar-25',
+};
+
+/** A spreadsheet evaluates the guards of texts. At the next time, it shows numbers, dates and truth values in its own way. */
 function savedBySpreadsheet(cell: string): string {
-  if (cell === '1700000000123') return '1.7E+12';
-  return /^="(.*)"$/.exec(cell)?.[1] ?? cell.replace(/^(?:true|false)$/, (word) => word.toUpperCase());
+  const bare = /^="(.*)"$/.exec(cell)?.[1] ?? cell;
+  return respellings[bare] ?? (bare === cell ? cell.replace(/^(?:true|false)$/, (word) => word.toUpperCase()) : bare);
 }
 
 it('changes only the edited fields, loses no change of others, and reports each outdated row', () => {
@@ -113,6 +124,7 @@ it('changes only the edited fields, loses no change of others, and reports each 
     format: fc.constantFrom('csv', 'spreadsheet', 'json-lines'),
     // The columns that the person has kept or added.
     columns: fc.shuffledSubarray(names, { minLength: 1 }),
+    removesFields: fc.boolean(),
     isCompacted: fc.boolean(),
     isRepeated: fc.boolean(),
     batchRowsMax: fc.constantFrom(2, 1_000),
@@ -120,6 +132,8 @@ it('changes only the edited fields, loses no change of others, and reports each 
   return fc.assert(
     fc.asyncProperty(fc.array(life, { minLength: 3, maxLength: 8 }), setting, async (lives, given) => {
       const { batchRowsMax, columns, format, isCompacted, isRepeated, replication } = given;
+      const removeMissing = given.removesFields && format !== 'json-lines';
+      const options = { ...update, removeMissing };
       const people = lives.map((one, at) => ({ ...one, id: `d${at}` }));
       const db = await database(
         people.map(({ id, stored }) => ({ _id: id, ...nested(stored), unseen: null, _attachments: attached })),
@@ -141,12 +155,14 @@ it('changes only the edited fields, loses no change of others, and reports each 
               columns.includes(name) &&
               JSON.stringify(value) !== JSON.stringify(person.stored[name]) &&
               (format !== 'json-lines' || value !== undefined) &&
-              // In a table, only a stored value or the column tells that these are texts.
+              // In a table, only the stored values or the column tell that these are texts.
               (format === 'json-lines' ||
                 name in person.stored ||
                 !['10115', '1.10', 'true'].includes(value as string)),
           );
-          return { ...person, edits: Object.fromEntries(edits) as Flat, isEdited: edits.length > 0 };
+          const applied = edits.filter(([, value]) => removeMissing || value !== undefined);
+          const [cells, fields] = [edits, applied].map((some) => Object.fromEntries(some) as Flat);
+          return { ...person, cells: cells!, edits: fields!, isEdited: applied.length > 0 };
         });
       const typed = (value: unknown) => (typeof value === 'string' ? value : (JSON.stringify(value) ?? ''));
       const saved = format === 'spreadsheet' ? savedBySpreadsheet : (cell: string) => cell;
@@ -162,8 +178,8 @@ it('changes only the edited fields, loses no change of others, and reports each 
               .join('')
           : stringify([
               header,
-              ...rows.map(({ edits, id }) =>
-                header.map((name) => (name in edits ? typed(edits[name]) : saved(exportedCell(id, name)))),
+              ...rows.map(({ cells, id }) =>
+                header.map((name) => (name in cells ? typed(cells[name]) : saved(exportedCell(id, name)))),
               ),
               header.map((name) => (name === '_id' ? 'added' : '')),
             ]);
@@ -180,7 +196,7 @@ it('changes only the edited fields, loses no change of others, and reports each 
       }
       if (isCompacted) await db.json('/_compact', {});
       const before = await db.all();
-      const preview = await imported(db.post, file, { ...update, dryRun: true });
+      const preview = await imported(db.post, file, { ...options, dryRun: true });
       expect(await db.all()).toEqual(before);
 
       const raced = new Set<string>();
@@ -195,7 +211,7 @@ it('changes only the edited fields, loses no change of others, and reports each 
         if (isRepeated) await (await db.post(path, json, headers)).text();
         return db.post(path, json, batchRowsMax === 2 ? headers : {});
       };
-      const first = await imported(racing, file, { ...update, batchRowsMax });
+      const first = await imported(racing, file, { ...options, batchRowsMax });
       const after = await db.all();
       const isOutdated = ({ id, other }: (typeof rows)[number]) => raced.has(id) || !['none', 'race'].includes(other);
       const written = rows.filter((row) => row.isEdited && !isOutdated(row));
@@ -209,7 +225,7 @@ it('changes only the edited fields, loses no change of others, and reports each 
       expect(first.counts).toMatchObject({ created: 1, updated: written.length });
       expect(preview.counts.updated).toBe(written.length + raced.size);
 
-      const second = await imported(db.post, file, update);
+      const second = await imported(db.post, file, options);
       expect(await db.all()).toEqual(after);
       for (const row of rows) {
         const [once, twice] = [first, second].map(({ remarks }) =>
@@ -219,21 +235,29 @@ it('changes only the edited fields, loses no change of others, and reports each 
         );
         // Without the exported revision, an edit of the row looks like an edit of the document.
         const isUnsure = isCompacted || row.other === 'conflict';
-        if (!isOutdated(row)) expect([once, twice]).toEqual([[], []]);
+        if (!isOutdated(row)) expect(once).toEqual([]);
         else if (isUnsure) expect(once).toHaveLength(1);
         else expect(once).toEqual([row.isEdited ? 'bad' : 'note']);
-        expect(twice).toEqual(once);
+        expect(twice).toEqual(written.includes(row) ? ['note'] : once);
+        if (isOutdated(row) || format === 'json-lines') continue;
+        const isKept = (name: string) =>
+          name in row.cells
+            ? !(name in row.edits)
+            : format === 'spreadsheet' && String(row.stored[name]) in respellings;
+        expect(preview.keptCells.filter(({ line }) => line === lineOf.get(row.id))).toHaveLength(
+          columns.filter(isKept).length,
+        );
       }
     }),
     { numRuns: 15 },
   );
 });
 
-async function updated(stored: JsonObject, file: string, options: ImportFileOptions = {}) {
+async function updated(stored: JsonObject, file: string, options: ImportFileOptions & ImportOptions = {}) {
   for await (const row of (await openImportFile(inChunks(file), options)).rows) {
     if (row.kind !== 'document') continue;
     const { edits, notes, refusal } =
-      row.editsTo?.(stored) ?? editsOfJsonRow(row.document, { _id: 'a', ...stored }, false);
+      row.editsTo?.(stored, options.removeMissing) ?? editsOfJsonRow(row.document, { _id: 'a', ...stored }, false);
     return [
       stringifyLosslessJson(withFieldEdits(stored, edits)),
       refusal ? 'refused' : notes.length > 0 ? 'noted' : '',
@@ -243,13 +267,30 @@ async function updated(stored: JsonObject, file: string, options: ImportFileOpti
 }
 
 const long = new ExactNumber('1234567890123456789');
-it.each<[JsonObject, string, JsonObject | undefined, string, ImportFileOptions?]>([
+it.each<[JsonObject, string, JsonObject | undefined, string, (ImportFileOptions & ImportOptions)?]>([
   [{ n: '01234' }, '_id,n\na,10115', { n: '10115' }, ''],
   [{ n: 'n/a' }, '_id,n\na,5', { n: 5 }, ''],
   [{ n: long }, '_id,n\na,1234567890123456788', { n: new ExactNumber('1234567890123456788') }, ''],
   [{ n: long }, '_id,n\na,1.23457E+18', undefined, 'noted'],
   [{ n: '007' }, '_id,n\na,7', undefined, 'noted'],
-  [{ n: '007' }, '_id,n\na,7', { n: '7' }, '', { text: ['n'] }],
+  [{ n: '007' }, '_id,n\na,7', undefined, 'noted', { text: ['n'] }],
+  [{ n: '007' }, "_id,n\na,'7", { n: '7' }, ''],
+  [{ n: '007' }, '_id,n\na,"=""7"""', { n: '7' }, ''],
+  [{ n: '7' }, "_id,n\na,'7", undefined, ''],
+  [{}, "_id,n\na,'7", { n: '7' }, ''],
+  [{ n: "'90" }, "_id,n\na,'91", { n: "'91" }, ''],
+  [{ n: 1500 }, '_id,n\na,"1,500"', undefined, '', { text: ['n'] }],
+  [{ n: 0.00001234 }, '_id,n\na,1.23E-05', undefined, 'noted'],
+  [{ n: 0.00001234 }, "_id,n\na,'1.23E-05", { n: 0.0000123 }, ''],
+  [{ n: 0.00001234 }, '_id,n\na,1.24E-05', { n: 0.0000124 }, ''],
+  [{ n: '09:30' }, '_id,n\na,09:30:00 AM', undefined, 'noted'],
+  [{ n: '09:30' }, '_id,n\na,9:00', { n: '9:00' }, ''],
+  [{ n: '09:30' }, '_id,n\na,9:30 PM', { n: '9:30 PM' }, ''],
+  [{ n: '1-2' }, '_id,n\na,2-Jan', undefined, 'noted'],
+  [{ n: '1.5%' }, '_id,n\na,1.50%', undefined, 'noted'],
+  [{ n: '12 Market' }, '_id,n\na,12 Mar', { n: '12 Mar' }, ''],
+  [{ n: '2024-03-05' }, '_id,n\na,03.05.2024', undefined, 'noted'],
+  [{ n: '2024-03-05' }, "_id,n\na,'03.05.2024", { n: '03.05.2024' }, ''],
   [{ n: '7' }, '_id,n\na,007', { n: '007' }, ''],
   [{ n: 0.123456789012 }, '_id,n\na,0.123456789', undefined, 'noted'],
   [{ n: 1234567.891 }, '_id,n\na,1234567.89', { n: 1234567.89 }, ''],
@@ -258,7 +299,7 @@ it.each<[JsonObject, string, JsonObject | undefined, string, ImportFileOptions?]
   [{ n: '2024-03-11' }, '_id,n\na,45362', undefined, 'noted'],
   [{ n: '2024-03-11' }, '_id,n\na,2024-11-03', { n: '2024-11-03' }, ''],
   [{ n: '2024-03-11' }, '_id,n\na,2024-03-11 취소', { n: '2024-03-11 취소' }, ''],
-  [{ n: '2024-03-11' }, '_id,n\na,3 Nov 2024', undefined, 'refused'],
+  [{ n: '2024-03-11' }, '_id,n\na,4 Nov 2024', undefined, 'refused'],
   [{ n: '2024-03-11' }, '_id,n\na,3/12/2024', undefined, 'refused'],
   [{ n: '2024-03-11' }, '_id,n\na,3/12/2024', { n: '3/12/2024' }, '', { text: ['n'] }],
   [{ n: '2024-03-11' }, '_id,n\na,2024. 3. 11.', undefined, 'noted'],
@@ -267,10 +308,13 @@ it.each<[JsonObject, string, JsonObject | undefined, string, ImportFileOptions?]
   [{ n: '2026-01-02 03:04' }, '_id,n\na,02.01.2026 03:04:00', undefined, 'noted'],
   [{ n: '2026-01-02 03:04' }, '_id,n\na,1/2/2026 3:05', undefined, 'refused'],
   [{ n: '2026-01-02 03:04' }, '_id,n\na,2026-01-02 03:05', { n: '2026-01-02 03:05' }, ''],
-  [{ n: '2026-01-02 03:04' }, '_id,n\na,2026-01-02', { n: '2026-01-02' }, ''],
+  [{ n: '2026-01-02 03:04' }, '_id,n\na,2026-01-02', undefined, 'noted'],
   [{ n: '2026-01-02T03:04:05Z' }, '_id,n\na,2026-01-02T03:04:05+09:00', { n: '2026-01-02T03:04:05+09:00' }, ''],
   [{ n: '1234567890123456789' }, '_id,n\na,1234567890123450000', undefined, 'noted'],
-  [{ n: 1, m: 1 }, '_id,n\na,', { m: 1 }, 'noted'],
+  [{ n: 1, m: 1 }, '_id,n\na,', undefined, 'noted'],
+  [{ n: 1, m: 1 }, '_id,n\na,', { m: 1 }, '', { removeMissing: true }],
+  [{ 'n ': 1 }, '_id,n ,n\na,2,', { 'n ': 2 }, ''],
+  [{}, '_id,n,n.b\na,,2', { n: { b: 2 } }, ''],
   [{ n: ['x'] }, '_id,n.1,n.2\na,y,z', { n: ['x', 'y', 'z'] }, ''],
   [{ n: 'Köln' }, '_id,n\na,Ko\u0308ln', undefined, 'noted'],
   [{ n: 1e-12 }, '_id,n\na,0', { n: 0 }, ''],
@@ -284,7 +328,7 @@ it.each<[JsonObject, string, JsonObject | undefined, string, ImportFileOptions?]
   [{ n: ['x'] }, '_id,n.5\na,z', undefined, 'refused'],
   [{ n: { b: 1 } }, '_id,n\na,', undefined, 'noted'],
   [{ n: { b: 1 } }, '_id,n,n.b\na,,2', { n: { b: 2 } }, ''],
-  [{ n: 1 }, '_id,n,n.b,_rev\na,,2,1-a', { n: { b: 2 } }, 'noted'],
+  [{ n: 1 }, '_id,n,n.b,_rev\na,,2,1-a', { n: { b: 2 } }, '', { removeMissing: true }],
   [{ n: 1 }, '_id,n.b\na,2', undefined, 'refused'],
   [{ v__: 1 }, '_id,__v\na,2', { v__: 2 }, ''],
   [{ n: ['x', 'y'] }, '{"_id":"a","n":{"1":"z"}}', { n: ['x', 'z'] }, ''],
@@ -311,7 +355,7 @@ it('writes no row of another database, no added row over a document, and none th
     { _id: '_design/a', validate_doc_update },
   ]);
   const before = await db.all();
-  const file = `_id,n,_rev\na,2,1-abc\nb,,\nc,-1,${before.c!._rev}\npurged,1,1-abc`;
+  const file = `_id,n,_rev\na,2,1-abc\nb,2,\nc,-1,${before.c!._rev}\npurged,1,1-abc`;
   expect((await imported(db.post, file, update)).said).toEqual(
     [
       /^bad 2: .*in its history.*"n".*remove the _rev/,
@@ -366,12 +410,48 @@ it('puts an old export back with overwrite, and counts what that destroys', asyn
   );
 });
 
-it('does not take a swap of day and month for the spelling of a spreadsheet', async () => {
-  const db = await database(['a', 'b'].map((_id) => ({ _id, day: '2024-03-11' })));
-  expect((await imported(db.post, '_id,day\na,3/11/2024\nb,11/3/2024', update)).said).toEqual([
-    expect.stringMatching(/^note 2: .*spreadsheet/),
-    expect.stringMatching(/^bad 3: .*"11\/3\/2024"/),
+it('counts the unwritten cells of each column at the end, and lists each', async () => {
+  const db = await database(['a', 'b', 'c'].map((_id) => ({ _id, day: '2024-03-11', phone: 'p' })));
+  const before = await db.all();
+  const file = '_id,day,phone\na,2024-03-11,\nb,3/11/2024,p\nc,11/3/2024,';
+  const { keptCells, said } = await imported(db.post, file, { ...update, batchRowsMax: 1 });
+  expect(said).toEqual([
+    expect.stringMatching(/^note 2: The field "phone" stays in 2 documents/),
+    expect.stringMatching(/^note 3: 2 cells of the column "day".*apostrophe/),
   ]);
+  expect(keptCells.map(({ line }) => line)).toEqual([2, 3, 4, 4]);
+  expect(await db.all()).toEqual(before);
+});
+
+it('gives a new field, also of an added row, the type that it has in the other documents', async () => {
+  const db = await database([{ _id: 'a', price: null }, { _id: 'b', price: 10, zip: '12345' }, { _id: 'c' }]);
+  const file = '_id,price,zip\na,30,77777\nb,10,12345\nc,$21,\nd,40,88888\ne,n/a,';
+  for (const updated of [1, 0])
+    expect((await imported(db.post, file, update)).counts).toMatchObject({ updated, bad: 1 });
+  expect(await db.all()).toMatchObject({
+    a: { price: 30, zip: '77777' },
+    d: { price: 40, zip: '88888' },
+    e: { price: 'n/a' },
+  });
+});
+
+it('reports a row whose edit a colleague has made too', async () => {
+  const db = await database([{ _id: 'a', votes: 3 }]);
+  const file = (await exported(db.post, { format: 'csv' })).replace(',3,', ',4,');
+  await db.change('a', { votes: 4 });
+  expect((await imported(db.post, file, update)).said).toEqual([expect.stringMatching(/^note 2: .*somebody else/)]);
+});
+
+it('nests a column beside its empty parent, and leaves a document the name that an earlier import has stored', async () => {
+  const db = await database([
+    { _id: 'a', at: null },
+    { _id: 'old', 'at.city': 'z' },
+  ]);
+  const file = '_id,at.city,at\na,x,\nnew,y,\nold,z,';
+  expect((await imported(db.post, file, { overwrite: true })).counts).toMatchObject({ replaced: 1, unchanged: 1 });
+  expect(await db.all()).toMatchObject({ a: { at: { city: 'x' } }, new: { at: { city: 'y' } } });
+  await imported(db.post, '{"at.city":"w"}', {});
+  expect((await imported(db.post, 'at,at.city\n,w', {})).counts).toMatchObject({ unchanged: 1 });
 });
 
 it.each([{}, update, { overwrite: true }])('takes an export into another database with %j', async (options) => {
@@ -392,7 +472,10 @@ it('updates by an edited row that has its history, and still joins new revisions
   await imported(db.post, `${row('a', 1)}\n${row('b', 1)}`, {});
   const file = [row('a', 2), row('b', 1), row('c', 1)].join('\n');
   expect(await imported(db.post, file, update)).toMatchObject({ counts: { updated: 1, unchanged: 1, created: 1 } });
-  expect(await imported(db.post, file, update)).toMatchObject({ counts: { unchanged: 3 }, said: [] });
+  expect(await imported(db.post, file, update)).toMatchObject({
+    counts: { unchanged: 3 },
+    said: [expect.stringMatching(/^note 1: .*already/)],
+  });
   expect(await db.all()).toMatchObject({ a: { n: 2 }, b: { _rev: '1-a' }, c: { _rev: '1-a' } });
 });
 

@@ -18,7 +18,7 @@ const advice: Readonly<Record<ImportExportOptionName, string>> = {
   shortRows: '--short-rows takes the last cells for empty.',
   update:
     '--update changes the fields that differ, also newer ones if the file has no _rev. --overwrite replaces the whole document.',
-  removeMissing: '--remove-missing removes them.',
+  removeMissing: '--remove-missing removes such fields.',
   fields: 'Choose the fields with --fields A,B.',
 };
 

@@ -5,7 +5,7 @@ import { describeFieldChange } from '../../files/field-edits.ts';
 import type { OpenedImportFile } from '../../files/import-file.ts';
 import type { PlannedWrite } from '../../files/import-plans.ts';
 import type { ImportCounts, ImportLosses } from '../../files/import-rows.ts';
-import { type ImportRowDiagnostic, quoteForImportMessage } from '../../files/rows.ts';
+import { ImportExportError, type ImportRowDiagnostic, quoteForImportMessage } from '../../files/rows.ts';
 import { formatCount, formatCountWithNoun } from '../../reporting/counts.ts';
 import { appendCliFlagHintToError } from '../input/file-flags.ts';
 
@@ -39,6 +39,10 @@ export function formatImportLosses({ change, deletion, fields }: ImportLosses, t
   return lines
     .map(([count, text]) => (count > 0 ? `${formatCountWithNoun(count, 'document')} ${text}\n` : ''))
     .join('');
+}
+
+export function missingDatabaseError(name: string): ImportExportError {
+  return new ImportExportError(`The database ${name} does not exist. Only an import without --update makes it.`);
 }
 
 export function formatImportFileLayout({ format, layout }: OpenedImportFile): string {
