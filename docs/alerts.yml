@@ -83,7 +83,7 @@ groups:
           summary: "{{ $labels.instance }} has lacked changes of {{ $labels.peer }} for {{ $value | humanizeDuration }}"
       - alert: TercetReplicationFails
         # Summed, because a lasting replication moves with the leader.
-        expr: sum without (instance) (tercet_replications{state="crashing"}) > 0
+        expr: sum without (instance) (tercet_replications{state=~"crashing|failed"}) > 0
         for: 15m
         annotations:
           summary: "{{ $value }} replications keep failing: see tercet status and /_scheduler/docs"

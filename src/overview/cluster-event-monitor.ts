@@ -9,6 +9,7 @@ import { diskStallMsMax } from '../store/disk-stall-monitor.ts';
 import type { StoreHealth } from '../store/store.ts';
 import type { ClusterEventLog } from './cluster-event-log.ts';
 import type { ClusterEventPayload } from './core/events.ts';
+import { countFailingReplications } from './node-health.ts';
 
 interface ClusterEventMonitorContext
   extends Pick<NodeServices, 'cluster' | 'databases' | 'node' | 'region' | 'replications'> {
@@ -57,7 +58,7 @@ export class ClusterEventMonitor {
   readonly pollWithReplications = (): void => {
     const { events, replications } = this.#context;
     this.poll();
-    events.record({ kind: 'replication', failing: replications.states?.().crashing ?? 0 });
+    events.record({ kind: 'replication', failing: countFailingReplications(replications) });
   };
 
   #pollMembers({ members }: RaftGroupStatus): void {

@@ -55,7 +55,7 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
       refusals: node.peerRefusals?.() ?? [],
       secret_fingerprints: node.secretFingerprints ?? [],
       hints: hints.reduce((sum, counts) => sum + counts.hints, 0),
-      failing_replications: replications.states?.().crashing ?? 0,
+      failing_replications: countFailingReplications(replications),
       missing_documents: replications.countMissing?.() ?? 0,
       ...switchesOf(services),
       ...countDatabases(services),
@@ -160,4 +160,9 @@ function ackRequirementOf({ databases, leaderless }: NodeServices, name: string)
   const { pw, quorum, w } = placement.settings;
   const fallbackNodes = quorum === 'sloppy' ? placement.fallbackNodes.toSorted() : [];
   return { owners: placement.owners.toSorted(), stand_ins: fallbackNodes, w, pw };
+}
+
+export function countFailingReplications(replications: NodeServices['replications']): number {
+  const { crashing = 0, failed = 0 } = replications.states?.() ?? {};
+  return crashing + failed;
 }

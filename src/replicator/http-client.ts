@@ -20,6 +20,7 @@ import { explainTlsError } from '../runtime/tls-errors.ts';
 import {
   describeErrorResponse,
   isDatabaseErrorBody,
+  isFirewallRefusal,
   isPassingStatus,
   passingResponseError,
   type RemoteJsonResponse,
@@ -128,6 +129,8 @@ export class ReplicatorHttpClient {
     if (status >= 200 && status < 300) return;
     const reason = describeErrorResponse(response, `${action} at ${this.#address.url}`);
     if (status === 401) throw new ReplicationEndpointError('fatal', 'unauthorized', reason);
+    // A proxy may close a site for a while.
+    if (isFirewallRefusal(response)) throw new ReplicationEndpointError('transient', 'forbidden', reason);
     if (status === 403) throw new ReplicationEndpointError('fatal', 'forbidden', reason);
     if (status >= 300 && status < 500 && !transientStatuses.has(status))
       throw new ReplicationEndpointError('fatal', 'bad_request', reason);
@@ -306,7 +309,10 @@ export class ReplicatorHttpClient {
       throw passingResponseError({ status, headers, body: rowError ?? body }, action, this.#retrier.clock.now());
     // A proxy may end a reply early without breaking the connection.
     if (status === 200 && body === undefined && (bytes.byteLength > 0 || request.pathWithoutWaiting !== undefined)) {
-      const reason = `${this.#address.url} answered something that is not JSON`;
+      const isPage = /^\s*</.test(bytes.toString('utf8', 0, 100));
+      const reason = isPage
+        ? describeErrorResponse({ status, headers, body }, action)
+        : `${this.#address.url} answered something that is not JSON`;
       throw new PassingRequestError({ kind: 'failed', error: 'bad_reply', reason });
     }
     return { status, headers, body };

@@ -76,7 +76,8 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
   async #readInformation(signal: AbortSignal): Promise<MergeSettings | undefined> {
     const { url } = this.#options.address;
     const found = await this.#client.json({ method: 'GET', path: '', signal });
-    if (found.status === 404) throw new ReplicationEndpointError('fatal', 'db_not_found', `could not open ${url}`);
+    if (found.status === 404 && !isProxyWithoutRoute(found))
+      throw new ReplicationEndpointError('fatal', 'db_not_found', `could not open ${url}`);
     this.#client.requireSuccess(found, 'opening the database');
     if (!isJsonObject(found.body)) throw malformedResponseError(`${url} is not a database`);
     // Only pouchdb-server reports the adapter that stores a database.
@@ -156,6 +157,8 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
       pathWithoutWaiting: request.wait ? changesRequest(this.#options, { ...request, wait: false }).path : undefined,
       signal,
     });
+    if (request.ids !== undefined && isRefusedForNames(response))
+      return this.readChanges({ ...request, ids: undefined }, signal);
     if (response.status === 404 && selection.filter !== undefined && !isProxyWithoutRoute(response)) {
       throw missingReplicationFilterError(address.url, selection.filter.name);
     }
@@ -168,8 +171,7 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
     const fields = [...named].map(([id, revisions]) => `${JSON.stringify(id)}:${JSON.stringify(revisions)}`);
     const body = Buffer.from(`{${fields.join(',')}}`);
     const response = await this.#client.json({ method: 'POST', path: '/_revs_diff', body, signal });
-    const isRefused = response.status === 400 || response.status === 413 || isFirewallRefusal(response);
-    if (isRefused && named.size > 0) return this.#findMissingByBisection(named, response, signal);
+    if (isRefusedForNames(response) && named.size > 0) return this.#findMissingByBisection(named, response, signal);
     this.#client.requireSuccess(response, 'comparing revisions');
     return readRevsDiff(response.body, named);
   }
@@ -211,6 +213,11 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
   close(): void {
     this.#client.close();
   }
+}
+
+/** Whether a request may have been refused because it names too many documents, or a certain one. */
+function isRefusedForNames(response: RemoteJsonResponse): boolean {
+  return response.status === 400 || response.status === 413 || isFirewallRefusal(response);
 }
 
 interface KnownCheckpoint {

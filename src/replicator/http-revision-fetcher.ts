@@ -32,6 +32,8 @@ const chunkRevisionsFirst = 200;
 const chunkRevisionsMax = 2_000;
 /** The number of GETs at the same time to a source without `_bulk_get`. */
 const getsAtOnceMax = 8;
+/** A source that can read none of more revisions has a problem itself. A few may be just the bad ones that a target still lacks. */
+const unreadableRevisionsMax = 100;
 
 const bulkGetUnsupportedStatuses: ReadonlySet<number> = new Set([404, 405, 400, 501]);
 
@@ -58,6 +60,8 @@ export class HttpRevisionFetcher {
         this.#revisionsPerChunk = Math.max(1, Math.floor(chunk.length / 4));
         continue;
       }
+      if (hasOnlyFailures(fetched) && fetched.failed.length > unreadableRevisionsMax)
+        throw malformedResponseError(fetched.failed[0]!.reason);
       offset += chunk.length;
       this.#revisionsPerChunk = nextChunkSize(fetched.documents, this.#revisionsPerChunk);
       yield fetched;
@@ -98,7 +102,9 @@ export class HttpRevisionFetcher {
     this.#hasBulkGet = this.givesOrigins || !bulkGetUnsupportedStatuses.has(response.status);
     if (!this.#hasBulkGet || (isFirewallRefusal(response) && !this.givesOrigins)) return undefined;
     this.#client.requireSuccess(response, 'reading documents');
-    return readBulkGet(response.body, this.#openAttachment);
+    const fetched = readBulkGet(response.body, this.#openAttachment);
+    // CouchDB fails all rows of a request over one document that it cannot read.
+    return hasOnlyFailures(fetched) && !this.givesOrigins ? undefined : fetched;
   }
 
   async #getEach(chunk: readonly WantedRevision[], signal: AbortSignal): Promise<FetchedRevisionsChunk> {
@@ -108,11 +114,14 @@ export class HttpRevisionFetcher {
       const some = groups.slice(at, at + getsAtOnceMax);
       chunks.push(...(await Promise.all(some.map(([id, revs]) => this.#openRevisions(id, revs, signal)))));
     }
-    return throwIfAllFailed({
+    const fetched = {
       documents: chunks.flatMap((one) => one.documents),
       refused: chunks.flatMap((one) => one.refused),
       failed: chunks.flatMap((one) => one.failed),
-    });
+    };
+    if (hasOnlyFailures(fetched))
+      this.#client.requireSuccess(await this.#client.json({ method: 'GET', path: '', signal }), 'opening the database');
+    return fetched;
   }
 
   async #openRevisions(id: string, revisions: readonly string[], signal: AbortSignal): Promise<FetchedRevisionsChunk> {
@@ -171,11 +180,8 @@ function openRevisionsPath(id: string, revisions: readonly string[]): string {
   return `/${encodeDocumentIdForUrl(id)}?open_revs=${openRevs}&revs=true&latest=true&att_encoding_info=true`;
 }
 
-/** When a source can read none of several requested documents, the source itself has a problem. */
-function throwIfAllFailed(chunk: FetchedRevisionsChunk): FetchedRevisionsChunk {
-  const { documents, failed } = chunk;
-  if (documents.length === 0 && failed.length > 1) throw malformedResponseError(failed[0]!.reason);
-  return chunk;
+function hasOnlyFailures({ documents, failed }: FetchedRevisionsChunk): boolean {
+  return documents.length === 0 && failed.length > 1;
 }
 
 /** A document's id as a path segment. The slash of `_design/` and `_local/` stays. */
@@ -224,7 +230,7 @@ function readBulkGet(body: unknown, openAttachment: SourceAttachmentStreamOpener
     }
   }
   const read = parseFetchedRevisions(found, openAttachment);
-  return throwIfAllFailed({ ...read, refused: [...read.refused, ...refused], failed });
+  return { ...read, refused: [...read.refused, ...refused], failed };
 }
 
 /** Sorts an error of `_bulk_get` into the lists. A revision that is gone since the feed named it goes into neither. */

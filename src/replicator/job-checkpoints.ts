@@ -4,6 +4,9 @@
  * An end that was created again, or restored to an earlier checkpoint, does not have the last checkpoint. A target that was restored
  * to a time after it still has it, and lacks only the latest writes. So the target is asked for samples of the writes since then.
  * Both losses end the attempt, and the next one goes back to the checkpoint that the ends share.
+ *
+ * A job that only tries the missing documents of a completed replication writes no checkpoint, because a later replication between the same
+ * ends would lose its own to it. That job only checks that the target's checkpoint has not gone back.
  */
 
 import { generationOf, type RevisionId } from '../document/graph/revision.ts';
@@ -47,6 +50,9 @@ export class ReplicationJobCheckpoints {
   #samples = new Map<string, RevisionId>();
   readonly #lossesInRow = { ofCheckpoint: 0, ofWrites: 0 };
 
+  /** When the target's present checkpoint was written. Undefined: it has none, or has just lost one. */
+  targetTimeMs: number | undefined;
+
   constructor(options: ReplicationJobCheckpointsOptions, isContinuous: boolean) {
     this.#options = options;
     this.#isContinuous = isContinuous;
@@ -65,7 +71,20 @@ export class ReplicationJobCheckpoints {
       found = await read({ source, target }, name);
       if (!found.includes(undefined)) break;
     }
+    this.targetTimeMs = timeMsOf(found[1]);
     return { source: found[0], target: found[1] };
+  }
+
+  /** @throws a fatal error that {@link isCheckpointChangedError} knows, when the target has no checkpoint of this time or a later one */
+  async verifyTargetSince(timeMs: number, endpoints: ReplicationEndpoints, signal: AbortSignal): Promise<void> {
+    const isKept = async () => (timeMsOf((await this.read(endpoints, signal)).target) ?? 0) >= timeMs;
+    if (await isKept()) return;
+    await sleepUnlessAborted(this.#options.clock, lagMs, signal);
+    // A target that is deleted, or out of reach, is not a new one.
+    await endpoints.target.open(signal);
+    if (await isKept()) return;
+    const reason = `${endpoints.target.displayName} has lost the checkpoint of the completed replication`;
+    throw new ReplicationEndpointError('fatal', 'checkpoint_changed', reason);
   }
 
   recordWrite(documents: readonly RevisionInTransit[], { failed, refused }: ReplicationTargetWriteReport): void {
@@ -102,6 +121,7 @@ export class ReplicationJobCheckpoints {
     // A later write may be missing in a backup that has this checkpoint, so its sample stays for the next one.
     const asked = [...this.#samples];
     let loss = await lossOf(onTarget.writeCheckpoint(id, checkpointForTarget(checkpoint), signal));
+    this.targetTimeMs = loss === undefined ? timeMsOf(checkpoint) : undefined;
     // The question comes after the new checkpoint, which a later restore would remove.
     if (!isFirst) await this.#verifyWrites(endpoints.target, { asked, isCheckpointLost: loss !== undefined }, signal);
     loss ??= await lossOf(
@@ -153,6 +173,10 @@ export class ReplicationJobCheckpoints {
 
 export function isCheckpointChangedError(error: unknown): error is ReplicationEndpointError {
   return error instanceof ReplicationEndpointError && error.error === 'checkpoint_changed';
+}
+
+function timeMsOf(checkpoint: ReplicationCheckpoint | undefined): number | undefined {
+  return Date.parse(checkpoint?.history[0]?.end_time ?? '') || undefined;
 }
 
 /** The error by which a write tells that the checkpoint before it is gone. Other errors are thrown. */

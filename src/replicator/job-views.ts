@@ -168,12 +168,12 @@ function pidOf(job: ListedReplication): string | null {
   return 'job' in job && job.job === undefined ? null : `<${process.pid}.${job.startedAt % 1_000_000}.0>`;
 }
 
-/** @param stranded the number of replications whose node is missing */
+/** Two kinds of replications have no job: those that have `failed`, and `stranded` ones, whose node is missing. */
 export function countReplicationStates(
   jobs: readonly ScheduledReplicationJob[],
-  stranded: number,
+  { failed, stranded }: { readonly failed: number; readonly stranded: number },
 ): ReplicationStateCounts {
-  const states = { pending: 0, running: 0, crashing: stranded };
+  const states = { pending: 0, running: 0, crashing: stranded, failed };
   // A replication that only tries its missing documents is `completed`.
   for (const job of jobs) if (job.request.remainder === undefined) states[schedulerDocStateOf(job)] += 1;
   return states;

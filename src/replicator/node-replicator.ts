@@ -160,7 +160,11 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
       return [...new Map([...documents.rows(), ...runnerRows].map((row) => [row.doc_id, row])).values()];
     },
     activeTasks: async () => [...(await rowsFromPeers('tasks')), ...tasksOf(allJobs())],
-    states: () => countReplicationStates(scheduler.jobs(), documents.countStranded()),
+    states: () =>
+      countReplicationStates(scheduler.jobs(), {
+        failed: documents.countFailed(),
+        stranded: documents.countStranded(),
+      }),
     countMissing: () =>
       countMissingDocumentsOfJobs(scheduler.jobs()) +
       documents.countMissingWithoutJob() +

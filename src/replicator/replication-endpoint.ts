@@ -1,5 +1,6 @@
 /** The interface and errors of a replication's source or target, local or remote, as `ReplicationJob` uses it. */
 
+import { limits } from '../config/config.ts';
 import type { RevisionOrigin } from '../database/writing/foreign-origin.ts';
 import type { RevisionPath } from '../document/document.ts';
 import type { RevisionId } from '../document/graph/revision.ts';
@@ -85,6 +86,8 @@ export function narrowReplicationFilter(
   { ids }: SourceChangesRequest,
 ): ReplicationFilterOptions {
   if (ids === undefined || selection.selector !== undefined || selection.filter !== undefined) return selection;
+  // A source may ignore such an id in a filter, and the document would count as gone.
+  if (ids.some((id) => Buffer.byteLength(id) > limits.documentIdBytesMax)) return selection;
   return { ...selection, documentIds: selection.documentIds?.filter((id) => ids.includes(id)) ?? ids };
 }
 

@@ -49,6 +49,8 @@ export interface ReplicationJobOptions extends ReplicationJobCheckpointsOptions 
   readonly replicator: ReplicationJobCoreOptions;
   /** The record that an earlier job of this replication has left. */
   readonly missing: MissingDocuments | undefined;
+  /** For a job that only tries missing documents: the `checkpointTimeMs` of the job that has completed. */
+  readonly completedCheckpointTimeMs: number | undefined;
   readonly random: RandomSource;
   /** Called with errors that are mistakes of this program. The job then ends as failed. */
   readonly onDefect: (error: unknown) => void;
@@ -64,6 +66,8 @@ export interface ReplicationJobResult {
   /** A summary of the session; undefined when it never read changes. */
   readonly report: ReplicationCheckpoint | undefined;
   readonly missing: MissingDocuments | undefined;
+  /** The time of the checkpoint that the target has, if it keeps one. */
+  readonly checkpointTimeMs?: number | undefined;
 }
 
 interface BatchContent {
@@ -192,7 +196,7 @@ export class ReplicationJob {
   }
 
   async #readCheckpoints(signal: AbortSignal): Promise<ReplicationJobEffectResult> {
-    const { createEndpoints, replicator } = this.#options;
+    const { completedCheckpointTimeMs, createEndpoints, replicator } = this.#options;
     this.#endpoints?.close();
     this.#endpoints = createEndpoints();
     const endpoints = this.#endpoints;
@@ -202,6 +206,7 @@ export class ReplicationJob {
     await admit?.(signal);
     await verifyMergeSettings?.(signal);
     if (!replicator.continuous) this.#goal ??= await source.newestSequence(signal);
+    if (completedCheckpointTimeMs !== undefined) this.#checkTargetLater(this.#state.attempt);
     if (!replicator.useCheckpoints) return { kind: 'checkpoints_read', source: undefined, target: undefined };
     const found = await this.#checkpoints.read(endpoints, signal);
     if (replicator.continuous) this.#checkTargetLater(this.#state.attempt);
@@ -212,13 +217,19 @@ export class ReplicationJob {
     this.#timers.after(this.#options.clock, targetCheckMs, async () => {
       if (attempt !== this.#state.attempt || this.#state.phase.kind !== 'running') return;
       try {
-        await this.#checkpoints.verify(this.#openEndpoints, this.#abort.signal);
+        if (this.#options.replicator.onlyMissing) await this.#verifyCompleted(this.#abort.signal);
+        else await this.#checkpoints.verify(this.#openEndpoints, this.#abort.signal);
       } catch (error) {
         // Other faults will show when they hinder the work.
         if (isCheckpointChangedError(error) && !this.#isSaving) this.#fail(attempt, error);
       }
       if (attempt === this.#state.attempt && this.#state.phase.kind === 'running') this.#checkTargetLater(attempt);
     });
+  }
+
+  async #verifyCompleted(signal: AbortSignal): Promise<void> {
+    const { completedCheckpointTimeMs: timeMs } = this.#options;
+    if (timeMs !== undefined) await this.#checkpoints.verifyTargetSince(timeMs, this.#openEndpoints, signal);
   }
 
   /** While this job writes a checkpoint, the changed one must not count as another replicator's. */
@@ -299,6 +310,8 @@ export class ReplicationJob {
     const isWanted = ({ id }: { readonly id: string }) => ids?.includes(id) ?? true;
     for (const refusal of refused.filter(isWanted)) context.onRefused(refusal);
     const counts = await copyChangeRowsAgain(rows.filter(isWanted), endpoints, context);
+    // The documents may have gone into a new target, which lacks all others.
+    await this.#verifyCompleted(signal);
     const goalReached = through !== undefined && hasSequenceReached(lastSequence, through);
     return { kind: 'retried', rows: rows.length, lastSequence, pending, goalReached, ...counts, skipped };
   }
@@ -364,6 +377,7 @@ export class ReplicationJob {
     this.#endpoints?.close();
     const error = outcome.kind === 'failed' ? this.#lastFault?.error : undefined;
     const report = buildReplicationReport(this.#state, clock.now());
-    this.#resolveEnded({ outcome, error, report, missing: this.#state.missing });
+    const checkpointTimeMs = this.#checkpoints.targetTimeMs;
+    this.#resolveEnded({ outcome, error, report, missing: this.#state.missing, checkpointTimeMs });
   }
 }

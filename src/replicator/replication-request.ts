@@ -44,7 +44,11 @@ export interface ReplicationRequest {
    */
   readonly ofCluster?: { readonly nodeIdentities: readonly string[] };
   /** Present when the one-shot replication of this `_replicator` document has completed, and only its missing documents are to be copied. */
-  readonly remainder?: { readonly documentId: string; readonly missing: MissingDocuments };
+  readonly remainder?: {
+    readonly documentId: string;
+    readonly missing: MissingDocuments;
+    readonly checkpointTimeMs: number | undefined;
+  };
 }
 
 export const replicationDefaults = {

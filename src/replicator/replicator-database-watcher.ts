@@ -5,11 +5,12 @@
  * As in CouchDB 3, only the end of a replication is written into its document, as `_replication_state` `completed` or
  * `failed`. /_scheduler/docs shows running states, which change too often for documents. The written fields start with
  * an underscore but belong to the body, so they are replicated, and clients may send them back. A document that says
- * `completed` or `failed` is not run again, even after a restart, until somebody removes that field. While the disk
- * fails, reading the documents and writing the state are repeated every few seconds.
+ * `completed` or `failed` is not run again, even after a restart, until somebody removes that field. A node removes it
+ * when the request of a failed replication is edited. While the disk fails, reading the documents and writing the state
+ * are repeated every few seconds.
  *
  * A replication that has completed with missing documents lists them in `_replication_stats`. A job then tries only these,
- * and removes the list when they have arrived.
+ * and removes the list when they have arrived. If it finds a new target, it removes the state, and the whole replication runs again.
  *
  * A user who writes `paused` into that field stops the replication in the same way, and keeps its checkpoints. The node that ran it remembers
  * the missing documents. It does not write them into the document, because the user's next edit would then conflict.
@@ -18,7 +19,7 @@
 import { limits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { ChangeRow, DocumentEdit, DocumentRevision, EditOutcome } from '../database/model.ts';
-import { generationOf, type RevisionId } from '../document/graph/revision.ts';
+import { type DigestFunction, generationOf, type RevisionId } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { parseLosslessJson } from '../document/json/lossless-json.ts';
 import { failure, TercetError } from '../errors/errors.ts';
@@ -89,6 +90,7 @@ export interface ReplicatorDatabaseWatcherOptions extends ReplicationAssignmentC
   readonly edit: (edit: DocumentEdit) => Promise<EditOutcome[]>;
   readonly scheduler: ReplicationScheduler;
   readonly clock: Clock;
+  readonly digest: DigestFunction;
   readonly onDefect: (error: unknown) => void;
 }
 
@@ -149,6 +151,10 @@ export class ReplicatorDatabaseWatcher {
   countStranded(): number {
     if (!this.#options.cluster.log.isLeading) return 0;
     return this.#assignedElsewhere().filter((tracked) => this.#whyStranded(tracked) !== undefined).length;
+  }
+
+  countFailed(): number {
+    return [...this.#tracked.values()].filter(({ ended, role }) => role !== 'none' && ended?.state === 'failed').length;
   }
 
   /** The number of documents that this node's paused and failed replications lack. */
@@ -293,12 +299,19 @@ export class ReplicatorDatabaseWatcher {
   async #begin(tracked: TrackedDocument): Promise<void> {
     const { cluster, clusterUuid, scheduler } = this.#options;
     const { requestJson, role, ended, id } = tracked;
-    if (role === 'none' || !needsJob(tracked)) return;
+    if (role === 'none') return;
+    if (ended?.requestDigest !== undefined && ended.requestDigest !== this.#requestDigestOf(tracked))
+      return this.#removeEnd(tracked);
+    if (!needsJob(tracked)) return;
     try {
       const parsed = tracked.request ?? parseReplicationRequest(parseLosslessJson(Buffer.from(requestJson)));
       const nodes = cluster.status().members.map(({ name }) => name);
       const whole = role === 'own' ? parsed : toClusterReplicationRequest(parsed, clusterUuid, nodes);
-      const remainder = ended?.missing && { documentId: id, missing: ended.missing };
+      const remainder = ended?.missing && {
+        documentId: id,
+        missing: ended.missing,
+        checkpointTimeMs: ended.checkpointTimeMs,
+      };
       // The document has the record. A target that somebody has deleted since must not come back.
       const request = remainder
         ? { ...whole, continuous: false, createTarget: false, useCheckpoints: false, remainder }
@@ -311,7 +324,9 @@ export class ReplicatorDatabaseWatcher {
       await scheduler.remove(jobId);
       scheduler.add(request, { kind: 'document', id }, (result) => {
         if (result.outcome.kind === 'stopped' || tracked.jobId !== jobId) return;
-        this.#end(tracked, remainder ? { state: 'completed', stats: ended.stats } : replicationDocumentEndOf(result));
+        if (!remainder) this.#end(tracked, replicationDocumentEndOf(result));
+        else if (result.outcome.kind === 'completed') this.#end(tracked, { state: 'completed', stats: ended.stats });
+        else this.#removeEnd(tracked);
       });
       tracked.jobId = jobId;
     } catch (error) {
@@ -321,9 +336,25 @@ export class ReplicatorDatabaseWatcher {
   }
 
   #end(tracked: TrackedDocument, end: ReplicationDocumentEnd): void {
+    const requestDigest = end.state === 'failed' ? this.#requestDigestOf(tracked) : undefined;
+    const ended = { ...end, requestDigest, isWritten: false };
+    Object.assign(tracked, { jobId: undefined, ended, changedAt: this.#options.clock.now() });
+    this.#writeBackWithRetries(tracked, ended);
+  }
+
+  /** The feed then brings a document that asks for its replication, to this node or to the next leader. */
+  #removeEnd(tracked: TrackedDocument): void {
+    tracked.jobId = undefined;
+    this.#writeBackWithRetries(tracked, undefined);
+  }
+
+  #requestDigestOf({ requestJson }: TrackedDocument): string {
+    return this.#options.digest(Buffer.from(requestJson));
+  }
+
+  #writeBackWithRetries(tracked: TrackedDocument, end: ReplicationDocumentEnd | undefined): void {
     const { clock, onDefect } = this.#options;
-    const ended = { ...end, isWritten: false };
-    Object.assign(tracked, { jobId: undefined, ended, changedAt: clock.now() });
+    const { ended } = tracked;
     const write = () => {
       if (this.#reconciler.isClosed || this.#tracked.get(tracked.id)?.ended !== ended) return;
       this.#writeBack(tracked, end).catch((error: unknown) => {
@@ -334,16 +365,17 @@ export class ReplicatorDatabaseWatcher {
     write();
   }
 
-  /** Writes the end of the replication into its document, unless a user has changed the request in the meantime. */
-  async #writeBack({ requestJson, id, pinnedNode }: TrackedDocument, end: ReplicationDocumentEnd): Promise<void> {
+  /** Writes the end of the replication into its document, unless a user has edited it in the meantime. The feed will bring that edit. */
+  async #writeBack(
+    { id, pinnedNode, revision }: TrackedDocument,
+    end: ReplicationDocumentEnd | undefined,
+  ): Promise<void> {
     const { clock, databases, edit } = this.#options;
     const found = databases.get(replicatorDatabaseName).read(id);
     if (found.kind !== 'found' || replicationRunnerRoleOf(pinnedNode, this.#options) === 'none') return;
     const { document } = found;
-    const body = parseBody(document);
-    if (replicationRequestJsonOf(body) !== requestJson) return;
-    const written = withReplicationDocumentEnd(body, end, clock.now());
-    // A conflict means that a user has edited the document in the meantime. The feed will bring that edit.
+    if (document.revision !== revision) return;
+    const written = withReplicationDocumentEnd(parseBody(document), end, clock.now());
     await edit({
       id,
       base: document.revision,

@@ -28,6 +28,10 @@ export interface ReplicationDocumentEnd {
   readonly reason?: string | undefined;
   /** The documents that the replication has passed over. */
   readonly missing?: MissingDocuments | undefined;
+  /** With `missing`: the time of the target's checkpoint. A target without it has lost documents, too. */
+  readonly checkpointTimeMs?: number | undefined;
+  /** Of the request that has failed. It shows that a user has edited the request and sent the state back. */
+  readonly requestDigest?: string | undefined;
 }
 
 /** The requested replication without the fields that nodes write. */
@@ -38,29 +42,44 @@ export function replicationRequestJsonOf(body: ReplicatorDocumentBody): string {
 export function parseReplicationDocumentEnd(body: ReplicatorDocumentBody): ReplicationDocumentEnd | undefined {
   const { _replication_state: state, _replication_state_reason: reason, _replication_stats: stored } = body;
   if (state !== 'completed' && state !== 'failed' && state !== 'paused') return undefined;
-  const { missing, ...stats } = isJsonObject(stored) ? stored : {};
-  const end = { state, missing: parseMissing(missing) } as const;
+  const { missing, request_digest: digest, ...stats } = isJsonObject(stored) ? stored : {};
+  const time = isJsonObject(missing) ? missing.checkpoint_time : undefined;
+  const end = {
+    state,
+    missing: parseMissing(missing),
+    checkpointTimeMs: (typeof time === 'string' && Date.parse(time)) || undefined,
+    requestDigest: state === 'failed' && typeof digest === 'string' ? digest : undefined,
+  } as const;
   return Object.keys(stats).length > 0
     ? { ...end, stats }
     : { ...end, reason: typeof reason === 'string' ? reason : undefined };
 }
 
+/** Without an end, the document asks for its replication again. */
 export function withReplicationDocumentEnd(
   body: ReplicatorDocumentBody,
-  { missing, reason, state, stats }: ReplicationDocumentEnd,
+  end: ReplicationDocumentEnd | undefined,
   nowMs: number,
 ): ReplicatorDocumentBody {
-  const record = missing && { missing: { ...missingDocumentsView(missing).missing, since: missing.since } };
+  if (end === undefined) return withoutState(body);
+  const { checkpointTimeMs, missing, reason, requestDigest, state, stats } = end;
+  const checkpoint = checkpointTimeMs !== undefined && { checkpoint_time: formatIsoSeconds(checkpointTimeMs) };
+  const stored = {
+    ...stats,
+    ...(missing && { missing: { ...missingDocumentsView(missing).missing, since: missing.since, ...checkpoint } }),
+    ...(requestDigest !== undefined && { request_digest: requestDigest }),
+  };
   return {
     ...withoutState(body),
     _replication_state: state,
     _replication_state_time: formatIsoSeconds(nowMs),
     ...(reason !== undefined && { _replication_state_reason: reason }),
-    ...((stats ?? record) && { _replication_stats: { ...stats, ...record } }),
+    ...(Object.keys(stored).length > 0 && { _replication_stats: stored }),
   };
 }
 
 export function replicationDocumentEndOf({
+  checkpointTimeMs,
   error,
   missing,
   outcome,
@@ -77,7 +96,7 @@ export function replicationDocumentEndOf({
     checkpointed_source_seq: entry.recorded_seq,
     start_time: formatIsoSeconds(Date.parse(entry.start_time)),
   };
-  return { state: 'completed', stats, missing };
+  return { state: 'completed', stats, missing, checkpointTimeMs };
 }
 
 /** A user may have written anything into the document. */

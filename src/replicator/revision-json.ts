@@ -137,8 +137,8 @@ export function parseFetchedRevisions(
   return { documents: [...documents.values()], refused, failed: [] };
 }
 
-/** The id and revision that an invalid document claims to have. */
+/** The id and revision that an invalid document claims to have. The id stays whole, because a retry looks for it. */
 function namesIn(value: unknown): { readonly id: string; readonly revision: string } {
   const { _id, _rev } = isJsonObject(value) ? value : {};
-  return { id: String(_id).slice(0, quotedCharactersMax), revision: String(_rev).slice(0, quotedCharactersMax) };
+  return { id: String(_id), revision: String(_rev).slice(0, quotedCharactersMax) };
 }

@@ -6,6 +6,7 @@
  * end a job: a one-shot replication is over, and a continuous one is started again later.
  */
 
+import { limits } from '../config/config.ts';
 import type { RandomSource } from '../runtime/ports.ts';
 import { computeReplicationCheckpointIds } from './checkpoint-id.ts';
 import type { MissingDocuments } from './core/missing-documents.ts';
@@ -71,6 +72,8 @@ const loggedRefusalsMax = 100;
 const preemptedJobsMax = 20;
 
 const backOffOf = { document: { firstMs: 1_000, maxMs: 300_000 }, request: { firstMs: 250, maxMs: 300_000 } } as const;
+/** A job that fails sooner after its start counts as crashing in a row, even if it could open both ends. */
+const healthyRunMs = 60_000;
 /** A refused document may be large, and its cause seldom goes away by itself. */
 const retryBackOff = { firstMs: 10_000, maxMs: 3_600_000 } as const;
 /** A client waits for the end of a one-shot request, so such a job does not wait through long pauses. */
@@ -94,6 +97,11 @@ export function recordSkippedRevision(recent: RecentSkippedRevisions, refusal: R
 /** Whether a job may run for ever. It then takes turns with others, and is started again after every fault. */
 function isOpenEnded({ continuous, remainder }: ReplicationRequest): boolean {
   return continuous || remainder !== undefined;
+}
+
+/** Trying the missing documents again would not help then. The whole replication must run again. */
+function hasNewTarget({ request }: ScheduledReplicationJob, { error }: ReplicationJobResult): boolean {
+  return request.remainder !== undefined && error === 'checkpoint_changed';
 }
 
 export class ReplicationScheduler {
@@ -229,6 +237,7 @@ export class ReplicationScheduler {
       checkpointIds: (source, signal) => computeReplicationCheckpointIds(request, this.#options, source, signal),
       createEndpoints: () => createReplicationEndpoints(request, { ...this.#options, retrier: job.retrier }),
       missing: job.missing,
+      completedCheckpointTimeMs: request.remainder?.checkpointTimeMs,
       replicator: {
         continuous: request.continuous,
         onlyMissing: request.remainder !== undefined,
@@ -251,7 +260,9 @@ export class ReplicationScheduler {
         job.lastFault = fault;
         this.#recordEvent(job, 'crashed', fault.reason);
       },
-      onRefused: (refusal) => {
+      onRefused: (skipped) => {
+        // Another system may send an id of any length.
+        const refusal = { ...skipped, id: skipped.id.slice(0, limits.documentIdBytesMax) };
         if (recordSkippedRevision(job, refusal)) this.#options.onRefused(job, refusal);
       },
     });
@@ -274,8 +285,8 @@ export class ReplicationScheduler {
       job.state = 'pending';
       job.errorCount = 0;
       this.#recordEvent(job, 'stopped');
-    } else if (result.outcome.kind === 'failed' && isOpenEnded(job.request)) {
-      this.#retryLater(job, result.report !== undefined);
+    } else if (result.outcome.kind === 'failed' && isOpenEnded(job.request) && !hasNewTarget(job, result)) {
+      this.#retryLater(job);
     } else {
       this.#jobs.delete(job.id);
       job.onEnd(result);
@@ -283,10 +294,10 @@ export class ReplicationScheduler {
     this.#evaluate();
   }
 
-  #retryLater(job: MutableJob, hadBegun: boolean): void {
+  #retryLater(job: MutableJob): void {
     const { clock, random } = this.#options;
     const { firstMs, maxMs } = backOffOf[job.origin.kind];
-    job.errorCount = hadBegun ? 1 : job.errorCount + 1;
+    job.errorCount = clock.now() - job.startedAt >= healthyRunMs ? 1 : job.errorCount + 1;
     job.state = 'crashing';
     const longest = Math.min(maxMs, firstMs * 2 ** Math.min(job.errorCount, 30));
     job.cancelRetry = clock.after(longest * (0.5 + random.next() / 2), () => {

@@ -190,7 +190,7 @@ export interface ReplicatorService {
   links?(): readonly ReplicationLinkMetrics[];
 }
 
-export type ReplicationStateCounts = Readonly<Record<'pending' | 'running' | 'crashing', number>>;
+export type ReplicationStateCounts = Readonly<Record<'pending' | 'running' | 'crashing' | 'failed', number>>;
 
 export interface RaftGroupLogPosition {
   readonly term: number;

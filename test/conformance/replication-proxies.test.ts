@@ -1,6 +1,7 @@
 /** Replications through a proxy that refuses, limits, delays and cuts their requests. */
 
 import { randomBytes } from 'node:crypto';
+import type { ServerResponse } from 'node:http';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
@@ -8,7 +9,7 @@ import { casesOfRun } from '../cases.ts';
 import { type ProxyFault, type ProxyRules, startFaultyProxy } from '../faulty-proxy.ts';
 import { waitUntil } from '../waiting.ts';
 import { anyProxyFaults, checkFaultyReplication, fastClock, openFastNode } from './faulty-replication.ts';
-import { startDouble, startJudge, startProxy } from './remote-double.ts';
+import { sourceDouble, startDouble, startJudge, startProxy } from './remote-double.ts';
 import { call, contentOf, ok, openWorld } from './replication-world.ts';
 
 const world = openWorld();
@@ -57,6 +58,13 @@ async function connect(direction: 'push' | 'pull', docs: readonly object[], rule
     request,
     replicate: () => call(runner.url, 'POST', '/_replicate', request),
     expectEqualEnds: async () => expect(await contentOf(here)).toEqual(await contentOf(there)),
+    /** Returns functions that read the document in `_replicator`, and its row. */
+    async startLasting(options = {}) {
+      const stored = () => ok(runner.url, 'GET', `/_replicator/${name}`);
+      await ok(runner.url, 'PUT', `/_replicator/${name}`, { ...request, ...options });
+      onTestFinished(async () => ok(runner.url, 'DELETE', `/_replicator/${name}?rev=${(await stored())._rev}`));
+      return { stored, row: async () => (await call(runner.url, 'GET', `/_scheduler/docs/_replicator/${name}`)).body };
+    },
     /** Returns a function that reads the job. */
     async keepReplicating() {
       const { _local_id: id } = await ok(runner.url, 'POST', '/_replicate', { ...request, continuous: true });
@@ -181,6 +189,121 @@ test('the 404 of a proxy is not taken for a filter that is gone', async () => {
   const { expectEqualEnds, request } = await connect('pull', docs, {}, restarting);
   await ok(runner.url, 'POST', '/_replicate', { ...request, filter: 'app/all' });
   await expectEqualEnds();
+});
+
+test.each([403, 404])('a lasting replication outlasts a proxy that answers %i to everything', async (status) => {
+  let isClosed = true;
+  const closed = await startFirewall(status, () => isClosed);
+  const { expectEqualEnds, request, startLasting } = await connect('push', [{}], {}, closed);
+  const named = expect.stringContaining(`${status} by a proxy`);
+  const trial = await ok(runner.url, 'POST', '/_scheduler/trial', { ...request, create_target: true });
+  expect(trial).toMatchObject({ ok: false, target: { reason: named } });
+  const { row, stored } = await startLasting();
+  await waitUntil('it has a fault', async () => (await row()).info?.error);
+  expect(await row()).toMatchObject({ state: 'crashing', info: { error: named } });
+  isClosed = false;
+  await waitUntil('it completes', async () => (await stored())._replication_state === 'completed');
+  await expectEqualEnds();
+});
+
+test('a page with status 200 is named as that of a proxy', async () => {
+  const server = await startDouble((_, response) => response.writeHead(200, { server: 'nginx' }).end('<html></html>'));
+  onTestFinished(server.close);
+  const trial = await ok(runner.url, 'POST', '/_scheduler/trial', { source: `${server.url}/db`, target: 'none' });
+  expect(trial.source.reason).toContain('200 by a proxy (nginx)');
+});
+
+test('a continuous replication that is refused after each start backs off', async () => {
+  const refusing = await startJudge(remote, ({ path }) =>
+    path.includes('_bulk_get') ? { status: 403, body: { error: 'forbidden', reason: 'no' } } : undefined,
+  );
+  onTestFinished(refusing.close);
+  const { row } = await (await connect('pull', [{}], {}, refusing.url)).startLasting({ continuous: true });
+  await waitUntil('the errors add up', async () => (await row()).error_count >= 3);
+});
+
+test.each([[['a', 'bad-1']], [['bad-1', 'bad-2']]])(
+  'a source that fails all of %j over a bad document gives the good ones',
+  async (ids) => {
+    const error = { error: 'internal_fabric_error', reason: 'badarg' };
+    // As CouchDB does.
+    const source = await startJudge(remote, ({ path, body }) => {
+      if (path.includes('/bad-')) return { status: 500, body: error };
+      if (!path.includes('_bulk_get') || !body.includes('bad-')) return undefined;
+      const asked: readonly { id: string }[] = JSON.parse(body).docs;
+      const results = asked.map((each) => ({ id: each.id, docs: [{ error: { ...each, ...error } }] }));
+      return { status: 200, body: { results } };
+    });
+    onTestFinished(source.close);
+    const docs = ids.map((_id) => ({ _id }));
+    const documents = ids.filter((id) => id !== 'a').map((id) => ({ id, reason: expect.stringContaining('badarg') }));
+    expect((await (await connect('pull', docs, {}, source.url)).replicate()).body).toMatchObject({
+      history: [{ docs_written: ids.length - documents.length }],
+      missing: { documents },
+    });
+  },
+);
+
+describe('a retry still names a document', () => {
+  test('whose id is too long for a node, and for the filter of the source', async () => {
+    const [id, digest] = ['M'.repeat(7_169), 'a'.repeat(32)];
+    const document = { _id: id, _rev: `1-${digest}`, _revisions: { start: 1, ids: [digest] } };
+    const answer = sourceDouble({
+      changes: (response: ServerResponse) => {
+        const isShown = /since=0&(?!.*_doc_ids)/.test(response.req.url!);
+        const results = isShown ? [{ id, changes: [{ rev: document._rev }] }] : [];
+        response.end(JSON.stringify({ results, last_seq: 1, pending: 0 }));
+      },
+      bulk_get: { results: [{ id, docs: [{ ok: document }] }] },
+    });
+    const source = await startDouble(answer);
+    onTestFinished(source.close);
+    const { replicate } = await connect('pull', [], {}, source.url);
+    await replicate();
+    expect((await replicate()).body.missing?.documents).toMatchObject([{ id }]);
+  });
+
+  test('whose id a firewall refuses', async () => {
+    const refuses = ({ path, body }: { path: string; body: string }) =>
+      !path.includes('/_local/') && (path + body).includes('drop-table');
+    const { replicate } = await connect('pull', [{ _id: 'drop-table' }], {}, await startFirewall(403, refuses));
+    await replicate();
+    expect((await replicate()).body.missing?.documents).toMatchObject([{ id: 'drop-table' }]);
+  });
+});
+
+describe('a lasting replication that has completed without a document', () => {
+  async function complete(upstream = remote) {
+    const docs = [{ _id: 'a' }, { _id: 'large', text: 'x'.repeat(20_000) }];
+    const push = await connect('push', docs, { bodyBytesMax: 10_000 }, upstream);
+    const { stored } = await push.startLasting({ create_target: true });
+    await waitUntil('it completes', async () => (await stored())._replication_stats?.missing);
+    const untilWhole = () =>
+      waitUntil('no document is missing', async () => {
+        const { _replication_stats: stats, _rev } = await stored();
+        return stats !== undefined && stats.missing === undefined && _rev;
+      });
+    return { ...push, untilWhole };
+  }
+
+  test('fills a target that is created again', async () => {
+    const { expectEqualEnds, proxy, there, untilWhole } = await complete();
+    await ok(there, 'DELETE', '');
+    proxy.rules = {};
+    await ok(there, 'PUT', '');
+    await untilWhole();
+    await expectEqualEnds();
+  });
+
+  test('does not begin anew at a target that keeps no checkpoint', async () => {
+    const forgetful = await startJudge(remote, ({ path, body }) =>
+      path.includes('/_local/') && body !== '' ? { status: 201, body: { ok: true, rev: '0-1' } } : undefined,
+    );
+    onTestFinished(forgetful.close);
+    const { proxy, untilWhole } = await complete(forgetful.url);
+    proxy.rules = {};
+    expect(await untilWhole()).toMatch(/^3-/);
+  });
 });
 
 describe('a target that', () => {

@@ -73,6 +73,20 @@ describe('a document of _replicator', () => {
     );
   });
 
+  test('that has failed counts as failing, and runs again when its request is corrected', async () => {
+    const source = await makeSource();
+    const stored = () => ok(node.url, 'GET', '/_replicator/typo');
+    const failing = async () => (await ok(node.url, 'GET', '/_cluster/overview')).nodes[0].health.failing_replications;
+    const before = await failing();
+    await ok(node.url, 'PUT', '/_replicator/typo', { source: 'sorce', target: `${source}-copy`, create_target: true });
+    await eventually(async () => (await stored())._replication_state === 'failed', 'the end is written');
+    expect((await rowOf(node.url, 'typo')).info).toEqual({ error: expect.stringContaining('db_not_found') });
+    expect.soft(await failing()).toBe(before + 1);
+    await ok(node.url, 'PUT', '/_replicator/typo', { ...(await stored()), source });
+    await untilState(node.url, 'typo', 'completed');
+    expect(await failing()).toBe(before);
+  });
+
   test('that is continuous lives as long as the document', async () => {
     const source = await makeSource();
     const { rev } = await ok(node.url, 'PUT', '/_replicator/live', {

@@ -19,7 +19,7 @@ import type { ReplicaShortfalls } from './replica-shortfalls.ts';
 /** The facts that a sentence may name. */
 export interface HealthFindingDetails {
   readonly nodes: readonly string[];
-  /** A second name or text: a region, another node, or a reason that a node gave. */
+  /** A second name or text: a region, another node, a count, or a reason that a node gave. */
   readonly other?: string | undefined;
   readonly silentMs?: number | undefined;
   readonly databases?: DatabaseCountAndNames;
@@ -129,7 +129,10 @@ const rules = {
     const isComplete = silent.length + group.missing.length === 0 && group.leader !== undefined;
     return isComplete && unmetAckRequirements(state).some(canBeHelped) && { nodes: [] };
   },
-  replications: nodesWhere(({ health }) => health?.failing_replications),
+  replications: ({ answering }) => {
+    const failing = answering.filter(({ health }) => health?.failing_replications);
+    return detailsOfNodes(failing, `${failing.reduce((sum, { health }) => sum + health!.failing_replications, 0)}`);
+  },
   missingDocuments: nodesWhere(({ health }) => health?.missing_documents),
   certificateEnding: nodesWhere(({ health }) => health?.certificate === 'ending'),
   choicesDiffer: mismatchRule(({ cluster }) => cluster.leader_choice),

@@ -137,9 +137,9 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
       '노드가 모자란 데이터베이스가 있습니다.',
       '노드를 추가하거나 그 데이터베이스의 `_replication` 값을 낮추세요.',
     ],
-    replications: ({ nodes }) => [
-      `${nodes} 노드에서 복제 작업이 실패하고 있습니다.`,
-      '콘솔이나 `/_scheduler/docs`, 또는 그 노드의 `/_scheduler/jobs`에서 오류를 확인하세요.',
+    replications: ({ nodes, other }) => [
+      `${nodes} 노드에서 복제 작업 ${other}개가 실패하고 있습니다.`,
+      '콘솔이나 `/_scheduler/docs?states=crashing,failed`, 또는 그 노드의 `/_scheduler/jobs`에서 이름과 오류를 확인하세요. `failed` 상태인 작업은 고치거나 삭제하세요.',
     ],
     missingDocuments: ({ nodes }) => [
       `${nodes} 노드의 복제 작업이 일부 문서를 복사하지 못했습니다.`,

@@ -135,9 +135,9 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
       'A database needs more nodes than it has.',
       'Add a node, or lower the numbers in `_replication` of that database.',
     ],
-    replications: ({ nodes }) => [
-      `A replication fails on ${nodes}.`,
-      'The console shows the error, and so does `/_scheduler/docs`, or `/_scheduler/jobs` of that node.',
+    replications: ({ nodes, other }) => [
+      `${other === '1' ? 'A replication fails' : `${other} replications fail`} on ${nodes}.`,
+      'The console shows names and errors, and so does `/_scheduler/docs?states=crashing,failed`, or `/_scheduler/jobs` of that node. Correct or delete a `failed` one.',
     ],
     missingDocuments: ({ nodes }) => [
       `A replication on ${nodes} could not copy some documents.`,

@@ -142,6 +142,12 @@ const table: readonly (readonly [
   ['copying', 'warn', { n1: behind('oregon') }, 'oregon'],
   ['tooFewNodes', 'bad', { all: needing({ ...ledger, followers: 3 }) }, unconfirmed],
   ['replications', 'warn', { n3: { health: { failing_replications: 1 } } }, 'fails on n3'],
+  [
+    'replications',
+    'warn',
+    { n2: { health: { failing_replications: 3 } }, n3: { health: { failing_replications: 4 } } },
+    '7 replications fail on n2, n3',
+  ],
   ['certificateEnding', 'warn', { n3: { health: { certificate: 'ending' } } }, 'soon on n3'],
   ['certificateExpired', 'warn', { n3: { health: { certificate: 'expired' } } }, 'connections fail'],
   ['choicesDiffer', 'warn', { n3: { leader_choice: 'appointed' } }, 'n2 elected, n3 appointed'],

@@ -177,11 +177,14 @@ function recordProgress(
     }
     case 'fetched':
       return addStatistics(withRun(state, moveBatch(run, event.batch, 'fetching', 'fetched', event.skipped)), event);
-    case 'written':
+    case 'written': {
+      // A batch whose documents are all skipped is no progress. Each attempt may write it before it fails.
+      const failures = event.documentsWritten > 0 ? 0 : state.failures;
       return addStatistics(
-        withRun({ ...state, failures: 0 }, moveBatch(run, event.batch, 'writing', 'finished', event.skipped)),
+        withRun({ ...state, failures }, moveBatch(run, event.batch, 'writing', 'finished', event.skipped)),
         event,
       );
+    }
     case 'retried':
       return addStatistics(
         recordRetriedPage(state, run, event, event.goalReached || isEndOfFeed(state.options, event)),
