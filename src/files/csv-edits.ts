@@ -21,7 +21,13 @@ import {
 } from './csv-cells.ts';
 import { isLocalDateOverIsoDate, mayBeRespelledBySpreadsheet } from './csv-respellings.ts';
 import { isItemOf, isSameFieldValue, withFieldEdits } from './field-edits.ts';
-import { type ImportFileOptions, quoteForImportMessage, type RowEditNote, type RowEdits } from './rows.ts';
+import {
+  type ImportFileOptions,
+  quoteForImportMessage,
+  type RowEditNote,
+  type RowEdits,
+  withUnderscoresAtEnd,
+} from './rows.ts';
 
 export interface EditedTable {
   readonly columns: readonly { readonly name: string; readonly type: CsvColumnType }[];
@@ -133,7 +139,7 @@ function cellsOf(texts: readonly string[], { columns, paths }: EditedTable, stor
     // No field begins with an underscore: `_id` and `_rev` describe the document, and `__v` is stored as `v__`.
     if (/^_(?:id|rev|revisions|deleted|attachments|conflicts)(?:\.|$)|^_+$/.test(name)) return [];
     const [first = '', ...below] = paths[at]!;
-    const given = [first.replace(/^(_+)(.*)$/s, '$2$1'), ...below];
+    const given = [withUnderscoresAtEnd(first), ...below];
     const split = name.split(/(?<!\\)\./).map((part) => part.replaceAll('\\.', '.'));
     const isNested =
       below.length === 0 &&

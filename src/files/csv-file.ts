@@ -236,6 +236,9 @@ function* fieldsOverStored(
   options: ImportFileOptions,
 ): Generator<FieldPathAndValue> {
   const filled = new Set(columns.filter((_, at) => hasContent(cells[at] ?? '')).map(({ name }) => name));
+  const parentsOfFilled = new Set(
+    [...filled].flatMap((name) => Array.from(name.matchAll(/\./g), ({ index }) => name.slice(0, index))),
+  );
   const leaves = new Map(
     flattenedFieldPaths(stored)
       // A value in the column `a` leaves no place for the stored `a.b`.
@@ -248,7 +251,7 @@ function* fieldsOverStored(
     const before = leaf && valueAtFieldPath(stored, leaf);
     const path = leaf ?? paths[at]!;
     // A stored `null` makes place for the fields below it.
-    if (leaf && !filled.has(name) && [...filled].some((other) => other.startsWith(`${name}.`))) continue;
+    if (leaf && !filled.has(name) && parentsOfFilled.has(name)) continue;
     if (filled.has(name) && options.text?.includes(name)) yield [path, unescapeCsvCell(cell)];
     else if (leaf && valueMatchesCsvCell(before, cell)) yield [path, before];
     else if (filled.has(name))

@@ -24,6 +24,7 @@ import {
   type RawImportRow,
   type RawImportRowOrDiagnostic,
   rejectedImportRow,
+  withUnderscoresAtEnd,
 } from './rows.ts';
 
 /** Bounds the memory for counting equal rows. Later rows are told apart by their position in the file. */
@@ -139,7 +140,7 @@ function documentOf(
     if (allowed.has(name) || (keepsHistory && sourceOnlyFields.includes(name))) continue;
     content.delete(name);
     if (sourceOnlyFields.includes(name)) continue;
-    const free = name.replace(/^(_+)(.*)$/s, '$2$1');
+    const free = withUnderscoresAtEnd(name);
     const cause = `A field cannot begin with an underscore, so ${quoteForImportMessage(name)}`;
     if (content.has(free) || free.startsWith('_')) return bad(`${cause} needs another name.`);
     content.set(free, fieldValue);

@@ -125,6 +125,11 @@ export function keyedImportRow(line: number, key: string, value: unknown): RawIm
   return { kind: 'value', line, key, value: isJsonObject(value) ? value : { value } };
 }
 
+/** A field cannot begin with an underscore, so `__v` is stored as `v__`. */
+export function withUnderscoresAtEnd(name: string): string {
+  return name.replace(/^(_+)(.*)$/s, '$2$1');
+}
+
 /** A name or a cell as messages show it. */
 export function quoteForImportMessage(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);

@@ -16,8 +16,8 @@
  * 2. Results of work for a replica never count for the replica that replaced it.
  * 3. Databases take turns, and each holds only a few batches. The next request for updates waits for none of them.
  * 4. A database without changes or missing documents causes no effect after its first update.
- * 5. A document that a batch has skipped is missing until a recheck finds it here, or no longer at the source. Rechecks run beside
- *    the batches, in rounds with growing pauses.
+ * 5. A document that a batch has skipped is missing until a recheck finds that the replica has it, or that the source lacks it.
+ *    Rechecks run beside the batches, in rounds with growing pauses.
  *
  * Left out: the places of one database (database-copy-state.ts), the source's end (changed-database-list.ts), and revisions (../stream/).
  */
