@@ -1,0 +1,61 @@
+/**
+ * The port to an object store, in which continuous backups and large attachments live. S3, a directory and memory are behind
+ * it, and test/conformance/object-store-conformance.ts holds all three to this contract.
+ *
+ * An object never changes: it is created once, and deleted. A name is segments of letters, digits, `-`, `_` and `.`, joined by
+ * `/`. No segment begins with a dot, and no name is the beginning of another one up to a `/`.
+ */
+
+/** No object is larger, so an upload is one request. */
+export const objectBytesMax = 8_000_000;
+
+export interface ObjectRequestOptions {
+  /** Ends the request and its retries. The call then rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** `end` is the first byte that is left out. */
+export interface ObjectByteRange {
+  readonly start: number;
+  readonly end: number;
+}
+
+export interface ListedObject {
+  readonly name: string;
+  readonly bytes: number;
+}
+
+/** Each call rejects with an {@link ObjectStoreError} when the store fails. */
+export interface ObjectStore {
+  /** `s3://bucket/prefix` or a path, for messages. It has no credential. */
+  readonly location: string;
+  /** Creates the object durably. `exists`: the name has other bytes, which stay. Equal bytes count as `created`, so a retry is safe. */
+  put(name: string, bytes: Uint8Array, options?: ObjectRequestOptions): Promise<'created' | 'exists'>;
+  /** Undefined: there is no such object. A range that passes the end of the object gives the bytes up to there. */
+  get(
+    name: string,
+    options?: ObjectRequestOptions & { readonly range?: ObjectByteRange },
+  ): Promise<Uint8Array | undefined>;
+  /** The objects whose names begin with the prefix and sort after `after`, in the order of their names. */
+  list(prefix: string, options?: ObjectRequestOptions & { readonly after?: string }): AsyncIterable<ListedObject>;
+  /** A missing object is no error. */
+  delete(name: string, options?: ObjectRequestOptions): Promise<void>;
+}
+
+/**
+ * - `unavailable`: the store did not answer, or asked for a pause, until the retries ended. A later attempt may work.
+ * - `refused`: the credentials, the rights, the bucket or the endpoint are wrong. The operator has to act.
+ * - `damaged`: an object is missing or has other bytes than were written. Readers that verify objects throw this.
+ */
+export type ObjectStoreErrorKind = 'unavailable' | 'refused' | 'damaged';
+
+/** Its message is a sentence for the operator, which names the cause and has no credential. */
+export class ObjectStoreError extends Error {
+  readonly kind: ObjectStoreErrorKind;
+
+  constructor(kind: ObjectStoreErrorKind, message: string) {
+    super(message);
+    this.name = 'ObjectStoreError';
+    this.kind = kind;
+  }
+}
