@@ -335,6 +335,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   admin: ['overview/core', 'runtime', 'database', 'client', 'reporting', 'files', 'peers'],
   'backup/format': ['document', 'store', 'reporting', 'database'],
   'backup/create': ['reporting', 'admin', 'backup/format', 'store'],
+  'backup/capture': ['reporting', 'admin', 'backup/format'],
   'backup/restore': [
     'document',
     'leaderless/core',
