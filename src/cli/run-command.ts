@@ -36,7 +36,8 @@ export async function runCliCommandAgainstNode(
   }
   const progress = createCliProgressReporter(process.stderr, () => performance.now());
   try {
-    return await run({ ...read, node: createNodeClientFromFlags(read.values, process.env), progress });
+    const node = await createNodeClientFromFlags(read.values, process.env, (text) => progress.print(text));
+    return await run({ ...read, node, progress });
   } catch (error) {
     if (!(error instanceof NodeAdminRequestError)) throw error;
     progress.print(`tercet: ${error.message}`);

@@ -1,8 +1,7 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { jsonPosterForDatabase } from '../../src/admin/database-requests.ts';
-import type { RunningNodeClient } from '../../src/admin/running-node-client.ts';
-import { createNodeClientFromFlags } from '../../src/cli/input/connection-flags.ts';
+import { createRunningNodeClient, type RunningNodeClient } from '../../src/admin/running-node-client.ts';
 import { ExactNumber } from '../../src/document/json/exact-number.ts';
 import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
 import { type ExportOptions, exportDocuments } from '../../src/files/export-documents.ts';
@@ -19,7 +18,7 @@ let made = 0;
 
 beforeAll(async () => {
   cluster = await openTestCluster({ nodes: 1 });
-  node = createNodeClientFromFlags(new Map([['url', cluster.urls]]), {});
+  node = createRunningNodeClient(cluster.urls[0]!);
 });
 afterAll(() => cluster.close());
 

@@ -3,14 +3,21 @@
 import { readFileSync } from 'node:fs';
 import { unescape as percentDecoded } from 'node:querystring';
 import { adminDatabaseUrlPath } from '../../admin/database-requests.ts';
-import { createRunningNodeClient, type RunningNodeClient } from '../../admin/running-node-client.ts';
+import {
+  createRunningNodeClient,
+  NodeAdminRequestError,
+  type RunningNodeClient,
+} from '../../admin/running-node-client.ts';
 import { OptionsError } from '../../config/config.ts';
 import { createFetchWithCustomCa } from '../../runtime/custom-ca-fetch.ts';
 import { createTlsContextWithCa } from '../../runtime/tls-certificates.ts';
 import type { CliFlagTable, CliFlagValues } from './flags.ts';
 
 export const nodeConnectionFlags = {
-  url: { value: 'URL', help: 'A node of the cluster (default http://127.0.0.1:5984, or TERCET_URL).' },
+  url: {
+    value: 'URL',
+    help: 'A node of the cluster, or a proxy with its path, such as https://db.example/eu1\n(default http://127.0.0.1:5984, or TERCET_URL).',
+  },
   'tls-ca': { value: 'FILE', help: "Certificates of authorities to trust beside the system's (or TERCET_TLS_CA)." },
   user: {
     value: 'NAME:PASSWORD',
@@ -19,12 +26,15 @@ export const nodeConnectionFlags = {
 } as const satisfies CliFlagTable;
 
 const urlDefault = 'http://127.0.0.1:5984';
+/** Longer than a node waits for a leader before it refuses a path in a database. */
+const probeTimeoutMs = 10_000;
 
-/** @throws OptionsError */
-export function createNodeClientFromFlags(
+/** @param warn is told when the command leaves out a part of the URL's path @throws OptionsError */
+export async function createNodeClientFromFlags(
   values: CliFlagValues,
   environment: Readonly<Record<string, string | undefined>>,
-): RunningNodeClient {
+  warn: (text: string) => void,
+): Promise<RunningNodeClient> {
   // A file of variables that was saved on Windows leaves a carriage return in each value.
   const variable = (name: string) => environment[name]?.replace(/[\r\n]+$/, '') || undefined;
   const text = values.get('url')?.[0] ?? variable('TERCET_URL') ?? urlDefault;
@@ -35,10 +45,32 @@ export function createNodeClientFromFlags(
   const inUrl = url.username === '' ? undefined : percentDecoded(`${url.username}:${url.password}`);
   const user = values.get('user')?.[0] ?? inUrl ?? variable('TERCET_ADMIN');
   const authorities = values.get('tls-ca')?.[0] ?? variable('TERCET_TLS_CA');
-  return createRunningNodeClient(url.origin, {
-    ...(user !== undefined && { credentials: credentialsOf(user) }),
-    ...(authorities !== undefined && { fetch: fetchTrusting(authorities) }),
-  });
+  const login = user === undefined ? {} : { credentials: credentialsOf(user) };
+  const transport = authorities === undefined ? {} : { fetch: fetchTrusting(authorities) };
+  // People paste the address of the console.
+  const given = url.origin + url.pathname.replace(/\/(_console|_utils)(\/.*)?$/, '').replace(/\/+$/, '');
+  // A wrong password would make the root look like a private database, so the search sends none.
+  const root = await findApiRoot(createRunningNodeClient(given, transport));
+  if (root !== given) warn(`tercet: no cluster is served at ${given}, so this command asks ${root}.`);
+  return createRunningNodeClient(root, { ...transport, ...login });
+}
+
+/**
+ * A path may be a proxy's prefix, a database, or both. The root is its longest beginning below which a node answers `/_up`.
+ * Only a node's own answer shortens the path. While a proxy cannot reach one cluster, a shorter path may lead to another cluster.
+ */
+async function findApiRoot(candidate: RunningNodeClient): Promise<string> {
+  const { url } = candidate;
+  if (new URL(url).pathname === '/') return url;
+  const isBelowRoot = await candidate.json<{ seeds?: unknown }>('GET', '/_up', { timeoutMs: probeTimeoutMs }).then(
+    (answer) => answer?.seeds === undefined,
+    (error: unknown) => {
+      if (!(error instanceof NodeAdminRequestError)) throw error;
+      // The command's own first request meets any other failure again, and reports it.
+      return error.answer !== undefined && error.answer.subcode !== 'proxy';
+    },
+  );
+  return isBelowRoot ? findApiRoot(candidate.at(url.slice(0, url.lastIndexOf('/')))) : url;
 }
 
 function fetchTrusting(path: string): typeof fetch {
