@@ -336,6 +336,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'backup/format': ['document', 'store', 'reporting', 'database'],
   'backup/create': ['reporting', 'admin', 'backup/format', 'store'],
   'backup/capture': ['reporting', 'admin', 'backup/format'],
+  'backup/points': ['runtime', 'store', 'objects', 'reporting', 'admin', 'backup/format', 'backup/capture'],
   'backup/restore': [
     'document',
     'leaderless/core',

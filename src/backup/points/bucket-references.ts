@@ -1,0 +1,121 @@
+/**
+ * The attachments that points refer to in a bucket. The writer of points collects them, a restore replaces them by their bytes,
+ * and `tercet attachments sweep` keeps their objects.
+ */
+
+import { OptionsError } from '../../config/config.ts';
+import { readBucketContent } from '../../objects/content-objects.ts';
+import { type ObjectStore, ObjectStoreError } from '../../objects/object-store.ts';
+import { openArchiveWithPoints } from './find-point.ts';
+import type { LocatedBucketContent, PointContentRow } from './manifest.ts';
+import type { PointArchive } from './point-archive.ts';
+
+/** Opens the bucket that a line names, with the operator's settings. @throws OptionsError */
+export type AttachmentBucketOpener = (location: string) => ObjectStore;
+
+interface LineAttachment {
+  readonly name: string;
+  readonly length: number;
+  readonly bucket?: LocatedBucketContent;
+}
+
+/** Undefined unless the line has an attachment in a bucket. */
+function parseLineWithReferences(line: string): { readonly attachments: readonly LineAttachment[] } | undefined {
+  if (!line.startsWith('{"attachments":') || !line.includes('"bucket":')) return undefined;
+  const parsed = JSON.parse(line) as { readonly attachments: readonly LineAttachment[] };
+  return parsed.attachments.some(({ bucket }) => bucket !== undefined) ? parsed : undefined;
+}
+
+export function bucketReferencesOfLine(database: string, line: string): PointContentRow[] {
+  const attachments = parseLineWithReferences(line)?.attachments ?? [];
+  return attachments.flatMap(({ bucket, name }) => (bucket === undefined ? [] : [[database, name, bucket] as const]));
+}
+
+/**
+ * The names of all contents that the points of a target refer to, in any bucket.
+ * @throws OptionsError for a target without points, and ObjectStoreError: `damaged` when some names cannot be read
+ */
+export async function listBucketNamesOfPoints(store: ObjectStore): Promise<Set<string>> {
+  const names = new Set<string>();
+  for await (const [, , { name }] of readBucketReferences(await openArchiveWithPoints(store))) names.add(name);
+  return names;
+}
+
+async function* readBucketReferences(archive: PointArchive): AsyncGenerator<PointContentRow> {
+  for (const chain of archive.chains) {
+    const { damage, manifests } = await archive.readChain(chain);
+    if (damage !== undefined)
+      throw new ObjectStoreError('damaged', `The backup in ${archive.store.location} is damaged: ${damage.message}`);
+    for await (const [, rows] of archive.readTables(manifests, ({ contents }) => contents)) yield* rows;
+  }
+}
+
+/** Reads contents from the buckets that they name. Its errors say that the attachments need the bucket, and not the points. */
+export class AttachmentBucketReader {
+  readonly #open: AttachmentBucketOpener;
+  readonly #stores = new Map<string, ObjectStore>();
+
+  constructor(open: AttachmentBucketOpener) {
+    this.#open = open;
+  }
+
+  /** @returns the reason when an object is lost or changed; the bytes then end early */
+  async *read(content: LocatedBucketContent): AsyncGenerator<Uint8Array, string | undefined> {
+    const { location } = content;
+    try {
+      const store = this.#stores.get(location) ?? this.#open(location);
+      this.#stores.set(location, store);
+      yield* readBucketContent(store, content);
+      return undefined;
+    } catch (error) {
+      const context = `The attachments of the backup are in ${location}, and need that bucket too.`;
+      if (error instanceof OptionsError) throw new OptionsError(`${context} ${error.message}`);
+      if (!(error instanceof ObjectStoreError)) throw error;
+      if (error.kind === 'damaged') return error.message;
+      throw new ObjectStoreError(error.kind, `${context} ${error.message}`);
+    }
+  }
+}
+
+/**
+ * Gives the lines of one database with `data` lines in place of the references. A leaf with a lost attachment stays short, so a
+ * restore passes over it, and a `lacks` line at the end names its document.
+ * @param ids only these documents get their bytes; undefined: all
+ */
+export async function* withBucketContentsInline(
+  database: string,
+  lines: AsyncIterable<string>,
+  { buckets, ids }: { readonly buckets: AttachmentBucketReader; readonly ids: ReadonlySet<string> | undefined },
+): AsyncGenerator<string> {
+  const lacks: string[] = [];
+  /** The attachments of the present leaf whose bytes have not all been given. */
+  let awaited: LineAttachment[] = [];
+  let [id, givenBytes] = ['', 0];
+  for await (const line of lines) {
+    const parsed = parseLineWithReferences(line);
+    if (parsed !== undefined) {
+      [awaited, id, givenBytes] = [[...parsed.attachments], '', 0];
+      yield JSON.stringify({ ...parsed, attachments: awaited.map(({ bucket: _, ...rest }) => rest) });
+      continue;
+    }
+    yield line;
+    if (awaited.length === 0) continue;
+    if (line.startsWith('{"data":')) givenBytes += Buffer.byteLength(line.slice('{"data":"'.length, -2), 'base64');
+    else if (line.startsWith('{"doc":') && id === '') id = (JSON.parse(line) as { doc: { _id: string } }).doc._id;
+    else awaited = [];
+    while (awaited.length > 0 && (awaited[0]!.bucket !== undefined || givenBytes >= awaited[0]!.length)) {
+      const { bucket, length, name } = awaited.shift()!;
+      if (bucket === undefined) givenBytes -= length;
+      if (bucket === undefined || ids?.has(id) === false) continue;
+      const chunks = buckets.read(bucket);
+      let next = await chunks.next();
+      for (; next.done !== true; next = await chunks.next())
+        yield `{"data":"${Buffer.from(next.value).toString('base64')}"}`;
+      if (next.value !== undefined)
+        lacks.push(
+          `the document ${JSON.stringify(id)} of ${database}, whose attachment ${JSON.stringify(name)} is lost: ${next.value}`,
+        );
+    }
+  }
+  for (const what of lacks) yield JSON.stringify({ lacks: what, database });
+}
