@@ -162,6 +162,16 @@ export const catalog: readonly Entry[] = [
     load: () => import('./scenarios/single-leader/appointed-leader.ts'),
   },
   {
+    id: 'no-backup',
+    group: 'single-leader',
+    title: { en: 'A replica is no backup', ko: '복제본은 백업이 아니다' },
+    summary: {
+      en: 'A bug overwrites a value. Do three copies save it?',
+      ko: '버그가 값을 덮어씁니다. 사본이 셋이면 안전할까요?',
+    },
+    load: () => import('./scenarios/single-leader/no-backup.ts'),
+  },
+  {
     id: 'two-datacenters',
     group: 'multi-leader',
     topic: { en: 'Write conflicts', ko: '쓰기 충돌' },

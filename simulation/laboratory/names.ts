@@ -7,6 +7,7 @@ const words = new Map<string, BilingualText>([
   ['jiyeong', { en: 'Jiyeong', ko: '지영' }],
   ['emma', { en: 'Emma', ko: '엠마' }],
   ['phone', { en: 'Minsu’s phone', ko: '민수의 휴대폰' }],
+  ['backup', { en: 'Backup', ko: '백업' }],
   ['seoul', { en: 'Seoul', ko: '서울' }],
   ['new-york', { en: 'New York', ko: '뉴욕' }],
   ['paris', { en: 'Paris', ko: '파리' }],

@@ -1,6 +1,6 @@
-/** A person, with the request that is open or the last answer. */
+/** A person or the backup, with the request that is open or the last answer. */
 
-import { Check, CircleHelp, Hourglass, UserRound, X } from 'lucide-preact';
+import { Archive, Check, CircleHelp, Hourglass, UserRound, X } from 'lucide-preact';
 import { dictionary } from '../../../examples/shared/language.ts';
 import type { LabEventOf } from '../../../simulation/laboratory/happening.ts';
 import type { ClusterState } from '../../../simulation/laboratory/run.ts';
@@ -39,10 +39,10 @@ export interface FigureProps {
   readonly place: LabParticipant;
 }
 
-export function Portrait({ name }: { name: string }) {
+export function Portrait({ name, icon: Icon = UserRound }: { name: string; icon?: typeof UserRound }) {
   return (
     <div class="lab-portrait" data-plug>
-      <UserRound aria-hidden="true" />
+      <Icon aria-hidden="true" />
       <b>{name}</b>
     </div>
   );
@@ -52,7 +52,7 @@ export function PersonFigure(props: FigureProps) {
   const name = nameOf(props.place.name);
   return (
     <section class="lab-person" aria-label={name}>
-      <Portrait name={name} />
+      <Portrait name={name} icon={props.place.name === 'backup' ? Archive : UserRound} />
       <Bubble {...props} />
     </section>
   );
