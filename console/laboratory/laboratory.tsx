@@ -6,12 +6,10 @@ import { chooseLanguage, dictionary } from '../../examples/shared/language.ts';
 import { loadScenario } from '../../simulation/laboratory/catalog.ts';
 import { LaboratoryError } from '../../simulation/laboratory/limits.ts';
 import { parseLink } from '../../simulation/laboratory/link.ts';
-import { parseRecording } from '../diagram/recording.ts';
 import { Experiment } from './experiment/experiment.ts';
 import { say } from './experiment/names.ts';
 import { ExperimentPage } from './experiment-page.tsx';
 import { Gallery } from './gallery/gallery.tsx';
-import { RecordingPage } from './recording-page.tsx';
 import { TitleBar } from './theatre/title-bar.tsx';
 import './laboratory.css';
 
@@ -46,7 +44,8 @@ export function Laboratory() {
 async function pageOf(hash: string): Promise<VNode> {
   const { lang, recording, scenario, why } = Object.fromEntries(new URLSearchParams(hash.replace(/^[^?]*/, '')));
   if (lang === 'en' || lang === 'ko') chooseLanguage(lang);
-  if (recording !== undefined) return <RecordingPage chart={parseRecording(recording)} />;
+  // Only the link of a traced write needs this code, so the first scenario loads without it.
+  if (recording !== undefined) return (await import('./recording-page.tsx')).recordingPageOf(recording);
   if (scenario === undefined) return <Gallery />;
   const link = parseLink(hash);
   const experiment = new Experiment(await loadScenario(link.scenario), link);

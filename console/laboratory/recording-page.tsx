@@ -5,6 +5,7 @@ import { useMemo } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
 import type { LabParticipant } from '../../simulation/laboratory/setup.ts';
 import type { Chart } from '../diagram/chart.ts';
+import { parseRecording } from '../diagram/recording.ts';
 import { Portrait } from './figures/person.tsx';
 import { JustNow, Why } from './panels/events.tsx';
 import { Stage } from './stage/stage.tsx';
@@ -23,7 +24,12 @@ const words = dictionary({
   },
 });
 
-export function RecordingPage({ chart }: { chart: Chart }) {
+/** Throws if the link's text is no recording. */
+export function recordingPageOf(recording: string) {
+  return <RecordingPage chart={parseRecording(recording)} />;
+}
+
+function RecordingPage({ chart }: { chart: Chart }) {
   const player = useMemo(() => new Player(signal(chart)), [chart]);
   const panel = (
     <>
