@@ -113,7 +113,7 @@ export async function handlePutAttachment(
   const blob = await storeContent(exchange, database);
   const kept = otherAttachments(document, name);
   const edit = buildDocumentEdit(exchange, changed, base, [...kept, { kind: 'stored', name, contentType, blob }]);
-  await saveChange(exchange, database, edit, 201, documentLocationHeader(database, target.id, name));
+  await saveChange(exchange, database, edit, 201, documentLocationHeader(exchange, database, target.id, name));
 }
 
 /** `Content-MD5` of a compressed body may be that of the bytes sent, as HTTP defines it, or that of the content. */

@@ -26,6 +26,7 @@ import {
   withInheritedResolver,
 } from '../input/replication-parameters.ts';
 import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
+import { proxyPathPrefixOf } from '../request/browser-guard.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
 import { leaderlessReplicaStatusToJson } from './anti-entropy.ts';
 import { forwardAdminRequestIfNotLeader, readForwardableBody } from './leader-requests.ts';
@@ -97,7 +98,8 @@ async function createFromTemplate(exchange: HttpExchange, name: string): Promise
 }
 
 function sendCreated(exchange: HttpExchange, name: string): void {
-  sendJsonResponse(exchange, 201, { ok: true }, ['Location', `/${encodeURIComponent(name)}`]);
+  const location = `${proxyPathPrefixOf(exchange) ?? ''}/${encodeURIComponent(name)}`;
+  sendJsonResponse(exchange, 201, { ok: true }, ['Location', location]);
 }
 
 /**

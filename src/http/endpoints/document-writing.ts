@@ -41,6 +41,7 @@ import { sendJsonResponse } from '../exchange/respond.ts';
 import { booleanQueryParameter, decodeFormUrlEncoding, parseQueryString } from '../input/query-parameters.ts';
 import { requireJsonObject } from '../input/request-json.ts';
 import { authorizeReplicatedWrite } from '../request/access-control.ts';
+import { proxyPathPrefixOf } from '../request/browser-guard.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 import type { DocumentOrAttachmentPath } from '../request/router.ts';
 import {
@@ -300,16 +301,21 @@ export function sendDocumentWriteResponse(
   database: Database,
   { deleted = false, id, revision, stamp }: WrittenDocument,
 ): void {
-  const headers = ['ETag', `"${revision}"`, ...documentLocationHeader(database, id)];
+  const headers = ['ETag', `"${revision}"`, ...documentLocationHeader(exchange, database, id)];
   const written = { ok: true, id, rev: revision };
   // A PUT that deletes creates nothing, so its status is not 201.
   const status = deleted && exchange.method === 'PUT' ? 200 : 201;
   sendJsonResponse(exchange, status, stamp === undefined ? written : { ...written, stamp }, headers);
 }
 
-export function documentLocationHeader({ name }: Database, id: string, attachment?: string): readonly string[] {
+export function documentLocationHeader(
+  exchange: HttpExchange,
+  { name }: Database,
+  id: string,
+  attachment?: string,
+): readonly string[] {
   const path = id.startsWith('_design/') ? `_design/${encodeURIComponent(id.slice(8))}` : encodeURIComponent(id);
   const below = attachment === undefined ? '' : `/${encodeURIComponent(attachment)}`;
-  const location = `/${encodeURIComponent(name)}/${path}${below}`;
+  const location = `${proxyPathPrefixOf(exchange) ?? ''}/${encodeURIComponent(name)}/${path}${below}`;
   return location.length <= locationLengthMax ? ['Location', location] : [];
 }
