@@ -131,8 +131,8 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
       await this.#signingOut;
       await nodes.json('/_session', { body });
       storage.notes.set(pendingSignOutKey, undefined);
-      // A browser keeps a cookie for each host name.
-      await this.#requestAtEachNode({ body }, (url) => hostOf(url) !== hostOf(nodes.url));
+      // A browser keeps a cookie for each host name, and for each path of a proxy.
+      await this.#requestAtEachNode({ body }, (url) => cookieScopeOf(url) !== cookieScopeOf(nodes.url));
     }
     if (!name) throw signedOutError('did_not_happen');
     await storeSignedInUser(storage, name).catch(onFault);
@@ -258,6 +258,7 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   }
 }
 
-function hostOf(url = ''): string {
-  return new URL(url, 'http://localhost').hostname;
+function cookieScopeOf(url = ''): string {
+  const address = new URL(url, 'http://localhost');
+  return address.hostname + address.pathname;
 }

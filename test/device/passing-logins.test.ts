@@ -2,6 +2,7 @@
 
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type TercetClient } from '../../src/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { openNode } from '../../src/node.ts';
 import { testProvider } from '../../src/testing.ts';
 import { admin } from '../client/scene.ts';
@@ -124,4 +125,23 @@ it.each(['before', 'after'])("a proxy's cookie %s the node's leaves the login al
   expect(sent.sort()).toEqual([expect.stringMatching(/^AuthSession=./), 'gate=open', 'route=n1']);
   await device.signOut();
   expect(await (await device.request('/_session')).json()).toMatchObject({ userCtx: { name: null } });
+});
+
+it('a device signs in wherever a browser keeps another cookie, so that a failover keeps the login', async ({
+  onTestFinished,
+}) => {
+  const asked: string[] = [];
+  const device = openDevice(
+    ['http://db.test/n1', 'http://db.test:81/n1', 'http://db.test/n2', 'http://other.test/n1'],
+    {
+      storage: memoryStorage(),
+      fetch: (url, init) => {
+        asked.push(String(url));
+        return lone.fetch('http://localhost/_session', init);
+      },
+    },
+  );
+  onTestFinished(() => device.close());
+  await device.signIn('cleo', 'a long password');
+  expect(asked).toEqual(['db.test/n1', 'db.test/n2', 'other.test/n1'].map((place) => `http://${place}/_session`));
 });
