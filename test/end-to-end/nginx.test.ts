@@ -1,9 +1,6 @@
 /** A real nginx with nothing but `proxy_pass`. It then speaks HTTP/1.0 to the nodes, buffers answers, and takes them in turns. */
 
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, writeFileSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
@@ -13,14 +10,13 @@ import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 import { hasUsedBatches, openEditingGroup } from './editing-group.ts';
 import { openHarness, type TestNode } from './harness.ts';
+import { hasNginx, noNginx, spawnNginx } from './nginx.ts';
 import { strategies } from './rolling-clients.ts';
 import { ask } from './single-leader-cluster.ts';
 
 /** Three nodes start, which takes a busy machine its time. */
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
 
-const folders = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin'];
-const program = folders.map((folder) => join(folder, 'nginx')).find(existsSync);
 const credentials = { name: 'root', password: 'a long secret' };
 const authorization = `Basic ${btoa(`${credentials.name}:${credentials.password}`)}`;
 const harness = openHarness();
@@ -28,34 +24,16 @@ let nodes: readonly TestNode[];
 
 beforeAll(async () => {
   const flags = ['--admin', `${credentials.name}:${credentials.password}`];
-  if (program !== undefined)
-    nodes = await harness.startCluster(3, { flags, environment: { TERCET_SECRET: 'x'.repeat(32) } });
+  if (hasNginx) nodes = await harness.startCluster(3, { flags, environment: { TERCET_SECRET: 'x'.repeat(32) } });
 });
 afterAll(() => harness.close());
 
-const noNginx = 'nginx is not installed: "apt-get install nginx-light" brings it';
-
-/** The other lines only keep nginx out of the machine's own folders. */
 async function startNginx(upstream: readonly Pick<TestNode, 'port'>[], settings = ''): Promise<string> {
   const [directory, [port]] = await Promise.all([harness.temporaryDirectory(), freePorts(1)]);
-  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path ${kind};`);
-  // As root, some builds look for a group `nobody`, which Debian lacks.
-  const user = process.getuid?.() === 0 ? 'user root;' : '';
-  writeFileSync(
-    join(directory, 'nginx.conf'),
-    `${user} daemon off; master_process off; pid nginx.pid; events {}
-    http {
-      access_log off; ${settings} ${temporary.join(' ')}
-      upstream tercet { ${upstream.map((node) => `server 127.0.0.1:${node.port};`).join(' ')} }
-      server { listen 127.0.0.1:${port}; location / { proxy_pass http://tercet; } }
-    }`,
-  );
-  const child = spawn(program!, ['-p', directory, '-c', 'nginx.conf', '-e', 'stderr'], { stdio: 'inherit' });
-  const ended = once(child, 'exit');
-  onTestFinished(async () => {
-    child.kill('SIGKILL');
-    await ended;
-  });
+  const http = `${settings}
+    upstream tercet { ${upstream.map((node) => `server 127.0.0.1:${node.port};`).join(' ')} }
+    server { listen 127.0.0.1:${port}; location / { proxy_pass http://tercet; } }`;
+  onTestFinished(spawnNginx(directory, http));
   const url = `http://127.0.0.1:${port}`;
   await waitUntil('nginx answers', () => fetch(`${url}/_up`, { method: 'HEAD' }).catch(() => undefined));
   return url;
@@ -66,7 +44,7 @@ describe.each([
   ['three nodes in turns', 3],
 ])('through nginx to %s', (_, count) => {
   test.for(strategies)('edits in a %s database arrive on the waiting connection', async (strategy, context) => {
-    if (program === undefined) return context.skip(noNginx);
+    if (!hasNginx) return context.skip(noNginx);
     const name = `${strategy}-${count}`;
     for (const { url } of nodes)
       await waitUntil(`${name} exists`, async () => {
@@ -88,7 +66,7 @@ describe('an error that the defaults of nginx cause names the proxy', () => {
   const direct = () => connect(nodes[0]!.url, { credentials });
 
   test('for a file, which a device keeps and sends once the limit is raised', async (context) => {
-    if (program === undefined) return context.skip(noNginx);
+    if (!hasNginx) return context.skip(noNginx);
     await direct().createDatabase('files', { strategy: 'multi-leader' });
     const one = nodes.slice(0, 1);
     const [url, raised] = await Promise.all([startNginx(one), startNginx(one, 'client_max_body_size 0;')]);
@@ -117,7 +95,7 @@ describe('an error that the defaults of nginx cause names the proxy', () => {
   });
 
   test("for an editor, in the answer and in the node's log", async (context) => {
-    if (program === undefined) return context.skip(noNginx);
+    if (!hasNginx) return context.skip(noNginx);
     const url = await startNginx(nodes.slice(0, 1));
     const [error] = await once(
       new WebSocket(`${url}/pages/_collaborate/home`, { headers: { authorization } }),
@@ -128,7 +106,7 @@ describe('an error that the defaults of nginx cause names the proxy', () => {
   });
 
   test('for a command while no node is behind it', async (context) => {
-    if (program === undefined) return context.skip(noNginx);
+    if (!hasNginx) return context.skip(noNginx);
     const node = createRunningNodeClient(await startNginx((await freePorts(1)).map((port) => ({ port }))));
     await expect(node.send('GET', '/')).rejects.toThrow(/A proxy \(nginx[^<]* 502 [^<]*reaches a node\.$/);
   });
