@@ -80,6 +80,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
   TERCET_BUNDLERS: ['yes', 'test/bundlers.'],
   TERCET_CASES: [
     'all',
+    'src/backup/points/',
     'src/database/conflicts/background-resolver.',
     'src/database/writing/write-batch-cost.',
     'test/apps/accounts.',

@@ -12,3 +12,9 @@ export function formatCountWithNoun(count: number, noun: string): string {
 export function formatProgress(revisions: number, documents: number): string {
   return `${formatCount(revisions)} ${revisions > documents ? 'revisions' : `of ${formatCount(documents)}`}`;
 }
+
+export function formatByteSize(bytes: number): string {
+  const units = { TB: 1e12, GB: 1e9, MB: 1e6, KB: 1e3 };
+  const [unit, size] = Object.entries(units).find(([, each]) => bytes >= each) ?? ['B', 1];
+  return `${Number((bytes / size).toFixed(1))} ${unit}`;
+}

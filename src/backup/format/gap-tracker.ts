@@ -45,11 +45,15 @@ export class BackupMissingDataTracker {
 
   /** One line for each gap; none for a complete backup. */
   formatWarnings(only?: string): readonly string[] {
-    return [
-      ...truncateList(this.lacks(only).map((what) => `The backup lacks ${what}`)),
-      ...truncateList([...this.#possiblyMissing].map((what) => `The backup may lack ${what}`)),
-    ];
+    return formatBackupGapWarnings(this.lacks(only), [...this.#possiblyMissing]);
   }
+}
+
+export function formatBackupGapWarnings(lacks: readonly string[], behind: readonly string[]): readonly string[] {
+  return [
+    ...truncateList(lacks.map((what) => `The backup lacks ${what}`)),
+    ...truncateList(behind.map((what) => `The backup may lack ${what}`)),
+  ];
 }
 
 function truncateList(sentences: readonly string[]): readonly string[] {

@@ -1,0 +1,124 @@
+/**
+ * The law of points: whatever happens to commands and to the store's requests, each time within `--keep` restores to the cluster as
+ * the last manifest before it has captured it. After damage a restore gives the same, or names a point that does.
+ */
+
+import { expect, test } from 'vitest';
+import { dayMs, minuteMs, PointTarget } from '../../../test/support/point-targets.ts';
+import { ObjectStoreError } from '../../objects/object-store.ts';
+import type { ContinuousBackup } from './continuous-backup.ts';
+import { AnotherPointWriterError } from './point-writer.ts';
+
+const seeds = Array.from({ length: process.env.TERCET_CASES === 'all' ? 500 : 8 }, (_, index) => index + 1);
+const keepMs = 10 * dayMs;
+const outage = new ObjectStoreError('unavailable', 'The store is down.');
+
+function changeCluster(target: PointTarget): void {
+  const { databases, random } = target;
+  for (let count = random.between(0, 3); count > 0; count -= 1) {
+    const name = random.pick(['a', 'b', 'c', 'd']);
+    if (random.chance(0.25)) databases.delete(name);
+    if (random.chance(0.8)) target.write(name);
+  }
+}
+
+/** Fails all requests from the chosen one on. That one may take effect first. */
+function failFrom(target: PointTarget, halfSteps: number): void {
+  let left = halfSteps;
+  target.fault = () => {
+    if (left-- <= 0) throw outage;
+  };
+}
+
+async function expectRestores(target: PointTarget, atMs: number, mayBeDamaged = false): Promise<void> {
+  const expected = target.points.findLast((point) => point.atMs <= atMs);
+  if (expected === undefined) return;
+  const restored = await target.restore(atMs).catch((error: Error) => error);
+  if (!(restored instanceof Error)) {
+    // Nothing tells that the last manifests of a chain have existed.
+    const point = mayBeDamaged ? target.points.find((each) => each.atMs === restored.atMs) : expected;
+    return expect(restored).toEqual(point);
+  }
+  if (!mayBeDamaged) throw restored;
+  const named = /last whole point before it is (\S+):/.exec(restored.message)?.[1];
+  if (named === undefined) return expect(restored.message).toMatch(/No earlier point is whole|has no point/);
+  expect(await target.restore(Date.parse(named))).toEqual(
+    target.points.find((each) => each.atMs === Date.parse(named)),
+  );
+}
+
+test('each time within --keep restores, after failures, restarts and second commands', async () => {
+  for (const seed of seeds) {
+    const target = new PointTarget(seed);
+    const { clock, random } = target;
+    const options = { keepMs: seed % 4 === 0 ? undefined : keepMs };
+    const commands: (ContinuousBackup | undefined)[] = [];
+    for (let step = 0; step < 40; step += 1) {
+      changeCluster(target);
+      const which = random.chance(0.15) ? 1 : 0;
+      if (random.chance(0.3)) failFrom(target, random.between(0, 40));
+      try {
+        commands[which] ??= await target.start({ ...options, beginsChain: random.chance(0.2) });
+        await target.addPoint(commands[which], random.pick([minuteMs, dayMs, 3 * dayMs]));
+      } catch (error) {
+        if (error !== outage && !(error instanceof AnotherPointWriterError)) throw error;
+        if (error !== outage || random.chance(0.5)) commands[which] = undefined;
+      }
+      target.fault = undefined;
+      for (const agoMs of [0, keepMs, random.between(0, keepMs)]) await expectRestores(target, clock.now() - agoMs);
+    }
+    await target.addPoint(await target.start(options));
+    const { chains } = await target.verify();
+    expect(chains.flatMap(({ damage }) => damage)).toEqual([]);
+    if (options.keepMs === undefined) expect(target.requests.filter(({ method }) => method === 'delete')).toEqual([]);
+    else expect(chains.filter(({ chain }) => chain.firstAtMs <= clock.now() - keepMs)).toHaveLength(1);
+  }
+});
+
+test('a command that dies at any request of a point and its expiry leaves whole points, and the next one clears up', async () => {
+  for (let halfSteps = 0, isDone = false; !isDone; halfSteps += 1) {
+    const target = new PointTarget();
+    const command = await target.start({ keepMs });
+    for (const days of [0, 1, 7, 1]) {
+      target.write('a', target.random.hex(150));
+      await target.addPoint(command, days * dayMs);
+    }
+    target.write('b', target.random.hex(300));
+    failFrom(target, halfSteps);
+    isDone = await target.addPoint(command, keepMs).then(
+      () => true,
+      (error: unknown) => (error === outage ? false : Promise.reject(error)),
+    );
+    target.fault = undefined;
+    for (const agoMs of [0, keepMs]) await expectRestores(target, target.clock.now() - agoMs);
+    expect((await target.verify()).chains.flatMap(({ damage }) => damage)).toEqual([]);
+
+    await target.addPoint(await target.start({ keepMs }));
+    const kept = (await target.verify()).chains.flatMap(({ whole }) => whole);
+    expect(kept[0]!.number).toBe(3);
+    expect(target.objects.size).toBe(kept.reduce((sum, { objects }) => sum + 1 + objects.length, 0));
+  }
+});
+
+test('after any object is lost or changed, no restore gives wrong data, and --verify ends the chain', async () => {
+  for (const seed of seeds) {
+    const target = new PointTarget(seed);
+    const { random } = target;
+    const command = await target.start();
+    for (let step = 0; step < 12; step += 1) {
+      changeCluster(target);
+      await target.addPoint(command, random.pick([minuteMs, 2 * dayMs]));
+    }
+    const name = random.pick(target.names(/./));
+    const isLost = random.chance(0.5);
+    if (isLost) target.objects.delete(name);
+    else target.changeByte(name);
+    for (const { atMs } of target.points) await expectRestores(target, atMs, true);
+
+    const damage = (await target.verify()).chains.flatMap((chain) => chain.damage.map(({ message }) => message));
+    if (damage.length > 0 || !(isLost && name.endsWith('.manifest')))
+      expect(damage).toEqual([`${name} ${isLost ? 'is missing' : 'has changed'}.`]);
+    await target.addPoint(command);
+    expect((await target.restore()).content).toEqual(target.content);
+  }
+});

@@ -1,0 +1,108 @@
+/** The output of `tercet backup --list` and `--verify`. */
+
+import type { ListedChain } from '../../backup/points/list-points.ts';
+import { formatPointTime, isCompletePoint, type PointManifest } from '../../backup/points/manifest.ts';
+import type { PointsVerification } from '../../backup/points/verify-points.ts';
+import { formatByteSize, formatCount, formatCountWithNoun } from '../../reporting/counts.ts';
+import { formatTextTable } from '../../reporting/text-table.ts';
+
+/** Up to this many points get a row each. */
+const singlePointsMax = 40;
+const rowsMax = 200;
+const listedDamageMax = 50;
+const gapIntervals = 3;
+
+type ListRow = readonly [from: string, to: string, points: string, size: string, remark: string];
+
+export function formatPointList(chains: readonly ListedChain[], nowMs: number): string {
+  const all = chains.flatMap(({ points }) => points.map(({ manifest }) => manifest));
+  const usualMs = medianInterval(all);
+  const rows: ListRow[] = [];
+  let previous: PointManifest | undefined;
+  const gapBefore = (atMs: number): ListRow | undefined => {
+    if (previous === undefined || atMs - previous.at <= gapIntervals * (previous.every_ms ?? usualMs)) return undefined;
+    return ['', '', '', '', `gap of ${formatSpan(atMs - previous.at)}`];
+  };
+  for (const { chain, damage, points } of chains) {
+    let run: { first: PointManifest; count: number; bytes: number } | undefined;
+    for (const { bytes, manifest } of points) {
+      const gap = gapBefore(manifest.at);
+      if (gap !== undefined) rows.push(gap);
+      const continues = all.length > singlePointsMax && gap === undefined;
+      if (continues && run !== undefined && remarkOf(run.first) === remarkOf(manifest)) rows.pop();
+      else run = { first: manifest, count: 0, bytes: 0 };
+      run.count += 1;
+      run.bytes += bytes;
+      const [from, to] = [formatPointTime(run.first.at), run.count > 1 ? formatPointTime(manifest.at) : ''];
+      rows.push([from, to, formatCount(run.count), formatByteSize(run.bytes), remarkOf(manifest)]);
+      previous = manifest;
+    }
+    if (damage === undefined) continue;
+    rows.push(['', '', formatCount(chain.last - chain.first + 1 - points.length), '', `damaged. ${damage}`]);
+    previous = undefined;
+  }
+  const lastGap = gapBefore(nowMs);
+  if (lastGap !== undefined) rows.push(['', '', '', '', `${lastGap[4]} until now`]);
+  const bytes = chains.flatMap(({ points }) => points).reduce((sum, point) => sum + point.bytes, 0);
+  const incomplete = all.filter((manifest) => !isCompletePoint(manifest)).length;
+  const sentences = [
+    `${formatCountWithNoun(all.length, 'point')} in ${formatCountWithNoun(chains.length, 'chain')}, ${formatByteSize(bytes)}.`,
+    rows.length > rowsMax && `${formatCount(rows.length - rowsMax)} earlier rows are left out.`,
+    incomplete > 0 && `Incomplete: ${formatCount(incomplete)}. A restore of such a point names the data that it lacks.`,
+    `A gap is more than ${gapIntervals} times the interval between points. Only --verify reads the data.`,
+  ];
+  const table = formatTextTable([['From', 'To', 'Points', 'Size', ''], ...rows.slice(-rowsMax)]);
+  return `${table}\n${sentences.filter((sentence) => sentence !== false).join('\n')}\n`;
+}
+
+function remarkOf(manifest: PointManifest): string {
+  const { behind, chain, lacks, number } = manifest;
+  const gaps = lacks !== undefined ? 'incomplete: lacks data' : behind && 'incomplete: may lack recent writes';
+  return [chain === number && 'full', gaps].filter(Boolean).join(', ');
+}
+
+/** The interval of points that cron has made, which record none. */
+function medianInterval(points: readonly PointManifest[]): number {
+  const intervals = points.slice(1).flatMap(({ at, every_ms }, index) => (every_ms ? [] : [at - points[index]!.at]));
+  const median = intervals.sort((one, other) => one - other)[intervals.length >> 1] ?? Number.POSITIVE_INFINITY;
+  return Math.max(median, 60_000);
+}
+
+function formatSpan(ms: number): string {
+  const units = { day: 86_400_000, hour: 3_600_000, minute: 60_000 };
+  const [unit, length] = Object.entries(units).find(([, each]) => ms >= 2 * each) ?? ['second', 1_000];
+  return formatCountWithNoun(Math.floor(ms / length), unit);
+}
+
+export function formatPointsVerification({ chains, lostAttachments, noteFailure }: PointsVerification): string {
+  const problems = [...chains.flatMap(({ damage }) => damage.map(({ message }) => message)), ...lostAttachments];
+  const lines = problems.slice(0, listedDamageMax);
+  if (problems.length > lines.length) lines.push(`and ${formatCount(problems.length - lines.length)} more`);
+  const whole = chains.flatMap((chain) => chain.whole);
+  let points = 0;
+  for (const { chain, whole: before } of chains) {
+    const count = chain.last - chain.first + 1;
+    points += count;
+    if (before.length === count) continue;
+    const where = before.length === 0 ? 'Its full point is damaged' : `It is whole up to ${timeOf(before.at(-1)!)}`;
+    const lost = formatCountWithNoun(count - before.length, 'point');
+    lines.push(`The chain that begins with point ${chain.first} has lost ${lost}. ${where}.`);
+  }
+  const last = whole.at(-1);
+  lines.push(
+    `${formatCount(whole.length)} of ${formatCountWithNoun(points, 'point')} ${whole.length === 1 ? 'is' : 'are'} whole.`,
+  );
+  if (last !== undefined) lines.push(`The last whole point is ${timeOf(last)}.`);
+  if (last !== undefined && !isCompletePoint(last)) lines.push('It was incomplete when it was made; see --list.');
+  if (chains.at(-1)?.damage.length)
+    lines.push(
+      noteFailure === undefined
+        ? 'The next point begins a new chain.'
+        : `Run the backup with --full now, because this command cannot tell it of the damage. ${noteFailure}`,
+    );
+  return `${lines.join('\n')}\n`;
+}
+
+function timeOf({ at }: PointManifest): string {
+  return formatPointTime(at);
+}
