@@ -6,8 +6,20 @@
  * `/`. No segment begins with a dot, and no name is the beginning of another one up to a `/`.
  */
 
+import assert from 'node:assert';
+
 /** No object is larger, so an upload is one request. */
 export const objectBytesMax = 8_000_000;
+
+export function isObjectName(name: string): boolean {
+  return /^[\w-][\w.-]*(\/[\w-][\w.-]*)*$/.test(name);
+}
+
+/** A name that comes from stored data must pass {@link isObjectName} first. Another one could lead out of the store. */
+export function assertValidObject(name: string, bytes?: Uint8Array): void {
+  assert(isObjectName(name), `"${name}" is no name of an object`);
+  assert((bytes?.length ?? 0) <= objectBytesMax, `the object ${name} is too large`);
+}
 
 export interface ObjectRequestOptions {
   /** Ends the request and its retries. The call then rejects with the signal's reason. */
@@ -43,7 +55,8 @@ export interface ObjectStore {
 }
 
 /**
- * - `unavailable`: the store did not answer, or asked for a pause, until the retries ended. A later attempt may work.
+ * - `unavailable`: the store did not answer, or asked for a pause, until the retries ended. A later attempt may work. An
+ *   endpoint at which nothing listens is of this kind, because nobody can tell it from a store that is down.
  * - `refused`: the credentials, the rights, the bucket or the endpoint are wrong. The operator has to act.
  * - `damaged`: an object is missing or has other bytes than were written. Readers that verify objects throw this.
  */

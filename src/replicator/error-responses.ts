@@ -3,6 +3,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { isProxyErrorBody } from '../errors/proxy-answers.ts';
+import { parseRetryAfterMs } from '../runtime/retry-after.ts';
 import { PassingRequestError } from './request-retrier.ts';
 
 export interface RemoteJsonResponse {
@@ -51,10 +52,4 @@ export function passingResponseError(response: RemoteJsonResponse, action: strin
     retryAfterMs: parseRetryAfterMs(headers, nowMs),
     response,
   });
-}
-
-/** A date is compared with the server's own `Date`, because the two clocks may differ. */
-function parseRetryAfterMs({ date = '', 'retry-after': text = '' }: IncomingHttpHeaders, nowMs: number): number {
-  const ms = Number.isNaN(Number(text)) ? Date.parse(text) - (Date.parse(date) || nowMs) : Number(text) * 1_000;
-  return ms > 0 ? ms : 0;
 }

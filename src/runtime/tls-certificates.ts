@@ -10,6 +10,7 @@
  */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import type { Agent } from 'node:http';
 import * as tls from 'node:tls';
@@ -227,6 +228,19 @@ export function createTlsContextWithCa(name: string, ca: Buffer): tls.SecureCont
   if (own.length === 0) throw new OptionsError(`${name} holds no certificate in PEM form.`);
   for (const each of own) attempt(`${name} holds a certificate that cannot be read`, () => new X509Certificate(each));
   return tls.createSecureContext({ ca: [...systemAuthorities(), ...own] });
+}
+
+/** For a command, which reads the file of `--tls-ca` only once. @throws OptionsError */
+export function readTlsConnectOptions(caPath: string | undefined): TlsConnectOptionsSource {
+  if (caPath === undefined) return defaultTlsConnectOptions;
+  let ca: Buffer;
+  try {
+    ca = readFileSync(caPath);
+  } catch (error) {
+    throw new OptionsError(`Cannot read ${caPath} (--tls-ca): ${(error as Error).message}.`);
+  }
+  const secureContext = createTlsContextWithCa(`${caPath} (--tls-ca)`, ca);
+  return () => ({ secureContext });
 }
 
 /** The option `ca` replaces the authorities of the system, so it has to contain them too. */

@@ -20,7 +20,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'cluster/switching/core': ['replication'],
   runtime: ['document'],
   store: ['runtime'],
-  objects: [],
+  objects: ['runtime', 'store'],
   database: ['document', 'replication', 'leaderless/core', 'runtime', 'store', 'sync/core'],
   services: [
     'document',

@@ -1,6 +1,5 @@
 /** Builds the HTTP client of the admin commands of the CLI from `--url`, `--user`, `--tls-ca` and the environment. */
 
-import { readFileSync } from 'node:fs';
 import { unescape as percentDecoded } from 'node:querystring';
 import { adminDatabaseUrlPath } from '../../admin/database-requests.ts';
 import {
@@ -10,7 +9,7 @@ import {
 } from '../../admin/running-node-client.ts';
 import { OptionsError } from '../../config/config.ts';
 import { createFetchWithCustomCa } from '../../runtime/custom-ca-fetch.ts';
-import { createTlsContextWithCa } from '../../runtime/tls-certificates.ts';
+import { readTlsConnectOptions } from '../../runtime/tls-certificates.ts';
 import type { CliFlagTable, CliFlagValues } from './flags.ts';
 
 export const nodeConnectionFlags = {
@@ -46,7 +45,8 @@ export async function createNodeClientFromFlags(
   const user = values.get('user')?.[0] ?? inUrl ?? variable('TERCET_ADMIN');
   const authorities = values.get('tls-ca')?.[0] ?? variable('TERCET_TLS_CA');
   const login = user === undefined ? {} : { credentials: credentialsOf(user) };
-  const transport = authorities === undefined ? {} : { fetch: fetchTrusting(authorities) };
+  const transport =
+    authorities === undefined ? {} : { fetch: createFetchWithCustomCa(readTlsConnectOptions(authorities)) };
   // People paste the address of the console.
   const given = url.origin + url.pathname.replace(/\/(_console|_utils)(\/.*)?$/, '').replace(/\/+$/, '');
   // A wrong password would make the root look like a private database, so the search sends none.
@@ -71,17 +71,6 @@ async function findApiRoot(candidate: RunningNodeClient): Promise<string> {
     },
   );
   return isBelowRoot ? findApiRoot(candidate.at(url.slice(0, url.lastIndexOf('/')))) : url;
-}
-
-function fetchTrusting(path: string): typeof fetch {
-  let ca: Buffer;
-  try {
-    ca = readFileSync(path);
-  } catch (error) {
-    throw new OptionsError(`Cannot read ${path} (--tls-ca): ${(error as Error).message}.`);
-  }
-  const secureContext = createTlsContextWithCa(`${path} (--tls-ca)`, ca);
-  return createFetchWithCustomCa(() => ({ secureContext }));
 }
 
 function credentialsOf(text: string) {
