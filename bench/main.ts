@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describeCommit, describeMachine } from './machine.ts';
 import { branches } from './parts/branches.ts';
+import { capacity } from './parts/capacity.ts';
 import { delivery } from './parts/delivery.ts';
 import { device } from './parts/device.ts';
 import { deviceQueries } from './parts/device-queries.ts';
@@ -67,6 +68,7 @@ const parts: readonly BenchPart[] = [
   sharing,
   returning,
   tombstones,
+  capacity,
 ];
 
 function findSystems(settings: BenchSettings, problem: (text: string) => void): MeasuredSystem[] {

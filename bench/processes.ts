@@ -148,6 +148,15 @@ export function wholeCpuMicroseconds(pid: number): number | undefined {
   }
 }
 
+/** The bytes that a process has written to disks so far; undefined where there is no /proc. */
+export function writtenBytes(pid: number): number | undefined {
+  try {
+    return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]);
+  } catch {
+    return undefined;
+  }
+}
+
 /** Resident memory of a process now and at its peak; undefined where there is no /proc. */
 export function residentBytes(pid: number): { readonly now: number; readonly peak: number } | undefined {
   try {

@@ -1,6 +1,7 @@
 /** The lines of the table: what each is called, its unit, what was aimed for. Values come from the parts. */
 
 import { type AgingRowId, agingRowOf } from './aging-rows.ts';
+import { capacityRows } from './capacity/rows.ts';
 import { type ClusterPeer, type ClusterRowId, clusterRows, peerTitles } from './cluster-rows.ts';
 import { type DeliveryRowId, deliveryRows } from './delivery/rows.ts';
 import { type DeviceQueryRowId, deviceQueryRows } from './device-queries/rows.ts';
@@ -124,6 +125,7 @@ const rowDefinitions = {
   ...sharingRows,
   ...deviceRows,
   ...roomRows,
+  ...capacityRows,
 } as const satisfies Record<string, RowDefinition>;
 
 export type RowId =

@@ -46,6 +46,9 @@ export interface BenchSettings {
   readonly devices: number;
   /** On the node at which a person asks for his list. */
   readonly sharedDatabases: number;
+  /** Of the part capacity: photos of 3 MB, and the documents of a continuous backup. */
+  readonly photos: number;
+  readonly backedUpDocuments: number;
   /** How long nodes rest, and how long they are then watched. */
   readonly idleSeconds: number;
   /** Everything had the size that the targets were set for. */
@@ -81,6 +84,8 @@ const full = {
   agedSizes: [5_000, 50_000],
   devices: 9_000,
   sharedDatabases: 100_000,
+  photos: 100,
+  backedUpDocuments: 100_000,
   idleSeconds: 12,
   fullSize: true,
 };
@@ -107,6 +112,8 @@ const quick: typeof full = {
   agedSizes: [100, 1_000],
   devices: 270,
   sharedDatabases: 3_000,
+  photos: 5,
+  backedUpDocuments: 2_000,
   idleSeconds: 0.5,
   fullSize: false,
 };

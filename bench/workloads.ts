@@ -11,8 +11,8 @@ export type BenchWorkload =
   | { readonly kind: 'bulk'; readonly prefix: string; readonly documentsPerRequest: number }
   /** New documents whose ids have no order, so that each one lands elsewhere in the store. */
   | { readonly kind: 'random-bulk'; readonly documentsPerRequest: number }
-  /** The same request again and again. */
-  | { readonly kind: 'path'; readonly path: string }
+  /** The same request again and again. `header` is one further line of it. */
+  | { readonly kind: 'path'; readonly path: string; readonly header?: string }
   /** A path that ends with another number each time. */
   | { readonly kind: 'numbered-path'; readonly path: string; readonly numbers: number }
   /** A Mango query for the documents whose field is at least a number, another one each time. */
@@ -65,8 +65,10 @@ export function requestOf(load: BenchWorkload, database: string, index: number, 
       const body = bulkText(idOf, index * load.documentsPerRequest, load.documentsPerRequest);
       return requestText('POST', `/${database}/_bulk_docs`, body);
     }
-    case 'path':
-      return requestText('GET', `/${database}/${load.path}`);
+    case 'path': {
+      const request = requestText('GET', `/${database}/${load.path}`);
+      return load.header === undefined ? request : request.replace('\r\n', `\r\n${load.header}\r\n`);
+    }
     case 'numbered-path':
       return requestText('GET', `/${database}/${load.path}${scattered(index, load.numbers)}`);
     case 'find': {

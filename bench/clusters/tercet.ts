@@ -74,10 +74,14 @@ export function programOf(
   directory: string,
   profileDirectory?: string,
 ): ProgramLaunchOptions {
+  const program = tercetCommand(serveFlags(member, members, directory), directory);
+  return { ...program, parameters: [...profiling(profileDirectory, member), ...program.parameters] };
+}
+
+/** @throws Error when there is no build to run */
+export function tercetCommand(argv: readonly string[], directory: string): ProgramLaunchOptions {
   if (!existsSync(main)) throw new Error(`${main} is missing; run npm run build`);
-  const flags = serveFlags(member, members, directory);
-  const parameters = [...profiling(profileDirectory, member), main, ...flags];
-  return { command: process.execPath, parameters, directory };
+  return { command: process.execPath, parameters: [main, ...argv], directory };
 }
 
 function profiling(directory: string | undefined, { name }: BenchClusterMember): readonly string[] {
