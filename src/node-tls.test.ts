@@ -28,6 +28,7 @@ function open(name: string, tlsOptional = false): Promise<TercetNode> {
     dataDirectory: join(directory, name),
     listen: '127.0.0.1:0',
     admins: { anna: 'secret' },
+    passwordIterations: 10,
     logLevel: 'silent',
     tlsCert: issued.cert,
     tlsKey: issued.key,

@@ -161,20 +161,14 @@ describe('the published package', () => {
     expect(stdout.trim()).toBe('function');
   });
 
-  it.each([
-    ['nodenext', 'mts'],
-    ['nodenext', 'cts'],
-  ])(
-    'compiles with module %s in a .%s file, with no other types than those of Node',
-    async (module, ending) => {
-      const cwd = installed.tarball;
-      await writeFile(join(cwd, `program.${ending}`), programOfAllEntries);
-      const types = ['--types', 'node', '--typeRoots', join(root, 'node_modules/@types')];
-      const flags = ['--noEmit', '--strict', '--module', module, ...types, `program.${ending}`];
-      await execute(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), ...flags], { cwd });
-    },
-    60_000,
-  );
+  it('compiles with module nodenext in a .mts and a .cts file, with no other types than those of Node', async () => {
+    const cwd = installed.tarball;
+    const files = ['module.mts', 'common.cts'];
+    for (const file of files) await writeFile(join(cwd, file), programOfAllEntries);
+    const types = ['--types', 'node', '--typeRoots', join(root, 'node_modules/@types')];
+    const flags = ['--noEmit', '--strict', '--module', 'nodenext', ...types, ...files];
+    await execute(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), ...flags], { cwd });
+  }, 60_000);
 
   it('holds its licences, notice, readmes and console', () => {
     expect(paths).toEqual(

@@ -11,6 +11,7 @@ beforeAll(async () => {
   node = await openNode({
     memory: true,
     listen: false,
+    passwordIterations: 10,
     admins: { [admin.name]: admin.password },
     logLevel: 'error',
   });

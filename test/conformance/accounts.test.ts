@@ -14,7 +14,13 @@ const signUp = (name: string, more = {}) =>
   ask(node, `PUT ${accountOf(name)}`, { name, type: 'user', roles: [], password: 'first', ...more });
 
 beforeAll(async () => {
-  node = await openNode({ memory: true, listen: false, admins: { root: 'word' }, oldPassword: true });
+  node = await openNode({
+    memory: true,
+    listen: false,
+    admins: { root: 'word' },
+    oldPassword: true,
+    passwordIterations: 10,
+  });
   await admin('PUT /_node/_local/_config/couchdb/users_db_security_editable', 'true');
   await admin('PUT /_users/_security', {});
 });

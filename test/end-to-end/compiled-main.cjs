@@ -21,7 +21,10 @@ function compile(cachedData) {
 }
 
 if (process.env.KEEP_COMPILED === undefined) {
-  compile(readFileSync(compiled)).runInThisContext()(require, module, bundle, __dirname);
+  const script = compile(readFileSync(compiled));
+  // As in vitest.config.ts, but only now, or V8 would refuse the bytecode. A node whose pauses are measured runs as in production.
+  if (process.env.SPARE_INLINING && !process.env.MAIN_THREAD_STRETCHES) setFlagsFromString('--no-turbo-inlining');
+  script.runInThisContext()(require, module, bundle, __dirname);
 } else {
   // V8 compiles a function at its first call, so each node would compile most of them again.
   setFlagsFromString('--no-lazy');

@@ -141,11 +141,14 @@ export function openHarness(): Harness {
   };
 }
 
+/** Tells compiled-main.cjs to optimize as little as this process does. */
+const optimizerEnvironment = process.execArgv.includes('--no-turbo-inlining') ? { SPARE_INLINING: 'yes' } : {};
+
 function runMain(argv: readonly string[], options: RunOptions): TestProcess {
   const [program, ...before] = options.runtime ?? [process.execPath];
   const child = spawn(program, [...before, options.main ?? builtMain(), ...argv], {
     cwd: options.cwd,
-    env: { ...inheritedEnvironment(), ...options.environment },
+    env: { ...inheritedEnvironment(), ...optimizerEnvironment, ...options.environment },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   let stdout = '';
