@@ -40,7 +40,8 @@ afterAll(async () => {
   for (const each of opened.reverse()) await each.close();
 });
 
-describe.each(casesOfRun<keyof typeof ways>(['in the process', 'with three nodes'], ['over HTTP']))(
+// browser.test.ts runs the same cases against a single node.
+describe.each(casesOfRun<keyof typeof ways>(['with three nodes'], ['in the process', 'over HTTP']))(
   'the client %s',
   (way) => {
     it.each(names)('%s', async (name) => {

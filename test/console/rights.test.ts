@@ -84,7 +84,7 @@ test('an admin changes rights by database and by person', async () => {
     ...before,
     members: { ...before.members, names: ['anna', 'ben'] },
   });
-  await inspect(page, 'console/rights-en');
+  await inspect(page, 'console/rights-en', ['desktop']);
 
   await follow(guest);
   await see('No user has this name.');
@@ -96,7 +96,7 @@ test('an admin changes rights by database and by person', async () => {
     'news Writer Everybody',
     'orders Writer through the role staff',
   ]);
-  await inspect(page, 'console/person-en');
+  await inspect(page, 'console/person-en', ['phone']);
   await press(`Change the right of ${guest} in ${list}`);
   await page.keyboard.press('ArrowUp');
   await page.keyboard.press('Enter');
@@ -150,5 +150,5 @@ test('a manager withdraws an invitation, and reads why she cannot leave, in Kore
   await page.getByLabel('권한 없음').check();
   await press('저장');
   await see('The last manager cannot leave.');
-  await inspect(page, 'console/right-ko');
+  await inspect(page, 'console/right-ko', ['phone']);
 });

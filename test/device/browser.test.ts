@@ -3,7 +3,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { collect, Scene, upTo } from '../client/scene.ts';
 import type { Tab } from '../engines/engine.ts';
-import { engines, TestBrowser } from '../engines/engines.ts';
+import { type EngineName, engines, TestBrowser } from '../engines/engines.ts';
 import { BrowserWorld, focus, noise, pageOf, sentence, shown, signIn } from './browser-world.ts';
 import { patch } from './world.ts';
 
@@ -48,6 +48,8 @@ describe.each(engines)('%s', (engine) => {
   beforeAll(async () => void (await browser.engine()), 120_000);
   afterEach(() => browser.closeTabs());
   afterAll(() => browser.close());
+  /** For a test that meets nothing special in the other engines, which repeat it only in a long run. */
+  const runsIn = (...usual: EngineName[]) => isLong || usual.includes(engine);
 
   it('keeps every letter when the tab is reloaded or closed in the middle of a sentence', async () => {
     const { stored, syncedTab, tab } = await app();
@@ -89,26 +91,27 @@ describe.each(engines)('%s', (engine) => {
     );
   });
 
-  it('names both people when the session ended offline and another one changed the text', async () => {
-    const { name, remote, syncedTab } = await app();
-    await remote.put({ _id: 'a', text: '' });
-    const page = await syncedTab();
-    await world.setOffline(page, true);
-    await page.type(sentence);
-    await shown(page, 'notes.sync').toMatchObject({ state: 'offline', unsent: 1 });
-    const ben = world.phone('ben', name).notes;
-    await ben.synced();
-    await ben.update('a', patch({ text: 'Nothing' }));
-    const endSession = `fetch('${world.node}/_session', { method: 'DELETE', credentials: 'include' })`;
-    await (pageOf(page)?.context().clearCookies() ?? page.evaluate(endSession));
-    await world.setOffline(page, false);
-    await shown(page, 'notes.sync').toMatchObject({ state: 'signed-out', unsent: 1 });
-    await signIn(page);
-    const sides = async () =>
-      (await collect(ben.conflicts()))[0]?.sides.map(({ document, user }) => `${user}: ${document.text}`).sort();
-    await expect.poll(sides).toEqual([`ann: ${sentence}`, 'ben: Nothing']);
-    expect(await page.evaluate(field)).toBe(sentence);
-  });
+  if (runsIn('chromium'))
+    it('names both people when the session ended offline and another one changed the text', async () => {
+      const { name, remote, syncedTab } = await app();
+      await remote.put({ _id: 'a', text: '' });
+      const page = await syncedTab();
+      await world.setOffline(page, true);
+      await page.type(sentence);
+      await shown(page, 'notes.sync').toMatchObject({ state: 'offline', unsent: 1 });
+      const ben = world.phone('ben', name).notes;
+      await ben.synced();
+      await ben.update('a', patch({ text: 'Nothing' }));
+      const endSession = `fetch('${world.node}/_session', { method: 'DELETE', credentials: 'include' })`;
+      await (pageOf(page)?.context().clearCookies() ?? page.evaluate(endSession));
+      await world.setOffline(page, false);
+      await shown(page, 'notes.sync').toMatchObject({ state: 'signed-out', unsent: 1 });
+      await signIn(page);
+      const sides = async () =>
+        (await collect(ben.conflicts()))[0]?.sides.map(({ document, user }) => `${user}: ${document.text}`).sort();
+      await expect.poll(sides).toEqual([`ann: ${sentence}`, 'ben: Nothing']);
+      expect(await page.evaluate(field)).toBe(sentence);
+    });
 
   it('shares one replica between tabs, goes on when the syncing one hangs or closes, and signs all out', async () => {
     const { remote, syncedTab, tab } = await app();
@@ -212,15 +215,16 @@ describe.each(engines)('%s', (engine) => {
       expect(await page.evaluate('outcome(notes.add({}))')).toBe('stored');
     });
 
-  it('follows more databases than a browser has connections', async () => {
-    const page = await (await app()).syncedTab();
-    const made = await Promise.all(upTo(8).map(() => world.database()));
-    const each = (call: string) =>
-      `Promise.all(${JSON.stringify(made.map(({ name }) => name))}.map((name) => device.database(name).${call}))`;
-    await page.evaluate(each('synced()'));
-    for (const { remote } of made) await remote.put({ _id: 'a', n: 1 });
-    await shown(page, each("get('a')")).toMatchObject(made.map(() => ({ n: 1 })));
-  });
+  if (runsIn('chromium'))
+    it('follows more databases than a browser has connections', async () => {
+      const page = await (await app()).syncedTab();
+      const made = await Promise.all(upTo(8).map(() => world.database()));
+      const each = (call: string) =>
+        `Promise.all(${JSON.stringify(made.map(({ name }) => name))}.map((name) => device.database(name).${call}))`;
+      await page.evaluate(each('synced()'));
+      for (const { remote } of made) await remote.put({ _id: 'a', n: 1 });
+      await shown(page, each("get('a')")).toMatchObject(made.map(() => ({ n: 1 })));
+    });
 
   it('stores writes at once after the person has followed a link, and after Back and Forward', async () => {
     const { remote, syncedTab, tab, url } = await app();
@@ -252,11 +256,12 @@ describe.each(engines)('%s', (engine) => {
     expect(await remote.get('forward')).toMatchObject({ n: added });
   });
 
-  it('stores writes after the person has left a page that was still creating the storage', async () => {
-    const { tab, url } = await app();
-    const page = await tab();
-    // Reads without end stand in for a slow disk.
-    await page.evaluate(`new Promise((begun) => {
+  if (runsIn('chromium', 'webkit'))
+    it('stores writes after the person has left a page that was still creating the storage', async () => {
+      const { tab, url } = await app();
+      const page = await tab();
+      // Reads without end stand in for a slow disk.
+      await page.evaluate(`new Promise((begun) => {
       const { createObjectStore } = IDBDatabase.prototype;
       IDBDatabase.prototype.createObjectStore = function (name) {
         const store = createObjectStore.call(this, name);
@@ -265,12 +270,11 @@ describe.each(engines)('%s', (engine) => {
       };
       otherNotes();
     })`);
-    await page.goto(`${url}&second`);
-    expect(await page.evaluate('outcome(otherNotes().add({}))')).toBe('stored');
-  });
+      await page.goto(`${url}&second`);
+      expect(await page.evaluate('outcome(otherNotes().add({}))')).toBe('stored');
+    });
 
-  // Firefox takes longest to open a tab, so only long runs have time for it.
-  if (engine !== 'firefox' || isLong)
+  if (runsIn('chromium'))
     it(`works in ${tabCount} tabs as in one, without locks and without a digest of the browser, as over plain HTTP`, async () => {
       const { name, remote, stored, syncedTab, tab } = await app('&plain=yes');
       const tabs = [await syncedTab()];
@@ -309,8 +313,7 @@ describe.each(engines)('%s', (engine) => {
       await add();
     }, 120_000);
 
-  // The tabs agree as in the test above, so one engine is enough outside of long runs.
-  if (engine === 'chromium' || isLong)
+  if (runsIn('chromium'))
     it(`waits on one connection in ${tabCount} tabs that each follow another database`, async () => {
       const { remote, syncedTab, tab } = await app();
       const followers = [{ remote, page: await syncedTab() }];
@@ -351,10 +354,11 @@ describe.each(engines)('%s', (engine) => {
     await expect.poll(() => world.waiting).toBe(1);
   });
 
-  it('gives up a write that waits for a storage which another page holds, and stores nothing of it', async () => {
-    const { name, syncedTab } = await app();
-    const page = await syncedTab();
-    await page.evaluate(`new Promise((done) => (indexedDB.open('${name}').onsuccess = ({ target }) => {
+  if (runsIn('chromium'))
+    it('gives up a write that waits for a storage which another page holds, and stores nothing of it', async () => {
+      const { name, syncedTab } = await app();
+      const page = await syncedTab();
+      await page.evaluate(`new Promise((done) => (indexedDB.open('${name}').onsuccess = ({ target }) => {
     const pages = target.result.transaction('pages', 'readwrite').objectStore('pages');
     const hold = () => done(window.isFree || void (pages.get(0).onsuccess = hold));
     hold();
@@ -362,33 +366,34 @@ describe.each(engines)('%s', (engine) => {
     const usual = setInterval;
     window.setInterval = (tick, ms) => usual(tick, window.isFree ? ms : ms / 100);
   }))`);
-    expect(await page.evaluate('notes.add({}).catch((error) => [error.name, error.writeOutcome])')).toEqual([
-      'StorageLostError',
-      'did_not_happen',
-    ]);
-    expect(await page.evaluate('notes.sync.state')).toBe('needs-reload');
-    await page.evaluate('(window.isFree = true) && notes.add({}).then(() => notes.synced())');
-    expect(await page.evaluate('count()')).toBe(1);
-  });
+      expect(await page.evaluate('notes.add({}).catch((error) => [error.name, error.writeOutcome])')).toEqual([
+        'StorageLostError',
+        'did_not_happen',
+      ]);
+      expect(await page.evaluate('notes.sync.state')).toBe('needs-reload');
+      await page.evaluate('(window.isFree = true) && notes.add({}).then(() => notes.synced())');
+      expect(await page.evaluate('count()')).toBe(1);
+    });
 
-  it('says "reload" when it has lost its storage, and has the typed text afterwards', async () => {
-    const { stored, syncedTab } = await app();
-    const page = await syncedTab();
-    await page.type(sentence);
-    await shown(page, 'draft.isSaved').toBe(true);
-    // Only WebKit has a process to end for this. Elsewhere, a storage that throws as WebKit's does stands in.
-    await ((await browser.engine()).killNetwork?.() ??
-      page.evaluate(`IDBFactory.prototype.open = IDBDatabase.prototype.transaction = () => {
+  if (runsIn('chromium', 'webkit'))
+    it('says "reload" when it has lost its storage, and has the typed text afterwards', async () => {
+      const { stored, syncedTab } = await app();
+      const page = await syncedTab();
+      await page.type(sentence);
+      await shown(page, 'draft.isSaved').toBe(true);
+      // Only WebKit has a process to end for this. Elsewhere, a storage that throws as WebKit's does stands in.
+      await ((await browser.engine()).killNetwork?.() ??
+        page.evaluate(`IDBFactory.prototype.open = IDBDatabase.prototype.transaction = () => {
       throw new DOMException('Connection to Indexed Database server lost.', 'UnknownError');
     }`));
-    expect(await page.evaluate('notes.add({}).catch(String)')).toMatch(/^StorageLostError: .*reload/i);
-    expect(await page.evaluate('notes.sync')).toMatchObject({
-      state: 'needs-reload',
-      reason: expect.stringMatching(/reload/i),
+      expect(await page.evaluate('notes.add({}).catch(String)')).toMatch(/^StorageLostError: .*reload/i);
+      expect(await page.evaluate('notes.sync')).toMatchObject({
+        state: 'needs-reload',
+        reason: expect.stringMatching(/reload/i),
+      });
+      await page.reload();
+      await signIn(page);
+      await stored().toBe(sentence);
+      expect(await page.evaluate('count()')).toBe(1);
     });
-    await page.reload();
-    await signIn(page);
-    await stored().toBe(sentence);
-    expect(await page.evaluate('count()')).toBe(1);
-  });
 });

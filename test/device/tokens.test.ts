@@ -3,11 +3,12 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { memoryStorage, NoAnswerError, openDevice } from '../../src/device/device.ts';
+import { casesOfRun } from '../cases.ts';
 import { idsIn } from './lone-node.ts';
 import { endedToken, layouts, newcomer, PeopleWorld, tokenFor } from './people-world.ts';
 
-describe.each(Object.entries(layouts))('%s', (_, regions) => {
-  const world = new PeopleWorld(regions);
+describe.each(casesOfRun<keyof typeof layouts>(['in two regions'], ['without regions']))('%s', (layout) => {
+  const world = new PeopleWorld(layouts[layout]);
 
   it.each(replicationStrategyNames)(
     'no edit of a %s database is lost, whatever the provider does',

@@ -6,6 +6,7 @@ import { WebSocket } from 'ws';
 import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
 import { connect } from '../../src/client/client.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { casesOfRun } from '../cases.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 import { hasUsedBatches, openEditingGroup } from './editing-group.ts';
@@ -40,10 +41,10 @@ async function startNginx(upstream: readonly Pick<TestNode, 'port'>[], settings 
 }
 
 describe.each([
-  ['one node', 1],
-  ['three nodes in turns', 3],
-])('through nginx to %s', (_, count) => {
-  test.for(strategies)('edits in a %s database arrive on the waiting connection', async (strategy, context) => {
+  ['one node', 1, casesOfRun(strategies.slice(0, 1), strategies.slice(1))],
+  ['three nodes in turns', 3, strategies],
+])('through nginx to %s', (_, count, chosen) => {
+  test.for(chosen)('edits in a %s database arrive on the waiting connection', async (strategy, context) => {
     if (!hasNginx) return context.skip(noNginx);
     const name = `${strategy}-${count}`;
     for (const { url } of nodes)

@@ -12,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, type TestContext, test, vi } from 'vitest';
 import { connect } from '../../src/client/client.ts';
 import { packageVersion } from '../../src/runtime/version.ts';
+import { casesOfRun } from '../cases.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 import { builtMain, lastReleaseVersion, releasedMain } from './build.ts';
@@ -26,8 +27,8 @@ import {
   untilStatus,
 } from './single-leader-cluster.ts';
 
-/** The oldest release that may be a peer, and the last one. */
-const releases = ['0.3.0', lastReleaseVersion()];
+/** The last release, and the oldest one that may be a peer. In a usual run, lasting-replications.test.ts upgrades that one. */
+const releases = casesOfRun([lastReleaseVersion()], ['0.3.0']);
 const regionOf = { n1: 'seoul', n2: 'seoul', n3: 'paris' };
 /** Nine writers without a rest would take the processor time that a node needs to start. */
 const pauseMs = 50;

@@ -3,6 +3,7 @@ import { type BootstrapDecisions, bootstrapBugs, productionDecisions } from '../
 import { bootstrapProfile, runBootstrap } from '../../simulation/bootstrap/run.ts';
 import { renderFailure } from '../../simulation/report.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
+import { sizeOfRun } from '../cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 const seconds = 10;
@@ -19,7 +20,7 @@ function runSeed(seed: number, canary: Partial<BootstrapDecisions> = {}) {
 
 describe('simulation of nodes that are emptied, join and move while databases are dropped', () => {
   it('keeps every promise', () => {
-    for (const seed of seeds) {
+    for (const seed of seeds.slice(0, sizeOfRun(20, seeds.length))) {
       const command = { seed, seconds, profile: bootstrapProfile, nodes: nodesOfSeed(seed), canary: undefined };
       expect(renderFailure({ result: runSeed(seed), command, commit: 'this', traceLines: 30 })).toBeUndefined();
     }

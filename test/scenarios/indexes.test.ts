@@ -136,10 +136,10 @@ const worlds: Readonly<Record<string, Open>> = {
 };
 
 describe.each(Object.entries(worlds))('the indexes of %s', (_, open) => {
-  it.each(casesOfRun([1], [11]))(
-    'equal a plain scan in ten seeds from %i on',
+  it.each(casesOfRun([1], [6, 11, 16]))(
+    'equal a plain scan in five seeds from %i on',
     async (first) => {
-      for (let seed = first; seed < first + 10; seed += 1) expect(await differenceIn(seed, open)).toBeUndefined();
+      for (let seed = first; seed < first + 5; seed += 1) expect(await differenceIn(seed, open)).toBeUndefined();
     },
     60_000,
   );

@@ -2,11 +2,12 @@ import { describe, expect, it } from 'vitest';
 import { lawBugs } from '../../simulation/laws/canaries.ts';
 import { runLaws } from '../../simulation/laws/run.ts';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { casesOfRun } from '../cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 const seconds = 0.5;
 /** Seed 18 has a write on a side whose generation is below that of the write before it. */
-const seeds = [1, 2, 3, 4, 5, 6, 7, 18];
+const seeds = casesOfRun([1, 2, 18], [3, 4, 5, 6, 7]);
 
 describe.each(replicationStrategyNames)('simulation of the rules in a %s database', (strategy) => {
   it.each(['merge', 'last-write-wins'] as const)('keeps the law of %s', (rule) => {

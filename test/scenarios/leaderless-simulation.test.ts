@@ -5,7 +5,7 @@ import { leaderlessProfileNamed, leaderlessProfileNames } from '../../simulation
 import { type LeaderlessRunResult, runLeaderless } from '../../simulation/leaderless/run.ts';
 import { renderFailure } from '../../simulation/report.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
-import { casesOfRun } from '../cases.ts';
+import { casesOfRun, sizeOfRun } from '../cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 const secondsShort = 3;
@@ -37,13 +37,13 @@ function expectToHold(profile: string, from: number, to: number): void {
 }
 
 describe('simulation without a leader', () => {
-  it.each(casesOfRun([1, 7], [13, 19]))('keeps every promise under every fault in six seeds from %i on', (first) => {
+  it.each(casesOfRun([1], [7, 13, 19]))('keeps every promise under every fault in six seeds from %i on', (first) => {
     expectToHold('leaderless', first, first + 5);
   });
 
   it.each(leaderlessProfileNames.filter((name) => name !== 'leaderless'))(
     'keeps every promise under %s, where one way of repair may be all there is',
-    (profile) => expectToHold(profile, 1, 4),
+    (profile) => expectToHold(profile, 1, sizeOfRun(2, 4)),
   );
 
   const lines = readFileSync(new URL('../../simulation/leaderless/seeds.txt', import.meta.url), 'utf8').split('\n');

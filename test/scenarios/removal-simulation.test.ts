@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type RemovalBug, removalBugNamed, removalBugs } from '../../simulation/removal/canaries.ts';
 import { runRemoval } from '../../simulation/removal/run.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
+import { sizeOfRun } from '../cases.ts';
 
 const seeds = Array.from({ length: 60 }, (_, at) => at + 1);
 
@@ -11,7 +12,8 @@ function run(seed: number, bug?: RemovalBug) {
 
 describe('simulation of nodes that are removed', () => {
   it('lets no node go with the only copy of a write, and removes each once faults end', () => {
-    for (const seed of seeds) expect(run(seed).failure, `seed ${seed}`).toBeUndefined();
+    for (const seed of seeds.slice(0, sizeOfRun(20, seeds.length)))
+      expect(run(seed).failure, `seed ${seed}`).toBeUndefined();
   });
 
   it('has the same events in the same order when a seed is run again', () => {

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { secondsDefault } from '../../simulation/options.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
-import { sizeOfRun } from '../cases.ts';
+import { casesOfRun, sizeOfRun } from '../cases.ts';
 import { failureOf, runChosen } from './chosen-runs.ts';
 
-const seedsInAll = sizeOfRun(20, 60);
+const seedsInAll = sizeOfRun(10, 60);
 const seedsInOne = 5;
 const secondsShort = 4;
 
@@ -19,20 +19,23 @@ describe('simulation: three and five nodes under every fault', () => {
   });
 
   it.each(['refill', 'regrow', 'grow', 'replace'])('keeps its majority through changes of members: %s', (profile) => {
-    for (const seed of [1, 2]) {
+    for (const seed of casesOfRun([1], [2])) {
       expect(failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsDefault, profile })).toBeUndefined();
     }
   });
 
-  it.each([1, 2, 3, 4, 5, 6])('keeps transactions whole and in one order: seed %i', (seed) => {
+  it.each(casesOfRun([1, 2], [3, 4, 5, 6]))('keeps transactions whole and in one order: seed %i', (seed) => {
     expect(
       failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsShort, profile: 'transactions' }),
     ).toBeUndefined();
   });
 
-  it.each([1, 2, 3, 4])('keeps every promise at rest, with held commits and false alarms: seed %i', (seed) => {
-    expect(failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsShort, profile: 'pacing' })).toBeUndefined();
-  });
+  it.each(casesOfRun([1, 2], [3, 4]))(
+    'keeps every promise at rest, with held commits and false alarms: seed %i',
+    (seed) => {
+      expect(failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsShort, profile: 'pacing' })).toBeUndefined();
+    },
+  );
 });
 
 describe('simulation: one seed is one run', () => {

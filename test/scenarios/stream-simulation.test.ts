@@ -3,6 +3,7 @@ import { nodesOfSeed } from '../../simulation/run.ts';
 import { type StreamBug, streamBugNamed, streamBugs } from '../../simulation/stream/canaries.ts';
 import { runStream, streamProfiles } from '../../simulation/stream/run.ts';
 import type { ReplicationTopology } from '../../src/config/config.ts';
+import { sizeOfRun } from '../cases.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 function run(seed: number, topology: ReplicationTopology, bug?: StreamBug) {
@@ -13,7 +14,7 @@ const seeds = (length: number) => Array.from({ length }, (_, at) => at + 1);
 
 describe('simulation of the stream between leaders', () => {
   it.each([...streamProfiles])('keeps every promise under %s', (_profile, topology) => {
-    for (const seed of seeds(6)) expect(run(seed, topology).failure, `seed ${seed}`).toBeUndefined();
+    for (const seed of seeds(sizeOfRun(2, 6))) expect(run(seed, topology).failure, `seed ${seed}`).toBeUndefined();
   });
 
   it('has the same events in the same order when a seed is run again', () => {

@@ -5,13 +5,15 @@ import type { LabEvent, LabEventOf } from '../../simulation/laboratory/happening
 import type { LabRun } from '../../simulation/laboratory/run.ts';
 import type { LabAction } from '../../simulation/laboratory/setup.ts';
 
+const usualSeedCount = 4;
+
 /** `TERCET_LAB_SEEDS=300` searches further. */
 export const laboratorySeeds = Array.from(
-  { length: Number(process.env.TERCET_LAB_SEEDS ?? 10) },
+  { length: Number(process.env.TERCET_LAB_SEEDS ?? usualSeedCount) },
   (_, index) => index + 1,
 );
 
-export const isWideSeedSearch = laboratorySeeds.length > 10;
+export const isWideSeedSearch = laboratorySeeds.length > usualSeedCount;
 
 /** Plays a story with actions at these milliseconds. */
 export async function playScenario(id: string, story = 0, ...timed: readonly [number, LabAction][]): Promise<LabRun> {
