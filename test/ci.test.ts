@@ -11,15 +11,21 @@ const script = join(root, '.ci', 'run');
 const real = ['bash', 'awk', 'dirname', 'mktemp', 'rm', 'tee'];
 const needed = [...readFileSync(script, 'utf8').matchAll(/\[([\w-]+)\]=/g)].map(([, name]) => name!);
 
-/** @param daily what `npm test` does, as shell commands */
-function runWith({ daily = 'echo 5 passed, 0 failed', without = '' }) {
+/** `daily`, `rest` and `micromamba` say as shell commands what the two tiers and that program do. */
+function runWith({
+  daily = 'echo 5 passed, 0 failed',
+  rest = 'echo 7 passed, 0 failed, 2 skipped',
+  micromamba = '',
+  without = '',
+}) {
   const bin = mkdtempSync(join(tmpdir(), 'tercet-ci-'));
   onTestFinished(() => rmSync(bin, { recursive: true }));
   const program = (name: string, body = '') => writeFileSync(join(bin, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
   for (const name of real)
     symlinkSync(execFileSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).trim(), join(bin, name));
   for (const name of [...needed, 'apt-get', 'sudo']) if (name !== without) program(name);
-  program('npm', `echo "npm $*"; if [ "$1" = test ]; then ${daily}; else echo 7 passed, 0 failed, 2 skipped; fi`);
+  program('npm', `echo "npm $*"; if [ "$1" = test ]; then ${daily}; else ${rest}; fi`);
+  if (micromamba !== '') program('micromamba', micromamba);
   const { status, stdout, stderr } = spawnSync(script, { env: { PATH: bin }, encoding: 'utf8' });
   const lines = stdout.trim().split('\n');
   return {
@@ -44,6 +50,12 @@ describe.skipIf(process.platform !== 'linux')('.ci/run', () => {
     ['the check of types fails', 'exit 1', '7 passed, 1 failed, 2 skipped'],
   ])('goes on, and fails in the end, when %s', (_what, daily, last) => {
     expect(runWith({ daily })).toMatchObject({ status: 1, calls, last });
+  });
+
+  test('installs SeaweedFS for the second tier, and says so when it cannot', () => {
+    const install = '[ "$8" != seaweedfs ] || { /bin/mkdir -p "$5/bin"; /bin/ln -s /bin/echo "$5/bin/weed"; }';
+    expect(runWith({ micromamba: install, rest: 'weed 1 passed, 0 failed' }).last).toBe('6 passed, 0 failed');
+    expect(runWith({ micromamba: 'exit 1' }).stderr).toContain('Could not install SeaweedFS.');
   });
 
   test('repeats the failures of the first tier at the end', () => {

@@ -4,6 +4,9 @@
  *
  * An object never changes: it is created once, and deleted. A name is segments of letters, digits, `-`, `_` and `.`, joined by
  * `/`. No segment begins with a dot, and no name is the beginning of another one up to a `/`.
+ *
+ * SeaweedFS lists as a walk through directories does. That is the order of names only while no folder's name is the beginning of
+ * a name beside it, as in `a/1` and `a-2`, and while `after` is no folder's name. So layouts avoid both.
  */
 
 import assert from 'node:assert';

@@ -131,7 +131,7 @@ function explainRefusal(answer: S3Answer, code: string | undefined, request: Fai
     case 'NoSuchKey':
       return `${store} takes the bucket for an object. Write the endpoint without the bucket's name`;
     case 'InvalidAccessKeyId':
-      return `${store} does not know the key id. Check ${placeOf('keyId')}`;
+      return `${store} does not know the key id. Check ${placeOf('keyId')}${credentials.sessionToken === undefined ? '' : ' and the session token'}`;
     case 'SignatureDoesNotMatch':
       return `the secret does not belong to the key id, or a proxy has changed the request. Check ${placeOf('secret')}`;
     case 'ExpiredToken':

@@ -64,7 +64,7 @@ export function createS3ObjectStore({ location, keyPrefix }: S3Address, client: 
     async *list(prefix, { after = '', signal } = {}) {
       const query = { 'list-type': '2', 'encoding-type': 'url', prefix: keyPrefix + prefix };
       let position: Record<string, string> = after === '' ? {} : { 'start-after': keyPrefix + after };
-      for (;;) {
+      for (let last = ''; ; ) {
         const page = await client.request({ action: 'list', query: { ...query, ...position }, signal }, (answer) => {
           const read = readPage(answer);
           // A cache that ignores the query gives the same page forever.
@@ -74,7 +74,13 @@ export function createS3ObjectStore({ location, keyPrefix }: S3Address, client: 
         for (const { key, bytes } of page.objects) {
           const name = key.slice(keyPrefix.length);
           // Consoles of stores keep empty objects such as `folder/`.
-          if (key.startsWith(query.prefix) && isObjectName(name) && name > after) yield { name, bytes };
+          if (!key.startsWith(query.prefix) || !isObjectName(name) || name <= after) continue;
+          if (!follows(name, last)) {
+            const cause = 'the store does not sort its lists. Use an ordinary bucket, not a directory bucket';
+            throw new ObjectStoreError('refused', `Cannot list ${location}: ${cause}.`);
+          }
+          last = name;
+          yield { name, bytes };
         }
         if (page.nextToken === undefined) return;
         position = { 'continuation-token': page.nextToken };
@@ -89,6 +95,9 @@ export function createS3ObjectStore({ location, keyPrefix }: S3Address, client: 
     },
   };
 }
+
+/** In the order of S3, or in that of SeaweedFS, where a slash comes before all other signs. */
+const follows = (name: string, last: string) => name > last || name.replaceAll('/', ' ') > last.replaceAll('/', ' ');
 
 const isMissing = (answer: S3Answer) => answer.status === 404 && s3ErrorField(answer, 'Code') === 'NoSuchKey';
 
