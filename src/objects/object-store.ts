@@ -51,7 +51,10 @@ export interface ObjectStore {
     name: string,
     options?: ObjectRequestOptions & { readonly range?: ObjectByteRange },
   ): Promise<Uint8Array | undefined>;
-  /** The objects whose names begin with the prefix and sort after `after`, in the order of their names. */
+  /**
+   * The objects whose names begin with the prefix and sort after `after`, in the order of their names. A prefix that does not end with
+   * a slash may cost as much as its whole folder.
+   */
   list(prefix: string, options?: ObjectRequestOptions & { readonly after?: string }): AsyncIterable<ListedObject>;
   /** A missing object is no error. */
   delete(name: string, options?: ObjectRequestOptions): Promise<void>;

@@ -62,7 +62,9 @@ export function createS3ObjectStore({ location, keyPrefix }: S3Address, client: 
       throw new ObjectStoreError('unavailable', `Cannot create ${location}/${name}: ${cause}.`);
     },
     async *list(prefix, { after = '', signal } = {}) {
-      const query = { 'list-type': '2', 'encoding-type': 'url', prefix: keyPrefix + prefix };
+      // SeaweedFS leaves objects out when a prefix ends inside a segment and the list goes on in a folder below it.
+      const folder = prefix.slice(0, prefix.lastIndexOf('/') + 1);
+      const query = { 'list-type': '2', 'encoding-type': 'url', prefix: keyPrefix + folder };
       let position: Record<string, string> = after === '' ? {} : { 'start-after': keyPrefix + after };
       for (let last = ''; ; ) {
         const page = await client.request({ action: 'list', query: { ...query, ...position }, signal }, (answer) => {
@@ -74,7 +76,7 @@ export function createS3ObjectStore({ location, keyPrefix }: S3Address, client: 
         for (const { key, bytes } of page.objects) {
           const name = key.slice(keyPrefix.length);
           // Consoles of stores keep empty objects such as `folder/`.
-          if (!key.startsWith(query.prefix) || !isObjectName(name) || name <= after) continue;
+          if (!key.startsWith(keyPrefix + prefix) || !isObjectName(name) || name <= after) continue;
           if (!follows(name, last)) {
             const cause = 'the store does not sort its lists. Use an ordinary bucket, not a directory bucket';
             throw new ObjectStoreError('refused', `Cannot list ${location}: ${cause}.`);
