@@ -106,6 +106,15 @@ groups:
         expr: tercet_damaged_values > 0
         annotations:
           summary: "The disk of {{ $labels.instance }} changed {{ $value }} values that no replica could give back"
+      - alert: TercetBucketUnusable
+        expr: tercet_bucket_state{state=~"failing|unconfigured|foreign|waiting"} == 1
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the bucket for attachments ({{ $labels.state }}): see tercet status"
+      - alert: TercetBucketDamaged
+        expr: tercet_bucket_damaged_contents > 0
+        annotations:
+          summary: "{{ $labels.instance }} has met {{ $value }} attachments with missing or changed objects"
       - alert: TercetHintsWait
         expr: tercet_hints_pending > 0
         for: 1h

@@ -14,6 +14,7 @@
 
 import { join } from 'node:path';
 import { DynamicClusterConfig } from './access/dynamic-settings.ts';
+import type { NodeBucket } from './bucket/node-bucket.ts';
 import { CatchUpWaiter } from './cluster/catch-up-waiter.ts';
 import { ClusterNode } from './cluster/cluster.ts';
 import { PullFromPeersProgress } from './cluster/copy-progress-tracker.ts';
@@ -65,6 +66,7 @@ import {
   createNodeAccessControl,
   createPerUserDatabases,
 } from './wiring/access.ts';
+import { createNodeBucket } from './wiring/bucket.ts';
 import { buildClusterOptions, createReplicatorDocumentWriter } from './wiring/cluster.ts';
 import {
   createLocalDatabases,
@@ -89,6 +91,7 @@ export {
   type OpenOptions,
   OptionsError,
   type ProviderOptions,
+  type S3Options,
 } from './config/config.ts';
 export { DataDirectoryError } from './store/data-directory.ts';
 export type { Database, Databases } from './wiring/embedded.ts';
@@ -151,11 +154,17 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   if (tokens !== undefined) parts.add(tokens);
   const store = parts.add(await machine.openStore(settings, log));
   const identity = await establishNodeIdentity(settings, { ...ports, store }, tlsOptions);
-  const network = await openPeerNetwork(settings, identity, tlsOptions, ports);
+  const hasBucket = (): boolean => bucket.isRecorded;
+  const network = await openPeerNetwork(settings, identity, tlsOptions, { ...ports, hasBucket });
   const { addresses, inbox, transport } = network;
   parts.add(inbox);
   const functions = parts.add(new DesignFunctionDispatcher());
-  const databases = parts.add(createLocalDatabases({ ...ports, store }, functions));
+  const bucket: NodeBucket = createNodeBucket(settings, machine, {
+    ...{ ...ports, ...network, store, clusterUuid: identity.clusterUuid },
+    databases: () => databases,
+    cluster: () => cluster,
+  });
+  const databases = parts.add(createLocalDatabases({ ...ports, store, bucket }, functions));
   const stage = await openReadinessStageTracker(store, { hasPeers: addresses.peers().length > 0 });
   const { clusterUuid } = identity;
   const base = { ...ports, ...network, store, stage, functions, databases, clusterUuid };
@@ -210,6 +219,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   );
   const content = { openRecovery: singleLeader.openRecovery, region: () => region.id(), keepsDropped };
   await region.open(parts.add(await openClusterRaftLog(cluster, clusterLog, { ...clusterContext, ...content })));
+  parts.add(bucket);
 
   // Copying and repair between replicas.
   let ownUrl: string | undefined;
@@ -335,7 +345,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
     {
       ...{ databases, access, functions, indexes, collaboration, replications, roamingClients, sessions },
       ...{ cluster, region, leaderless, strategies, owners, readiness, userDatabases, traces },
-      ...{ departures, copyProgress, sharing, signOuts, switches, startupCatchUp },
+      ...{ departures, copyProgress, sharing, signOuts, switches, startupCatchUp, bucket },
     },
   );
 

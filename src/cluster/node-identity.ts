@@ -119,7 +119,7 @@ function copiedDirectoryMessage(
       ]
     : [
         `${directory} is a copy of the data directory of ${name}, ${before.path} on ${before.host}.`,
-        'Two nodes with the same votes would give the cluster two leaders.',
+        'Two nodes with the same votes would give the cluster two leaders, and each would sweep the bucket of the other.',
       ];
   return (
     `${what} ${danger} To have a cluster of its own with this data, add --new-cluster. To replace a node that is lost, start one with an empty ` +
@@ -129,8 +129,8 @@ function copiedDirectoryMessage(
 }
 
 /**
- * Called at each start with peers, to whom a copy is dangerous. A record that is older than the last start shows a
- * copy.
+ * Called at each start with peers or a bucket, to which a copy is dangerous. A record that is older than the last start
+ * shows a copy.
  */
 export async function saveDataDirectoryLocation(dataDirectory: string): Promise<void> {
   const path = join(dataDirectory, 'node.json');

@@ -203,6 +203,21 @@ export interface ProviderOptions {
 
 type ClaimValues = readonly (string | number | boolean | null)[];
 
+/** An S3-compatible store, with either a file of credentials or a key. */
+export interface S3Options {
+  /** The URL of the store, without the bucket. */
+  readonly endpoint?: string;
+  /** Default `us-east-1`. */
+  readonly region?: string;
+  /** Whether the bucket is in the path of a request or in its host name. Default `path`. */
+  readonly addressing?: 'path' | 'virtual';
+  /** Has the lines `TERCET_S3_KEY_ID=…` and `TERCET_S3_SECRET=…`, and is read again when it changes. */
+  readonly credentialsFile?: string;
+  readonly keyId?: string;
+  readonly secret?: string;
+  readonly sessionToken?: string;
+}
+
 /** The options of `openNode`. All but the data directory have a default. */
 export interface NodeOptions extends PerUserDatabaseOptions {
   /** Where the node keeps its data; made when absent. */
@@ -263,6 +278,10 @@ export interface NodeOptions extends PerUserDatabaseOptions {
   readonly sessionMinutes?: number;
   /** The bytes of replaced revisions that all databases of this node may keep together. Default 256,000,000. */
   readonly oldRevisionsBytesMax?: number;
+  /** Where the contents of attachments above 256 KiB live: `s3://BUCKET/PREFIX`. Equal on all nodes. Default: on the disks. */
+  readonly attachments?: string;
+  /** How the node reaches the store of `attachments`. */
+  readonly s3?: S3Options;
   /** Whether a user who sets a new password must send `old_password` with it. Equal on all nodes. Default false. */
   readonly oldPassword?: boolean;
   /** The iterations of PBKDF2 for a new password. Default 600,000. Fewer make tests quick, and a stolen hash easy to break. */
@@ -339,6 +358,9 @@ export interface NodeSettings {
   readonly hasConsole: boolean;
   readonly sessionMs: number;
   readonly oldRevisionsBytesMax: number;
+  readonly attachments: string | undefined;
+  /** As given. objects/open-object-store.ts checks them. */
+  readonly s3: S3Options;
   readonly needsOldPassword: boolean;
   readonly hashIterations: number | undefined;
   readonly signUpByOption: boolean | undefined;
@@ -371,6 +393,7 @@ const namePattern = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/;
 const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserDatabaseOptions>, true>> = {
   admins: true,
   advertise: true,
+  attachments: true,
   cluster: true,
   console: true,
   copy: true,
@@ -394,6 +417,7 @@ const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserDatab
   providers: true,
   readLease: true,
   region: true,
+  s3: true,
   secret: true,
   sessionMinutes: true,
   signUp: true,
@@ -403,6 +427,8 @@ const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserDatab
   tlsOptional: true,
   topology: true,
 };
+
+const s3OptionNames = ['endpoint', 'region', 'addressing', 'credentialsFile', 'keyId', 'secret', 'sessionToken'];
 
 /** JavaScript has no compiler that finds `admin` in place of `admins`, and such a node would be open to everybody. */
 export function refuseUnknownConfigKeys(what: string, given: object, known: readonly string[]): void {
@@ -414,6 +440,7 @@ export function refuseUnknownConfigKeys(what: string, given: object, known: read
 export function resolveNodeOptions(options: OpenOptions): NodeSettings {
   const perUserNames = Object.values(perUserSettingDefinitions).map(({ option }) => option);
   refuseUnknownConfigKeys('option', options, [...Object.keys(optionNames), ...perUserNames]);
+  refuseUnknownConfigKeys('option of s3', options.s3 ?? {}, s3OptionNames);
   const name = options.name ?? 'n1';
   if (!isValidNodeName(name)) {
     throw new OptionsError(`"${name}" cannot be a node's name: use letters, digits, "-", "_" and ".", for example n1.`);
@@ -444,6 +471,8 @@ export function resolveNodeOptions(options: OpenOptions): NodeSettings {
     hasConsole: options.console ?? true,
     sessionMs: sessionMs(options.sessionMinutes ?? 24 * 60),
     oldRevisionsBytesMax: oldRevisionsBytesMax(options.oldRevisionsBytesMax ?? 256_000_000),
+    attachments: options.attachments,
+    s3: options.s3 ?? {},
     needsOldPassword: options.oldPassword ?? false,
     hashIterations: hashIterations(options.passwordIterations),
     signUpByOption: options.signUp,

@@ -2,10 +2,12 @@
 
 import { backupTargetsId } from './backup-targets.ts';
 import type { LocalDocument } from './local-documents.ts';
+import { bucketRecordDocumentId } from './settings-document.ts';
 import { unfinishedRestoreIdPrefix } from './unfinished-restores.ts';
 
 export function isLocalDocumentBackedUp(database: string, { body, id }: LocalDocument): boolean {
-  return !isNoteOfBackupCommands(database, id) && !isCheckpoint(body);
+  const isBucketRecord = database === '_users' && id === bucketRecordDocumentId;
+  return !isBucketRecord && !isNoteOfBackupCommands(database, id) && !isCheckpoint(body);
 }
 
 /** These notes are about the cluster that has them, and would be wrong in a restored one. */

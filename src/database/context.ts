@@ -13,6 +13,7 @@ import type { DatabaseTemplateValidationFunction, ValidationFunctionRunner } fro
 import type { Database } from './database.ts';
 import type { WriteUserContext } from './model.ts';
 import type { CompactionHolds } from './storage/compaction-holds.ts';
+import type { ContentBucket } from './storage/content-bucket.ts';
 import type { RangeReclaimer } from './storage/range-reclaimer.ts';
 import type { UnnamedContents } from './storage/unnamed-contents.ts';
 import type { DatabaseWritePath } from './writing/write-path.ts';
@@ -31,6 +32,8 @@ export interface ServerDatabaseContext {
   readonly holds: CompactionHolds;
   readonly unnamed: UnnamedContents;
   readonly reclaimer: RangeReclaimer;
+  /** Absent: all contents of attachments are on the disk. */
+  readonly bucket?: ContentBucket | undefined;
   readonly digest: DigestFunction;
   readonly clock: Clock;
   readonly random: RandomSource;

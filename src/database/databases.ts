@@ -40,7 +40,7 @@ import type { DatabaseWritePath } from './writing/write-path.ts';
 
 export type DatabasesContext = Pick<
   ServerDatabaseContext,
-  'store' | 'digest' | 'clock' | 'random' | 'node' | 'runValidation' | 'onBackgroundFailure'
+  'store' | 'bucket' | 'digest' | 'clock' | 'random' | 'node' | 'runValidation' | 'onBackgroundFailure'
 >;
 
 export interface DatabaseCatalogEvent {
@@ -435,6 +435,7 @@ export class Databases {
       holds: this.#holds,
       unnamed: this.compactions.unnamed,
       reclaimer: this.compactions.reclaimer,
+      bucket: this.#context.bucket,
       digest,
       clock,
       random,

@@ -10,6 +10,8 @@ import type { KeyValueStore, StoreOperation } from '../store/store.ts';
 import { decodeLocalDocument, type LocalDocument } from './local-documents.ts';
 
 export const serverSettingsDocumentId = '_local/tercet-settings';
+/** Another local document of `_users`; see bucket/bucket-record.ts. */
+export const bucketRecordDocumentId = '_local/tercet-bucket';
 
 /** Operations for the batch that deletes this database. */
 export function saveSettingsOnUsersDbDrop(

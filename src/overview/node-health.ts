@@ -57,6 +57,7 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
       hints: hints.reduce((sum, counts) => sum + counts.hints, 0),
       failing_replications: countFailingReplications(replications),
       missing_documents: replications.countMissing?.() ?? 0,
+      ...bucketOf(services),
       ...switchesOf(services),
       ...countDatabases(services),
       placements: placementsOf(services),
@@ -64,6 +65,13 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
       counted_at: new Date(clock.now()).toISOString(),
     };
   };
+}
+
+function bucketOf({ bucket }: NodeServices): Pick<NodeHealth, 'bucket'> {
+  const status = bucket?.status();
+  if (status?.location === undefined) return {};
+  const { damagedContents, location, problem, state } = status;
+  return { bucket: { location, state, problem, damaged_contents: damagedContents } };
 }
 
 function switchesOf({ databases, switches }: NodeServices): Pick<NodeHealth, 'switches'> {

@@ -45,6 +45,8 @@ export const peerMessageRegistry = {
   release: { kind: 39, form: 'request', body: 'json', by: 'cluster/release-checks.ts' },
   /** Nodes find out whether they have all data of a node that leaves. */
   feedProgress: { kind: 40, form: 'request', body: 'json', by: 'cluster/node-removal-driver.ts' },
+  /** Asks with which bucket for attachments a node was started. */
+  bucketLocation: { kind: 41, form: 'request', body: 'json', by: 'bucket/bucket-monitor.ts' },
   /** A bootstrapping node asks whether another one is ready, and which regions it knows. */
   readiness: { kind: 44, form: 'request', body: 'json', by: 'cluster/readiness/bootstrap-source-poller.ts' },
   /** The leader is about to drop a multi-leader or leaderless database. */

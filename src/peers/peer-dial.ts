@@ -19,7 +19,9 @@ import {
   peerJustStartedErrorCode,
 } from './peer-handshake.ts';
 import {
+  bucketPeerProtocol,
   currentPeerProtocol,
+  explainPeerLacksBuckets,
   explainPeerTooOld,
   heartbeatOnlyPeerProtocol,
   oldestPeerProtocol,
@@ -33,6 +35,8 @@ export interface PeerDialOptions {
   readonly prover: PeerAuthenticator;
   readonly clock: Clock;
   readonly connectMsMax: number;
+  /** See PeerHandshakeContext. */
+  readonly hasBucket?: (() => boolean) | undefined;
   readonly tlsOptions?: TlsConnectOptionsSource | undefined;
 }
 
@@ -47,8 +51,13 @@ export type PeerDialOutcome =
  * @returns a function that gives up the attempt, so that `onOutcome` is not called
  */
 export function dialPeer(options: PeerDialOptions, onOutcome: (outcome: PeerDialOutcome) => void): () => void {
-  let cancel = offer([currentPeerProtocol, heartbeatOnlyPeerProtocol], options, (outcome) => {
-    if (outcome.kind !== 'open' || outcome.version === currentPeerProtocol) return onOutcome(outcome);
+  let cancel = offer([bucketPeerProtocol, currentPeerProtocol, heartbeatOnlyPeerProtocol], options, (outcome) => {
+    if (outcome.kind !== 'open' || outcome.version === bucketPeerProtocol) return onOutcome(outcome);
+    if (options.hasBucket?.() === true) {
+      discard(outcome.socket);
+      return onOutcome({ kind: 'refused', reason: explainPeerLacksBuckets(options.handshake.to), isTooOld: true });
+    }
+    if (outcome.version === currentPeerProtocol) return onOutcome(outcome);
     // The peer chose the heartbeat-only protocol, so it runs the oldest release that may be a peer: see peer-versions.ts.
     discard(outcome.socket);
     cancel = offer([oldestPeerProtocol], options, onOutcome);

@@ -91,7 +91,7 @@ test('who is not meant, not known or of another version is refused with the reas
   const n1 = await startPeerNode('n1', { peers: ['n2'] });
   const asN2 = (target: string) => ({ target, proof: createTestAuthenticator('n2').prove({ method: 'GET', target }) });
   expect(await reasonOf(n1, { upgrade: 'tercet-peer/9' })).toContain(
-    '426 This node speaks tercet-peer/3, tercet-peer/2',
+    '426 This node speaks tercet-peer/4, tercet-peer/3, tercet-peer/2',
   );
   expect(await reasonOf(n1, asN2(peerHandshakeRequestUrlPath({ from: 'n2', to: 'n3', ...run })))).toContain(
     '409 This is n1, not "n3"',

@@ -21,6 +21,8 @@
 import { STATUS_CODES } from 'node:http';
 import { peerAuthProofHeader, peerProofToHeaders } from '../runtime/peer-proof-headers.ts';
 import {
+  bucketPeerProtocol,
+  explainPeerLacksBuckets,
   explainPeerTooOld,
   heartbeatOnlyPeerProtocol,
   retiredPeerProtocol,
@@ -98,6 +100,8 @@ export interface PeerHandshakeContext {
   readonly self: string;
   readonly cluster: string;
   readonly prover: PeerAuthenticator;
+  /** Whether only nodes that know buckets may be peers. */
+  readonly hasBucket?: (() => boolean) | undefined;
   /** Asked only about a node that has proved the secret. `at` is the address that the node reports. */
   readonly isPeer: (name: string, at: string | undefined) => boolean;
   /** The address of another running process with that name. Undefined: none is known. */
@@ -152,6 +156,9 @@ export function decidePeerHandshake(
   const version = tokensOf(upgrade).find(
     (token) => supportedPeerProtocols.includes(token) || token === heartbeatOnlyPeerProtocol,
   );
+  const knowsBuckets = version === bucketPeerProtocol || version === heartbeatOnlyPeerProtocol;
+  if (!knowsBuckets && context.hasBucket?.() === true)
+    return buildHandshakeRefusal(426, 'wrong_version', explainPeerLacksBuckets(from));
   if (version !== undefined) return { kind: 'accepted', peer: from, process, at, version, proof };
   const reason = offersRetiredPeerProtocol(upgrade)
     ? explainPeerTooOld(from)

@@ -28,7 +28,7 @@ import {
   refusedRequestFrameKind,
   responseFrameKind,
 } from './peer-frames.ts';
-import type { PeerAuthenticator } from './peer-handshake.ts';
+import type { PeerAuthenticator, PeerHandshakeContext } from './peer-handshake.ts';
 import type { PeerTransportLimits } from './peer-limits.ts';
 import { type PeerFrameDeliveryOrder, PeerStream, type QueuedPeerFrame } from './peer-stream.ts';
 import { oldestPeerProtocol } from './peer-versions.ts';
@@ -80,7 +80,7 @@ export class PeerRequestError extends Error {
 }
 
 /** The options that the dialling end and the accepting end have in common. */
-export interface PeerEndpointOptions {
+export interface PeerEndpointOptions extends Pick<PeerHandshakeContext, 'hasBucket'> {
   readonly self: string;
   readonly cluster: string;
   readonly prover: PeerAuthenticator;
@@ -161,12 +161,12 @@ export class PeerLink {
   wake(): void {
     if (this.#isClosed || this.#state.kind !== 'down') return;
     this.#cancelWait();
-    const { peer, self, process, cluster, prover, clock, limits, tlsOptions } = this.#options;
+    const { peer, self, process, cluster, prover, clock, limits, tlsOptions, hasBucket } = this.#options;
     this.#setState({ kind: 'connecting' });
     const handshake = { from: self, to: peer.name, cluster, process, at: this.#options.ownUrl?.() };
     const url = choosePeerUrlToDial({ url: peer.url, reportedUrl: this.#reportedUrl, failures: this.#failures });
     this.#cancelWait = dialPeer(
-      { url, handshake, prover, clock, tlsOptions, connectMsMax: limits.connectMsMax },
+      { url, handshake, prover, clock, tlsOptions, hasBucket, connectMsMax: limits.connectMsMax },
       (outcome) => {
         if (outcome.kind !== 'open') return this.#onDown(outcome);
         this.#onOpen(outcome);

@@ -7,6 +7,7 @@ import type { Databases } from '../database/databases.ts';
 import { buildFilterFunctionRequest } from '../database/feed/filter-request.ts';
 import type {
   AttachmentEdit,
+  BlobReference,
   ChangesFilter,
   DocumentRevision,
   ReplicatedRevision,
@@ -32,13 +33,13 @@ import {
   type MergeSettings,
   missingReplicationFilterError,
   narrowReplicationFilter,
+  openAttachmentForReplica,
   type ReplicationEndpoint,
   ReplicationEndpointError,
   type ReplicationFilterOptions,
   type ReplicationTargetWriteReport,
   type RevisionInTransit,
   type RevisionsByDocumentId,
-  readAttachmentCheckingLength,
   type SourceChangeRow,
   type SourceChangesPage,
   type SourceChangesRequest,
@@ -282,7 +283,8 @@ function toRevisionInTransit(source: Database, document: DocumentRevision): Revi
       length: stub.length,
       digest: stub.digest,
       revpos: stub.revpos,
-      open: () => contentOf(source, stub.blob),
+      open: () => contentOf(source, stub),
+      copy: copierOf(source, stub),
     })),
   };
 }
@@ -410,7 +412,7 @@ async function storeAttachments(
   const storing = new BoundedTaskGroup(readTogetherBytes);
   const store = async (one: AttachmentInTransit, index: number): Promise<void> => {
     const { name, contentType, revpos } = one;
-    const blob = await target.storeBlob(readAttachmentCheckingLength(one, signal), limits.attachmentBytesMax);
+    const blob = await target.storeBlob(await openAttachmentForReplica(one, signal), limits.attachmentBytesMax);
     stored.add(blob.blob);
     edits[index] = { kind: 'stored', name, contentType, revpos, blob };
   };
@@ -450,12 +452,20 @@ function isOnPath({ start, ids }: RevisionPath, revision: RevisionId): boolean {
   return ids[start - generationOf(revision)] === revisionDigestOf(revision);
 }
 
+/** Undefined for a content on the disk. The target takes that like a new upload. */
+function copierOf(source: Database, reference: BlobReference): AttachmentInTransit['copy'] {
+  const bucket = source.blobs.bucketPartOf(reference.blob);
+  return bucket && (async () => ({ reference, bucket, rest: contentOf(source, reference, bucket.length) }));
+}
+
 /** The content is read after its leaf. In the meantime it may have been replaced and compacted. */
-async function* contentOf(source: Database, blob: string): AsyncIterable<Uint8Array> {
+async function* contentOf(source: Database, { blob, length }: BlobReference, start = 0): AsyncIterable<Uint8Array> {
   try {
-    yield* source.readBlob(blob);
+    yield* source.readBlob(blob, { start, end: length });
   } catch (error) {
-    if (!(error instanceof TercetError && error.code === 'not_found')) throw error;
+    // No replica repairs an object in the bucket, so the other documents must not wait for that.
+    const isLostInBucket = isDamagedDataError(error) && source.blobs.bucketPartOf(blob) !== undefined;
+    if (!(error instanceof TercetError && (error.code === 'not_found' || isLostInBucket))) throw error;
     throw new AttachmentReadError(error.reason);
   }
 }

@@ -1,6 +1,7 @@
 /** The interface and errors of a replication's source or target, local or remote, as `ReplicationJob` uses it. */
 
 import { limits } from '../config/config.ts';
+import type { BlobContent, CopiedBlob } from '../database/storage/blobs.ts';
 import type { RevisionOrigin } from '../database/writing/foreign-origin.ts';
 import type { RevisionPath } from '../document/document.ts';
 import type { RevisionId } from '../document/graph/revision.ts';
@@ -43,6 +44,8 @@ export interface AttachmentInTransit {
   readonly revpos: number;
   /** Streams the content from the source. Throws a {@link AttachmentReadError} when only this content cannot be read. */
   readonly open: AttachmentStreamOpener;
+  /** Only a source in this cluster has this. A target in this cluster then shares its objects in the bucket. */
+  readonly copy?: (() => Promise<CopiedBlob>) | undefined;
   /** The compressed content, if a client of CouchDB sent it so. CouchDB keeps that form, and `digest` is of it. */
   readonly gzip?: { readonly length: number; readonly open: AttachmentStreamOpener };
 }
@@ -216,6 +219,14 @@ export async function* readAttachmentCheckingLength(
   }
   if (length !== undefined && bytes !== length)
     throw new AttachmentReadError(`the length of attachment ${name} differs from that in its stub`);
+}
+
+/** The content for a database of this node. */
+export async function openAttachmentForReplica(one: AttachmentInTransit, signal: AbortSignal): Promise<BlobContent> {
+  if (one.copy === undefined) return readAttachmentCheckingLength(one, signal);
+  const copied = await one.copy();
+  const length = copied.reference.length - (copied.bucket?.length ?? 0);
+  return { ...copied, rest: readAttachmentCheckingLength({ name: one.name, length, open: () => copied.rest }, signal) };
 }
 
 const permanentDocumentErrors: ReadonlySet<string> = new Set([

@@ -17,6 +17,7 @@ import type { AuditTrail } from '../runtime/audit-trail.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { StoreHealth } from '../store/store.ts';
+import type { BucketService } from './bucket.ts';
 import type { DesignFunctionService } from './design-functions.ts';
 import type { IndexService } from './indexes.ts';
 import type { LeaderlessServices } from './leaderless-services.ts';
@@ -457,6 +458,7 @@ export interface CrossNodeClientService {
 }
 
 export interface NodeServices {
+  readonly bucket?: BucketService;
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly databases: Databases;

@@ -87,7 +87,7 @@ test('a directory that may not be read is said to be so', async (context) => {
 test('a directory of a newer version is refused, naming that version', async () => {
   const store = await openLevelDbStore(directory, options);
   await store.close();
-  await writeFile(join(directory, 'FORMAT'), '{"format":3,"created_by":"7.0.0"}');
+  await writeFile(join(directory, 'FORMAT'), '{"format":4,"created_by":"7.0.0"}');
   await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({
     kind: 'newer_version',
     message: expect.stringContaining('7.0.0'),

@@ -5,6 +5,8 @@
  *                store was opened once, and `"state":"upgrading"` as long as values of format 1 are left (checksum-backfill.ts)
  *   DIR/level/   the ordered store
  *
+ * Format 3 is format 2 with records of attachments in a bucket. A directory gets it only when its cluster begins to use one.
+ *
  * When it cannot be opened, a `DataDirectoryError` names the kind of problem and tells the operator what to do.
  * Nothing in the directory was changed then.
  */
@@ -16,6 +18,7 @@ import { makeDirectory } from './make-directory.ts';
 
 /** The layout that this version writes. It also reads format 1, and upgrades it. */
 const format = 2;
+const bucketFormat = 3;
 
 export type DataDirectoryErrorKind =
   | 'in_use'
@@ -47,6 +50,8 @@ export interface DataDirectory {
   readonly state: DataDirectoryFormatState;
   /** Changes the state. The change is durable when the promise resolves. */
   readonly setState: (state: 'ready' | 'upgrading') => Promise<void>;
+  /** Makes releases without buckets refuse the directory. The change is durable when the promise resolves. */
+  readonly raiseToBucketFormat: () => Promise<void>;
 }
 
 /**
@@ -150,9 +155,26 @@ export function dataDirectoryInUseError(path: string): DataDirectoryError {
   );
 }
 
-function directoryOf(path: string, { identity, state }: Format, createdBy: string): DataDirectory {
-  const setState = (next: DataDirectoryFormatState) => replaceFormat(path, { createdBy, identity, state: next });
-  return { path, storePath: join(path, 'level'), identity, state, setState };
+function directoryOf(path: string, opened: Format, createdBy: string): DataDirectory {
+  let current = { ...opened, format: Math.max(opened.format, format), createdBy };
+  let changes: Promise<unknown> = Promise.resolve();
+  // A change waits for the one before it, which it would otherwise undo.
+  const change = (fields: Partial<Format>) => {
+    const changed = changes.then(async () => {
+      await replaceFormat(path, { ...current, ...fields });
+      current = { ...current, ...fields };
+    });
+    changes = Promise.allSettled([changed]);
+    return changed;
+  };
+  return {
+    path,
+    storePath: join(path, 'level'),
+    identity: opened.identity,
+    state: opened.state,
+    setState: (state) => change({ state }),
+    raiseToBucketFormat: async () => (current.format < bucketFormat ? change({ format: bucketFormat }) : undefined),
+  };
 }
 
 function parseFormatOrThrow(text: string, path: string): Format {
@@ -164,11 +186,11 @@ function parseFormatOrThrow(text: string, path: string): Format {
         'Put it back from a backup, or start with an empty directory and let this node catch up from its peers.',
     );
   }
-  if (parsed.format > format) {
+  if (parsed.format > bucketFormat) {
     throw new DataDirectoryError(
       'newer_version',
       `The data directory ${path} has format ${parsed.format}, written by version ${parsed.createdBy} or a later one; ` +
-        `this version reads format ${format}. Nothing was changed. Start it with the newer version.`,
+        `this version reads format ${bucketFormat}. Nothing was changed. Start it with the newer version.`,
     );
   }
   return parsed;
@@ -192,7 +214,7 @@ function parseFormat(text: string): Format | undefined {
   const { format: number, created_by: createdBy, identity, state } = value as Record<string, unknown>;
   if (typeof number !== 'number' || !Number.isSafeInteger(number) || number < 1) return undefined;
   // A newer format may name its fields differently. Its number is enough to refuse it.
-  if (number > format) {
+  if (number > bucketFormat) {
     const author = typeof createdBy === 'string' ? createdBy : 'unknown';
     return { format: number, createdBy: author, identity: '', state: 'ready' };
   }
@@ -205,7 +227,7 @@ function parseFormat(text: string): Format | undefined {
 /** Two processes may do this at once. A hard link makes the complete file appear, and the first process wins. */
 async function writeFirstFormat(path: string, createdBy: string): Promise<Format> {
   const target = join(path, 'FORMAT');
-  const temporary = await writeTemporary(path, { createdBy, identity: randomUUID(), state: 'new' });
+  const temporary = await writeTemporary(path, { format, createdBy, identity: randomUUID(), state: 'new' });
   try {
     await link(temporary, target);
     await unlink(temporary);
@@ -218,17 +240,15 @@ async function writeFirstFormat(path: string, createdBy: string): Promise<Format
   return parseFormatOrThrow(await readFile(target, 'utf8'), path);
 }
 
-async function replaceFormat(path: string, content: FormatContent): Promise<void> {
+async function replaceFormat(path: string, content: Format): Promise<void> {
   await rename(await writeTemporary(path, content), join(path, 'FORMAT'));
   await fsyncDirectory(path);
 }
 
-type FormatContent = Omit<Format, 'format'>;
-
 /** Writes a durable file beside FORMAT, which then replaces FORMAT in one step. */
-async function writeTemporary(path: string, { createdBy, identity, state }: FormatContent): Promise<string> {
+async function writeTemporary(path: string, { createdBy, format: number, identity, state }: Format): Promise<string> {
   const temporary = join(path, `FORMAT.${randomUUID()}`);
-  const content = { format, created_by: createdBy, identity, ...(state !== 'ready' && { state }) };
+  const content = { format: number, created_by: createdBy, identity, ...(state !== 'ready' && { state }) };
   const file = await open(temporary, 'wx');
   try {
     await file.writeFile(`${JSON.stringify(content)}\n`);

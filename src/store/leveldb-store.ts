@@ -120,6 +120,7 @@ export type DiskDamageEvent =
 export interface LevelDbStore extends KeyValueStore {
   /** The uuid of the data directory. */
   readonly identity: string;
+  readonly raiseToBucketFormat: DataDirectory['raiseToBucketFormat'];
   /** The number of commit groups since the opening; each took one fsync. */
   syncCount(): number;
   /**
@@ -229,6 +230,7 @@ interface TakenView {
 
 class LevelDbBackedStore implements LevelDbStore {
   readonly identity: string;
+  readonly raiseToBucketFormat: DataDirectory['raiseToBucketFormat'];
   renewer: SplitKeyRenewer;
   readonly #settings: Settings;
   readonly #group: GroupCommit;
@@ -266,6 +268,7 @@ class LevelDbBackedStore implements LevelDbStore {
 
   constructor(level: LevelDb, { inspection, lastCommit, settings }: Opened) {
     this.identity = settings.directory.identity;
+    this.raiseToBucketFormat = settings.directory.raiseToBucketFormat;
     this.#settings = settings;
     this.#stallMonitor = new DiskStallMonitor(settings.report);
     this.#level = level;

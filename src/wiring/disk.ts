@@ -12,7 +12,7 @@ import {
 } from '../cluster/node-identity.ts';
 import { fetchClusterUuid } from '../cluster/peer-http-requests.ts';
 import type { NodeSettings } from '../config/config.ts';
-import { Databases } from '../database/databases.ts';
+import { Databases, type DatabasesContext } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { DesignFunctionDispatcher } from '../functions/design-function-dispatcher.ts';
 import { AuditTrail } from '../runtime/audit-trail.ts';
@@ -50,11 +50,12 @@ export async function establishNodeIdentity(
 }
 
 export function createLocalDatabases(
-  { clock, log, random, self, store }: DiskContext,
+  { bucket, clock, log, random, self, store }: DiskContext & Pick<DatabasesContext, 'bucket'>,
   functions?: DesignFunctionDispatcher,
 ): Databases {
   return new Databases({
     store,
+    bucket,
     node: self,
     digest: sha256Digest128,
     clock,

@@ -6,6 +6,7 @@ import { setImmediate as nextTick } from 'node:timers/promises';
 import type { NodeSettings, OpenOptions } from '../config/config.ts';
 import type { HttpApp } from '../http/app.ts';
 import type { SocketLikeStream } from '../http/exchange/client-connection.ts';
+import type { ObjectStore } from '../objects/object-store.ts';
 import type { Logger } from '../runtime/logger.ts';
 import { createLogger } from '../runtime/pino-logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
@@ -16,13 +17,17 @@ import { type DiskDamageEvent, type LevelDbStore, openLevelDbStore } from '../st
 import { createMemoryStore } from '../store/memory-store.ts';
 import type { KeyValueStore } from '../store/store.ts';
 
-export type NodeKeyValueStore = KeyValueStore & Pick<LevelDbStore, 'identity'> & Partial<Pick<LevelDbStore, 'rewrite'>>;
+export type NodeKeyValueStore = KeyValueStore &
+  Pick<LevelDbStore, 'identity'> &
+  Partial<Pick<LevelDbStore, 'raiseToBucketFormat' | 'rewrite'>>;
 
 export interface NodePlatform {
   readonly clock: Clock;
   readonly random: RandomSource;
   openLog(settings: NodeSettings): Logger;
   openStore(settings: NodeSettings, log: Logger): Promise<NodeKeyValueStore>;
+  /** Undefined: the node opens the bucket that its options name. */
+  readonly openBucket?: ((location: string) => ObjectStore) | undefined;
   /** Undefined: the indexes are in the data directory, or in memory. */
   readonly indexDirectory?: string;
   /** Undefined: the node uses the sockets of the system. */

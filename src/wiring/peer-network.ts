@@ -19,7 +19,12 @@ import {
 } from '../config/config.ts';
 import { formatUrlHost, isWildcardHost, urlSchemeOf } from '../http/listening.ts';
 import { PeerInbox } from '../peers/inbox.ts';
-import { createPeerTransport, noopPeerTransport, type PeerTransport } from '../peers/peer-transport.ts';
+import {
+  createPeerTransport,
+  noopPeerTransport,
+  type PeerTransport,
+  type PeerTransportOptions,
+} from '../peers/peer-transport.ts';
 import { type PeerWiretap, tapPeerHandlers, tapPeerTransport } from '../peers/wiretap.ts';
 import type { Logger } from '../runtime/logger.ts';
 import { peerProofToHeaders } from '../runtime/peer-proof-headers.ts';
@@ -52,6 +57,8 @@ export interface ClockRandomAndLogger {
   readonly log: Logger;
 }
 
+type PeerNetworkContext = ClockRandomAndLogger & Pick<PeerTransportOptions, 'hasBucket'>;
+
 export const clusterStatusRequest: SignedPeerRequest = { method: 'GET', target: '/_cluster' };
 
 /** The transport dials nobody until it is started. */
@@ -59,7 +66,7 @@ export async function openPeerNetwork(
   settings: NodeSettings,
   identity: NodeIdentity,
   tlsOptions: TlsConnectOptionsSource,
-  ports: ClockRandomAndLogger,
+  ports: PeerNetworkContext,
 ): Promise<PeerNetwork> {
   const { name, oldSecret, secret = loopbackSecret(settings) } = settings;
   const peerSecrets = [oldSecret, secret].filter((each) => each !== undefined);
@@ -134,7 +141,7 @@ function createTransport(
   { name, limits }: NodeSettings,
   { clusterUuid: cluster }: NodeIdentity,
   { addresses, inbox, peerSecrets, refusals, tooOldPeers, tlsOptions, wiretap }: Omit<PeerNetwork, 'transport'>,
-  { clock, log, random }: ClockRandomAndLogger,
+  { clock, hasBucket, log, random }: PeerNetworkContext,
 ): PeerTransport {
   if (peerSecrets.length === 0) return noopPeerTransport;
   const { check } = createPeerAuthProofVerifier(peerSecrets, clock);
@@ -146,6 +153,7 @@ function createTransport(
     random,
     log,
     tlsOptions,
+    hasBucket,
     ownUrl: () => addresses.urlOf(name),
     onMoved: (peer) => {
       const before = addresses.urlOfPeer(peer.name);

@@ -21,8 +21,9 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   runtime: ['document'],
   store: ['runtime'],
   objects: ['runtime', 'store'],
-  database: ['document', 'replication', 'leaderless/core', 'runtime', 'store', 'sync/core'],
+  database: ['document', 'replication', 'leaderless/core', 'runtime', 'store', 'objects', 'sync/core'],
   services: [
+    'objects',
     'document',
     'replication',
     'leaderless/core',
@@ -329,6 +330,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'leaderless',
     'multi-leader/stream',
   ],
+  bucket: ['runtime', 'objects', 'database', 'services', 'peers'],
   erasure: ['runtime', 'store', 'database', 'log/group'],
   sessions: ['replication', 'runtime', 'database', 'services', 'peers', 'sync/core'],
   reporting: [],

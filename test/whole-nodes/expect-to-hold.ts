@@ -13,8 +13,12 @@ export async function expectToHold(plan: Plan, options?: RunOptions): Promise<vo
 }
 
 /** Runs only a prelude, with the first seed whose cluster has these regions. */
-export function expectToHoldOn(regions: Layout['regions'], prelude: NonNullable<RunOptions['prelude']>): Promise<void> {
+export function expectToHoldOn(
+  regions: Layout['regions'],
+  prelude: NonNullable<RunOptions['prelude']>,
+  options?: Pick<RunOptions, 'hasBucket'>,
+): Promise<void> {
   let seed = 0;
   while (String(layoutOf(seed).regions) !== String(regions)) seed += 1;
-  return expectToHold({ seed, steps: [] }, { prelude });
+  return expectToHold({ seed, steps: [] }, { ...options, prelude });
 }

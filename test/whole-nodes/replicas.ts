@@ -1,6 +1,7 @@
 /** Reads whole replicas over HTTP, and compares them. */
 
 import { isDeepStrictEqual } from 'node:util';
+import { bucketChunkBytes } from '../../src/objects/content-objects.ts';
 import type { Host } from './machines/host.ts';
 import { BrokenPromise } from './model/broken-promise.ts';
 import type { Revision } from './model/documents.ts';
@@ -12,8 +13,10 @@ interface ChangeRow {
 }
 
 /** The content of the attachment that has this token as its name. Its last digit decides its size. */
-export function contentOf(token: string): Buffer {
-  return Buffer.alloc(1 + (Number(token.at(-1)) || 0) * 700, token);
+export function contentOf(token: string, { isLarge = false } = {}): Buffer {
+  const digit = Number(token.at(-1)) || 0;
+  const largeBytes = digit === 9 ? 1_100_000 : bucketChunkBytes;
+  return Buffer.alloc(1 + digit * 700 + (isLarge ? largeBytes : 0), token);
 }
 
 /** The live leaves of one replica, without design documents. A text says why they cannot be read. */
@@ -59,7 +62,8 @@ export async function agreedLeaves(world: World, database: Database, name = data
 function checkLeaf(world: World, database: Database, leaf: Revision): void {
   world.see(database, leaf);
   for (const [token, attachment] of Object.entries(leaf._attachments ?? {})) {
-    if (!('data' in attachment) || attachment.data !== contentOf(token).toString('base64'))
+    const data = 'data' in attachment ? String(attachment.data) : '';
+    if (data !== contentOf(token, { isLarge: data.length > bucketChunkBytes }).toString('base64'))
       throw new BrokenPromise('contents stay as written', `${database.name}/${leaf._id}/${token} has changed`);
   }
 }

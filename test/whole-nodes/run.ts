@@ -30,15 +30,19 @@ export interface Outcome {
 export interface RunOptions {
   /** Work that comes before the steps of a plan, for an order of events that steps draw only rarely. */
   readonly prelude?: (world: World) => Promise<void>;
+  /** Default: whether a step needs one. */
+  readonly hasBucket?: boolean;
   /** Gets each line of the story as it happens. */
   readonly onLine?: (line: string) => void;
 }
 
-export async function runPlan(plan: Plan, { onLine, prelude }: RunOptions = {}): Promise<Outcome> {
+export async function runPlan(plan: Plan, { hasBucket, onLine, prelude }: RunOptions = {}): Promise<Outcome> {
   const time = new HeldTime();
   const directory = mkdtempSync(join(tmpdir(), 'tercet-whole-'));
   const world = new World(time, plan.seed, layoutOf(plan.seed), directory);
   world.onLine = onLine;
+  if (hasBucket ?? plan.steps.some(({ kind }) => steps.get(kind)!.needsBucket))
+    world.cluster.options = { attachments: world.bucket.location };
   const met = new Set<string>();
   const releases = [holdProcess(time, new SeededRandom(plan.seed)), Operator.of(world).takeProcess()];
   process.on('uncaughtException', world.fail).on('unhandledRejection', world.fail);

@@ -9,6 +9,8 @@ export interface Step {
   readonly weight: number;
   /** A run with this step gives its first database `fields`. */
   readonly needsFields?: true;
+  /** A run with this step starts its nodes with `--attachments`. */
+  readonly needsBucket?: true;
   /** Runs beside other steps, so any request may fail. A fault ends with its step. */
   run(world: World, random: SeededRandom): Promise<void>;
 }

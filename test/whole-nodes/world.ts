@@ -3,6 +3,7 @@
 import { SeededRandom } from '../../simulation/random.ts';
 import { batchReader, showingLines, type Traffic } from '../traffic.ts';
 import type { DatabaseLayout, Layout } from './layout.ts';
+import { Bucket } from './machines/bucket.ts';
 import { admin, Cluster } from './machines/cluster.ts';
 import type { HeldTime } from './machines/held-time.ts';
 import type { Host, Surroundings } from './machines/host.ts';
@@ -49,6 +50,8 @@ export class World {
   readonly network: Network;
   readonly surroundings: Surroundings;
   readonly cluster: Cluster;
+  /** Nodes use it only in a run that {@link hasBucket}. */
+  readonly bucket: Bucket;
   readonly databases: Database[] = [];
   /** For the files of commands. */
   readonly directory: string;
@@ -76,8 +79,10 @@ export class World {
     });
     this.#auditLog = new AuditLog(admin.name);
     this.network = new Network(time, random.fork('network'));
+    this.bucket = new Bucket(directory, time, random.fork('bucket'));
     this.surroundings = {
       time,
+      bucket: this.bucket,
       directory,
       network: this.network,
       random: random.fork('machines'),
@@ -93,6 +98,10 @@ export class World {
       },
     };
     this.cluster = new Cluster(regions, this.surroundings);
+  }
+
+  get hasBucket(): boolean {
+    return this.cluster.options.attachments !== undefined;
   }
 
   say(line: string): void {

@@ -19,6 +19,7 @@ import { isJsonObject } from '../../document/json/json-values.ts';
 import { parseLosslessJson } from '../../document/json/lossless-json.ts';
 import { findMostSimilarName } from '../../errors/nearest-name.ts';
 import { type CliFlagTable, parseCommandLine, unknownCliNameError } from './flags.ts';
+import { s3Flags, s3SettingsFromFlags } from './s3-flags.ts';
 
 export const serveSettingFlags = {
   node: { value: 'NAME', help: 'Name of this node, unique in its cluster (default n1).' },
@@ -97,6 +98,11 @@ export const serveSettingFlags = {
     value: 'BYTES',
     help: 'Replaced revisions that all databases of this node keep together, before it\ncompacts the largest (default 256000000).',
   },
+  attachments: {
+    value: 's3://BUCKET/PREFIX',
+    help: 'Attachments above 256 KiB live there, and not on the disks (see\ndocs/operating/bucket.md). The same on all nodes.',
+  },
+  ...s3Flags,
   'old-password': {
     value: 'on/off',
     help: 'on: a user who sets a new password must give the old one (default off). The\nsame on all nodes.',
@@ -172,7 +178,8 @@ export function readServeCommandOptions(sources: ServeOptionSources): ParsedServ
   };
   const copy = copyChoice(read.values);
   const once = { ...(copy && { copy }), ...(read.values.has('no-admin') && { noAdmin: true }) };
-  return { kind: 'options', options: { ...toOptions(settings, file.limits, secrets), ...once } };
+  const s3 = readS3Options(settings, environment);
+  return { kind: 'options', options: { ...toOptions(settings, file.limits, secrets), ...s3, ...once } };
 }
 
 function toOptions(
@@ -205,6 +212,7 @@ function toOptions(
     console: onOff('console'),
     sessionMinutes: one('session-minutes') && Number(one('session-minutes')),
     oldRevisionsBytesMax: readBytes('old-revisions-bytes-max', one('old-revisions-bytes-max')),
+    attachments: one('attachments'),
     oldPassword: onOff('old-password'),
     signUp: onOff('sign-up'),
     providers: readProviders(one('providers')),
@@ -218,6 +226,12 @@ function toOptions(
   };
   const given = Object.entries(present).filter(([, value]) => value !== undefined);
   return { dataDirectory: one('data') ?? 'data', limits, ...Object.fromEntries(given) };
+}
+
+function readS3Options(settings: Settings, environment: ServeOptionSources['environment']): Pick<NodeOptions, 's3'> {
+  const { tlsCaFile: _, ...s3 } = s3SettingsFromFlags(new Map(Object.entries(settings)), environment);
+  const given = Object.entries(s3).filter(([, value]) => value !== undefined);
+  return given.length === 0 ? {} : { s3: Object.fromEntries(given) };
 }
 
 function copyChoice(flags: ReadonlyMap<string, unknown>): NodeOptions['copy'] {
@@ -235,7 +249,9 @@ function environmentName(flag: string): string {
   return `TERCET_${flag.replaceAll('-', '_').toUpperCase()}`;
 }
 
-const environmentNames = ['secret', 'old-secret', ...flagNames].map(environmentName);
+const environmentNames = ['secret', 'old-secret', 's3-key-id', 's3-secret', 's3-session-token', ...flagNames].map(
+  environmentName,
+);
 
 function readEnvironment(environment: ServeOptionSources['environment']): Settings {
   for (const name of Object.keys(environment)) {

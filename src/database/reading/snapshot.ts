@@ -6,11 +6,14 @@
 import { formatRevisionId, type RevisionId } from '../../document/graph/revision.ts';
 import { revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
+import type { BucketContent } from '../../objects/content-objects.ts';
 import { damagedValueError, isDamagedDataError } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, documentIdOfKey } from '../../store/keys.ts';
 import type { StoreEntry, StoreReader } from '../../store/store.ts';
+import type { ServerDatabaseContext } from '../context.ts';
 import { type LocalDocument, scanLocalDocuments } from '../local-documents.ts';
 import type { DocumentRevision } from '../model.ts';
+import { type BlobRecord, diskChunksOf, isWhollyInBucket, readBucketPart } from '../storage/blob-record.ts';
 import { type DocumentHead, decodeDocumentHead, decodeJsonRecord } from '../storage/records.ts';
 import { documentIdKeyRange } from './all-documents.ts';
 import { type DocumentReadContext, fieldVersionsOfRevision, readOpenRevsEntryFromHead } from './reads.ts';
@@ -25,11 +28,14 @@ export interface DatabaseSnapshot {
 
 export interface DatabaseSnapshotReader extends Omit<DatabaseSnapshot, 'close'> {
   fieldVersionsOf(document: DocumentRevision): string | undefined;
-  /** The content of an attachment, in chunks. */
-  readBlob(blob: string): Iterable<Uint8Array>;
+  /** The content of an attachment, in chunks. @throws TercetError `damaged_data`, BucketUnavailableError */
+  readBlob(blob: string): AsyncIterable<Uint8Array>;
+  /** Undefined unless the whole content is in the bucket. */
+  bucketContentOf(blob: string): (BucketContent & { readonly location: string }) | undefined;
 }
 
-type SnapshotReadContext = DocumentReadContext & { readonly store: StoreReader };
+type SnapshotReadContext = DocumentReadContext &
+  Pick<ServerDatabaseContext, 'bucket'> & { readonly store: StoreReader };
 
 /** @param onLost is called for each document that the disk has damaged, which is then left out. Without it, reading throws. */
 export function readDatabaseSnapshot(
@@ -41,6 +47,12 @@ export function readDatabaseSnapshot(
     localDocuments: scanLocalDocuments(context, {}),
     fieldVersionsOf: ({ id, revision }) => fieldVersionsOfRevision(context, id, revision),
     readBlob: (blob) => chunksOf(context, blob),
+    bucketContentOf(blob) {
+      const location = context.bucket?.location;
+      if (location === undefined) return undefined;
+      const record = recordOf(context, blob);
+      return isWhollyInBucket(record) ? { ...record.bucket!, location } : undefined;
+    },
   };
 }
 
@@ -66,18 +78,22 @@ async function* documentsOf(context: SnapshotReadContext, onLost: ((error: Terce
   }
 }
 
-function* chunksOf({ keys, store }: SnapshotReadContext, blob: string): Generator<Uint8Array> {
-  const read = (key: Uint8Array) => {
-    const value = store.get(key);
-    if (value === undefined) throw failure('not_found', 'The content of the attachment is not here.');
-    return value;
-  };
-  const { chunkSet, length } = decodeJsonRecord<{ chunkSet: string; length: number }>(read(keys.blob(blob)));
-  for (let [index, left] = [0, length]; left > 0; index += 1) {
-    const chunk = read(keys.chunk(chunkSet, index));
-    left -= chunk.length;
-    yield chunk;
-  }
+async function* chunksOf(context: SnapshotReadContext, blob: string): AsyncGenerator<Uint8Array> {
+  const record = recordOf(context, blob);
+  if (record.bucket !== undefined) yield* readBucketPart(context.bucket, record.bucket);
+  const { count, first } = diskChunksOf(record);
+  for (let index = first; index < count; index += 1)
+    yield readContentValue(context, context.keys.chunk(record.chunkSet, index));
+}
+
+function recordOf(context: SnapshotReadContext, blob: string): BlobRecord {
+  return decodeJsonRecord(readContentValue(context, context.keys.blob(blob)));
+}
+
+function readContentValue({ store }: SnapshotReadContext, key: Uint8Array): Uint8Array {
+  const value = store.get(key);
+  if (value === undefined) throw failure('not_found', 'The content of the attachment is not here.');
+  return value;
 }
 
 /** The leaves of the tree, with the tombstones that end merged branches. Without these, a merged side would return as a conflict. */

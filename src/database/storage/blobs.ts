@@ -6,40 +6,36 @@
  * record links the digest and the chunk set. If the content is already here, that is noticed now, and the new chunks are
  * deleted. Chunk sets without a record, and blobs that no write has named yet, are on the node's list of unnamed contents.
  * There they wait for an hour, so that the write that will name them finds them.
+ *
+ * With a bucket, the chunks of a large content go there instead (blob-record.ts). Sweeps here delete only its record.
  */
 
-import { createHash } from 'node:crypto';
 import { databaseNotFoundError, failure, type TercetError } from '../../errors/errors.ts';
+import { type BucketContent, bucketChunkBytes as CHUNK_BYTES } from '../../objects/content-objects.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
-import {
-  blobDigestOfKey,
-  chunkIndexOfKey,
-  chunkSetIdOfKey,
-  type DatabaseKeyBuilder,
-  databaseKeyKinds,
-} from '../../store/keys.ts';
+import { blobDigestOfKey, chunkIndexOfKey, chunkSetIdOfKey, databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreKeyRange, StoreOperation } from '../../store/store.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { BlobReference } from '../model.ts';
+import { type BlobRecord, diskChunksOf, isWhollyInBucket, keepsBlobRecord, readBucketPart } from './blob-record.ts';
+import { BlobUpload, deleteChunksOperations, type UploadedBlob } from './blob-upload.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from './records.ts';
 import { contentPinMs, type UnnamedContentName } from './unnamed-contents.ts';
 
-const CHUNK_BYTES = 262_144;
 const NOTE_DELAY_MS_MAX = 50;
-const COMMITS_IN_FLIGHT_MAX = 4;
-/** A sender may cut a content into single bytes, each of which takes hundreds of bytes of memory until they are joined. */
-const PIECES_MAX = 1_000;
 /** At most what the record of a content takes, with its key and that of a chunk. */
 export const blobMetadataBytesMax = 200;
 
-interface BlobRecord {
-  readonly digest: string;
-  readonly length: number;
-  readonly chunkSet: string;
+/** A content that another replica of this cluster has. It is stored in the way in which that replica has stored it. */
+export interface CopiedBlob {
+  readonly reference: BlobReference;
+  readonly bucket: BucketContent | undefined;
+  /** The bytes that are not in the bucket. */
+  readonly rest: AsyncIterable<Uint8Array>;
 }
 
-/** A stream, or a content that {@link AttachmentBlobStore.arriving} has taken already. */
-export type BlobContent = AsyncIterable<Uint8Array> | IncomingBlob;
+/** A stream, a copy, or a content that {@link AttachmentBlobStore.arriving} has taken already. */
+export type BlobContent = AsyncIterable<Uint8Array> | CopiedBlob | IncomingBlob;
 
 /** The part of the storage quota that the contents of one request use. */
 export interface BlobQuotaReservation {
@@ -52,7 +48,10 @@ export interface BlobQuotaReservation {
 }
 
 export interface BlobStoreContext
-  extends Pick<ServerDatabaseContext, 'clock' | 'isLogged' | 'keys' | 'random' | 'reclaimer' | 'store' | 'unnamed'> {
+  extends Pick<
+    ServerDatabaseContext,
+    'bucket' | 'clock' | 'isLogged' | 'keys' | 'random' | 'reclaimer' | 'store' | 'unnamed'
+  > {
   /** Called with the bytes of each content that has arrived. */
   readonly onStored?: (bytes: number) => void;
 }
@@ -83,9 +82,10 @@ export class AttachmentBlobStore {
   /** @throws TercetError too_large, quota_exceeded; not_found once the database is deleted */
   async store(content: BlobContent, bytesMax: number, quota?: BlobQuotaReservation): Promise<BlobReference> {
     if (content instanceof IncomingBlob) return content.keep();
-    const arriving = this.arriving(bytesMax, quota);
+    const [copied, stream] = 'rest' in content ? [content, content.rest] : [undefined, content];
+    const arriving = this.#begin({ bytesMax, copied }, quota);
     try {
-      for await (const bytes of content) await arriving.write(bytes);
+      for await (const bytes of stream) await arriving.write(bytes);
       return await arriving.keep();
     } finally {
       await arriving.close();
@@ -94,14 +94,18 @@ export class AttachmentBlobStore {
 
   /** Takes a content before it is known whether it will be used. The caller must close it in the end. */
   arriving(bytesMax: number, quota?: BlobQuotaReservation): IncomingBlob {
+    return this.#begin({ bytesMax }, quota);
+  }
+
+  #begin(source: { bytesMax: number; copied?: CopiedBlob | undefined }, quota?: BlobQuotaReservation): IncomingBlob {
     const chunkSet = this.#context.random.hex(8);
     this.#uploads.add(chunkSet);
-    const content = new IncomingBlob(new Upload(this.#context, chunkSet, bytesMax), {
+    const content = new IncomingBlob(new BlobUpload(this.#context, { ...source, chunkSet }), {
       quota,
       throwIfRetired: () => {
         if (this.#refusal !== undefined) throw this.#refusal;
       },
-      finish: (uploaded) => this.#finishExclusively(uploaded),
+      finish: (uploaded) => this.#exclusively(uploaded.blob, () => this.#finish(uploaded, source.copied !== undefined)),
       release: () => {
         this.#uploads.delete(chunkSet);
         this.#storing.delete(content.closed);
@@ -164,11 +168,21 @@ export class AttachmentBlobStore {
     return owners;
   }
 
-  /** The chunk set of a blob. Another replica can install it under the same names. */
-  chunksOf(blob: string): BlobRecord & { readonly count: number } {
+  /** The record of a blob, and its chunks on the disk. Another replica can install them under the same names. */
+  chunksOf(blob: string): BlobRecord & ReturnType<typeof diskChunksOf> {
     const record = this.#record(blob);
     if (record === undefined) throw failure('not_found', 'The content of the attachment is not here.');
-    return { ...record, count: Math.ceil(record.length / CHUNK_BYTES) };
+    return { ...record, ...diskChunksOf(record) };
+  }
+
+  /** The part of a content that is in the bucket. Undefined: there is none, or the content is not here. */
+  bucketPartOf(blob: string): BucketContent | undefined {
+    return readUnlessDamaged(() => this.#record(blob))?.bucket;
+  }
+
+  /** Whether a new upload of so many bytes may take the place of a record that other replicas have; see keepsBlobRecord. */
+  mayReplaceRecords(length: number): boolean {
+    return length > CHUNK_BYTES && this.#context.bucket?.location !== undefined;
   }
 
   /** Call this before an answer begins, because a replaced revision outlasts its contents. @throws TercetError `not_found` */
@@ -192,14 +206,27 @@ export class AttachmentBlobStore {
     else await store.commit([{ kind: 'put', key, value }, listed]);
   }
 
-  async installRecord({ blob, digest, length }: BlobReference, chunkSet: string): Promise<void> {
+  /** Stores the record of another replica in place of the present one. Its chunks on the disk must be installed first. */
+  installRecord(
+    { blob, bucket, digest, length }: BlobReference & Pick<BlobRecord, 'bucket'>,
+    chunkSet: string,
+  ): Promise<void> {
     const { isLogged, keys, unnamed } = this.#context;
-    const record = { digest, length, chunkSet };
+    const record = { digest, length, chunkSet, bucket };
     if (isLogged !== true) unnamed.noteUpload(keys.number, blob);
-    // The record may be here already: on the replica that stored it, and when a log is applied again after a crash.
-    if (this.#intactRecord(blob)?.chunkSet === chunkSet) return this.#note(this.#arrivedAgain(blob, record));
-    await this.#storeRecord({ blob, record, lastChunk: [] });
-    this.#context.onStored?.(blobMetadataBytesMax + length);
+    return this.#exclusively(blob, async () => {
+      // The record may be here already: on the replica that stored it, and when a log is applied again after a crash.
+      if (this.#intactRecord(blob)?.chunkSet === chunkSet) return this.#note(this.#arrivedAgain(blob, record));
+      await this.#storeRecord({ blob, record, lastChunk: [] });
+      this.#context.onStored?.(blobMetadataBytesMax + length);
+    });
+  }
+
+  /** Like {@link installRecord}, for replicas without a common log: a record in the bucket may be older than the present one. */
+  async offerRecord(offered: BlobReference & Pick<BlobRecord, 'bucket'>, chunkSet: string): Promise<void> {
+    const present = offered.bucket && this.#intactRecord(offered.blob);
+    if (present && keepsBlobRecord(present, { ...offered, chunkSet }, { isCopy: true })) this.willBeNamed(offered.blob);
+    else await this.installRecord(offered, chunkSet);
   }
 
   /** Stores changes of the list without a wait. Commits keep their order, so a log's position does not pass them. */
@@ -220,13 +247,25 @@ export class AttachmentBlobStore {
     ];
   }
 
-  async *read(blob: string, range?: { readonly start: number; readonly end: number }): AsyncIterable<Uint8Array> {
-    const record = this.chunksOf(blob);
+  /** @throws TercetError `not_found`, `damaged_data`; BucketUnavailableError */
+  async *read(blob: string, range?: { readonly start: number; readonly end: number }): AsyncGenerator<Uint8Array> {
+    let record = this.chunksOf(blob);
     const end = Math.min(range?.end ?? record.length, record.length);
     let at = range?.start ?? 0;
     while (at < end) {
+      if (record.bucket !== undefined && at < record.bucket.length) {
+        yield* readBucketPart(this.#context.bucket, record.bucket, { start: at, end });
+        at = record.bucket.length;
+        continue;
+      }
       const index = Math.floor(at / CHUNK_BYTES);
-      const chunk = this.chunk(record.chunkSet, index);
+      const stored = this.#context.store.get(this.#context.keys.chunk(record.chunkSet, index));
+      // The content may have moved to the bucket during the download.
+      if (stored === undefined && this.chunksOf(blob).chunkSet !== record.chunkSet) {
+        record = this.chunksOf(blob);
+        continue;
+      }
+      const chunk = stored ?? this.chunk(record.chunkSet, index);
       const chunkStart = index * CHUNK_BYTES;
       const part = chunk.subarray(at - chunkStart, Math.min(end - chunkStart, chunk.length));
       at += part.length;
@@ -309,9 +348,10 @@ export class AttachmentBlobStore {
       deletion.keys.push(keys.blob(blob));
       if (record === undefined) continue;
       deletion.doomed.push(record.chunkSet);
-      for (let index = 0; index * CHUNK_BYTES < record.length; index++)
-        deletion.keys.push(keys.chunk(record.chunkSet, index));
-      deletion.ranges.push(keys.chunksOf(record.chunkSet));
+      if (record.bucket !== undefined) this.#context.bucket?.forget(record.bucket);
+      const { count, first } = diskChunksOf(record);
+      for (let index = first; index < count; index++) deletion.keys.push(keys.chunk(record.chunkSet, index));
+      if (record.bucket === undefined || first < count) deletion.ranges.push(keys.chunksOf(record.chunkSet));
     }
     await this.#delete(deletion);
     if (deletion.doomed.length > 0) this.#contentsChanged();
@@ -335,41 +375,48 @@ export class AttachmentBlobStore {
   }
 
   /** Equal contents finish one after the other. Otherwise each would keep its chunks, and only the last would have a record. */
-  async #finishExclusively(uploaded: Uploaded): Promise<BlobReference> {
-    const finish = () => this.#finish(uploaded);
-    const finishing = this.#finishing.get(uploaded.blob)?.then(finish, finish) ?? finish();
-    this.#finishing.set(uploaded.blob, finishing);
+  async #exclusively<Result>(blob: string, finish: () => Promise<Result>): Promise<Result> {
+    const finishing = this.#finishing.get(blob)?.then(finish, finish) ?? finish();
+    this.#finishing.set(blob, finishing);
     return finishing.finally(() => {
-      if (this.#finishing.get(uploaded.blob) === finishing) this.#finishing.delete(uploaded.blob);
+      if (this.#finishing.get(blob) === finishing) this.#finishing.delete(blob);
     });
   }
 
-  async #finish(uploaded: Uploaded): Promise<BlobReference> {
+  async #finish(uploaded: UploadedBlob, isCopy: boolean): Promise<BlobReference> {
     const { keys, store, unnamed } = this.#context;
     const { blob, lastChunk, record } = uploaded;
     unnamed.noteUpload(keys.number, blob);
-    if (this.#intactRecord(blob) === undefined) await this.#storeRecord(uploaded);
+    const present = this.#intactRecord(blob);
+    if (present === undefined || !keepsBlobRecord(present, record, { isCopy })) await this.#storeRecord(uploaded);
     else {
-      const count = Math.ceil(record.length / CHUNK_BYTES) - lastChunk.length;
-      const operations = [...deleteChunksOperations(keys, record.chunkSet, count), ...this.#arrivedAgain(blob, record)];
+      const { count, first } = diskChunksOf(record);
+      const deletions = deleteChunksOperations(keys, record.chunkSet, { first, count: count - lastChunk.length });
+      const operations = [...deletions, ...this.#arrivedAgain(blob, record)];
       if (operations.length > 0) await store.commit(operations);
     }
     this.#context.onStored?.(blobMetadataBytesMax + record.length);
     return { blob, digest: record.digest, length: record.length };
   }
 
-  async #storeRecord({ blob, lastChunk, record }: Uploaded): Promise<void> {
+  async #storeRecord({ blob, lastChunk, record }: UploadedBlob): Promise<void> {
     const { keys, store, unnamed } = this.#context;
     const isNew = this.#isUnknown(blob);
+    const replaced = readUnlessDamaged(() => this.#intactRecord(blob));
+    // A content that only changes its place keeps its names.
+    const isMoved = replaced !== undefined && (replaced.bucket ?? record.bucket) !== undefined;
     await store.commit([
       ...this.#replacedChunks(blob, record.chunkSet),
       ...lastChunk,
       putJsonRecordOperation(keys.blob(blob), record),
       ...unnamed.remove(keys.number, `chunks:${record.chunkSet}`),
-      unnamed.addWanted(keys.number, `blob:${blob}`, blobMetadataBytesMax + record.length),
+      ...(isMoved
+        ? this.#arrivedAgain(blob, record)
+        : [unnamed.addWanted(keys.number, `blob:${blob}`, blobMetadataBytesMax + record.length)]),
     ]);
+    if (replaced?.bucket !== undefined) this.#context.bucket?.forget(replaced.bucket);
     if (this.#lost.has(blob)) this.#lost = new Set([...this.#lost].filter((each) => each !== blob));
-    this.#contentsChanged(isNew ? record.length : undefined);
+    if (!isMoved) this.#contentsChanged(isNew ? record.length : undefined);
   }
 
   #intactRecord(blob: string): BlobRecord | undefined {
@@ -384,9 +431,9 @@ export class AttachmentBlobStore {
     const { keys, unnamed } = this.#context;
     const before = readUnlessDamaged(() => this.#record(blob));
     if (before === undefined || before.chunkSet === chunkSet) return [];
-    return this.#lost.has(blob)
-      ? deleteChunksOperations(keys, before.chunkSet, Math.ceil(before.length / CHUNK_BYTES))
-      : [unnamed.add(keys.number, `chunks:${before.chunkSet}`, before.length)];
+    if (this.#lost.has(blob)) return deleteChunksOperations(keys, before.chunkSet, diskChunksOf(before));
+    if (isWhollyInBucket(before)) return [];
+    return [unnamed.add(keys.number, `chunks:${before.chunkSet}`, before.length - (before.bucket?.length ?? 0))];
   }
 
   #record(blob: string): BlobRecord | undefined {
@@ -404,22 +451,11 @@ interface Deletion {
   readonly ranges: StoreKeyRange[];
 }
 
-function deleteChunksOperations(keys: DatabaseKeyBuilder, chunkSet: string, count: number): StoreOperation[] {
-  return Array.from({ length: count }, (_, index) => ({ kind: 'delete', key: keys.chunk(chunkSet, index) }));
-}
-
-/** A content of which all but the last chunk is durable. The last chunk and the record share a commit. */
-interface Uploaded {
-  readonly blob: string;
-  readonly record: BlobRecord;
-  readonly lastChunk: readonly StoreOperation[];
-}
-
 interface IncomingBlobContext {
   readonly quota: BlobQuotaReservation | undefined;
   /** @throws TercetError not_found once the database is deleted */
   readonly throwIfRetired: () => void;
-  readonly finish: (uploaded: Uploaded) => Promise<BlobReference>;
+  readonly finish: (uploaded: UploadedBlob) => Promise<BlobReference>;
   readonly release: () => void;
 }
 
@@ -427,15 +463,15 @@ interface IncomingBlobContext {
 export class IncomingBlob {
   /** Resolves once the content has been kept or discarded. */
   readonly closed: Promise<void>;
-  readonly #upload: Upload;
+  readonly #upload: BlobUpload;
   readonly #context: IncomingBlobContext;
   #resolveClosed: () => void = () => {};
-  #uploaded: Uploaded | undefined;
+  #uploaded: UploadedBlob | undefined;
   #kept: Promise<BlobReference> | undefined;
   #taken = 0;
   length = 0;
 
-  constructor(upload: Upload, context: IncomingBlobContext) {
+  constructor(upload: BlobUpload, context: IncomingBlobContext) {
     this.#upload = upload;
     this.#context = context;
     this.closed = new Promise((resolve) => {
@@ -496,99 +532,9 @@ export class IncomingBlob {
       () => false,
     );
     if (isKept !== true) await this.#discard();
+    this.#upload.close({ mayBeRecorded: this.#kept !== undefined });
     this.#context.release();
     this.#resolveClosed();
-  }
-}
-
-/** A content that is arriving. It is cut into chunks, digested, and written with a few commits at a time. */
-class Upload {
-  readonly #context: BlobStoreContext;
-  readonly #chunkSet: string;
-  readonly #bytesMax: number;
-  readonly #sha256 = createHash('sha256');
-  readonly #md5 = createHash('md5');
-  readonly #commits: Promise<void>[] = [];
-  #buffered: Uint8Array[] = [];
-  #bufferedBytes = 0;
-  #length = 0;
-  #chunks = 0;
-
-  constructor(context: BlobStoreContext, chunkSet: string, bytesMax: number) {
-    this.#context = context;
-    this.#chunkSet = chunkSet;
-    this.#bytesMax = bytesMax;
-  }
-
-  async write(bytes: Uint8Array): Promise<void> {
-    this.#length += bytes.length;
-    if (this.#length > this.#bytesMax) {
-      throw failure('too_large', `The attachment is larger than ${this.#bytesMax} bytes.`);
-    }
-    this.#sha256.update(bytes);
-    this.#md5.update(bytes);
-    if (this.#buffered.push(bytes) > PIECES_MAX) this.#buffered = [Buffer.concat(this.#buffered)];
-    this.#bufferedBytes += bytes.length;
-    while (this.#bufferedBytes >= CHUNK_BYTES) await this.#cut();
-  }
-
-  async end(): Promise<Uploaded> {
-    const lastChunk = this.#bufferedBytes > 0 ? [this.#nextChunk()] : [];
-    await Promise.all(this.#commits);
-    const digest = `md5-${this.#md5.digest('base64')}`;
-    const record = { digest, length: this.#length, chunkSet: this.#chunkSet };
-    return { blob: this.#sha256.digest('hex'), record, lastChunk };
-  }
-
-  /** Writes the last chunk too, for a content that may have to wait. */
-  async endDurably(): Promise<Uploaded> {
-    if (this.#bufferedBytes > 0) await this.#cut();
-    return this.end();
-  }
-
-  async *read(): AsyncGenerator<Uint8Array> {
-    const { keys, store } = this.#context;
-    for (let index = 0; index < this.#chunks; index++) {
-      const chunk = store.get(keys.chunk(this.#chunkSet, index));
-      if (chunk === undefined) throw new Error(`chunk ${index} of chunk set ${this.#chunkSet} is missing`);
-      yield chunk;
-    }
-  }
-
-  /** Deletes the chunks of an unfinished upload. If the disk refuses even that, the next start finds them on the list. */
-  async discard(): Promise<void> {
-    await Promise.allSettled(this.#commits);
-    const { keys, unnamed } = this.#context;
-    const operations = [
-      ...deleteChunksOperations(keys, this.#chunkSet, this.#chunks),
-      ...unnamed.remove(keys.number, `chunks:${this.#chunkSet}`),
-    ];
-    this.#buffered = [];
-    this.#chunks = 0;
-    if (operations.length > 0) await Promise.allSettled([this.#context.store.commit(operations)]);
-  }
-
-  async #cut(): Promise<void> {
-    const { keys, store, unnamed } = this.#context;
-    const commit = store.commit([
-      this.#nextChunk(),
-      unnamed.add(keys.number, `chunks:${this.#chunkSet}`, this.#length),
-    ]);
-    commit.catch(() => {}); // The error is thrown when the commit is awaited.
-    this.#commits.push(commit);
-    if (this.#commits.length >= COMMITS_IN_FLIGHT_MAX) await this.#commits.shift();
-  }
-
-  /** Takes a chunk, or the rest, out of the buffer. */
-  #nextChunk(): StoreOperation {
-    const all = this.#buffered.length === 1 ? this.#buffered[0]! : Buffer.concat(this.#buffered);
-    const value = all.subarray(0, CHUNK_BYTES);
-    const rest = all.subarray(CHUNK_BYTES);
-    this.#buffered = rest.length > 0 ? [rest] : [];
-    this.#bufferedBytes = rest.length;
-    const key = this.#context.keys.chunk(this.#chunkSet, this.#chunks);
-    this.#chunks += 1;
-    return { kind: 'put', key, value };
   }
 }
 

@@ -38,8 +38,15 @@ export async function downloadAttachmentContent(
   throw new RequestError(404, 'not_found', `The node lacks the content of "${name}".`, 'did_not_happen');
 }
 
-/** A function that fetches the attachments of all documents that have changed since its last call, as far as they fit. */
-export function createAttachmentPrefetcher(link: DeviceSyncContext): () => Promise<void> {
+/** Longer contents may be in the cluster's bucket, which can fail while the node works. */
+const bucketBytesMin = 262_144;
+const retryMs = 10_000;
+
+/**
+ * A function that fetches the attachments of all documents that have changed since its last call, as far as they fit.
+ * @param callAgain is called some time after a large content has failed
+ */
+export function createAttachmentPrefetcher(link: DeviceSyncContext, callAgain: () => void): () => Promise<void> {
   const seen = new Set<string>();
   const { replica, signal } = link;
   const changed = new Set(replica.pages.entries.keys());
@@ -50,17 +57,36 @@ export function createAttachmentPrefetcher(link: DeviceSyncContext): () => Promi
     }),
   );
   let bytes = 0;
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  onAbort(signal, () => clearTimeout(timer));
   return async () => {
+    let failure: unknown;
     for (const id of changed) {
       const entry = replica.pages.entries.get(id);
+      let isComplete = true;
       for (const stub of (entry && deviceEntryLiveLeaves(entry)[0]?.attachments) ?? []) {
         if (seen.has(stub.blob) || bytes + stub.length > attachmentCacheBytesMax) continue;
-        await undefinedIfNotFound(loadAttachmentContent(link, id, stub));
+        const isLarge = stub.length > bucketBytesMin;
+        if (!failure || !isLarge)
+          await undefinedIfNotFound(loadAttachmentContent(link, id, stub)).catch((error) => {
+            if (!isLarge) throw error;
+            // A damaged content stays damaged, and must not hold up the others.
+            if (error.error === 'damaged_data') replica.options.onFault(error);
+            else failure = error;
+          });
+        if (failure && isLarge) {
+          isComplete = false;
+          continue;
+        }
         seen.add(stub.blob);
         bytes += stub.length;
       }
       // After a failure, or a change during the download, the document is looked at again.
-      if (entry === replica.pages.entries.get(id)) changed.delete(id);
+      if (isComplete && entry === replica.pages.entries.get(id)) changed.delete(id);
     }
+    clearTimeout(timer);
+    if (!failure || signal.aborted) return;
+    timer = setTimeout(callAgain, retryMs);
+    throw failure;
   };
 }

@@ -160,7 +160,7 @@ export function startSyncLoop(link: DeviceSyncContext, onStatus: (loopStatus: Sy
   }
 
   async function prefetch(): Promise<void> {
-    fetchContents ??= (await link.onDemand()).prefetcher(link);
+    fetchContents ??= (await link.onDemand()).prefetcher(link, requestPrefetch);
     await fetchContents();
   }
 

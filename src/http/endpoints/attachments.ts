@@ -77,13 +77,16 @@ async function sendContent(exchange: HttpExchange, database: Database, attachmen
   headers.push('Content-Length', String(end - start));
   if (parsedRange.kind === 'piece') headers.push('Content-Range', `bytes ${start}-${end - 1}/${length}`);
   else headers.push('Content-MD5', digest);
-  writeResponseHead(exchange, parsedRange.kind === 'piece' ? 206 : 200, headers);
+  const status = parsedRange.kind === 'piece' ? 206 : 200;
   if (exchange.method === 'HEAD' || start === end) {
+    writeResponseHead(exchange, status, headers);
     exchange.response.end();
     return;
   }
   const stream = new StreamedResponse(exchange, {});
   for await (const chunk of readAttachmentChunks(exchange, database, stream, attachment, { start, end })) {
+    // The head waits for the first chunk, so that a bucket that fails gives an error and no broken answer.
+    if (!exchange.response.headersSent) writeResponseHead(exchange, status, headers);
     stream.bytes(chunk);
     if (stream.isFull) await stream.flush();
   }

@@ -78,7 +78,7 @@ async function writeLeaf(
   lines.wrapped('doc', renderDocument({ ...document, attachments: [] }));
   for (const { blob } of document.attachments) {
     let rest = Buffer.alloc(0);
-    for (const bytes of snapshot.readBlob(blob)) {
+    for await (const bytes of snapshot.readBlob(blob)) {
       rest = Buffer.concat([rest, bytes]);
       while (rest.length >= dataBytes) {
         lines.json({ data: rest.toString('base64', 0, dataBytes) });

@@ -3,6 +3,7 @@
 import type { Database } from '../../database/database.ts';
 import type { ReplicatedPurge } from '../../database/model.ts';
 import type { DatabaseSnapshotReader } from '../../database/reading/snapshot.ts';
+import { BucketUnavailableError } from '../../database/storage/content-bucket.ts';
 import { isDbLockedByRestore, listUnfinishedRestores } from '../../database/unfinished-restores.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
@@ -72,10 +73,10 @@ export function takeBackupSnapshot(
   return { database, settings: settingsOf(exchange, database), snapshot, purgePages: database.allPurges(store), lacks };
 }
 
-/** Returns a handler that records damage, and throws any other error again. */
+/** Returns a handler that records damage and a failing bucket, and throws any other error again. */
 export function recordLoss(lacks: string[], what: string): (error: unknown) => void {
   return (error) => {
-    if (!isDamagedDataError(error)) throw error;
+    if (!isDamagedDataError(error) && !(error instanceof BucketUnavailableError)) throw error;
     lacks.push(`${what}: ${(error as TercetError).reason}`);
   };
 }

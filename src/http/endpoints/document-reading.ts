@@ -124,7 +124,12 @@ async function sendWithContent(
   document: DocumentRevision,
   view: DocumentResponseOptions,
 ): Promise<void> {
-  for (const { blob } of attachmentsToSend(document, view)) database.blobs.requireContent(blob);
+  const blobs = attachmentsToSend(document, view).map(({ blob }) => blob);
+  for (const blob of blobs) database.blobs.requireContent(blob);
+  // The contents before it may begin the answer, which a failing bucket could then only break.
+  const inBucket = blobs.find((blob) => database.blobs.bucketPartOf(blob) !== undefined);
+  if (inBucket !== undefined && exchange.method !== 'HEAD')
+    await database.blobs.read(inBucket, { start: 0, end: 1 }).next();
   const wantsParts = acceptsMediaType(exchange, 'multipart/related');
   const boundary = newMultipartBoundary();
   const contentType = wantsParts ? multipartContentType('related', boundary) : documentType;

@@ -32,6 +32,7 @@ export async function handlePrometheusMetrics(exchange: HttpExchange): Promise<v
     ...timestampMetrics(exchange),
     ...providerMetrics(exchange.services.access.providers?.()),
     ...diskMetrics(await node.diskSpace?.()),
+    ...bucketMetrics(exchange.services),
     ...replicationMetrics(replications),
     ...liveEditingMetrics(collaboration?.metrics()),
     ...(cluster === undefined ? [] : groupMetrics(cluster, exchange.services.databases)),
@@ -189,6 +190,27 @@ function diskMetrics(space: { readonly freeBytes: number; readonly sizeBytes: nu
   return [
     gauge('disk_free_bytes', 'Room on the disk of the data directory.', { value: space.freeBytes }),
     gauge('disk_size_bytes', 'Size of that disk.', { value: space.sizeBytes }),
+  ];
+}
+
+function bucketMetrics({ bucket }: NodeServices): MetricFamily[] {
+  if (bucket === undefined || bucket.status().state === 'none') return [];
+  const { damagedContents, state } = bucket.status();
+  const { damagedReads, failedReads, readBytes, uploadsOnDisk, writtenBytes } = bucket.counters;
+  return [
+    gauge('bucket_state', '1 for the state of the bucket for attachments.', { labels: { state }, value: 1 }),
+    gauge('bucket_damaged_contents', 'Contents with missing or changed objects that reads met in the last day.', {
+      value: damagedContents,
+    }),
+    counter('bucket_read_failures_total', 'Reads of contents that failed, by their cause.', [
+      { labels: { cause: 'damaged' }, value: damagedReads },
+      { labels: { cause: 'unavailable' }, value: failedReads },
+    ]),
+    counter('bucket_uploads_on_disk_total', 'Large contents that stayed on the disk.', [{ value: uploadsOnDisk }]),
+    counter('bucket_bytes_total', 'Bytes of contents that were read from the bucket, or written to it.', [
+      { labels: { way: 'read' }, value: readBytes },
+      { labels: { way: 'written' }, value: writtenBytes },
+    ]),
   ];
 }
 

@@ -3,10 +3,13 @@
  * sender and the request router call it, because a receiver stores a revision only when it has the contents.
  *
  *   u8 0: a chunk   utf8 identity │ utf8 chunk set │ u32 index │ bytes
- *   u8 1: the end   utf8 identity │ utf8 chunk set │ utf8 blob │ utf8 digest │ f64 length
+ *   u8 1: the end   utf8 identity │ utf8 chunk set │ utf8 blob │ utf8 digest │ f64 length │ [utf8 name │ utf8 key │ f64 length]
+ *
+ * The last three describe the part of the content that is in the bucket, whose chunks are not sent.
  */
 
 import type { Database } from '../../database/database.ts';
+import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { peerMessageRegistry } from '../../peers/messages.ts';
@@ -19,6 +22,8 @@ import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
 const chunkTimeoutMs = 10_000;
 /** Most bytes on their way to one receiver for one write. */
 const inFlightBytesMax = 1_000_000;
+/** A record is tiny, but the transport limits the number of open requests. */
+const bucketRecordCostBytes = 16_000;
 const chunkPart = 0;
 const endPart = 1;
 const nothing = new Uint8Array(0);
@@ -47,8 +52,10 @@ export class PeerAttachmentSender {
     const sending = new BoundedTaskGroup(inFlightBytesMax);
     try {
       for (const blob of new Set(blobs)) {
-        const { length } = source.database.blobs.chunksOf(blob);
-        await sending.begin(length, () => this.#sendBlob(to, source, blob));
+        const { bucket, length } = source.database.blobs.chunksOf(blob);
+        await sending.begin(length - (bucket === undefined ? 0 : bucket.length - bucketRecordCostBytes), () =>
+          this.#sendBlob(to, source, blob),
+        );
       }
       await sending.allDone();
     } catch (error) {
@@ -58,8 +65,8 @@ export class PeerAttachmentSender {
   }
 
   async #sendBlob(to: string, { identity, database }: Source, blob: string): Promise<void> {
-    const { chunkSet, count, digest, length } = database.blobs.chunksOf(blob);
-    for (let index = 0; index < count; index += 1) {
+    const { bucket, chunkSet, count, digest, first, length } = database.blobs.chunksOf(blob);
+    for (let index = first; index < count; index += 1) {
       const bytes = database.blobs.chunk(chunkSet, index);
       const frame = new ByteWriter(16 + 3 * (identity.length + chunkSet.length) + bytes.length);
       frame.u8(chunkPart).utf8(identity).utf8(chunkSet).u32(index).bytes(bytes);
@@ -68,13 +75,27 @@ export class PeerAttachmentSender {
       });
     }
     const texts = [identity, chunkSet, blob, digest];
-    const end = new ByteWriter(24 + texts.reduce((sum, text) => sum + 3 * text.length, 0));
+    const end = new ByteWriter(256 + texts.reduce((sum, text) => sum + 3 * text.length, 0));
     end.u8(endPart);
     for (const text of texts) end.utf8(text);
-    await this.#transport.request(to, peerMessageRegistry.replicaContent.kind, end.f64(length).written(), {
+    end.f64(length);
+    if (bucket !== undefined) end.utf8(bucket.name).utf8(bucket.key).f64(bucket.length);
+    await this.#transport.request(to, peerMessageRegistry.replicaContent.kind, end.written(), {
       timeoutMs: chunkTimeoutMs,
     });
   }
+}
+
+/**
+ * The contents that came with these revisions, and that a receiver needs although it has equal ones. Somebody may have uploaded
+ * such a content again because its objects in the bucket are lost, and the receiver's record may still name those.
+ */
+export function blobsThatReplaceRecords({ blobs }: Database, revisions: readonly RevisionWithHistory[]): string[] {
+  return revisions.flatMap(({ attachments, path }) =>
+    attachments.flatMap(({ blob, revpos }) =>
+      revpos === path.start && blobs.mayReplaceRecords(blob.length) ? blob.blob : [],
+    ),
+  );
 }
 
 /** Stores one part of a content, durably. @throws MalformedMessageError, PeerRequestRefusal */
@@ -92,8 +113,9 @@ export async function receiveAttachmentChunk(
     // The chunk is copied: it outlives the received frame until it is written.
     await database.blobs.installChunk(chunkSet, index, reader.rest().slice());
   } else if (part === endPart) {
-    const [blob, digest] = [reader.utf8(), reader.utf8()];
-    await database.blobs.installRecord({ blob, digest, length: reader.f64() }, chunkSet);
+    const [blob, digest, length] = [reader.utf8(), reader.utf8(), reader.f64()];
+    const bucket = reader.isAtEnd ? undefined : { name: reader.utf8(), key: reader.utf8(), length: reader.f64() };
+    await database.blobs.offerRecord({ blob, digest, length, bucket }, chunkSet);
   } else throw new MalformedMessageError(`part ${part} of a content`);
   return nothing;
 }

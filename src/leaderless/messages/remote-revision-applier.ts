@@ -17,6 +17,7 @@ import { isDamagedDataError } from '../../store/damaged-values.ts';
 import { createDocumentGrave, revisionGraphFromTombstones } from '../core/graves.ts';
 import { hashDocumentId } from '../core/merkle-buckets.ts';
 import type { LeaderlessReplicaSet } from '../owners/replica-sets.ts';
+import { blobsThatReplaceRecords } from './attachment-transfer.ts';
 import { graveToJson, replicaControlPeerRequest } from './control-messages.ts';
 import type { ReplicaRpcClient } from './replica-rpc-client.ts';
 import type { ReplicaDocumentResponse } from './revision-codec.ts';
@@ -77,7 +78,8 @@ export class RemoteRevisionApplier {
     revisions: readonly RevisionWithHistory[],
   ): Promise<void> {
     const named = revisions.flatMap(({ attachments }) => attachments.map(({ blob }) => blob.blob));
-    const blobs = [...new Set(named)].filter((blob) => !database.blobs.isWhole(blob));
+    const outdated = blobsThatReplaceRecords(database, revisions).filter((blob) => database.blobs.bucketPartOf(blob));
+    const blobs = [...new Set([...named.filter((blob) => !database.blobs.isWhole(blob)), ...outdated])];
     if (blobs.length === 0) return;
     const request = { op: 'contents', identity, blobs } as const;
     try {

@@ -7,7 +7,7 @@ import type { Database } from '../../database/database.ts';
 import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import type { ReplicaWriteReply } from '../core/write-coordinator.ts';
 import type { LeaderlessDatabaseHandle, LeaderlessReplicaSet } from '../owners/replica-sets.ts';
-import type { PeerAttachmentSender } from './attachment-transfer.ts';
+import { blobsThatReplaceRecords, type PeerAttachmentSender } from './attachment-transfer.ts';
 import type { BatchedPeerReply } from './peer-call-batcher.ts';
 import type { ReplicaRpcClient } from './replica-rpc-client.ts';
 import type { ReplicaInsertResult } from './response-codec.ts';
@@ -65,7 +65,11 @@ export class ReplicaRevisionSender {
     this.#contents = contents;
   }
 
-  readonly send: SendRevisionsToReplica = (request, done) => this.#send(request, resendsMax, done);
+  readonly send: SendRevisionsToReplica = (request, done) => {
+    const { revisions, set, to } = request;
+    const blobs = blobsThatReplaceRecords(set.database, revisions);
+    this.#contents.send(to, set, blobs, () => this.#send(request, resendsMax, done));
+  };
 
   #send(request: RevisionDeliveryRequest, resendsLeft: number, done: (outcome: RevisionDeliveryOutcome) => void): void {
     const { owner, revisions, set, to } = request;

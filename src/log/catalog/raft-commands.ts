@@ -17,6 +17,7 @@ import type {
   ReplicationStrategyChoice,
 } from '../../database/model.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
+import type { BlobRecord } from '../../database/storage/blob-record.ts';
 import type { AttachmentStub, RevisionPath } from '../../document/document.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
 import type { HlcStamp } from '../../document/hlc-stamp.ts';
@@ -147,6 +148,8 @@ export type RaftCommand =
       readonly digest: string;
       readonly length: number;
       readonly chunkSet: string;
+      /** No entries `chunk` come for this part of the content. */
+      readonly bucket?: BlobRecord['bucket'];
     });
 
 export function encodeRaftCommand(command: RaftCommand): Uint8Array {

@@ -376,15 +376,18 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
 
   async #logBlob(blob: string, options: DatabaseWriteOptions): Promise<void> {
     const { database } = this.#context;
-    const { chunkSet, count, digest, length } = database.blobs.chunksOf(blob);
-    for (let from = 0; from < count; from += CHUNKS_AT_ONCE) {
+    const { bucket, chunkSet, count, digest, first, length } = database.blobs.chunksOf(blob);
+    for (let from = first; from < count; from += CHUNKS_AT_ONCE) {
       const commands = Array.from({ length: Math.min(CHUNKS_AT_ONCE, count - from) }, (_, at) => {
         const index = from + at;
         return this.#command({ kind: 'chunk', chunkSet, index, bytes: database.blobs.chunk(chunkSet, index) });
       });
       await this.#logContent(commands, options);
     }
-    await this.#logContent([this.#command({ kind: 'blob', blob, digest, length, chunkSet })], options);
+    await this.#logContent(
+      [this.#command({ kind: 'blob', blob, digest, length, chunkSet, ...(bucket && { bucket }) })],
+      options,
+    );
   }
 
   /** Logs a part of a content. No document names it yet, so its loss means only that the document was not written. */

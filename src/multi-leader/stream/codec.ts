@@ -46,6 +46,7 @@ const batchShape = json.objectOf<ChangeFeedBatch<number>>({
 const batch = batchShape.optional();
 const databases = json.array(json.objectOf<DatabaseFeedUpdate<number>>({ database, end, purges, batch }));
 const failed = json.object({ id: json.string, revision: json.string, reason: json.string });
+const bucketPart = json.object({ name: json.string, key: json.string, length: json.number });
 /** The transport notices a silent peer within seconds. This time only has to let all answers pass a slow line. */
 const timeoutMs = 300_000;
 
@@ -93,8 +94,8 @@ export const multiLeaderStreamPeerRequests = {
   }),
   streamContent: declarePeerRequest('streamContent', {
     request: json.object({ database, blob: json.string, start: json.number }),
-    /** `fault`: why this content cannot be read. */
-    response: withParts(json.object({ fault: json.string.optional() })),
+    /** `fault`: why this content cannot be read. `bucket`: the piece is in this part of the content, so no bytes come. */
+    response: withParts(json.object({ fault: json.string.optional(), bucket: bucketPart.optional() })),
     timeoutMs,
   }),
 };

@@ -170,6 +170,8 @@ export async function readAttachmentChunk(
   blob: string,
   start: number,
 ): Promise<MultiLeaderStreamResponse<'streamContent'>> {
+  const bucket = database.blobs.bucketPartOf(blob);
+  if (bucket !== undefined && start < bucket.length) return { json: { bucket }, parts: [] };
   const chunks = database.readBlob(blob, { start, end: start + revisionFetchResponseBytesMax });
   const parts: Uint8Array[] = [];
   try {

@@ -6,8 +6,8 @@ import type { AttachmentEdit, ReplicatedRevision } from '../../database/model.ts
 import type { AttachmentStub } from '../../document/document.ts';
 import {
   type AttachmentInTransit,
+  openAttachmentForReplica,
   type RevisionInTransit,
-  readAttachmentCheckingLength,
 } from '../../replicator/replication-endpoint.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { decodeLeafRevisions } from './codec.ts';
@@ -42,7 +42,7 @@ async function storeAttachments(
     const { contentType, name, revpos } = one;
     const known = here.find((stub) => isSame(stub, one) && database.blobs.isWhole(stub.blob));
     const blob =
-      known ?? (await database.blobs.store(readAttachmentCheckingLength(one, signal), limits.attachmentBytesMax));
+      known ?? (await database.blobs.store(await openAttachmentForReplica(one, signal), limits.attachmentBytesMax));
     const { digest, length } = blob;
     attachments.push({ kind: 'stored', name, contentType, revpos, blob: { blob: blob.blob, digest, length } });
   }

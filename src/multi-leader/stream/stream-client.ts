@@ -2,6 +2,7 @@
 
 import type { BlobReference } from '../../database/model.ts';
 import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
+import type { CopiedBlob } from '../../database/storage/blobs.ts';
 import { type PeerRequestDeclaration, type PeerRequester, sendPeerRequest } from '../../peers/typed-requests.ts';
 import { AttachmentReadError, type RevisionSkippedByReplication } from '../../replicator/replication-endpoint.ts';
 import { Semaphore } from '../../runtime/semaphore.ts';
@@ -86,10 +87,23 @@ export class MultiLeaderStreamClient {
     }
   }
 
-  /** Asks for several pieces at once, because each costs a round trip. @throws AttachmentReadError */
-  async *content(database: string, { blob, length }: BlobReference): AsyncIterable<Uint8Array> {
+  /** A content as the peer has it. Both the call and the reading of the rest may throw an AttachmentReadError. */
+  async content(database: string, reference: BlobReference): Promise<CopiedBlob> {
+    const pieces = this.#pieces(database, reference, 0);
+    const first = await pieces.next();
+    const bucket = first.done ? undefined : first.value.json.bucket;
+    if (bucket === undefined) return { reference, bucket, rest: bytesOfPieces(pieces, first.value?.parts) };
+    return { reference, bucket, rest: bytesOfPieces(this.#pieces(database, reference, bucket.length)) };
+  }
+
+  /** Asks for several pieces at once, because each costs a round trip. */
+  async *#pieces(
+    database: string,
+    { blob, length }: BlobReference,
+    from: number,
+  ): AsyncGenerator<MultiLeaderStreamResponse<'streamContent'>, undefined> {
     const inFlight: Promise<MultiLeaderStreamResponse<'streamContent'>>[] = [];
-    for (let start = 0; start < length || inFlight.length > 0; ) {
+    for (let start = from; start < length || inFlight.length > 0; ) {
       for (; start < length && inFlight.length < fetchedAtOnce / 2; start += revisionFetchResponseBytesMax) {
         const bytes = Math.min(revisionFetchResponseBytesMax, length - start);
         const request = { database, blob, start };
@@ -100,9 +114,9 @@ export class MultiLeaderStreamClient {
         chunk.catch(() => undefined);
         inFlight.push(chunk);
       }
-      const { json, parts } = await inFlight.shift()!;
-      if (json.fault !== undefined) throw new AttachmentReadError(json.fault);
-      yield* parts;
+      const piece = await inFlight.shift()!;
+      if (piece.json.fault !== undefined) throw new AttachmentReadError(piece.json.fault);
+      yield piece;
     }
   }
 
@@ -111,6 +125,17 @@ export class MultiLeaderStreamClient {
     const response = await sendPeerRequest(this.#transport, this.#peer, message, request, this.#timeoutMs);
     this.#signal.throwIfAborted();
     return response;
+  }
+}
+
+async function* bytesOfPieces(
+  pieces: AsyncIterable<MultiLeaderStreamResponse<'streamContent'>>,
+  taken: readonly Uint8Array[] = [],
+): AsyncGenerator<Uint8Array> {
+  yield* taken;
+  for await (const { json, parts } of pieces) {
+    if (json.bucket !== undefined) throw new AttachmentReadError('The content has moved to the bucket meanwhile.');
+    yield* parts;
   }
 }
 

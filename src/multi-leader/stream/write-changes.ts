@@ -7,6 +7,7 @@ import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { RevisionWithHistory } from '../../database/reading/full-revisions.ts';
 import { exceedsJsonDepth } from '../../document/json/nesting.ts';
+import { assert } from '../../errors/errors.ts';
 import type { FeedPosition } from '../../replication/feed-position.ts';
 import type { MultiLeaderRevisionCounts } from '../../replication/stream-progress.ts';
 import {
@@ -126,6 +127,10 @@ export async function* fetchRevisionsFromPeer(
     yield toFetchedChunk(revisions, failed, remote);
 }
 
+function neverRead(): never {
+  assert(false, 'the contents of a peer go only into replicas, which take copies');
+}
+
 function toFetchedChunk(
   revisions: readonly RevisionWithHistory[],
   failed: readonly RevisionSkippedByReplication[],
@@ -141,8 +146,8 @@ function toFetchedChunk(
       continue;
     }
     const attachments = full.attachments.map(({ blob, contentType, name, revpos = 1 }) => {
-      const open = () => source.content(database, blob);
-      return { name, contentType, revpos, length: blob.length, digest: blob.digest, open };
+      const copy = () => source.content(database, blob);
+      return { name, contentType, revpos, length: blob.length, digest: blob.digest, copy, open: neverRead };
     });
     documents.push({ id, revision, path, deleted, body, stamp, parents, marks: full.marks, attachments });
   }

@@ -96,6 +96,8 @@ const rules = {
   },
   diskForgot: diskRule('lost_writes'),
   damaged: nodesWhere(({ health }) => health?.damaged_values),
+  bucketDamaged: nodesWhere(({ health }) => health?.bucket?.damaged_contents),
+  bucketFailing: bucketRule(['failing', 'unconfigured']),
   certificateExpired: nodesWhere(({ health }) => health?.certificate === 'expired'),
   // A status has no code for this cause, only the advice that cluster/readiness/readiness-gate.ts puts into `filling`.
   ownerRemoved: nodesWhere(({ cluster }) => cluster.filling?.includes('takes the place of')),
@@ -134,6 +136,7 @@ const rules = {
     return detailsOfNodes(failing, `${failing.reduce((sum, { health }) => sum + health!.failing_replications, 0)}`);
   },
   missingDocuments: nodesWhere(({ health }) => health?.missing_documents),
+  bucketUnused: bucketRule(['waiting', 'paused', 'foreign']),
   certificateEnding: nodesWhere(({ health }) => health?.certificate === 'ending'),
   choicesDiffer: mismatchRule(({ cluster }) => cluster.leader_choice),
   detour: ({ answering }) => {
@@ -243,6 +246,13 @@ function shortfallRule(
 ): Rule {
   return (state, { [kind]: shortfall }) =>
     shortfall.databases > 0 && { nodes: blamed?.(state) ?? shortfall.missing, databases: shortfall };
+}
+
+function bucketRule(states: readonly string[]): Rule {
+  return ({ answering }) => {
+    const nodes = answering.filter(({ health }) => health?.bucket?.problem && states.includes(health.bucket.state));
+    return detailsOfNodes(nodes, nodes[0]?.health?.bucket?.problem);
+  };
 }
 
 function diskRule(code: DiskErrorCode): Rule {

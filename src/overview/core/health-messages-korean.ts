@@ -92,6 +92,15 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
       `${nodes} 노드의 디스크에서 데이터가 손상되었습니다.`,
       '다른 복제본이 있으면 몇 초 안에 복구합니다. 계속되면 로그에 나온 문서를 백업에서 복원하세요.',
     ],
+    bucketDamaged: ({ nodes }) => [
+      `${nodes} 노드가 버킷에서 사라졌거나 바뀐 객체를 발견했습니다.`,
+      '`tercet attachments check` 명령이 해당 문서를 알려 줍니다. 파일을 다시 올리거나 객체를 되돌려 놓으세요.',
+    ],
+    bucketFailing: ({ nodes, other }) => [
+      `${nodes} 노드에서 버킷을 쓸 수 없어 큰 첨부 파일 읽기가 실패할 수 있습니다.`,
+      other,
+    ],
+    bucketUnused: ({ nodes, other }) => [`새로 올린 큰 첨부 파일이 ${nodes} 노드의 디스크에 남습니다.`, other],
     certificateExpired: ({ nodes }) => [`${nodes} 노드의 인증서가 만료되어 새 연결이 실패합니다.`, renew],
     ownerRemoved: ({ nodes }) => [
       `${nodes} 노드의 리더 없는 복제본이 제거된 소유 노드를 기다립니다.`,

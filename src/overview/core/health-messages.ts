@@ -93,6 +93,15 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
       `The disk damaged data on ${nodes}.`,
       'Other replicas, if there are any, repair it within seconds. If it lasts, restore the documents that the log names from a backup.',
     ],
+    bucketDamaged: ({ nodes }) => [
+      `Reads on ${nodes} have met missing or changed objects in the bucket.`,
+      '`tercet attachments check` names the documents. Upload their files again, or put the objects back.',
+    ],
+    bucketFailing: ({ nodes, other }) => [
+      `The bucket cannot be used on ${nodes}, so reads of large attachments may fail.`,
+      other,
+    ],
+    bucketUnused: ({ nodes, other }) => [`New large attachments stay on the disks of ${nodes}.`, other],
     certificateExpired: ({ nodes }) => [
       `The certificate has expired on ${nodes}, so new connections fail.`,
       'Put a new one in its place. No restart is needed.',

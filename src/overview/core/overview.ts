@@ -38,6 +38,13 @@ export interface NodeHealth {
   /** Disk space; null for a node in memory, or when unknown. This key, `filling` and `stand_ins` are public. */
   readonly room: { readonly free_bytes: number; readonly size_bytes: number } | null;
   readonly damaged_values: number;
+  /** Absent: neither the node nor its cluster has a bucket for attachments. `problem` says why new contents stay on the disks. */
+  readonly bucket?: {
+    readonly location: string;
+    readonly state: string;
+    readonly problem?: string | undefined;
+    readonly damaged_contents: number;
+  };
   readonly certificate: 'valid' | 'ending' | 'expired' | null;
   /** The peers to which the node has a stream. */
   readonly linked: readonly string[];

@@ -29,17 +29,17 @@ export class RecoveredWriteAttachmentFinder {
       return;
     }
     const { blobs } = holder;
-    const { chunkSet, count, digest, length } = blobs.chunksOf(blob);
-    for (let index = 0; index < count; index += 1)
+    const { bucket, chunkSet, count, digest, first, length } = blobs.chunksOf(blob);
+    for (let index = first; index < count; index += 1)
       yield { kind: 'chunk', database: 0, chunkSet, index, bytes: blobs.chunk(chunkSet, index) };
-    yield { kind: 'blob', database: 0, blob, digest, length, chunkSet };
+    yield { kind: 'blob', database: 0, blob, digest, length, chunkSet, ...(bucket && { bucket }) };
   }
 
   #fromLog(blob: string): readonly AttachmentLogCommand[] {
     this.#logged ??= readContents(this.#entries);
     const record = this.#logged.blobs.get(blob);
     const chunks = (record && this.#logged.chunks.get(record.chunkSet)) ?? [];
-    const length = chunks.reduce((sum, { bytes }) => sum + bytes.length, 0);
+    const length = chunks.reduce((sum, { bytes }) => sum + bytes.length, record?.bucket?.length ?? 0);
     return record === undefined || length !== record.length ? [] : [...chunks, record];
   }
 }

@@ -20,7 +20,7 @@ export class Cluster {
   secrets: { readonly secret: string } & Pick<NodeOptions, 'endLogins' | 'oldSecret'> = {
     secret: 'the secret of all nodes',
   };
-  options: Pick<NodeOptions, 'oldRevisionsBytesMax' | 'topology'> = {};
+  options: Pick<NodeOptions, 'attachments' | 'oldRevisionsBytesMax' | 'topology'> = {};
 
   /** @param prefix begins the names of the machines, and differs between the clusters of one network */
   constructor(regions: readonly (string | undefined)[], surroundings: Surroundings, prefix = 'n') {
@@ -52,7 +52,12 @@ export class Cluster {
     const admins = { [admin.name]: admin.password };
     const { providers } = provider;
     const common = { admins, providers, cluster: 'whole', ...this.secrets, ...this.options, passwordIterations: 1_000 };
-    await host.start({ ...common, ...(way ?? (this.members.length > 1 && { peers })) });
+    await host.start({ ...common, ...(way ?? (this.members.length > 1 && { peers })) }).catch(async (error: Error) => {
+      // A node with an empty disk cannot tell an outage from a wrong endpoint. Its supervisor starts it again.
+      if (!error.message.includes('(--attachments) cannot be used')) throw error;
+      await this.#surroundings.time.wait(1_000);
+      await this.start(host, way);
+    });
   }
 
   /** Takes a request to the node that its URL names, and its answer back. Each way takes a moment. */

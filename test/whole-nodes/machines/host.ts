@@ -9,6 +9,7 @@ import { createMemoryStore, type MemoryStore } from '../../../src/store/memory-s
 import type { StoreEntry } from '../../../src/store/store.ts';
 import { withNodePlatform } from '../../../src/wiring/host-machine.ts';
 import { clocksDifferMsMax } from '../model/documents.ts';
+import type { Bucket } from './bucket.ts';
 import type { HeldTime } from './held-time.ts';
 import type { Network } from './network.ts';
 
@@ -16,6 +17,7 @@ export interface Surroundings {
   readonly time: HeldTime;
   readonly network: Network;
   readonly random: SeededRandom;
+  readonly bucket: Bucket;
   /** For the files of indexes. */
   readonly directory: string;
   readonly onLog: (host: string, level: keyof Logger, message: string, fields: object) => void;
@@ -76,7 +78,7 @@ export class Host {
   }
 
   async start(options: Omit<NodeOptions, 'dataDirectory'>): Promise<void> {
-    const { network, onLog, time } = this.#surroundings;
+    const { bucket, network, onLog, time } = this.#surroundings;
     const { name, region, url } = this;
     const { identity, store } = this.#disk;
     const ending = new AbortController();
@@ -88,6 +90,7 @@ export class Host {
       random: this.#random.fork(`start ${++this.starts}`),
       network: network.attach(new URL(url).hostname, ended),
       openLog: () => ({ info: logAt('info'), warn: logAt('warn'), error: logAt('error') }),
+      openBucket: () => bucket.reachedFrom(name, ended),
       indexDirectory: this.indexDirectory,
       openStore: async () => Object.assign(store, { identity }, this.#counting(store)),
     };

@@ -1,0 +1,321 @@
+/**
+ * Finds out whether this node may put contents into its bucket, and tells the operator why not. node-bucket.ts asks it.
+ *
+ * 1. The leader records the bucket in the cluster's log once every member has the same one (member-check.ts). So no replica ever
+ *    gets a record of a content that its release cannot read.
+ * 2. The leader then claims the bucket, unless another cluster has (owner-object.ts).
+ * 3. A node uploads only while its bucket is the recorded one, and its last probe has found this cluster as the owner.
+ * 4. A node that has seen the record raises the format of its data directory before its first upload.
+ */
+
+import { OptionsError } from '../config/config.ts';
+import type { Databases } from '../database/databases.ts';
+import { failure, TercetError } from '../errors/errors.ts';
+import { type ObjectStore, ObjectStoreError } from '../objects/object-store.ts';
+import type { PeerInbox } from '../peers/inbox.ts';
+import type { PeerRequester } from '../peers/typed-requests.ts';
+import { BackgroundTask, type NextTaskRun } from '../runtime/background-task.ts';
+import type { Logger } from '../runtime/logger.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import { TimerGroup } from '../runtime/timer-group.ts';
+import type { BucketState, BucketStatus } from '../services/bucket.ts';
+import type { ClusterServices } from '../services/node-services.ts';
+import { BucketConnection } from './bucket-connection.ts';
+import { type BucketRecord, readBucketRecord, type StoredBucketRecord, writeBucketRecord } from './bucket-record.ts';
+import { bucketLocationPeerRequest, type CheckedPeer, findBucketBlocker } from './member-check.ts';
+import { type BucketOwner, readBucketOwner, writeBucketOwner } from './owner-object.ts';
+
+const pauseMs = { waiting: 250, failing: 1_000, steady: 60_000 } as const;
+/** The first uploads into a new cluster wait so long for its record. */
+const firstUploadWaitMs = 2_000;
+const takeOverAdvice = '`tercet attachments take-over`';
+
+export interface BucketMonitorContext {
+  readonly self: string;
+  readonly clusterUuid: string;
+  readonly clock: Clock;
+  readonly random: RandomSource;
+  readonly log: Logger;
+  /** Undefined: the node was started without a bucket. */
+  readonly objects: ObjectStore | undefined;
+  readonly inbox: PeerInbox;
+  readonly transport: PeerRequester;
+  /** These two are made after the monitor, and exist when it starts. */
+  readonly databases: () => Databases;
+  readonly cluster: () => Pick<ClusterServices, 'hasDocuments' | 'status'>;
+  readonly peers: () => readonly string[];
+  /** Makes earlier releases refuse the data directory. */
+  readonly onFirstRecord: () => Promise<void>;
+}
+
+export class BucketMonitor {
+  readonly connection: BucketConnection | undefined;
+  readonly #context: BucketMonitorContext;
+  readonly #task: BackgroundTask;
+  readonly #waitingUploads = new TimerGroup();
+  #stopListening: readonly (() => void)[] = [];
+  #stored: StoredBucketRecord | undefined;
+  /** Outlasts a deletion of `_users`, so that the leader can write it again. */
+  #record: BucketRecord | undefined;
+  #owner: BucketOwner | undefined;
+  #blocker: string | undefined;
+  #hasUploadWaited = false;
+  #logged = '';
+
+  constructor(context: BucketMonitorContext) {
+    const { clock, inbox, log, objects } = context;
+    this.#context = context;
+    this.connection = objects && new BucketConnection(objects, clock, () => this.#task.wake());
+    this.#task = new BackgroundTask({
+      clock,
+      run: () => this.#run(),
+      onFailure: (err) =>
+        log[err instanceof TercetError ? 'info' : 'error']({ err }, 'the bucket was not recorded yet'),
+      backoff: { firstMs: pauseMs.failing },
+    });
+    inbox.handleRequest(bucketLocationPeerRequest, () => ({ location: objects?.location }));
+  }
+
+  get record(): BucketRecord | undefined {
+    return this.#record;
+  }
+
+  /** @throws OptionsError for a bucket that refuses, and for a silent one that the cluster has never used */
+  async start(): Promise<void> {
+    const databases = this.#context.databases();
+    const onChange = (name: string) => name === '_users' && this.#hasRecordChanged() && this.#task.wakeSoon();
+    this.#stopListening = [databases.onCommit(onChange), databases.follow(onChange)];
+    await this.#readRecord();
+    await this.#probe();
+    const outage = this.connection?.outage;
+    if (outage !== undefined && (outage.kind === 'refused' || this.#record === undefined))
+      throw new OptionsError(`The bucket for attachments (--attachments) cannot be used. ${outage.message}`);
+    this.#task.wake();
+    if (outage === undefined) await this.#task.idle();
+  }
+
+  async close(): Promise<void> {
+    for (const stop of this.#stopListening) stop();
+    const closed = this.#task.close();
+    this.connection?.close();
+    this.#waitingUploads.fireAll();
+    await closed;
+  }
+
+  describe(): Pick<BucketStatus, 'problem' | 'state'> {
+    const [record, connection] = [this.#record, this.connection];
+    const state = (name: BucketState, problem?: string) => ({ state: name, problem });
+    if (connection === undefined) {
+      if (record === undefined || !this.#context.cluster().hasDocuments()) return state('none');
+      return record.acceptsUploads ? state('unconfigured', this.explainMismatch()) : state('paused');
+    }
+    const { location } = connection.store;
+    if (this.explainMismatch() !== undefined) return state('unconfigured', this.explainMismatch());
+    if (connection.outage !== undefined) return state('failing', connection.outage.message);
+    if (record === undefined) {
+      const blocker = this.#blocker ?? 'The leader has to record it.';
+      return state('waiting', `The cluster does not use ${location} yet. ${blocker}`);
+    }
+    if (!record.acceptsUploads) {
+      const remedy =
+        'Run `tercet attachments move` to use it again, or finish the move and start without --attachments.';
+      return state('paused', `${location} takes no new contents since \`tercet attachments move --back\`. ${remedy}`);
+    }
+    if (this.#explainForeign() !== undefined) return state('foreign', this.#explainForeign());
+    if (connection.writeFailure !== undefined) return state('failing', connection.writeFailure.message);
+    return this.#isOwner ? state('active') : state('waiting', `The leader has to claim ${location}.`);
+  }
+
+  /** Undefined unless the cluster has a bucket that this node was not given. */
+  explainMismatch(): string | undefined {
+    const [theirs, own] = [this.#record?.location, this.connection?.store.location];
+    if (theirs === undefined || theirs === own) return undefined;
+    const what = `The cluster keeps attachments in ${theirs}, and this node has ${own ?? 'no bucket'}`;
+    const moved = own === undefined ? '' : ` If all objects were copied to ${own}, run ${takeOverAdvice}.`;
+    return `${what}: start it with --attachments ${theirs}.${moved}`;
+  }
+
+  async mayUpload(): Promise<boolean> {
+    if (this.describe().state === 'waiting' && !this.#hasUploadWaited && !this.#task.isClosed) {
+      await this.#waitingUploads.pause(this.#context.clock, firstUploadWaitMs);
+      this.#hasUploadWaited = true;
+    }
+    return this.describe().state === 'active';
+  }
+
+  /** See BucketService. */
+  store(): ObjectStore {
+    const mismatch = this.explainMismatch();
+    if (mismatch !== undefined) throw failure('precondition_failed', mismatch);
+    return this.#requireConnection().store;
+  }
+
+  async ownedStore(): Promise<ObjectStore> {
+    const store = this.store();
+    await this.#probeOwner().catch(throwAsUnavailable);
+    if (this.#isOwner) return store;
+    throw failure('precondition_failed', this.#explainForeign() ?? this.describe().problem);
+  }
+
+  async setAcceptsUploads(acceptsUploads: boolean): Promise<void> {
+    await this.#readRecord();
+    if (this.#record === undefined)
+      throw failure('precondition_failed', this.describe().problem ?? 'The cluster has no bucket.');
+    await this.#writeRecord({ ...this.#record, acceptsUploads });
+  }
+
+  async takeOver(): Promise<void> {
+    const connection = this.#requireConnection();
+    const { clusterUuid: cluster, random } = this.#context;
+    const { location } = connection.store;
+    const blocker = await this.#findBlocker(location);
+    if (blocker !== undefined)
+      throw failure('precondition_failed', `All nodes need the bucket ${location}. ${blocker}`);
+    await this.#probeOwner().catch(throwAsUnavailable);
+    await this.#readRecord();
+    // A new id also takes the bucket from a cluster that began as a copy of this one.
+    const claim = { cluster, id: random.hex(16) };
+    await this.#writeRecord({ ...claim, location, isClaimed: true, acceptsUploads: true });
+    const isWon = await this.#claim((this.#owner?.generation ?? 0) + 1, claim).catch(throwAsUnavailable);
+    if (!isWon) throw failure('precondition_failed', `Another cluster has taken ${location} over at the same time.`);
+    // The other nodes probe when the record changes.
+    await this.#writeRecord(this.#record!);
+  }
+
+  async #run(): Promise<NextTaskRun | undefined> {
+    try {
+      await this.#readRecord();
+      if (this.#record === undefined && this.connection !== undefined)
+        this.#blocker = await this.#findBlocker(this.connection.store.location);
+      if (this.#record !== undefined || this.connection?.outage !== undefined) await this.#probe();
+      if (this.#context.cluster().status().role === 'leader') await this.#lead();
+    } finally {
+      this.#announce();
+    }
+    const { state } = this.describe();
+    if (state === 'waiting') return { afterMs: pauseMs.waiting };
+    const isRecordDue = this.#record && (!this.#stored || this.#record.cluster !== this.#context.clusterUuid);
+    if (state === 'failing' || this.connection?.outage || isRecordDue) return { afterMs: pauseMs.failing };
+    return this.connection && { beatMs: pauseMs.steady };
+  }
+
+  /** Invariants 1 and 2. Each change of the record wakes the task for the next step. */
+  async #lead(): Promise<void> {
+    const { clusterUuid: cluster, random } = this.#context;
+    const [record, location] = [this.#record, this.connection?.store.location];
+    const unclaimed = () => ({ cluster, id: random.hex(16), isClaimed: false });
+    if (record === undefined) {
+      if (location !== undefined && this.#blocker === undefined)
+        await this.#writeRecord({ location, acceptsUploads: true, ...unclaimed() });
+    } else if (record.cluster !== cluster) await this.#writeRecord({ ...record, ...unclaimed() });
+    else if (this.#stored === undefined) await this.#writeRecord(record);
+    else if (!record.isClaimed && record.location === location && this.connection?.outage === undefined) {
+      if (this.#owner === undefined) await this.#claim(1, record).catch(leaveToConnection);
+      if (this.#isOwner) await this.#writeRecord({ ...record, isClaimed: true });
+    }
+  }
+
+  async #probe(): Promise<void> {
+    if (this.connection === undefined) return;
+    await this.#probeOwner().catch(leaveToConnection);
+    const { outage, writeFailure } = this.connection;
+    if (outage === undefined && writeFailure !== undefined && this.#isOwner)
+      await this.#claim(this.#owner!.generation, this.#record!).catch(leaveToConnection);
+  }
+
+  async #probeOwner(): Promise<void> {
+    const connection = this.#requireConnection();
+    this.#owner = await connection.probeRead((options) => readBucketOwner(connection.store, options));
+  }
+
+  async #claim(generation: number, claim: Pick<BucketRecord, 'cluster' | 'id'>): Promise<boolean> {
+    const connection = this.#requireConnection();
+    const owner = { generation, claim };
+    const isWon = await connection.probeWrite((options) => writeBucketOwner(connection.store, owner, options));
+    if (isWon) this.#owner = owner;
+    return isWon;
+  }
+
+  get #isOwner(): boolean {
+    const claim = this.#owner?.claim;
+    return claim?.cluster === this.#context.clusterUuid && claim.id === this.#record?.id;
+  }
+
+  #explainForeign(): string | undefined {
+    const location = this.connection?.store.location;
+    if (this.#isOwner || this.#record === undefined) return undefined;
+    if (this.#owner === undefined) {
+      const remedy = `Check --s3-endpoint. If the bucket was emptied, run ${takeOverAdvice}.`;
+      return this.#record.isClaimed ? `${location} has no owner object, so this node only reads. ${remedy}` : undefined;
+    }
+    const other = `another cluster (${this.#owner.claim?.cluster ?? 'its owner object is damaged'})`;
+    const remedy = `Give this cluster a prefix of its own, or run ${takeOverAdvice} if the other one is gone for good.`;
+    return `${location} belongs to ${other}, so this one only reads. ${remedy}`;
+  }
+
+  #findBlocker(location: string): Promise<string | undefined> {
+    const { cluster, peers, self, transport } = this.#context;
+    const roles = new Map<string, CheckedPeer['role']>(peers().map((name) => [name, 'waiting']));
+    for (const { kind, name } of cluster().status().members)
+      roles.set(name, kind === 'witness' ? 'witness' : 'replica');
+    roles.delete(self);
+    const checked = [...roles].map(([name, role]) => ({ name, role }));
+    return findBucketBlocker(transport, checked, location);
+  }
+
+  #hasRecordChanged(): boolean {
+    return this.#tryReadRecord()?.revision !== this.#stored?.revision;
+  }
+
+  /** While `_users` is being replaced or repaired, the last known record counts. */
+  #tryReadRecord(): StoredBucketRecord | undefined {
+    try {
+      return readBucketRecord(this.#context.databases());
+    } catch (error) {
+      if (error instanceof TercetError) return this.#stored;
+      throw error;
+    }
+  }
+
+  async #readRecord(): Promise<void> {
+    // Invariant 4.
+    if (this.#record === undefined && this.#tryReadRecord() !== undefined) await this.#context.onFirstRecord();
+    this.#stored = this.#tryReadRecord();
+    this.#record = this.#stored?.record ?? this.#record;
+  }
+
+  async #writeRecord(record: BucketRecord): Promise<void> {
+    await writeBucketRecord(this.#context.databases(), record, this.#stored);
+    await this.#readRecord();
+    this.#task.wake();
+  }
+
+  /** Logs a change of the state, and lets waiting uploads go on. */
+  #announce(): void {
+    const { problem, state } = this.describe();
+    if (state !== 'waiting') this.#waitingUploads.fireAll();
+    const line = `${state} ${state === 'failing' ? '' : problem}`;
+    if (state === 'none' || line === this.#logged || this.#task.isClosed) return;
+    this.#logged = line;
+    const { log } = this.#context;
+    if (state === 'active') log.info({ bucket: this.#record?.location }, 'large attachments go to the bucket');
+    else if (problem !== undefined)
+      log[state === 'waiting' ? 'info' : 'warn']({ state, problem }, 'large attachments stay on the disks');
+  }
+
+  #requireConnection(): BucketConnection {
+    if (this.connection !== undefined) return this.connection;
+    throw failure('precondition_failed', `${this.#context.self} has no bucket: start it with --attachments.`);
+  }
+}
+
+/** The connection remembers a failure of the store, and the status and the log show it. */
+function leaveToConnection(error: unknown): void {
+  if (!(error instanceof ObjectStoreError)) throw error;
+}
+
+function throwAsUnavailable(error: unknown): never {
+  throw error instanceof ObjectStoreError
+    ? failure('service_unavailable', error.message, { retryAfterSeconds: 2 })
+    : error;
+}

@@ -1,0 +1,58 @@
+/** The bucket of a run. It is a directory, so that commands can open it too. Nodes reach it over a link that may fail. */
+
+import { join } from 'node:path';
+import type { SeededRandom } from '../../../simulation/random.ts';
+import { createDirectoryObjectStore } from '../../../src/objects/directory-object-store.ts';
+import { type ObjectRequestOptions, type ObjectStore, ObjectStoreError } from '../../../src/objects/object-store.ts';
+import { sleepUnlessAborted } from '../../../src/runtime/sleep.ts';
+import type { HeldTime } from './held-time.ts';
+
+/** `lossy`: the store does its work, and the answer is lost. */
+export interface BucketFault {
+  readonly kind: 'down' | 'silent' | 'lossy';
+  /** Default: all machines. */
+  readonly hosts?: readonly string[];
+}
+
+const silenceMs = 30_000;
+
+export class Bucket {
+  /** Without delays and faults. */
+  readonly store: ObjectStore;
+  readonly faults = new Set<BucketFault>();
+  readonly #time: HeldTime;
+  readonly #random: SeededRandom;
+
+  constructor(directory: string, time: HeldTime, random: SeededRandom) {
+    this.store = createDirectoryObjectStore(join(directory, 'bucket'));
+    this.#time = time;
+    this.#random = random;
+  }
+
+  get location(): string {
+    return this.store.location;
+  }
+
+  /** The store as one process of a machine reaches it, until that process ends. */
+  reachedFrom(host: string, ended: AbortSignal): ObjectStore {
+    const { store } = this;
+    const request = async <Result>(work: () => Promise<Result>, options: ObjectRequestOptions = {}) => {
+      const { signal = new AbortController().signal } = options;
+      const fault = [...this.faults].find(({ hosts }) => hosts?.includes(host) !== false)?.kind;
+      await sleepUnlessAborted(this.#time, fault === 'silent' ? silenceMs : this.#random.between(1, 20), signal);
+      signal.throwIfAborted();
+      if (fault === undefined && !ended.aborted) return work();
+      if (fault === 'lossy' && !ended.aborted) await work();
+      throw new ObjectStoreError('unavailable', `${store.location} does not answer.`);
+    };
+    return {
+      location: store.location,
+      put: (name, bytes, options) => request(() => store.put(name, bytes), options),
+      get: (name, options) => request(() => store.get(name, options), options),
+      delete: (name, options) => request(() => store.delete(name), options),
+      async *list(prefix, options) {
+        yield* await request(async () => store.list(prefix, options), options);
+      },
+    };
+  }
+}
