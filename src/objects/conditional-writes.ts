@@ -3,7 +3,7 @@
 import { type ObjectRequestOptions, type ObjectStore, ObjectStoreError } from './object-store.ts';
 
 /** The check leaves this object of one byte, because it must work without the right to delete. */
-export const conditionalWriteCheckName = 'conditional-write-check';
+const conditionalWriteCheckName = 'conditional-write-check';
 
 /** @throws ObjectStoreError */
 export async function checkConditionalWrites(store: ObjectStore, options?: ObjectRequestOptions): Promise<void> {
