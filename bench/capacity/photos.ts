@@ -33,6 +33,9 @@ export async function measurePhotos(
   try {
     for (const member of members) await start(member);
     const leader = await until('there is a leader', () => prepare(members, 'strategy=single-leader'), 30);
+    const usesBucket = async () =>
+      (await (await fetch(`${leader.url}/metrics`)).text()).match(/bucket_state.*"active"/)?.[0];
+    if (store !== undefined) await until('the cluster uses the bucket', usesBucket, 30);
     const before = written();
     for (let number = 0; number < photos; number++) {
       const upload = { method: 'PUT', headers: { 'content-type': 'image/jpeg' }, body: randomBytes(photoBytes) };
