@@ -32,6 +32,7 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
   'test/watchdog.': 'rest',
   // Nodes in one process that wait for real time-outs, or have many users and large requests.
   'test/client/suite.': 'rest',
+  'test/conformance/bucket.': 'rest',
   'test/conformance/divergence.': 'rest',
   'test/conformance/field-rule-setting.': 'rest',
   'test/conformance/http-large-requests.': 'rest',
@@ -77,6 +78,13 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
 export const longVariants: Readonly<Record<string, readonly [value: string, ...places: string[]]>> = {
   APPS_LOOKS: ['all', 'test/apps/'],
   CLIENT_ROUNDS: ['10', 'test/client/failover.'],
+  TERCET_BUCKET: [
+    'yes',
+    'test/conformance/http-inline-contents.',
+    'test/conformance/http-many-attachments.',
+    'test/conformance/http-streaming.',
+    'test/end-to-end/leaderless-contents.',
+  ],
   TERCET_BUNDLERS: ['yes', 'test/bundlers.'],
   TERCET_CASES: [
     'all',
@@ -122,6 +130,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'test/scenarios/simulation.',
     'test/scenarios/stream-simulation.',
     'test/scenarios/switching-simulation.',
+    'test/whole-nodes/bucket.',
     'test/whole-nodes/year.',
   ],
   TERCET_CUT_MS: ['30000', 'test/end-to-end/regions.'],
@@ -135,6 +144,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'test/conformance/returning-follower.',
     'test/client/live-batches.',
     'test/client/tabs.',
+    'test/end-to-end/bucket-writes.',
     'test/end-to-end/connection-faults.',
     'test/end-to-end/limits.',
     'test/console/laboratory.',

@@ -59,6 +59,7 @@ export class BucketMonitor {
   #record: BucketRecord | undefined;
   #owner: BucketOwner | undefined;
   #blocker: string | undefined;
+  #raising: Promise<void> | undefined;
   #hasUploadWaited = false;
   #logged = '';
 
@@ -84,12 +85,12 @@ export class BucketMonitor {
   async start(): Promise<void> {
     const databases = this.#context.databases();
     const onChange = (name: string) => name === '_users' && this.#hasRecordChanged() && this.#task.wakeSoon();
-    this.#stopListening = [databases.onCommit(onChange), databases.follow(onChange)];
     await this.#readRecord();
     await this.#probe();
     const outage = this.connection?.outage;
     if (outage !== undefined && (outage.kind === 'refused' || this.#record === undefined))
       throw new OptionsError(`The bucket for attachments (--attachments) cannot be used. ${outage.message}`);
+    this.#stopListening = [databases.onCommit(onChange), databases.follow(onChange)];
     this.#task.wake();
     if (outage === undefined) await this.#task.idle();
   }
@@ -279,7 +280,12 @@ export class BucketMonitor {
 
   async #readRecord(): Promise<void> {
     // Invariant 4.
-    if (this.#record === undefined && this.#tryReadRecord() !== undefined) await this.#context.onFirstRecord();
+    if (this.#record === undefined && this.#tryReadRecord() !== undefined) {
+      this.#raising ??= this.#context.onFirstRecord().finally(() => {
+        this.#raising = undefined;
+      });
+      await this.#raising;
+    }
     this.#stored = this.#tryReadRecord();
     this.#record = this.#stored?.record ?? this.#record;
   }

@@ -16,7 +16,12 @@ import {
 } from '../../test/support/peer-nodes.ts';
 import { peerAuthProofHeader } from '../runtime/peer-proof-headers.ts';
 import { packFramesIntoBuffers } from './peer-frames.ts';
-import { formatHandshakeAcceptance, handshakeResponseToSign, peerHandshakeRequestUrlPath } from './peer-handshake.ts';
+import {
+  decidePeerHandshake,
+  formatHandshakeAcceptance,
+  handshakeResponseToSign,
+  peerHandshakeRequestUrlPath,
+} from './peer-handshake.ts';
 
 afterEach(closePeerNodes);
 
@@ -138,6 +143,18 @@ async function startReleased(takes: readonly string[]) {
   });
   return { chosen, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
+
+test.each([
+  { upgrade: 'tercet-peer/3, tercet-peer/pulse', outcome: { status: 426, reason: expect.stringContaining('bucket') } },
+  { upgrade: 'tercet-peer/4, tercet-peer/3', outcome: { version: 'tercet-peer/4' } },
+])('a node whose cluster has a bucket takes only releases with buckets: $upgrade', ({ outcome, upgrade }) => {
+  const request = { method: 'GET', target: '/_peer?from=n2&to=n1&cluster=c', upgrade, proof: 'proof' };
+  const decision = decidePeerHandshake(request, {
+    ...{ self: 'n1', cluster: 'c', isPeer: () => true, findNameClash: () => undefined, hasBucket: () => true },
+    prover: { prove: () => '', check: () => ({ kind: 'proven', node: 'n2' }) },
+  });
+  expect(decision).toMatchObject(outcome);
+});
 
 const releasedOffer = 'tercet-peer/2, tercet-peer/1';
 

@@ -8,12 +8,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createAccessControl } from '../../src/access/authentication.ts';
 import { DynamicClusterConfig } from '../../src/access/dynamic-settings.ts';
+import { NodeBucket } from '../../src/bucket/node-bucket.ts';
 import { limits } from '../../src/config/config.ts';
 import { Databases, type WritePathFactory } from '../../src/database/databases.ts';
+import { assert } from '../../src/errors/errors.ts';
 import { DesignFunctionDispatcher } from '../../src/functions/design-function-dispatcher.ts';
 import { createHttpApp } from '../../src/http/app.ts';
 import { readStoredCorsSettings } from '../../src/http/exchange/stored-cors-settings.ts';
 import { IndexManager } from '../../src/indexes/index-manager.ts';
+import { createMemoryObjectStore } from '../../src/objects/memory-object-store.ts';
+import { PeerInbox } from '../../src/peers/inbox.ts';
+import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
@@ -26,6 +31,7 @@ import type {
   CrossNodeClientService,
   HttpLimits,
   NodeServices,
+  RaftGroupStatus,
   ReplicatorService,
 } from '../../src/services/node-services.ts';
 import { createMemoryStore } from '../../src/store/memory-store.ts';
@@ -51,6 +57,8 @@ export interface TestAppOptions {
   readonly roamingClients?: CrossNodeClientService;
   /** Live editing. */
   readonly collaboration?: (databases: Databases) => LiveEditingService;
+  /** Whether large attachments go to a bucket in memory. */
+  readonly hasBucket?: boolean;
   /** Whether it answers views and Mango queries, which takes a thread. */
   readonly hasIndexes?: boolean;
 }
@@ -105,13 +113,17 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
   const toldOfPages: string[] = [];
   const warnings: TestApp['warnings'] = [];
   const functions = new DesignFunctionDispatcher();
-  const databases = await new Databases({
+  const bucket = options.hasBucket === true ? createTestBucket(clock, () => databases, defects) : undefined;
+  const databases: Databases = await new Databases({
+    bucket,
     runValidation: functions.runValidation,
     ...{ store, digest: sha256Digest128, clock, random: systemRandom, node: 'n1' },
     onBackgroundFailure: (_work, cause) => defects.push(cause),
   }).open(options.routeWrites);
   await databases.create('_users');
   await databases.create('_replicator');
+  await bucket?.start();
+  if (bucket !== undefined) assert(bucket.status().state === 'active', 'the bucket takes uploads');
   const settings = new DynamicClusterConfig({ users: () => databases.get('_users'), clock });
   const access = await createAccessControl({
     settings,
@@ -168,11 +180,24 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
       await app.close();
       await indexes?.close();
       if (directory !== undefined) rmSync(directory, { recursive: true });
+      await bucket?.close();
       await databases.close();
       await functions.close();
       await store.close();
     },
   };
+}
+
+function createTestBucket(clock: Clock, databases: () => Databases, defects: unknown[]): NodeBucket {
+  const alone = { role: 'leader', members: [] } as unknown as RaftGroupStatus;
+  return new NodeBucket({
+    ...{ clock, databases, self: 'n1', clusterUuid: 'c'.repeat(32), random: systemRandom },
+    ...{ objects: createMemoryObjectStore(), inbox: new PeerInbox('n1'), transport: noopPeerTransport },
+    log: { info() {}, warn: (fields) => void defects.push(fields), error: (fields) => void defects.push(fields) },
+    cluster: () => ({ status: () => alone, hasDocuments: () => true }),
+    peers: () => [],
+    onFirstRecord: async () => {},
+  });
 }
 
 interface RequestSettings {

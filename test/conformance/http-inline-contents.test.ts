@@ -6,12 +6,15 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startTestApp, type TestApp } from './http-app.ts';
 
+const hasBucket = process.env.TERCET_BUCKET === 'yes';
+
 const photoBytes = 900_000;
 
 let app: TestApp;
 
 beforeAll(async () => {
   app = await startTestApp({
+    hasBucket,
     limits: { requestBodyBytesMax: 200_000, attachedBodyBytesMax: 20_000_000, attachmentBytesMax: 1_000_000 },
   });
   await app.request('PUT', '/db');

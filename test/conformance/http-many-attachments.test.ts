@@ -3,6 +3,8 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startTestApp, type TestApp } from './http-app.ts';
 
+const hasBucket = process.env.TERCET_BUCKET === 'yes';
+
 const pieces = 200;
 /** A few for the document, a few for its contents; one for each of them would be ten times as many. */
 const syncsMax = 20;
@@ -10,7 +12,7 @@ const syncsMax = 20;
 let app: TestApp;
 
 beforeAll(async () => {
-  app = await startTestApp();
+  app = await startTestApp({ hasBucket });
   await app.request('PUT', '/db');
 });
 

@@ -5,6 +5,8 @@ import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startTestApp, type TestApp } from './http-app.ts';
 
+const hasBucket = process.env.TERCET_BUCKET === 'yes';
+
 const documents = 4_000;
 const documentBytes = 2_000;
 const attachmentBytes = 12_000_000;
@@ -12,7 +14,7 @@ const attachmentBytes = 12_000_000;
 let app: TestApp;
 
 beforeAll(async () => {
-  app = await startTestApp();
+  app = await startTestApp({ hasBucket });
   await app.request('PUT', '/db');
   await app.request('PUT', '/db/small', { x: 1 });
   await app.request('PUT', '/db/with/attachment', Buffer.alloc(attachmentBytes, 'x'), {

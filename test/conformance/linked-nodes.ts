@@ -14,7 +14,7 @@ export const inRegions = ['east', 'west', 'west'].map((region) => ({ region }));
 /** Opens a node for each of the options, and creates the database at `path`. */
 export async function openNodes(
   { onTestFinished }: TestContext,
-  options: readonly Pick<OpenOptions, 'admins' | 'region' | 'topology'>[],
+  options: readonly Pick<OpenOptions, 'admins' | 'attachments' | 'logLevel' | 'region' | 's3' | 'topology'>[],
   path: string,
   login: Record<string, string> = {},
 ) {

@@ -19,7 +19,8 @@ let second: TestNode;
 let third: TestNode;
 
 beforeAll(async () => {
-  nodes = await harness.startCluster(3);
+  const flags = process.env.TERCET_BUCKET === 'yes' ? ['--attachments', await harness.temporaryDirectory()] : [];
+  nodes = await harness.startCluster(3, { flags });
   [first, second, third] = nodes as [TestNode, TestNode, TestNode];
 });
 afterAll(() => harness.close());

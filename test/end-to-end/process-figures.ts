@@ -21,6 +21,11 @@ export function peakResidentBytes(pid: number): number {
   return statusBytes(pid, 'VmHWM');
 }
 
+/** The bytes that the process has sent to disks. */
+export function diskWrittenBytes(pid: number): number {
+  return Number(/^write_bytes: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))![1]);
+}
+
 /** Sockets that the process has open, the listening one included. */
 export function openSockets(pid: number): number {
   return descriptors(pid).filter((target) => target.startsWith('socket:')).length;

@@ -254,8 +254,17 @@ export class AttachmentBlobStore {
     let at = range?.start ?? 0;
     while (at < end) {
       if (record.bucket !== undefined && at < record.bucket.length) {
-        yield* readBucketPart(this.#context.bucket, record.bucket, { start: at, end });
-        at = record.bucket.length;
+        try {
+          for await (const part of readBucketPart(this.#context.bucket, record.bucket, { start: at, end })) {
+            at += part.length;
+            yield part;
+          }
+        } catch (error) {
+          // An upload may have repaired the content during the download.
+          if (this.chunksOf(blob).chunkSet === record.chunkSet) throw error;
+          this.#context.bucket?.forget(record.bucket);
+          record = this.chunksOf(blob);
+        }
         continue;
       }
       const index = Math.floor(at / CHUNK_BYTES);

@@ -103,6 +103,30 @@ const table: readonly (readonly [
   ['diskSilent', 'warn', { n3: { disk: 'the disk has not answered for 3 s' } }, 'through n1, n2.'],
   ['diskSilent', 'warn', { n3: { disk: 'It is quiet.', disk_code: 'disk_silent' } }, 'through n1, n2.'],
   ['diskFailed', 'warn', { n3: disk('disk_failure') }, 'fails on n3'],
+  [
+    'bucketDamaged',
+    'warn',
+    { n3: { health: { bucket: { location: 's3://b', state: 'active', damaged_contents: 1 } } } },
+    'on n3 have met',
+  ],
+  [
+    'bucketFailing',
+    'warn',
+    {
+      n3: { health: { bucket: { location: 's3://b', state: 'failing', problem: 'It is down.', damaged_contents: 0 } } },
+    },
+    'cannot be used on n3',
+  ],
+  [
+    'bucketUnused',
+    'warn',
+    {
+      n3: {
+        health: { bucket: { location: 's3://b', state: 'foreign', problem: 'It is taken.', damaged_contents: 0 } },
+      },
+    },
+    'on the disks of n3',
+  ],
   ['missingDocuments', 'warn', { n3: { health: { missing_documents: 1 } } }, 'on n3 could not copy'],
   ['openFiles', 'warn', { n3: disk('too_many_open_files') }, 'ulimit'],
   ['diskForgot', 'warn', { n3: { disk: 'the disk lost writes' } }, 'fsync'],
