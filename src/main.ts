@@ -17,6 +17,8 @@ const help = `usage: tercet COMMAND [flags]
   node       Show the members of a running cluster; add, promote, remove and replace them.
   backup     Write a running cluster into a file.
   restore    Put such a file into a running cluster.
+  attachments
+             Move large attachments into a bucket or back, check them, and sweep unused ones.
   import     Put a JSON or CSV file into a database.
   export     Write a database as JSON or CSV.
 
@@ -36,6 +38,7 @@ const commands = {
   node: async () => (await import('./cli/node.ts')).runClusterMembershipCommand,
   backup: async () => (await import('./cli/backup.ts')).runBackupCommand,
   restore: async () => (await import('./cli/restore.ts')).runRestoreCommand,
+  attachments: async () => (await import('./cli/attachments.ts')).runAttachmentsCommand,
   import: async () => (await import('./cli/import.ts')).runImportCommand,
   export: async () => (await import('./cli/export.ts')).runExportCommand,
 } as const;

@@ -87,6 +87,7 @@ import {
   requireResolverTakesFieldRules,
 } from './settings.ts';
 import { revisionRecordBytes } from './storage/batch-garbage.ts';
+import type { BlobPart } from './storage/blob-record.ts';
 import { AttachmentBlobStore, type BlobContent } from './storage/blobs.ts';
 import { DatabaseCompactor } from './storage/compaction.ts';
 import {
@@ -424,6 +425,16 @@ export class Database {
   storeBlob(content: BlobContent, bytesMax: number, options: DatabaseWriteOptions = {}): Promise<BlobReference> {
     this.mustExist();
     return this.#writePath.storeBlob(content, bytesMax, options);
+  }
+
+  /**
+   * Installs the chunks, or the record, of a content that changes its place. In a logged database all replicas do so.
+   * @throws TercetError `not_leader`, unless only this replica is meant
+   */
+  async installBlobParts(parts: readonly BlobPart[], { isAlone }: { readonly isAlone: boolean }): Promise<void> {
+    this.mustExist();
+    const logging = isAlone ? undefined : this.#writePath.logBlobParts?.(parts);
+    await (logging ?? Promise.all(parts.map((part) => this.blobs.installPart(part))));
   }
 
   /** Streams a content out, from byte `start` up to but not including `end`. */

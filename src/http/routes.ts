@@ -7,6 +7,7 @@ import { type AllDocsScope, handleAllDocs } from './endpoints/all-documents.ts';
 import { handleRunAntiEntropy } from './endpoints/anti-entropy.ts';
 import { handleDeleteAttachment, handleGetAttachment, handlePutAttachment } from './endpoints/attachments.ts';
 import { handleConfirmBackup, handleGetBackup } from './endpoints/backup.ts';
+import { handleBucketMaintenance } from './endpoints/bucket-maintenance.ts';
 import { handleBulkGet } from './endpoints/bulk-reading.ts';
 import { handleBulkDocs } from './endpoints/bulk-writing.ts';
 import { handleChangesFeed } from './endpoints/changes.ts';
@@ -154,6 +155,7 @@ export const httpRoutes: HttpRouteTable = {
     ['_news', server('anyone', { POST: handleMultiDatabaseChangeFeed })],
     ['_shared', server('anyone', { GET: handleListSharedDatabases, DELETE: handleLeaveSharedDatabases })],
     ['_backup', server('admin', { GET: handleGetBackup, POST: handleConfirmBackup })],
+    ['_attachments', server('admin', { GET: handleBucketMaintenance, POST: handleBucketMaintenance })],
     ['_replicate', server('admin', { POST: handleReplicate })],
     ['_scheduler', server('admin', { GET: handleReplicationScheduler, POST: handleReplicationDryRun })],
     ['_active_tasks', server('admin', { GET: handleActiveTasks })],
@@ -229,6 +231,7 @@ export const httpRoutes: HttpRouteTable = {
     ['_sync_shards', gone],
   ]),
   open: new Set([
+    '_attachments',
     '_scheduler',
     '_node',
     '_cluster',

@@ -111,6 +111,9 @@ export const peerMessageRegistry = {
   /** A browser has given up the cookie of a user. */
   signOut: { kind: 92, form: 'request', body: 'json', by: 'sessions/sign-outs.ts' },
 
+  /** A task of `tercet attachments` for one member. */
+  bucketTask: { kind: 101, form: 'request', body: 'json', by: 'bucket/maintenance/bucket-maintenance.ts' },
+
   /** Asks for the status and the health of a node, for the overview. */
   report: { kind: 110, form: 'request', body: 'json', by: 'overview/overview-collector.ts' },
   /** A node asks another one to record the steps of a document, and later for that record. */

@@ -20,7 +20,7 @@ export interface AuditActor {
 }
 
 export interface AuditedChange {
-  readonly action: `${'admin' | 'cluster' | 'config' | 'database' | 'member' | 'security' | 'template' | 'user'}.${string}`;
+  readonly action: `${'admin' | 'bucket' | 'cluster' | 'config' | 'database' | 'member' | 'security' | 'template' | 'user'}.${string}`;
   readonly target: string;
   /** JSON without a password, a hash, a secret or a token. */
   readonly change?: object | undefined;

@@ -18,6 +18,7 @@ import type { Logger } from '../runtime/logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { StoreHealth } from '../store/store.ts';
 import type { BucketService } from './bucket.ts';
+import type { BucketMaintenanceService } from './bucket-maintenance.ts';
 import type { DesignFunctionService } from './design-functions.ts';
 import type { IndexService } from './indexes.ts';
 import type { LeaderlessServices } from './leaderless-services.ts';
@@ -458,6 +459,7 @@ export interface CrossNodeClientService {
 }
 
 export interface NodeServices {
+  readonly bucketMaintenance?: BucketMaintenanceService;
   readonly bucket?: BucketService;
   readonly clock: Clock;
   readonly random: RandomSource;

@@ -335,10 +335,12 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   sessions: ['replication', 'runtime', 'database', 'services', 'peers', 'sync/core'],
   reporting: [],
   admin: ['overview/core', 'runtime', 'database', 'client', 'reporting', 'files', 'peers'],
+  'admin/attachments': ['runtime', 'objects', 'services', 'reporting', 'admin'],
+  'bucket/maintenance': ['runtime', 'store', 'objects', 'database', 'services', 'peers', 'log/group', 'log/catalog'],
   'backup/format': ['document', 'store', 'reporting', 'database'],
   'backup/create': ['reporting', 'admin', 'backup/format', 'store'],
   'backup/capture': ['reporting', 'admin', 'backup/format'],
-  'backup/points': ['runtime', 'store', 'objects', 'reporting', 'admin', 'backup/format', 'backup/capture'],
+  'backup/points': ['runtime', 'store', 'objects', 'database', 'reporting', 'admin', 'admin/attachments', 'backup/format', 'backup/capture'],
   'backup/restore': [
     'document',
     'leaderless/core',

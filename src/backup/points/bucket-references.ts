@@ -41,7 +41,8 @@ export async function listBucketNamesOfPoints(store: ObjectStore): Promise<Set<s
   return names;
 }
 
-async function* readBucketReferences(archive: PointArchive): AsyncGenerator<PointContentRow> {
+/** @throws ObjectStoreError, `damaged` when some references cannot be read */
+export async function* readBucketReferences(archive: PointArchive): AsyncGenerator<PointContentRow> {
   for (const chain of archive.chains) {
     const { damage, manifests } = await archive.readChain(chain);
     if (damage !== undefined)

@@ -100,6 +100,10 @@ class GuardedWritePath implements Required<Omit<DatabaseWritePath, 'transact'>> 
     return this.#writes.storeBlob(...args);
   }
 
+  logBlobParts(...args: ArgumentsOf<'logBlobParts'>) {
+    return this.#writes.logBlobParts?.(...args);
+  }
+
   readable(id: string) {
     return this.#writes.readable?.(id);
   }

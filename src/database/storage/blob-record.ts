@@ -21,6 +21,11 @@ export interface BlobRecord {
   readonly bucket?: BucketContent | undefined;
 }
 
+/** A chunk or a record, as a replica installs it. */
+export type BlobPart =
+  | { readonly kind: 'chunk'; readonly chunkSet: string; readonly index: number; readonly bytes: Uint8Array }
+  | (BlobRecord & { readonly kind: 'blob'; readonly blob: string });
+
 /** The chunks on the disk have the indexes from `first` up to but not including `count`. */
 export function diskChunksOf({ bucket, length }: Pick<BlobRecord, 'bucket' | 'length'>): {
   readonly first: number;

@@ -17,7 +17,7 @@ import { blobDigestOfKey, chunkIndexOfKey, chunkSetIdOfKey, databaseKeyKinds } f
 import type { StoreKeyRange, StoreOperation } from '../../store/store.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { BlobReference } from '../model.ts';
-import { type BlobRecord, diskChunksOf, isWhollyInBucket, keepsBlobRecord, readBucketPart } from './blob-record.ts';
+import { type BlobPart, type BlobRecord, diskChunksOf, isWhollyInBucket, keepsBlobRecord, readBucketPart } from './blob-record.ts';
 import { BlobUpload, deleteChunksOperations, type UploadedBlob } from './blob-upload.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from './records.ts';
 import { contentPinMs, type UnnamedContentName } from './unnamed-contents.ts';
@@ -137,11 +137,16 @@ export class AttachmentBlobStore {
     return () => this.#pinned.delete(blobs);
   }
 
+  /** False: a leaf names the blob for certain. */
+  mayBeUnnamed(blob: string): boolean {
+    const listed = this.#context.unnamed.of(this.#context.keys.number);
+    return listed.has(`blob:${blob}`) || listed.has('survey');
+  }
+
   /** Whether other replicas of a log may have swept the blob: no leaf may name it, and it was not uploaded here just now. */
   mayBeSweptElsewhere(blob: string): boolean {
     const { clock, keys, unnamed } = this.#context;
-    const listed = unnamed.of(keys.number);
-    if (!listed.has(`blob:${blob}`) && !listed.has('survey')) return false;
+    if (!this.mayBeUnnamed(blob)) return false;
     // An upload before a switch of strategy has not gone through the log.
     return unnamed.uploadedAtMs(keys.number, blob) < Math.max(this.#openedAtMs, clock.monotonic() - contentPinMs / 2);
   }
@@ -222,6 +227,12 @@ export class AttachmentBlobStore {
     });
   }
 
+  installPart(part: BlobPart): Promise<void> {
+    return part.kind === 'chunk'
+      ? this.installChunk(part.chunkSet, part.index, part.bytes)
+      : this.installRecord(part, part.chunkSet);
+  }
+
   /** Like {@link installRecord}, for replicas without a common log: a record in the bucket may be older than the present one. */
   async offerRecord(offered: BlobReference & Pick<BlobRecord, 'bucket'>, chunkSet: string): Promise<void> {
     const present = offered.bucket && this.#intactRecord(offered.blob);
@@ -239,8 +250,7 @@ export class AttachmentBlobStore {
   /** A blob that is not on the list has a name, and its hour begins when it loses that. */
   #arrivedAgain(blob: string, { chunkSet, length }: BlobRecord): readonly StoreOperation[] {
     const { keys, unnamed } = this.#context;
-    const listed = unnamed.of(keys.number);
-    const mayBeUnnamed = listed.has(`blob:${blob}`) || listed.has('survey');
+    const mayBeUnnamed = this.mayBeUnnamed(blob);
     return [
       ...unnamed.remove(keys.number, `chunks:${chunkSet}`),
       ...(mayBeUnnamed ? [unnamed.addWanted(keys.number, `blob:${blob}`, blobMetadataBytesMax + length)] : []),

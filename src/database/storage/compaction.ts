@@ -16,6 +16,7 @@
  */
 
 import type { RevisionId } from '../../document/graph/revision.ts';
+import { failure } from '../../errors/errors.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKindOf, databaseKeyKinds, documentIdOfKey, parseRevisionKey } from '../../store/keys.ts';
 import type { StoreEntry } from '../../store/store.ts';
@@ -28,6 +29,7 @@ import { compactDocument, type RevisionWriteSettings } from '../writing/apply-wr
 import type { DatabaseCounters, WriteBatch } from '../writing/write-batch.ts';
 import { processInWriteBatches, takeUntilBatchFull } from '../writing/write-batch-cost.ts';
 import { revisionRecordBytes } from './batch-garbage.ts';
+import { findAttachmentsOfBlob } from './content-references.ts';
 import { type ContentSweepContext, surveyDatabase, sweepDueContents, sweepUnwantedContents } from './content-sweep.ts';
 import { rewriteBytesMin } from './range-reclaimer.ts';
 import {
@@ -94,6 +96,16 @@ export class DatabaseCompactor {
   /** @param nowMs the monotonic time by which contents have to be due */
   sweep(nowMs: number): Promise<boolean> {
     return this.#attempt((context) => sweepDueContents(context, nowMs));
+  }
+
+  /** It updates the index that sweeps use, so it does not run beside one. @throws TercetError */
+  async findAttachments(blob: string): ReturnType<typeof findAttachmentsOfBlob> {
+    while (this.running !== undefined) await this.running;
+    const finding = this.#context.stopped() ? Promise.resolve([]) : findAttachmentsOfBlob(this.#context, blob);
+    this.running = Promise.allSettled([finding]).then(() => this.#runRequested());
+    const found = await finding;
+    if (this.#context.stopped()) throw failure('service_unavailable', `${this.#context.name} is being replaced or deleted.`);
+    return found;
   }
 
   /** Resolves with false when the work has failed, or the records are held. The queue then tries again later. */

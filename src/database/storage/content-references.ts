@@ -9,6 +9,7 @@
  * say too much, so each key is checked against its document. A write that drops a content deletes its key.
  */
 
+import type { AttachmentStub } from '../../document/document.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import {
@@ -54,6 +55,27 @@ export async function findNamedBlobs(context: ReferenceContext, blobs: readonly 
   return named;
 }
 
+/** The attachments with this content in leaves and in quarantine. @throws as {@link findNamedBlobs} */
+export async function findAttachmentsOfBlob(context: ReferenceContext, blob: string) {
+  const { keys, store } = context;
+  const found: { readonly id: string; readonly name: string }[] = [];
+  const add = (id: string, stubs: readonly AttachmentStub[]) => {
+    for (const stub of stubs) if (stub.blob === blob) found.push({ id, name: stub.name });
+  };
+  await indexChanges(context);
+  for await (const entries of store.scan(contentReferenceKeyRange(keys.number, blob), { keysOnly: true })) {
+    for (const { key } of entries) {
+      const id = documentIdOfContentReferenceKey(key);
+      add(id, stubsOfLeaves(context, id));
+      await yieldIfTimeSliceOver(`database:${context.name}`);
+    }
+  }
+  for await (const entries of store.scan(keys.range(databaseKeyKinds.quarantine))) {
+    for (const { attachments, id } of entries.map(({ key, value }) => decodeQuarantinedRevival(key, value))) add(id, attachments);
+  }
+  return found;
+}
+
 /** Makes the next sweep read the feed from its beginning. */
 export function rewindContentReferences({ keys, store }: ServerDatabaseContext): readonly StoreOperation[] {
   return hasIndex(store, keys.number) ? [putJsonRecordOperation(contentReferencePositionKey(keys.number), 0)] : [];
@@ -85,7 +107,7 @@ async function indexChanges(context: ReferenceContext): Promise<void> {
       const operations = [putJsonRecordOperation(positionKey, sequenceOrBucketOfStoreKey(part.at(-1)!.key))];
       for (const { value } of part) {
         const { id } = decodeChangesFeedRecord(value);
-        for (const blob of blobsOfLeaves(context, id))
+        for (const { blob } of stubsOfLeaves(context, id))
           operations.push({ kind: 'put', key: contentReferenceKey(keys.number, blob, id), value: emptyValue });
         const pause = yieldIfTimeSliceOver(`database:${name}`);
         if (pause !== undefined) await pause;
@@ -100,7 +122,7 @@ async function isNamedByLeaf(context: ReferenceContext, blob: string): Promise<b
   const { keys, name, store } = context;
   for await (const entries of store.scan(contentReferenceKeyRange(keys.number, blob), { keysOnly: true })) {
     for (const { key } of entries) {
-      if (blobsOfLeaves(context, documentIdOfContentReferenceKey(key)).includes(blob)) return true;
+      if (stubsOfLeaves(context, documentIdOfContentReferenceKey(key)).some((stub) => stub.blob === blob)) return true;
       // A write that names the content again comes later in the feed than the position of the index.
       await store.commit([{ kind: 'delete', key }]);
     }
@@ -109,10 +131,10 @@ async function isNamedByLeaf(context: ReferenceContext, blob: string): Promise<b
   return false;
 }
 
-function blobsOfLeaves(context: ServerDatabaseContext, id: string): readonly string[] {
+function stubsOfLeaves(context: ServerDatabaseContext, id: string): readonly AttachmentStub[] {
   const record = readDocumentHeadRecord(context, id);
   if (record === undefined) return [];
   const head = decodeSoleLeafRevision(record) === undefined ? decodeDocumentHead(id, record) : undefined;
   const leaves = head?.graph.leaves.map(({ revision }) => readRevisionBody(context, head, revision));
-  return (leaves ?? [decodeWinnerBody(record)]).flatMap((leaf) => leaf?.attachments.map(({ blob }) => blob) ?? []);
+  return (leaves ?? [decodeWinnerBody(record)]).flatMap((leaf) => leaf?.attachments ?? []);
 }

@@ -20,6 +20,7 @@ import type {
   WriteUserContext,
 } from '../model.ts';
 import type { DatabaseSettings } from '../settings.ts';
+import type { BlobPart } from '../storage/blob-record.ts';
 import type { BlobContent } from '../storage/blobs.ts';
 import type { RevisionWriteSettings } from './apply-writes.ts';
 import type { MultiDocumentTransaction, TransactionOutcome } from './transaction.ts';
@@ -128,6 +129,8 @@ export interface DatabaseWritePath {
   changeSettings(change: Partial<DatabaseSettings>): Promise<void>;
   /** @throws TercetError, but never `write_outcome_unknown`, because no document names the content yet */
   storeBlob(content: BlobContent, bytesMax: number, options: DatabaseWriteOptions): Promise<BlobReference>;
+  /** Resolves once the parts are committed, and installed here. Absent or undefined where no log carries contents. */
+  logBlobParts?(parts: readonly BlobPart[]): Promise<void> | undefined;
   /**
    * Resolves once the last acknowledged write to the document can be read here. Absent or undefined when it can be read
    * already.

@@ -43,6 +43,7 @@ export const auditedRoutes: ReadonlyMap<string, AuditedRoute> = new Map([
   ['PUT /_node', { describe: describeSettingChange, isLoggedBelow: true }],
   ['DELETE /_node', { describe: describeSettingChange, isLoggedBelow: true }],
   ['POST /_cluster_setup', below('admin.set')],
+  ['POST /_attachments', { describe: describeBucketChange }],
   ['POST /_cluster', { describe: describeClusterChange }],
   ['DELETE /_cluster', { describe: describeRemoval }],
 ]);
@@ -146,6 +147,13 @@ function describeClusterChange({
   const target = String(requested.node ?? query.get('node') ?? '');
   if (kind === 'transfer') return { action: 'cluster.transfer', target };
   return option('dry_run') ? undefined : { action: 'cluster.promote', target, change: { force: option('force') } };
+}
+
+/** A sweep writes its own line. Tasks for members get none, because they change only the place of a content. */
+function describeBucketChange({ requested = {}, segments: [, kind], services }: HttpExchange): AuditedChange | undefined {
+  const target = services.bucket?.status().location ?? '';
+  if (kind === 'uploads') return { action: 'bucket.uploads', target, change: { enabled: requested.enabled } };
+  return kind === 'take_over' ? { action: 'bucket.take_over', target } : undefined;
 }
 
 function describeRemoval({ query, segments: [, , target = ''] }: HttpExchange): AuditedChange | undefined {

@@ -158,9 +158,7 @@ export class CommittedWriteApplier {
   }
 
   async #install(command: AttachmentLogCommand): Promise<void> {
-    const blobs = this.#context.database(command.database)?.blobs;
-    if (command.kind === 'chunk') await blobs?.installChunk(command.chunkSet, command.index, command.bytes);
-    else await blobs?.installRecord(command, command.chunkSet);
+    await this.#context.database(command.database)?.blobs.installPart(command);
   }
 }
 

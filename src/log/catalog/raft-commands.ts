@@ -196,6 +196,15 @@ export function decodeRaftCommand(bytes: Uint8Array): RaftCommand {
   return commandOf(header, body);
 }
 
+/** The objects that a command names. It decodes no document, so it suits a pass over a whole log. */
+export function bucketPartOfRaftCommand(bytes: Uint8Array): BlobRecord['bucket'] {
+  if (bytes[0] !== FORMAT) return undefined;
+  const all = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  if (!all.subarray(FIXED_BYTES, FIXED_BYTES + all.readUInt32BE(1)).includes('"bucket"')) return undefined;
+  const command = decodeRaftCommand(bytes);
+  return command.kind === 'blob' ? command.bucket : undefined;
+}
+
 type Bodiless<Part extends { readonly body?: unknown }> = Omit<Part, 'body'> & { readonly length: number };
 
 /** Logs from before there were other strategies have `ack` here, and no `replication`. */

@@ -190,6 +190,13 @@ export function decodeStoredLogEntry({ key, value }: StoreEntry): RaftLogEntry |
   return key[PREFIX_BYTES - 1] === ENTRY ? decodeEntry(readUint48BE(key, PREFIX_BYTES), value) : undefined;
 }
 
+/** The command in a pair of a group's log. An entry that has left the log and waits for a leader has no index. */
+export function decodeStoredLogCommand({ key, value }: StoreEntry) {
+  const kind = key[PREFIX_BYTES - 1];
+  if ((kind !== ENTRY && kind !== RECOVERED) || raftEntryKinds[value[0]!] !== 'data') return undefined;
+  return { command: value.subarray(HEADER_BYTES), index: kind === ENTRY ? readUint48BE(key, PREFIX_BYTES) : undefined };
+}
+
 export function termOfStoredLogEntry(value: Uint8Array): number {
   return readUint48BE(value, 1);
 }

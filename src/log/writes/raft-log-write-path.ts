@@ -27,6 +27,7 @@ import type {
   ReplicatedRevision,
 } from '../../database/model.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
+import type { BlobPart } from '../../database/storage/blob-record.ts';
 import type { BlobContent } from '../../database/storage/blobs.ts';
 import { applyDocumentEdit, applyReplicatedRevision } from '../../database/writing/apply-writes.ts';
 import { applyDeposedLeaderRevision } from '../../database/writing/late-revision.ts';
@@ -355,6 +356,14 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
     const reference = await this.#context.local.storeBlob(content, bytesMax, options);
     await this.#logBlob(reference.blob, options);
     return reference;
+  }
+
+  /** Whatever the policy of the database is, a record must not follow chunks that a change of leader may still take back. */
+  async logBlobParts(parts: readonly BlobPart[]): Promise<void> {
+    const { log } = this.#context;
+    log.requireLeading();
+    await this.#logContent(parts.map((part) => this.#command(part)), { ack: catalogWriteAckSettings });
+    await this.#expedited(log.whenApplied());
   }
 
   /**

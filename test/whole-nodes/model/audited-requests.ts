@@ -62,6 +62,7 @@ const routes: Readonly<Record<string, Describe>> = {
   'DELETE /_cluster/nodes/*': ofFirstName('member.remove'),
   'POST /_cluster/promote': ({ body }) => ({ actions: ['cluster.promote'], target: body.node }),
   'POST /_cluster/transfer': ({ body }) => ({ actions: ['cluster.transfer'], target: body?.node ?? '' }),
+  'POST /_attachments/*': () => ({ actions: ['bucket.uploads', 'bucket.take_over', 'bucket.sweep'] }),
   'DELETE /_shared': () => ({ actions: ['security.leave', 'database.delete'] }),
   'PUT /_users/org.couchdb.user:*': describeAccount,
   'DELETE /_users/org.couchdb.user:*': ofFirstName('user.delete'),

@@ -1,0 +1,178 @@
+/**
+ * Moves one content of one replica into the bucket or back to the disk, or checks it, for member-tasks.ts.
+ *
+ * 1. A record is replaced only after the bytes of the new place were compared with the content's SHA-256.
+ * 2. The content of a logged database moves by entries of its log. Otherwise a new member would replay the old record.
+ * 3. A replica uses the objects that another one has already, so replicas without a common log end with one set of objects.
+ *
+ * Old chunks leave the disk like those of any replaced content (database/storage/unnamed-contents.ts), and old objects by a sweep.
+ */
+
+import { createHash } from 'node:crypto';
+import type { Database } from '../../database/database.ts';
+import { type BlobPart, isWhollyInBucket } from '../../database/storage/blob-record.ts';
+import type { ContentBucket } from '../../database/storage/content-bucket.ts';
+import { contentPinMs } from '../../database/storage/unnamed-contents.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
+import type { BucketContent } from '../../objects/content-objects.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import type { BucketService } from '../../services/bucket.ts';
+import type { ContentOutcome, ContentPlace } from '../../services/bucket-maintenance.ts';
+import { isDamagedDataError } from '../../store/damaged-values.ts';
+
+const chunksPerCommit = 4;
+
+export interface ContentMoverContext {
+  readonly bucket: BucketService & ContentBucket;
+  readonly clock: Clock;
+  readonly random: RandomSource;
+  readonly signal: AbortSignal;
+  /** The objects that other members have for the content. */
+  readonly locate: (database: string, blob: string) => Promise<readonly BucketContent[]>;
+}
+
+export class ContentMover {
+  readonly #context: ContentMoverContext;
+  readonly #database: Database;
+  readonly #blob: string;
+
+  constructor(context: ContentMoverContext, database: Database, blob: string) {
+    this.#context = context;
+    this.#database = database;
+    this.#blob = blob;
+  }
+
+  check(): Promise<ContentOutcome> {
+    return this.#reportingDamage(async () => {
+      if (await this.#isUnnamed()) return { kind: 'unnamed' };
+      for await (const _ of this.#verified(this.#database.blobs.read(this.#blob)));
+      return { kind: 'done' };
+    });
+  }
+
+  /** A content that has its place already is installed again, because the followers of this node may have it in the other one. */
+  move(to: ContentPlace, { isAlone }: { readonly isAlone: boolean }): Promise<ContentOutcome> {
+    const install = (parts: readonly BlobPart[]) => this.#database.installBlobParts(parts, { isAlone });
+    return this.#reportingDamage(async () => {
+      // The file of a deleted document must not get a longer life in the bucket. But undo may still name one that is there.
+      if (to === 'bucket' && (await this.#isUnnamed())) return { kind: 'unnamed' };
+      await (to === 'bucket' ? this.#toBucket(install) : this.#toDisk(install));
+      return { kind: 'done' };
+    });
+  }
+
+  async #toBucket(install: (parts: readonly BlobPart[]) => Promise<void>): Promise<void> {
+    const { bucket, locate, random } = this.#context;
+    const { blobs, name } = this.#database;
+    const record = blobs.chunksOf(this.#blob);
+    const { digest, length } = record;
+    const installRecord = (content: BucketContent) => {
+      this.#requireUploads();
+      return install([{ kind: 'blob', blob: this.#blob, digest, length, chunkSet: random.hex(8), bucket: content }]);
+    };
+    if (isWhollyInBucket(record)) {
+      await this.#verify(record.bucket!);
+      return installRecord(record.bucket!);
+    }
+    for (const content of await locate(name, this.#blob)) {
+      if (await this.#isIntact(content)) return installRecord(content);
+    }
+    const upload = await bucket.beginUpload();
+    if (upload === undefined) throw this.#uploadError();
+    let mayBeRecorded = false;
+    try {
+      for await (const chunk of this.#verified(blobs.read(this.#blob))) if (!(await upload.add(chunk))) break;
+      const { bucket: content } = await upload.end();
+      if (content?.length !== length) throw this.#uploadError();
+      if (!(await this.#isIntact(content)))
+        throw failure('service_unavailable', `${bucket.location} gives back other bytes than it has just taken.`);
+      mayBeRecorded = true;
+      await installRecord(content);
+    } finally {
+      upload.close({ mayBeRecorded });
+    }
+  }
+
+  async #toDisk(install: (parts: readonly BlobPart[]) => Promise<void>): Promise<void> {
+    const { clock, random } = this.#context;
+    const { blobs } = this.#database;
+    const { digest, length } = blobs.chunksOf(this.#blob);
+    const chunkSet = random.hex(8);
+    const parts: BlobPart[] = [];
+    let [index, installedAtMs] = [0, clock.monotonic()];
+    const flush = async () => {
+      // Replicas delete chunks that have waited an hour for their record.
+      if (clock.monotonic() - installedAtMs > contentPinMs / 2)
+        throw failure('service_unavailable', 'A content stood still for too long on its way out of the bucket.');
+      installedAtMs = clock.monotonic();
+      await install(parts.splice(0));
+    };
+    for await (const bytes of this.#verified(blobs.read(this.#blob)))
+      if (parts.push({ kind: 'chunk', chunkSet, index: index++, bytes }) === chunksPerCommit) await flush();
+    if (parts.length > 0) await flush();
+    parts.push({ kind: 'blob', blob: this.#blob, digest, length, chunkSet });
+    await flush();
+  }
+
+  /** @throws TercetError `damaged_data` after the last chunk */
+  async *#verified(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+    const sha256 = createHash('sha256');
+    for await (const chunk of chunks) {
+      this.#context.signal.throwIfAborted();
+      sha256.update(chunk);
+      yield chunk;
+      await yieldIfTimeSliceOver(`database:${this.#database.name}`);
+    }
+    if (sha256.digest('hex') !== this.#blob) throw failure('damaged_data', 'The content has other bytes than were written.');
+  }
+
+  async #verify(content: BucketContent): Promise<void> {
+    for await (const _ of this.#verified(this.#context.bucket.read(content)));
+  }
+
+  /** For objects that no record here names, so their damage says nothing about this node. */
+  async #isIntact(content: BucketContent): Promise<boolean> {
+    try {
+      await this.#verify(content);
+      return true;
+    } catch (error) {
+      if (!isDamagedDataError(error)) throw error;
+      this.#context.bucket.forget(content);
+      return false;
+    }
+  }
+
+  async #isUnnamed(): Promise<boolean> {
+    const { blobs, compactor } = this.#database;
+    return blobs.mayBeUnnamed(this.#blob) && (await compactor.findAttachments(this.#blob)).length === 0;
+  }
+
+  async #reportingDamage(work: () => Promise<ContentOutcome>): Promise<ContentOutcome> {
+    const { blobs, compactor } = this.#database;
+    try {
+      return await work();
+    } catch (error) {
+      if ((error as TercetError).code === 'not_found') return { kind: 'absent' };
+      if (!isDamagedDataError(error)) throw error;
+      const attachments = await compactor.findAttachments(this.#blob);
+      if (attachments.length > 0) return { kind: 'damaged', reason: (error as TercetError).reason, attachments };
+      const content = blobs.bucketPartOf(this.#blob);
+      if (content !== undefined) this.#context.bucket.forget(content);
+      return { kind: 'unnamed' };
+    }
+  }
+
+  /** Once `move --back` has stopped uploads, no further record may name the bucket. */
+  #requireUploads(): void {
+    const { state } = this.#context.bucket.status();
+    if (state !== 'active') throw this.#uploadError();
+  }
+
+  #uploadError(): TercetError {
+    const { location, problem, state } = this.#context.bucket.status();
+    if (state === 'paused') return failure('precondition_failed', '"tercet attachments move --back" has stopped uploads.');
+    const mayPass = state !== 'unconfigured' && state !== 'foreign';
+    return failure(mayPass ? 'service_unavailable' : 'precondition_failed', problem ?? `${location} takes no uploads now.`);
+  }
+}
