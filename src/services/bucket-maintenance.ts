@@ -47,8 +47,8 @@ export type ContentOutcome =
     };
 
 export type MemberTask =
-  /** Begins to note the names that reach the member. `catches_up`: it first fetches the writes of the other members. */
-  | { readonly kind: 'watch'; readonly watch: string; readonly catches_up: boolean }
+  /** Begins to note the names that reach the member. `leaves_bucket`: it must have stopped uploads, and first catches up. */
+  | { readonly kind: 'watch'; readonly watch: string; readonly leaves_bucket: boolean }
   /** An empty page ends the watch. */
   | { readonly kind: 'arrivals'; readonly watch: string; readonly skip: number }
   /** `disk`: the large contents that are not wholly in the bucket. */

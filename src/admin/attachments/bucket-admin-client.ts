@@ -87,9 +87,9 @@ export class BucketAdminClient {
   }
 
   /** @returns a function that ends the watch, and gives the names in the bucket that have reached the member since */
-  async watch(member: string, { catchesUp }: { readonly catchesUp: boolean }): Promise<() => Promise<string[]>> {
+  async watch(member: string, { leavesBucket }: { readonly leavesBucket: boolean }): Promise<() => Promise<string[]>> {
     const watch = randomUUID();
-    await this.ask(member, { kind: 'watch', watch, catches_up: catchesUp });
+    await this.ask(member, { kind: 'watch', watch, leaves_bucket: leavesBucket });
     return async () => {
       const all: string[] = [];
       for (;;) {

@@ -46,7 +46,7 @@ async function movePass(move: Move, visits: ContentVisits): Promise<boolean> {
   const { client, moved, progress, to } = move;
   const state = await client.state();
   const members = state.members.map(({ name }) => name);
-  const watch = (member: string) => visits.attempt(() => client.watch(member, { catchesUp: true }));
+  const watch = (member: string) => visits.attempt(() => client.watch(member, { leavesBucket: true }));
   const watches = to === 'disk' ? await Promise.all(members.map(watch)) : [];
   let hasMoved = false;
   for (const member of members) {

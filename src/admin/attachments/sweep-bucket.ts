@@ -79,7 +79,7 @@ export async function planBucketSweep(
 
 async function* namesOfMembers(client: BucketAdminClient, state: BucketClusterState, progress: CliProgressReporter) {
   const members = state.members.map(({ name }) => name);
-  const watches = await Promise.all(members.map((member) => client.watch(member, { catchesUp: false })));
+  const watches = await Promise.all(members.map((member) => client.watch(member, { leavesBucket: false })));
   for (const member of members) {
     let records = 0;
     for await (const { damaged, rows } of client.records(member, 'bucket')) {

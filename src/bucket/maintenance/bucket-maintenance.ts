@@ -37,7 +37,7 @@ const count = json.satisfying((value): value is number => Number.isSafeInteger(v
 const place = json.oneOf('bucket', 'disk');
 const address = { database: json.string, blob: matching(/^[0-9a-f]{64}$/, 'a SHA-256') };
 const taskShape = json.unionOf<MemberTask, 'kind'>('kind', {
-  watch: { watch: json.string, catches_up: json.boolean },
+  watch: { watch: json.string, leaves_bucket: json.boolean },
   arrivals: { watch: json.string, skip: count },
   records: { place, after: matching(/^([0-9a-f]{2})+$/, 'the `next` of a page').optional() },
   move: { ...address, to: place, is_alone: json.boolean },

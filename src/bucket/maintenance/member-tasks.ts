@@ -53,8 +53,7 @@ export class MemberTasks {
     switch (task.kind) {
       case 'watch':
         await this.#requireCurrent();
-        // A move that began before uploads were stopped may still be installing its record.
-        if (task.catches_up) await Promise.allSettled([...this.#movesToBucket]).then(() => this.#catchUp());
+        if (task.leaves_bucket) await this.#prepareLeaving();
         await this.#watch(task.watch);
         return {};
       case 'arrivals':
@@ -85,9 +84,12 @@ export class MemberTasks {
     await databases.exchanged();
   }
 
-  /** A record that is on its way to this node then meets one that is here already, and replaces none on the disk. */
-  async #catchUp(): Promise<void> {
-    const { databases, strategies } = this.#context;
+  /** Fetches the writes of all members. A record that is still on its way then meets one on the disk, which it does not replace. */
+  async #prepareLeaving(): Promise<void> {
+    const { bucket, databases, strategies } = this.#context;
+    if (bucket.status().state === 'active') throw failure('service_unavailable', 'It still uploads to the bucket.');
+    // A move that began before uploads were stopped may still be installing its record.
+    await Promise.allSettled([...this.#movesToBucket]);
     for (const [name, strategy] of Object.entries(strategies)) {
       const own = databases.names().filter((database) => databases.replication(database).strategy === name);
       const [lacking] = own.length === 0 ? [] : await strategy.catchUp(own);
