@@ -14,8 +14,8 @@
 
 import { join } from 'node:path';
 import { DynamicClusterConfig } from './access/dynamic-settings.ts';
-import type { NodeBucket } from './bucket/node-bucket.ts';
 import { BucketMaintenance } from './bucket/maintenance/bucket-maintenance.ts';
+import type { NodeBucket } from './bucket/node-bucket.ts';
 import { CatchUpWaiter } from './cluster/catch-up-waiter.ts';
 import { ClusterNode } from './cluster/cluster.ts';
 import { PullFromPeersProgress } from './cluster/copy-progress-tracker.ts';
@@ -340,7 +340,9 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   });
   const sessions = parts.add(new SessionConsistencyManager({ ...base, leaderless, peers: peerNames }));
   const signOuts = createSignOutService({ ...base, peers: peerNames });
-  const bucketMaintenance = parts.add(new BucketMaintenance({ ...base, bucket, cluster, region, readiness, strategies }));
+  const bucketMaintenance = parts.add(
+    new BucketMaintenance({ ...base, bucket, cluster, region, readiness, strategies }),
+  );
   const app = createNodeHttpApp(
     settings,
     { ...base, certificates, written },

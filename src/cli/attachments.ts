@@ -5,7 +5,7 @@ import { checkBucketContents } from '../admin/attachments/check-contents.ts';
 import type { ContentVisits } from '../admin/attachments/content-visits.ts';
 import { moveContents } from '../admin/attachments/move-contents.ts';
 import { planBucketSweep } from '../admin/attachments/sweep-bucket.ts';
-import { namesInRetainedPoints } from '../backup/points/retained-contents.ts';
+import { forgetBackupTarget, namesInRetainedPoints } from '../backup/points/retained-contents.ts';
 import { OptionsError } from '../config/config.ts';
 import { formatDiskSize } from '../errors/format-size.ts';
 import { sweepKeepMsMin } from '../objects/bucket-sweep.ts';
@@ -29,6 +29,11 @@ const sweepFlags = {
   backups: {
     value: 'TARGET',
     help: 'With sweep: a target of "tercet backup", whose points keep their files. Repeat it for each one.',
+    repeatable: true,
+  },
+  forget: {
+    value: 'TARGET',
+    help: 'With sweep: this target is gone for good, so its points keep no files.',
     repeatable: true,
   },
   ...s3Flags,
@@ -73,7 +78,11 @@ export async function runAttachmentsCommand([name, ...argv]: readonly string[]):
 async function move(command: CliCommandContext): Promise<number> {
   const { node, progress, values } = command;
   const isBack = values.has('back');
-  const { location, moved, visits } = await moveContents(new BucketAdminClient(node), isBack ? 'disk' : 'bucket', progress);
+  const { location, moved, visits } = await moveContents(
+    new BucketAdminClient(node),
+    isBack ? 'disk' : 'bucket',
+    progress,
+  );
   const done = `Moved ${files(moved)} ${isBack ? 'back from' : 'to'} ${location}.`;
   const end = isBack
     ? 'No member needs the bucket now. Keep it until sweeps have emptied it, because earlier points refer to it.'
@@ -100,7 +109,9 @@ function report(
     );
   for (const message of new Set(blockers.map((blocker) => blocker.message))) progress.print(`tercet: ${message}`);
   if (blockers.length > 0)
-    progress.print(`tercet: The work is not complete.${blockers.every(({ isTransient }) => isTransient) ? ` ${runAgain}` : ''}`);
+    progress.print(
+      `tercet: The work is not complete.${blockers.every(({ isTransient }) => isTransient) ? ` ${runAgain}` : ''}`,
+    );
   return 1;
 }
 
@@ -111,17 +122,19 @@ async function sweep({ node, progress, values }: CliCommandContext): Promise<num
   if (keepMs < sweepKeepMsMin)
     throw new OptionsError('--keep must be at least 1d: a file may be on its way into a document or a backup.');
   const s3 = s3SettingsFromFlags(values, process.env);
-  const backups = (values.get('backups') ?? []).map((target) => openObjectStore(target, s3, { clock: systemClock }));
+  const stores = (values.get('backups') ?? []).map((target) => openObjectStore(target, s3, { clock: systemClock }));
+  const forgotten = values.get('forget') ?? [];
   const plan = await planBucketSweep(new BucketAdminClient(node), {
     keepMs,
     progress,
-    namesOfBackups: (state) => namesInRetainedPoints(node, backups, state),
+    namesOfBackups: (state) => namesInRetainedPoints(node, { stores, forgotten }, state),
   }).catch((error: unknown) => {
     if (!(error instanceof AttachmentCommandBlocker || error instanceof ObjectStoreError)) throw error;
     const isTransient = 'kind' in error ? error.kind === 'unavailable' : error.isTransient;
     const message = `Nothing was deleted. ${error.message}${isTransient ? ` ${runAgain}` : ''}`;
     throw new AttachmentCommandBlocker(message, { isTransient });
   });
+  if (!values.has('dry-run')) for (const target of forgotten) await forgetBackupTarget(node, target);
   const lines = [
     values.has('dry-run')
       ? `A sweep would delete ${files(plan.due)} from ${plan.location}. Nothing was changed.`

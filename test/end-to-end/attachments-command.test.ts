@@ -18,7 +18,11 @@ async function tercet({ url }: TestNode, ...words: readonly string[]): Promise<s
 
 test('a file moves into a bucket and back, points keep it, and a second cluster has to take the bucket over', async () => {
   const directory = await harness.temporaryDirectory();
-  const [dataDirectory, bucket, points] = ['data', 'bucket', 'points/'].map((name) => join(directory, name)) as [string, string, string];
+  const [dataDirectory, bucket, points] = ['data', 'bucket', 'points/'].map((name) => join(directory, name)) as [
+    string,
+    string,
+    string,
+  ];
   const earlier = await harness.startNode({ dataDirectory });
   await fetch(`${earlier.url}/photos`, { method: 'PUT' });
   expect((await fetch(`${earlier.url}/photos/cat/photo`, { method: 'PUT', body: photo })).status).toBe(201);
@@ -27,13 +31,17 @@ test('a file moves into a bucket and back, points keep it, and a second cluster 
   const flags = ['--attachments', bucket];
   const node = await harness.startNode({ dataDirectory, flags });
   const sweep = (at: TestNode, ...more: string[]) => tercet(at, 'attachments', 'sweep', '--keep', '1d', ...more);
-  await expect.poll(() => tercet(node, 'attachments', 'move'), { timeout: 20_000 }).toMatch(/^0 .*Moved 1 file \(2 MB\) to/s);
+  await expect
+    .poll(() => tercet(node, 'attachments', 'move'), { timeout: 20_000 })
+    .toMatch(/^0 .*Moved 1 file \(2 MB\) to/s);
   expect(await tercet(node, 'backup', points)).toMatch(/^0 /);
   expect(await sweep(node)).toMatch(/^1 .*Nothing was deleted.*add --backups/s);
   expect(await sweep(node, '--backups', points)).toMatch(/^0 .*Named by members or backups: 1 file/s);
 
   const second = await harness.startNode({ flags });
-  await expect.poll(() => sweep(second), { timeout: 20_000 }).toMatch(/^1 .*belongs to another cluster.*gone for good\.\n$/s);
+  await expect
+    .poll(() => sweep(second), { timeout: 20_000 })
+    .toMatch(/^1 .*belongs to another cluster.*gone for good\.\n$/s);
   expect(await tercet(second, 'attachments', 'take-over')).toMatch(/^0 This cluster owns/);
   expect(await sweep(second, '--dry-run')).toMatch(/^0 .*Unnamed: 1 file/s);
 
@@ -44,5 +52,7 @@ test('a file moves into a bucket and back, points keep it, and a second cluster 
   const later = await harness.startNode({ dataDirectory });
   expect(await tercet(later, 'restore', points, '--database', 'photos', '--as', 'restored')).toMatch(/^0 /);
   for (const database of ['photos', 'restored'])
-    expect(photo.equals(Buffer.from(await (await fetch(`${later.url}/${database}/cat/photo`)).arrayBuffer()))).toBe(true);
+    expect(photo.equals(Buffer.from(await (await fetch(`${later.url}/${database}/cat/photo`)).arrayBuffer()))).toBe(
+      true,
+    );
 });

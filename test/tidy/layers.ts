@@ -340,7 +340,17 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'backup/format': ['document', 'store', 'reporting', 'database'],
   'backup/create': ['reporting', 'admin', 'backup/format', 'store'],
   'backup/capture': ['reporting', 'admin', 'backup/format'],
-  'backup/points': ['runtime', 'store', 'objects', 'database', 'reporting', 'admin', 'admin/attachments', 'backup/format', 'backup/capture'],
+  'backup/points': [
+    'runtime',
+    'store',
+    'objects',
+    'database',
+    'reporting',
+    'admin',
+    'admin/attachments',
+    'backup/format',
+    'backup/capture',
+  ],
   'backup/restore': [
     'document',
     'leaderless/core',

@@ -103,7 +103,10 @@ it('a sweep deletes only after two sweeps, and nothing while a member is silent'
       await putPhoto(world, 'photos/dog', away);
       await pass(world, 25);
       for (const line of ['sweep --keep 2d', 'check', 'move --back'])
-        expect(await tercet(world, line)).toMatchObject({ code: 1, said: expect.stringContaining('n3: It does not answer') });
+        expect(await tercet(world, line)).toMatchObject({
+          code: 1,
+          said: expect.stringContaining('n3: It does not answer'),
+        });
       heal();
       await world.time.wait(15_000);
       expect((await tercet(world, 'sweep --keep 2d --dry-run')).printed).toContain('would delete 1 file');
@@ -121,7 +124,9 @@ it('a sweep sees a record that goes from a member that it has not read to one th
     threeNodes,
     async (world) => {
       await world.insist('admin', 'PUT /photos?strategy=multi-leader');
-      const [first, last] = [0, 2].map((at) => world.cluster.members[at]!.serving!.node.databases.get('photos') as unknown as Database);
+      const [first, last] = [0, 2].map(
+        (at) => world.cluster.members[at]!.serving!.node.databases.get('photos') as unknown as Database,
+      );
       const { blob } = await last!.storeBlob(ReadableStream.from([Buffer.from(photoOf('cat'))]), 1e6);
       const [record, { fetch }] = [last!.blobs.chunksOf(blob), globalThis];
       globalThis.fetch = async (url, init) => {
@@ -154,7 +159,10 @@ it('a lost object is named by its document, and holds up a move back only while 
       await putPhoto(world, 'photos/dog');
       for (const line of ['check', 'move --back']) {
         const { code, printed, said } = await tercet(world, line);
-        expect([code, printed]).toEqual([1, expect.stringMatching(/1 file.*\nphotos, document "cat", attachment "photo": .* is missing/)]);
+        expect([code, printed]).toEqual([
+          1,
+          expect.stringMatching(/1 file.*\nphotos, document "cat", attachment "photo": .* is missing/),
+        ]);
         expect(said).not.toContain('Run the command again');
         const status = await Operator.of(world).run(runStatusCommand, world.cluster.members[1]!);
         expect(status.printed).not.toContain('All is well');

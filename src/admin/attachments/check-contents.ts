@@ -20,7 +20,9 @@ export async function checkBucketContents(client: BucketAdminClient, progress: C
       if (outcome.kind !== 'done') return;
       intactNames.add(row.name);
       intact.add(row);
-      progress.show(`Checking ${member}: ${formatCountWithNoun(intact.contents, 'file')}, ${formatDiskSize(intact.bytes)}`);
+      progress.show(
+        `Checking ${member}: ${formatCountWithNoun(intact.contents, 'file')}, ${formatDiskSize(intact.bytes)}`,
+      );
     });
   }
   return { location, intact, visits };

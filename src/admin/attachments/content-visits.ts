@@ -1,11 +1,7 @@
 /** Visits the contents of all members and gathers the findings, for `tercet attachments move` and `check`. */
 
 import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
-import type {
-  ContentOutcome,
-  ContentPlace,
-  ContentRecordRow,
-} from '../../services/bucket-maintenance.ts';
+import type { ContentOutcome, ContentPlace, ContentRecordRow } from '../../services/bucket-maintenance.ts';
 import { AttachmentCommandBlocker, type BucketAdminClient, damagedRecordBlocker } from './bucket-admin-client.ts';
 
 const contentsAtOnce = 4;

@@ -60,13 +60,16 @@ async function movePass(move: Move, visits: ContentVisits): Promise<boolean> {
       if (outcome.kind !== 'done') return;
       hasMoved = true;
       moved.add(row);
-      progress.show(`Moving on ${member}: ${formatCountWithNoun(moved.contents, 'file')}, ${formatDiskSize(moved.bytes)}`);
+      progress.show(
+        `Moving on ${member}: ${formatCountWithNoun(moved.contents, 'file')}, ${formatDiskSize(moved.bytes)}`,
+      );
     });
     for (const holder of holders) visits.blockers.push(transient(`${member}: ${holder} still names the bucket.`));
   }
   for (const [at, endWatch] of watches.entries()) {
     const arrivals = endWatch && (await visits.attempt(endWatch));
-    if (arrivals?.length) visits.blockers.push(transient(`${members[at]}: An upload or a copy still names the bucket.`));
+    if (arrivals?.length)
+      visits.blockers.push(transient(`${members[at]}: An upload or a copy still names the bucket.`));
   }
   if (to === 'disk') await client.requireSameMembers(state);
   return hasMoved;

@@ -69,7 +69,8 @@ export async function planBucketSweep(
   const carryOut = async () => {
     const deleted = newSum();
     for (let at = 0; at < steps.length; at += stepsPerRequest) {
-      for (const name of await client.sweep(steps.slice(at, at + stepsPerRequest))) addTo(deleted, candidates.get(name)!);
+      for (const name of await client.sweep(steps.slice(at, at + stepsPerRequest)))
+        addTo(deleted, candidates.get(name)!);
       progress.show(`Sweeping: ${Math.floor((100 * at) / steps.length)} %`);
     }
     return deleted;

@@ -6,7 +6,6 @@
 import { OptionsError } from '../../config/config.ts';
 import { readBucketContent } from '../../objects/content-objects.ts';
 import { type ObjectStore, ObjectStoreError } from '../../objects/object-store.ts';
-import { openArchiveWithPoints } from './find-point.ts';
 import type { LocatedBucketContent, PointContentRow } from './manifest.ts';
 import type { PointArchive } from './point-archive.ts';
 
@@ -29,16 +28,6 @@ function parseLineWithReferences(line: string): { readonly attachments: readonly
 export function bucketReferencesOfLine(database: string, line: string): PointContentRow[] {
   const attachments = parseLineWithReferences(line)?.attachments ?? [];
   return attachments.flatMap(({ bucket, name }) => (bucket === undefined ? [] : [[database, name, bucket] as const]));
-}
-
-/**
- * The names of all contents that the points of a target refer to, in any bucket.
- * @throws OptionsError for a target without points, and ObjectStoreError: `damaged` when some names cannot be read
- */
-export async function listBucketNamesOfPoints(store: ObjectStore): Promise<Set<string>> {
-  const names = new Set<string>();
-  for await (const [, , { name }] of readBucketReferences(await openArchiveWithPoints(store))) names.add(name);
-  return names;
 }
 
 /** @throws ObjectStoreError, `damaged` when some references cannot be read */

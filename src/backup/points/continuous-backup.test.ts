@@ -6,7 +6,6 @@ import { NodeAdminRequestError } from '../../admin/running-node-client.ts';
 import { formatPointList, formatPointsVerification } from '../../cli/output/points-text.ts';
 import { ObjectStoreError, objectBytesMax } from '../../objects/object-store.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
-import { listBucketNamesOfPoints } from './bucket-references.ts';
 import type { ContinuousBackupOptions } from './continuous-backup.ts';
 import { listPoints } from './list-points.ts';
 
@@ -246,18 +245,4 @@ test('--list condenses many points, and shows gaps and incomplete points', async
 Incomplete: 2. A restore of such a point names the data that it lacks.
 A gap is more than 3 times the interval between points. Only --verify reads the data.
 `);
-});
-
-test('names the contents in a bucket that points refer to, without reading a piece', async () => {
-  const target = new PointTarget();
-  const command = await target.start();
-  const names = Array.from({ length: 100 }, () => target.random.hex(16));
-  for (const some of [names.slice(0, 99), names.slice(99)]) {
-    for (const name of some) target.write('a', JSON.stringify({ attachments: [{ name: 'photo', bucket: { name } }] }));
-    await target.addPoint(command);
-  }
-  target.changeByte(target.names(/\.data-/)[0]!);
-  expect(await listBucketNamesOfPoints(target.store)).toEqual(new Set(names));
-  target.changeByte(target.names(/manifest/)[1]!);
-  await expect(listBucketNamesOfPoints(target.store)).rejects.toThrow('is damaged');
 });

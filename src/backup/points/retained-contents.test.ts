@@ -14,7 +14,8 @@ async function twoPoints() {
   const names = Array.from({ length: 100 }, () => target.random.hex(16));
   const copies = [];
   for (const some of [names.slice(0, 99), names.slice(99)]) {
-    for (const name of some) target.write('a', JSON.stringify({ attachments: [{ name: 'photo', bucket: { name, location } }] }));
+    for (const name of some)
+      target.write('a', JSON.stringify({ attachments: [{ name: 'photo', bucket: { name, location } }] }));
     await target.addPoint(command);
     copies.push(new Map(target.objects));
   }
@@ -22,7 +23,12 @@ async function twoPoints() {
   const read = async (stores: readonly ObjectStore[], known = ['memory'], state = { cluster: 'first', location }) => {
     const node = { json: async () => ({ targets: known.map((name) => ({ target: name, made_at })) }) };
     const found = new Set<string>();
-    for await (const name of namesInRetainedPoints(node as unknown as RunningNodeClient, stores, state)) found.add(name);
+    for await (const name of namesInRetainedPoints(
+      node as unknown as RunningNodeClient,
+      { stores, forgotten: ['gone'] },
+      state,
+    ))
+      found.add(name);
     return found;
   };
   return { target, read, names: new Set(names), stale: copies[0]! };
@@ -34,7 +40,7 @@ test('names the contents that points refer to without reading a piece, also unde
   expect(await read([target.store])).toEqual(names);
   expect(await read([target.store], ['/mounted/elsewhere'])).toEqual(names);
   expect(await read([target.store], [], { cluster: 'second', location })).toEqual(names);
-  expect(await read([], [])).toEqual(new Set());
+  expect(await read([], ['gone'])).toEqual(new Set());
 });
 
 test('refuses backups that are missing, empty, stale, foreign or damaged', async () => {
@@ -44,7 +50,9 @@ test('refuses backups that are missing, empty, stale, foreign or damaged', async
   await expect(read([createMemoryObjectStore()])).rejects.toThrow('has no points');
   await expect(read([createMemoryObjectStore(stale)])).rejects.toThrow('is a stale copy');
   await expect(read([createMemoryObjectStore(stale, 'copy')])).rejects.toThrow('no --backups has it');
-  await expect(read([target.store], [], { cluster: 'second', location: 's3://other' })).rejects.toThrow('another cluster');
+  await expect(read([target.store], [], { cluster: 'second', location: 's3://other' })).rejects.toThrow(
+    'another cluster',
+  );
   target.changeByte(target.names(/manifest/)[0]!);
   await expect(read([target.store])).rejects.toThrow('is damaged');
 });

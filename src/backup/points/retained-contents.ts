@@ -11,14 +11,17 @@ import { readBucketReferences } from './bucket-references.ts';
 import { formatPointTime } from './manifest.ts';
 import { chainsBegunBy, PointArchive } from './point-archive.ts';
 
+const timeoutMs = 30_000;
+
 /** @throws AttachmentCommandBlocker, ObjectStoreError */
 export async function* namesInRetainedPoints(
   node: RunningNodeClient,
-  stores: readonly ObjectStore[],
+  { forgotten, stores }: { readonly stores: readonly ObjectStore[]; readonly forgotten: readonly string[] },
   { cluster, location }: { readonly cluster: string; readonly location: string },
 ): AsyncGenerator<string> {
   // A target is listed after the cluster has named its last point, so it has that point or a later one.
-  const { targets } = await node.json<{ targets: BackupTarget[] }>('GET', '/_backup/targets', { timeoutMs: 30_000 });
+  const known = await node.json<{ targets: BackupTarget[] }>('GET', '/_backup/targets', { timeoutMs });
+  const targets = known.targets.filter(({ target }) => !forgotten.includes(target));
   const archives = await Promise.all(stores.map((store) => PointArchive.open(store)));
   const empty = archives.find(({ chains }) => chains.length === 0);
   if (empty !== undefined) throw refusal(`${empty.store.location} has no points: name the target of "tercet backup".`);
@@ -40,6 +43,10 @@ export async function* namesInRetainedPoints(
   }
 }
 
+export async function forgetBackupTarget(node: RunningNodeClient, target: string): Promise<void> {
+  await node.json('DELETE', `/_backup/targets?target=${encodeURIComponent(target)}`, { timeoutMs });
+}
+
 /** A directory may have another path on this machine. */
 async function findCopy(archives: Iterable<PointArchive>, target: BackupTarget): Promise<PointArchive | undefined> {
   const atMs = Date.parse(target.made_at);
@@ -51,7 +58,7 @@ async function findCopy(archives: Iterable<PointArchive>, target: BackupTarget):
 }
 
 function requireLastPoint(archive: PointArchive | undefined, { made_at, target }: BackupTarget): asserts archive {
-  const forget = `If that target is gone for good, run "tercet backup ${target} --forget".`;
+  const forget = `If that target is gone for good, add --forget ${target}.`;
   if (archive === undefined)
     throw refusal(
       `The cluster stored a point in ${target} at ${made_at}, and no --backups has it: add --backups ${target}. ${forget}`,

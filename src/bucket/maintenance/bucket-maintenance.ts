@@ -103,7 +103,9 @@ export class BucketMaintenance implements BucketMaintenanceService {
       const { signal } = this.#closing;
       const page: ListedObject[] = [];
       for (const prefix of [contentObjectsPrefix, sweepNotesPrefix])
-        for await (const object of this.#context.bucket.store().list(prefix, { signal, ...(after !== '' && { after }) }))
+        for await (const object of this.#context.bucket
+          .store()
+          .list(prefix, { signal, ...(after !== '' && { after }) }))
           if (page.push(object) === objectsPerPage) return page;
       return page;
     });
@@ -118,7 +120,9 @@ export class BucketMaintenance implements BucketMaintenanceService {
       const isTaken = await takeSweepStep(store, step, { nowMs: clock.now(), signal: this.#closing.signal });
       if (isTaken && step.kind === 'delete') deleted.push(step.name);
     };
-    await explainingBucketFailure(() => forEachConcurrently(steps, stepsAtOnce, take)).finally(() => deleted.length > 0 && onDeleted(deleted));
+    await explainingBucketFailure(() => forEachConcurrently(steps, stepsAtOnce, take)).finally(
+      () => deleted.length > 0 && onDeleted(deleted),
+    );
     return deleted;
   }
 
@@ -145,7 +149,9 @@ export class BucketMaintenance implements BucketMaintenanceService {
     if (running === undefined) {
       running = this.#tasks.run(task);
       // The command may be gone when the task fails.
-      running.catch((error: unknown) => error instanceof TercetError || this.#closing.signal.aborted || onDefect(error));
+      running.catch(
+        (error: unknown) => error instanceof TercetError || this.#closing.signal.aborted || onDefect(error),
+      );
       this.#results.set(id, running);
     }
     const fetched = running.then(

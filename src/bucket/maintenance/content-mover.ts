@@ -124,7 +124,8 @@ export class ContentMover {
       yield chunk;
       await yieldIfTimeSliceOver(`database:${this.#database.name}`);
     }
-    if (sha256.digest('hex') !== this.#blob) throw failure('damaged_data', 'The content has other bytes than were written.');
+    if (sha256.digest('hex') !== this.#blob)
+      throw failure('damaged_data', 'The content has other bytes than were written.');
   }
 
   async #verify(content: BucketContent): Promise<void> {
@@ -171,8 +172,12 @@ export class ContentMover {
 
   #uploadError(): TercetError {
     const { location, problem, state } = this.#context.bucket.status();
-    if (state === 'paused') return failure('precondition_failed', '"tercet attachments move --back" has stopped uploads.');
+    if (state === 'paused')
+      return failure('precondition_failed', '"tercet attachments move --back" has stopped uploads.');
     const mayPass = state !== 'unconfigured' && state !== 'foreign';
-    return failure(mayPass ? 'service_unavailable' : 'precondition_failed', problem ?? `${location} takes no uploads now.`);
+    return failure(
+      mayPass ? 'service_unavailable' : 'precondition_failed',
+      problem ?? `${location} takes no uploads now.`,
+    );
   }
 }

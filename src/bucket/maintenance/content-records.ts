@@ -74,7 +74,11 @@ export function bucketNamesOfOperations(operations: readonly StoreOperation[]): 
 }
 
 /** In the order of their keys. */
-async function* sourcesFrom(databases: Databases, start: Uint8Array, place: ContentPlace): AsyncGenerator<RecordSource> {
+async function* sourcesFrom(
+  databases: Databases,
+  start: Uint8Array,
+  place: ContentPlace,
+): AsyncGenerator<RecordSource> {
   const { store } = databases;
   const numbered = (name: string) => [databases.has(name) ? databases.numberOf(name) : 0, name] as const;
   const names = new Map(await mapInTimeSlices(allDatabasesTenant, databases.names(), numbered));
@@ -83,7 +87,8 @@ async function* sourcesFrom(databases: Databases, start: Uint8Array, place: Cont
     yield databaseSource(number, names.get(number), place);
     number = names.has(number + 1) ? number + 1 : await usedNumberFrom(store, number + 1);
   }
-  if (place === 'bucket') for (const group of [clusterRaftGroupNumber, regionRaftGroupNumber]) yield logSource(store, group);
+  if (place === 'bucket')
+    for (const group of [clusterRaftGroupNumber, regionRaftGroupNumber]) yield logSource(store, group);
 }
 
 async function usedNumberFrom(store: StoreReader, number: number): Promise<number | undefined> {
@@ -97,7 +102,8 @@ function databaseSource(number: number, database: string | undefined, place: Con
   const rowOf = ({ key, value }: StoreEntry): ContentRecordRow | undefined => {
     const record = decodeJsonRecord<BlobRecord>(value);
     const [length, name] = [record.length, record.bucket?.name];
-    if (place === 'bucket' ? name === undefined : length <= bucketChunkBytes || isWhollyInBucket(record)) return undefined;
+    if (place === 'bucket' ? name === undefined : length <= bucketChunkBytes || isWhollyInBucket(record))
+      return undefined;
     if (database !== undefined) return { holder: 'database', database, blob: blobDigestOfKey(key), length, name };
     return place === 'bucket' ? { holder: 'copy', name: name! } : undefined;
   };

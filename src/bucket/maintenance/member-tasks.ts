@@ -78,7 +78,8 @@ export class MemberTasks {
     const { cluster, databases, readiness, region } = this.#context;
     const [fetched] = databases.namesNeedingBootstrap;
     const reason = readiness.problem()?.reason ?? (fetched && `this node is still fetching ${fetched}`);
-    if (reason !== undefined) throw failure('service_unavailable', `It is bootstrapping: ${reason.replace(/\.$/, '')}.`);
+    if (reason !== undefined)
+      throw failure('service_unavailable', `It is bootstrapping: ${reason.replace(/\.$/, '')}.`);
     if (cluster.hasDocuments()) await cluster.readBarrier();
     if (region.status() !== undefined) await region.leadership.readBarrier();
     await databases.exchanged();
@@ -122,7 +123,8 @@ export class MemberTasks {
   async #move(task: Extract<MemberTask, { kind: 'move' }>): Promise<ContentOutcome> {
     const { cluster, databases, region, self } = this.#context;
     if (this.#replicaOf(task)?.isLogged === true && !task.is_alone) {
-      const { leader } = databases.replication(task.database).region === undefined ? cluster.status() : region.regionStatus();
+      const { leader } =
+        databases.replication(task.database).region === undefined ? cluster.status() : region.regionStatus();
       if (leader === undefined) throw failure('no_leader');
       if (leader !== self) return { kind: 'led', leader };
     }

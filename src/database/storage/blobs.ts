@@ -17,7 +17,14 @@ import { blobDigestOfKey, chunkIndexOfKey, chunkSetIdOfKey, databaseKeyKinds } f
 import type { StoreKeyRange, StoreOperation } from '../../store/store.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { BlobReference } from '../model.ts';
-import { type BlobPart, type BlobRecord, diskChunksOf, isWhollyInBucket, keepsBlobRecord, readBucketPart } from './blob-record.ts';
+import {
+  type BlobPart,
+  type BlobRecord,
+  diskChunksOf,
+  isWhollyInBucket,
+  keepsBlobRecord,
+  readBucketPart,
+} from './blob-record.ts';
 import { BlobUpload, deleteChunksOperations, type UploadedBlob } from './blob-upload.ts';
 import { decodeJsonRecord, putJsonRecordOperation } from './records.ts';
 import { contentPinMs, type UnnamedContentName } from './unnamed-contents.ts';

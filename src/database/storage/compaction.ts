@@ -104,7 +104,8 @@ export class DatabaseCompactor {
     const finding = this.#context.stopped() ? Promise.resolve([]) : findAttachmentsOfBlob(this.#context, blob);
     this.running = Promise.allSettled([finding]).then(() => this.#runRequested());
     const found = await finding;
-    if (this.#context.stopped()) throw failure('service_unavailable', `${this.#context.name} is being replaced or deleted.`);
+    if (this.#context.stopped())
+      throw failure('service_unavailable', `${this.#context.name} is being replaced or deleted.`);
     return found;
   }
 

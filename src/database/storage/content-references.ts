@@ -71,7 +71,8 @@ export async function findAttachmentsOfBlob(context: ReferenceContext, blob: str
     }
   }
   for await (const entries of store.scan(keys.range(databaseKeyKinds.quarantine))) {
-    for (const { attachments, id } of entries.map(({ key, value }) => decodeQuarantinedRevival(key, value))) add(id, attachments);
+    for (const { attachments, id } of entries.map(({ key, value }) => decodeQuarantinedRevival(key, value)))
+      add(id, attachments);
   }
   return found;
 }

@@ -19,7 +19,10 @@ export async function handleBucketMaintenance(exchange: HttpExchange): Promise<v
     'GET objects': async () => ({ objects: await maintenance.listObjects(query.get('after') ?? '') }),
     'POST sweep': async () => {
       const deleted = await maintenance.sweep(body, (names) => {
-        exchange.audit?.record({ action: 'bucket.sweep', target: bucket.status().location!, change: { names } }, 'done');
+        exchange.audit?.record(
+          { action: 'bucket.sweep', target: bucket.status().location!, change: { names } },
+          'done',
+        );
       });
       return { deleted };
     },

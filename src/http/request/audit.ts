@@ -150,7 +150,11 @@ function describeClusterChange({
 }
 
 /** A sweep writes its own line. Tasks for members get none, because they change only the place of a content. */
-function describeBucketChange({ requested = {}, segments: [, kind], services }: HttpExchange): AuditedChange | undefined {
+function describeBucketChange({
+  requested = {},
+  segments: [, kind],
+  services,
+}: HttpExchange): AuditedChange | undefined {
   const target = services.bucket?.status().location ?? '';
   if (kind === 'uploads') return { action: 'bucket.uploads', target, change: { enabled: requested.enabled } };
   return kind === 'take_over' ? { action: 'bucket.take_over', target } : undefined;

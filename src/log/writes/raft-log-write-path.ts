@@ -362,7 +362,10 @@ export class RaftDatabaseWritePath implements DatabaseWritePath {
   async logBlobParts(parts: readonly BlobPart[]): Promise<void> {
     const { log } = this.#context;
     log.requireLeading();
-    await this.#logContent(parts.map((part) => this.#command(part)), { ack: catalogWriteAckSettings });
+    await this.#logContent(
+      parts.map((part) => this.#command(part)),
+      { ack: catalogWriteAckSettings },
+    );
     await this.#expedited(log.whenApplied());
   }
 

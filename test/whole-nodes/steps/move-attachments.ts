@@ -11,7 +11,8 @@ export const step: Step = {
   async run(world, random) {
     const operator = Operator.of(world);
     const move = async () => {
-      if (random.chance(0.7)) await operator.run(runAttachmentsCommand, random.pick(world.cluster.members), 'move', '--back');
+      if (random.chance(0.7))
+        await operator.run(runAttachmentsCommand, random.pick(world.cluster.members), 'move', '--back');
       await attach.run(world, random.fork('paused'));
       await operator.insist(runAttachmentsCommand, random, 'move');
     };

@@ -16,7 +16,9 @@ export const step: Step = {
       const backups = targets.flatMap(({ target }: { target: string }) => ['--backups', target]);
       await operator.run(runAttachmentsCommand, host, 'sweep', '--keep', '1d', ...backups);
     };
-    world.keep('sweep-bucket', () => world.endings.check.push(() => operator.insist(runAttachmentsCommand, random, 'check')));
+    world.keep('sweep-bucket', () =>
+      world.endings.check.push(() => operator.insist(runAttachmentsCommand, random, 'check')),
+    );
     await attach.run(world, random.fork('before'));
     await Promise.all([sweep(), attach.run(world, random.fork('during'))]);
     await operator.fault(async () => {
