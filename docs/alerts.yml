@@ -124,6 +124,12 @@ groups:
         expr: tercet_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         annotations:
           summary: "The certificate of {{ $labels.instance }} has less than two weeks left"
+      # A node that is cut off does not hear of new points, so all nodes have to agree.
+      - alert: TercetBackupPointOverdue
+        expr: min by (target) (tercet_backup_point_overdue) == 1
+        for: 1m
+        annotations:
+          summary: "The continuous backup in {{ $labels.target }} gets no new points"
       # A node forgets its last backup when it restarts, so the rule looks back.
       - alert: TercetBackupOld
         expr: time() - (max(max_over_time(tercet_last_backup_timestamp_seconds[2d])) or vector(0)) > 2 * 86400

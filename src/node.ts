@@ -16,6 +16,7 @@ import { join } from 'node:path';
 import { DynamicClusterConfig } from './access/dynamic-settings.ts';
 import { BucketMaintenance } from './bucket/maintenance/bucket-maintenance.ts';
 import type { NodeBucket } from './bucket/node-bucket.ts';
+import { BackupCatchUp } from './cluster/backup-catch-up.ts';
 import { CatchUpWaiter } from './cluster/catch-up-waiter.ts';
 import { ClusterNode } from './cluster/cluster.ts';
 import { PullFromPeersProgress } from './cluster/copy-progress-tracker.ts';
@@ -257,6 +258,14 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   const copyAll = async () => [...(await copyProgress.catchUp()), ...(await region.catchUp())];
   const multiLeader = new MultiLeaderStrategy({ ...base, copied: links.copied, peers: peerNames, copyAll });
   const strategies: ReplicationStrategies = { 'single-leader': singleLeader, 'multi-leader': multiLeader, leaderless };
+  const backupCatchUp = new BackupCatchUp({
+    ...base,
+    peers: () => copyProgress.replicaNodesExcept(name),
+    isInTouch,
+    multiLeader: async (peer, names) => (await copyProgress.catchUpWith(peer, names)) ?? names,
+    leaderless: (peer, names) => leaderless.catchUpWith(peer, names),
+    region: () => region.catchUp(),
+  });
   const roamingClients = new CrossNodeClientSync({ ...base, strategies, peers });
   const replicas = parts.add(
     await openLeaderlessStrategy(leaderless, {
@@ -349,7 +358,17 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
     {
       ...{ databases, access, functions, indexes, collaboration, replications, roamingClients, sessions },
       ...{ cluster, region, leaderless, strategies, owners, readiness, userDatabases, traces },
-      ...{ departures, copyProgress, sharing, signOuts, switches, startupCatchUp, bucketMaintenance, bucket },
+      ...{
+        departures,
+        copyProgress,
+        sharing,
+        signOuts,
+        switches,
+        startupCatchUp,
+        bucketMaintenance,
+        bucket,
+        backupCatchUp,
+      },
     },
   );
 

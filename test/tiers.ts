@@ -89,6 +89,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
   TERCET_CASES: [
     'all',
     'src/backup/points/',
+    'src/backup/capture/merge-pieces.',
     'src/database/conflicts/background-resolver.',
     'src/database/writing/write-batch-cost.',
     'test/apps/accounts.',
@@ -131,6 +132,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'test/scenarios/stream-simulation.',
     'test/scenarios/switching-simulation.',
     'test/whole-nodes/bucket.',
+    'test/whole-nodes/capture.',
     'test/whole-nodes/year.',
   ],
   TERCET_CUT_MS: ['30000', 'test/end-to-end/regions.'],

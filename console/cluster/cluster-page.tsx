@@ -1,8 +1,14 @@
 /** The first page: figures, the nodes by region, the epochs, and the events. */
 
 import { useState } from 'preact/hooks';
-import { nodeDatabaseCount, type ObservedClusterState } from '../../src/overview/core/observed-cluster-state.ts';
+import { language } from '../../examples/shared/language.ts';
+import {
+  lastBackupPointsOf,
+  nodeDatabaseCount,
+  type ObservedClusterState,
+} from '../../src/overview/core/observed-cluster-state.ts';
 import type { ClusterOverviewNode } from '../../src/overview/core/overview.ts';
+import { formatAge } from '../../src/overview/short-time.ts';
 import { majoritySizeOf } from '../../src/replication/quorum.ts';
 import { shownCount } from '../parts/figures.ts';
 import { linkTo } from '../shell/place.ts';
@@ -65,7 +71,8 @@ export function ClusterPage() {
   );
 }
 
-function Figures({ now: { answering, catalog, group, view } }: { readonly now: ObservedClusterState }) {
+function Figures({ now }: { readonly now: ObservedClusterState }) {
+  const { answering, catalog, group, view } = now;
   const voters = group.electors.length;
   const conflicts = Math.max(...answering.map(({ health }) => health?.open_conflicts ?? 0));
   const figures = {
@@ -84,6 +91,16 @@ function Figures({ now: { answering, catalog, group, view } }: { readonly now: O
         <div key={name}>
           <dt>{words()[name as keyof typeof figures]}</dt>
           <dd>{figure}</dd>
+        </div>
+      ))}
+      {lastBackupPointsOf(now).map(({ age_ms: ageMs, complete, overdue, target }) => (
+        <div key={target} title={target}>
+          <dt>{words().lastPoint}</dt>
+          <dd>
+            <span class={complete && !overdue ? '' : 'warn'}>
+              {formatAge(ageMs, language.value)} {!complete && <small>{words().mayLack}</small>}
+            </span>
+          </dd>
         </div>
       ))}
     </dl>

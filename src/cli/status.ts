@@ -3,10 +3,11 @@
 import { fetchClusterOverview } from '../admin/cluster-overview.ts';
 import { englishClusterHealthTexts } from '../overview/core/health-messages.ts';
 import { summarizeClusterHealth } from '../overview/core/health-summary.ts';
+import { lastBackupPointsOf, observedClusterStateOf } from '../overview/core/observed-cluster-state.ts';
 import type { ClusterOverview } from '../overview/core/overview.ts';
 import { hasReplicaShortfallFault, replicaShortfallsInOverview } from '../overview/core/replica-shortfalls.ts';
 import { isClusterHealthy, type PolledNodeStatus } from '../overview/core/status-responses.ts';
-import { formatTimeOfDay } from '../overview/short-time.ts';
+import { formatAge, formatTimeOfDay } from '../overview/short-time.ts';
 import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp } from './input/flags.ts';
 import { formatClusterStatus, statusListedDatabasesMax } from './output/status-text.ts';
@@ -36,7 +37,7 @@ async function showStatus({ node, values }: CliCommandContext): Promise<number> 
   const statuses = nodeStatusesIn(overview);
   const text = isJson
     ? `${JSON.stringify(statuses, null, 2)}\n`
-    : `${formatHealthSummary(overview)}\n\n${formatClusterStatus(statuses, { isStyled: isStyled() })}`;
+    : `${formatHealthSummary(overview)}\n\n${formatClusterStatus(statuses, { isStyled: isStyled() })}${formatBackupPoints(overview)}`;
   process.stdout.write(text);
   const shortfalls = replicaShortfallsInOverview(overview);
   return isClusterHealthy(statuses) && !(shortfalls && hasReplicaShortfallFault(shortfalls)) ? 0 : 1;
@@ -51,6 +52,15 @@ function formatHealthSummary(overview: ClusterOverview): string {
   const { action, effect, others, what } = summarizeClusterHealth(overview, englishClusterHealthTexts, timeBefore);
   const lines = [`${what} ${effect}`, action, ...others.map((other) => `Also: ${other.what} ${other.action}`)];
   return lines.filter(Boolean).join('\n').replaceAll('`', '"');
+}
+
+function formatBackupPoints(overview: ClusterOverview): string {
+  const state = observedClusterStateOf(overview);
+  const lines = (state === undefined ? [] : lastBackupPointsOf(state)).map(
+    ({ age_ms: ageMs, complete, target }) =>
+      `The last point in ${target} was made ${formatAge(ageMs, 'en')}${complete ? '' : ', and may lack data'}.\n`,
+  );
+  return lines.length === 0 ? '' : `\n${lines.join('')}`;
 }
 
 function nodeStatusesIn({ node, nodes }: ClusterOverview): readonly PolledNodeStatus[] {

@@ -114,29 +114,25 @@ export class PullFromPeersProgress implements LaggingDatabasesService {
 
   /** Waits until this node has the changes that others had at the call. Returns the nodes whose changes may be missing. */
   async catchUp(): Promise<readonly string[]> {
-    const { clock, region, self } = this.#context;
-    const others = this.replicaNodesExcept(self);
-    const deadline = clock.monotonic() + catchUpMsMax;
-    const wanted = await Promise.all(
-      others.map(async (name) => {
-        const extents = await this.requestExtents(name, { op: 'extent', region: region()?.group });
-        return extents && new Map(extents.map((extent) => [extent.database, extent]));
-      }),
-    );
-    for (;;) {
-      const states = await Promise.all(others.map((name, at) => this.#stateOf(name, wanted[at])));
-      if (!states.includes('behind') || clock.monotonic() >= deadline)
-        return others.filter((_, at) => states[at] !== 'copied');
-      await sleepOnClock(clock, peerCatchUpPollMs);
-    }
+    const others = this.replicaNodesExcept(this.#context.self);
+    const left = await Promise.all(others.map((peer) => this.catchUpWith(peer)));
+    return others.filter((_, at) => left[at]?.length !== 0);
   }
 
-  /** `stuck`: it does not help to wait for a node that does not answer, or for a database that no link copies. */
-  async #stateOf(
-    peer: string,
-    awaited: Map<string, DatabaseFeedProgress> | undefined,
-  ): Promise<'behind' | 'copied' | 'stuck'> {
-    if (awaited === undefined) return 'stuck';
+  /** Does the same with one peer. Returns the databases whose changes may be missing; undefined: it does not answer. */
+  async catchUpWith(peer: string, databases?: readonly string[]): Promise<readonly string[] | undefined> {
+    const { clock, region } = this.#context;
+    const deadline = clock.monotonic() + catchUpMsMax;
+    const extents = await this.requestExtents(peer, { op: 'extent', region: region()?.group, databases });
+    if (extents === undefined) return undefined;
+    const awaited = new Map(extents.map((extent) => [extent.database, extent]));
+    while ((await this.#isBehind(peer, awaited)) && clock.monotonic() < deadline)
+      await sleepOnClock(clock, peerCatchUpPollMs);
+    return [...awaited.keys()];
+  }
+
+  /** Removes the databases that are copied. It does not help to wait for a database that no link copies. */
+  async #isBehind(peer: string, awaited: Map<string, DatabaseFeedProgress>): Promise<boolean> {
     for await (const page of pagesOfAwaitedDatabases(awaited)) {
       const here = await this.#copiedHere(peer, page);
       let isBehind = false;
@@ -145,9 +141,9 @@ export class PullFromPeersProgress implements LaggingDatabasesService {
         if ((here.get(database)?.place ?? 0) >= place) awaited.delete(database);
         else isBehind ||= isOwn !== true || here.has(database);
       }
-      if (isBehind) return 'behind';
+      if (isBehind) return true;
     }
-    return awaited.size === 0 ? 'copied' : 'stuck';
+    return false;
   }
 
   /** How far these databases go at a peer that has them, and how far this node has copied them. Undefined: it does not answer. */

@@ -58,7 +58,7 @@ export interface ServerDatabaseContext {
   readonly isOfRegion?: boolean;
   /** The records are a copy that another part writes, so no work in the background may change them. */
   readonly isCopy?: boolean;
-  /** Called after every commit, with whether it added to the changes feed. */
-  readonly onCommit: (hasChanges: boolean) => void;
+  /** Called after every commit, with whether it added to the changes feed, and the ids that changed without a row there. */
+  readonly onCommit: (hasChanges: boolean, unlistedIds?: ReadonlySet<string>) => void;
   readonly onBackgroundFailure: (work: string, cause: unknown) => void;
 }

@@ -699,6 +699,8 @@ export class Database {
       this.#blobs = new AttachmentBlobStore({
         ...this.#context,
         onStored: (bytes) => this.admission.recordStoredBytes(() => bytes),
+        // A continuous backup has to look at the database, although no batch has changed it.
+        onLeftBucket: () => this.#context.onCommit(false),
       });
       if (this.#retiredError !== undefined) void this.#blobs.retire(this.#retiredError);
     }

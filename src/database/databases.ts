@@ -48,6 +48,9 @@ export interface DatabaseCatalogEvent {
   readonly kind: 'created' | 'updated' | 'deleted';
 }
 
+/** @param unlistedIds documents and local documents that have changed without a row in the changes feed */
+type DatabaseCommitListener = (name: string, unlistedIds?: ReadonlySet<string>) => void;
+
 interface CatalogRecord {
   readonly number: number;
   readonly incarnation: string;
@@ -109,7 +112,7 @@ export class Databases {
   readonly #replications = new Map<string, DatabaseReplicationConfig>();
   readonly #listeners = new Set<(update: DatabaseCatalogEvent) => void>();
   readonly #recordListeners = new Set<(name: string) => void>();
-  readonly #commitListeners = new Set<(name: string) => void>();
+  readonly #commitListeners = new Set<DatabaseCommitListener>();
   readonly #needingBootstrap = new Set<string>();
   readonly #namesByIdentity = new Map<string, string>();
   readonly #resolving: BackgroundTask;
@@ -408,7 +411,7 @@ export class Databases {
   }
 
   /** Calls back after every commit of a database, also one that its changes feed does not show. The returned function stops that. */
-  onCommit(listener: (name: string) => void): () => void {
+  onCommit(listener: DatabaseCommitListener): () => void {
     this.#commitListeners.add(listener);
     return () => this.#commitListeners.delete(listener);
   }
@@ -453,7 +456,7 @@ export class Databases {
       isLogged: replication !== undefined && (usesLogReplication(replication) || replication.region !== undefined),
       isOfRegion: replication?.region !== undefined,
       routeWrites: replication && routeWrites && ((opened, local) => routeWrites(opened, replication, local)),
-      onCommit: (hasChanges) => this.#committed(name, hasChanges),
+      onCommit: (hasChanges, unlistedIds) => this.#committed(name, hasChanges, unlistedIds),
       onBackgroundFailure: (work, cause) => onBackgroundFailure(`${work} of ${name}`, cause),
     });
     if (!this.#open.has(name)) this.#sortedNames = undefined;
@@ -604,9 +607,9 @@ export class Databases {
     for (const listener of this.#recordListeners) listener(name);
   }
 
-  #committed(name: string, hasChanges: boolean): void {
+  #committed(name: string, hasChanges: boolean, unlistedIds?: ReadonlySet<string>): void {
     this.census.recount(name);
-    for (const listener of this.#commitListeners) listener(name);
+    for (const listener of this.#commitListeners) listener(name, unlistedIds);
     if (hasChanges) this.#notify({ name, kind: 'updated' });
   }
 

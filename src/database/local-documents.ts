@@ -7,6 +7,7 @@ import { failure } from '../errors/errors.ts';
 import { readUnlessDamaged } from '../store/damaged-values.ts';
 import { type DatabaseKeyBuilder, databaseKeyKinds, documentIdOfKey } from '../store/keys.ts';
 import type { StoreReader } from '../store/store.ts';
+import { isReplicationCheckpoint } from './backup/backed-up-locals.ts';
 import type { DatabaseStoreAndKeyBuilder } from './context.ts';
 import type { AllDocumentsQuery } from './model.ts';
 import { documentIdKeyRange } from './reading/all-documents.ts';
@@ -35,7 +36,10 @@ const countKnownMax = 0x7fff_ffff;
 
 type LocalVersion = Omit<LocalDocument, 'body'> & { readonly body: Uint8Array | undefined };
 
-export function readLocalDocument({ store, keys }: DatabaseStoreAndKeyBuilder, id: string): LocalDocument | undefined {
+export function readLocalDocument(
+  { store, keys }: { readonly store: StoreReader; readonly keys: DatabaseKeyBuilder },
+  id: string,
+): LocalDocument | undefined {
   const record = store.get(keys.ofText(databaseKeyKinds.local, id));
   return record === undefined ? undefined : decodeLocalDocument(id, record);
 }
@@ -55,6 +59,7 @@ export function applyLocalDocumentUpdate(
   const current = readInBatch(batch, context, write.id);
   if (write.body === undefined && current === undefined) throw failure('not_found', 'missing');
   if (write.replaces !== 'anything' && current?.revision !== write.base) throw failure('conflict');
+  recordChangeForBackups(batch, context, write);
   if (write.body === undefined) {
     batch.add({ kind: 'delete', key });
     return '0-0';
@@ -70,12 +75,26 @@ export function applyLocalDocumentUpdate(
 /** Writes or deletes as another replica decided, without checking the present revision. */
 export function putLocalDocument(
   batch: WriteBatch,
-  { keys }: DatabaseStoreAndKeyBuilder,
+  context: DatabaseStoreAndKeyBuilder,
   { body, id, revision }: LocalVersion,
 ): void {
-  const key = keys.ofText(databaseKeyKinds.local, id);
+  const key = context.keys.ofText(databaseKeyKinds.local, id);
+  recordChangeForBackups(batch, context, { id, body });
   if (body === undefined) batch.add({ kind: 'delete', key });
   else batch.add({ kind: 'put', key, value: encodeLocalDocument(countOf(revision), body) });
+}
+
+/** Most writes bring a checkpoint in place of a checkpoint, and a backup has neither. */
+function recordChangeForBackups(
+  batch: WriteBatch,
+  context: DatabaseStoreAndKeyBuilder,
+  { body, id }: Pick<LocalVersion, 'body' | 'id'>,
+): void {
+  const isUnseen =
+    body !== undefined &&
+    isReplicationCheckpoint(body) &&
+    isReplicationCheckpoint(readInBatch(batch, context, id)?.body ?? body);
+  if (!isUnseen) batch.recordUnlistedChange(id);
 }
 
 /** Takes over another replica's version, or its deletion, if that is later than the one here. */

@@ -7,6 +7,12 @@ import { type AllDocsScope, handleAllDocs } from './endpoints/all-documents.ts';
 import { handleRunAntiEntropy } from './endpoints/anti-entropy.ts';
 import { handleDeleteAttachment, handleGetAttachment, handlePutAttachment } from './endpoints/attachments.ts';
 import { handleConfirmBackup, handleGetBackup } from './endpoints/backup.ts';
+import { handleBackupChanges } from './endpoints/backup-changes.ts';
+import {
+  handleForgetBackupTarget,
+  handleListBackupTargets,
+  handleReportBackupPoint,
+} from './endpoints/backup-targets.ts';
 import { handleBucketMaintenance } from './endpoints/bucket-maintenance.ts';
 import { handleBulkGet } from './endpoints/bulk-reading.ts';
 import { handleBulkDocs } from './endpoints/bulk-writing.ts';
@@ -82,12 +88,13 @@ import { handleQueryView, handleUnsupportedTempView, handleViewIndexInfo } from 
 import { handleMangoExplain } from './mango/explain.ts';
 import { handleMangoFind } from './mango/find.ts';
 import { handleDeleteIndex, handleListIndexes, handlePostIndex } from './mango/index-endpoints.ts';
-import type {
-  DatabaseLevelEndpoint,
-  DocumentLevelEndpoint,
-  EndpointsByMethod,
-  HttpRouteTable,
-  ServerLevelEndpoint,
+import {
+  type DatabaseLevelEndpoint,
+  type DocumentLevelEndpoint,
+  type EndpointsByMethod,
+  type HttpRouteTable,
+  refuseMethod,
+  type ServerLevelEndpoint,
 } from './request/router.ts';
 
 function methodsOf<Endpoint extends { readonly level: string; readonly handle: unknown }>(
@@ -100,6 +107,24 @@ function methodsOf<Endpoint extends { readonly level: string; readonly handle: u
 const server = methodsOf<ServerLevelEndpoint>;
 const database = methodsOf<DatabaseLevelEndpoint>;
 const document = methodsOf<DocumentLevelEndpoint>;
+
+/** @param paths the handlers by method, for each rest of the path after the first segment */
+function serverWithSubpaths(
+  level: ServerLevelEndpoint['level'],
+  paths: Readonly<Record<string, Readonly<Record<string, ServerLevelEndpoint['handle']>>>>,
+): EndpointsByMethod<ServerLevelEndpoint> {
+  const byPath = new Map(Object.entries(paths));
+  const handlerOf =
+    (method: string): ServerLevelEndpoint['handle'] =>
+    (exchange) => {
+      const handlers = byPath.get(exchange.segments.slice(1).join('/')) ?? throwMissing();
+      const handle = handlers[method];
+      if (handle !== undefined) return handle(exchange);
+      refuseMethod(exchange, Object.keys(handlers));
+    };
+  const methods = Object.values(paths).flatMap(Object.keys);
+  return server(level, Object.fromEntries(methods.map((method) => [method, handlerOf(method)])));
+}
 
 /** A setting needs a higher level to change it than to read it. */
 function settingEndpoint(
@@ -154,7 +179,14 @@ export const httpRoutes: HttpRouteTable = {
     ],
     ['_news', server('anyone', { POST: handleMultiDatabaseChangeFeed })],
     ['_shared', server('anyone', { GET: handleListSharedDatabases, DELETE: handleLeaveSharedDatabases })],
-    ['_backup', server('admin', { GET: handleGetBackup, POST: handleConfirmBackup })],
+    [
+      '_backup',
+      serverWithSubpaths('admin', {
+        '': { GET: handleGetBackup, POST: handleConfirmBackup },
+        changes: { POST: handleBackupChanges },
+        targets: { GET: handleListBackupTargets, POST: handleReportBackupPoint, DELETE: handleForgetBackupTarget },
+      }),
+    ],
     ['_attachments', server('admin', { GET: handleBucketMaintenance, POST: handleBucketMaintenance })],
     ['_replicate', server('admin', { POST: handleReplicate })],
     ['_scheduler', server('admin', { GET: handleReplicationScheduler, POST: handleReplicationDryRun })],
@@ -231,6 +263,7 @@ export const httpRoutes: HttpRouteTable = {
     ['_sync_shards', gone],
   ]),
   open: new Set([
+    '_backup',
     '_attachments',
     '_scheduler',
     '_node',

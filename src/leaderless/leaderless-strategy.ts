@@ -167,6 +167,11 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
     });
   }
 
+  /** Compares the replicas that can be read here with those of one peer. Returns the databases whose round has failed. */
+  catchUpWith(peer: string, databases: readonly string[]): Promise<readonly string[]> {
+    return this.#requireOpen(this.#parts).antiEntropy.runWith(peer, databases);
+  }
+
   replicasOf(database: string): readonly LeaderlessReplicaStatus[] {
     const set = this.sets.of(database);
     return set === undefined ? [] : listReplicaStatuses(set, this.#requireOpen(this.#parts));

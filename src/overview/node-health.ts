@@ -1,6 +1,7 @@
 /** Measures a node's health for `GET /_cluster/overview`: disk space, certificate, links, conflicts and replicas. */
 
 import type { ReplicationStrategyName } from '../config/strategies.ts';
+import { isBackupPointOverdue, readBackupTargetsIfReadable } from '../database/backup-targets.ts';
 import type { DatabaseGroup } from '../database/census.ts';
 import { listUnfinishedRestores } from '../database/unfinished-restores.ts';
 import { TercetError } from '../errors/errors.ts';
@@ -62,6 +63,7 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
       ...countDatabases(services),
       placements: placementsOf(services),
       ...incompleteIn(services, unfinishedRestores),
+      ...backupsOf(services, clock.now()),
       counted_at: new Date(clock.now()).toISOString(),
     };
   };
@@ -81,6 +83,16 @@ function switchesOf({ databases, switches }: NodeServices): Pick<NodeHealth, 'sw
     return { database, from, to: switching!.to.strategy, state } as const;
   });
   return rows.length === 0 ? {} : { switches: rows };
+}
+
+function backupsOf({ databases }: NodeServices, now: number): Pick<NodeHealth, 'backups'> {
+  const backups = readBackupTargetsIfReadable(databases).map((point) => ({
+    target: point.target,
+    age_ms: Math.max(0, Math.round(now - Date.parse(point.made_at))),
+    complete: point.complete,
+    overdue: isBackupPointOverdue(point, now),
+  }));
+  return backups.length === 0 ? {} : { backups };
 }
 
 function certificateOf({ tls }: NodeServices, now: number): NodeHealth['certificate'] {

@@ -47,6 +47,8 @@ export const peerMessageRegistry = {
   feedProgress: { kind: 40, form: 'request', body: 'json', by: 'cluster/node-removal-driver.ts' },
   /** Asks with which bucket for attachments a node was started. */
   bucketLocation: { kind: 41, form: 'request', body: 'json', by: 'bucket/bucket-monitor.ts' },
+  /** Before a point of a backup, a node asks which databases have had a commit since its last request. */
+  changedDatabases: { kind: 43, form: 'request', body: 'json', by: 'cluster/backup-catch-up.ts' },
   /** A bootstrapping node asks whether another one is ready, and which regions it knows. */
   readiness: { kind: 44, form: 'request', body: 'json', by: 'cluster/readiness/bootstrap-source-poller.ts' },
   /** The leader is about to drop a multi-leader or leaderless database. */

@@ -458,6 +458,14 @@ export interface CrossNodeClientService {
   broadcastLocal(database: Database, id: string, replaced?: string): Promise<void>;
 }
 
+export interface BackupCatchUpService {
+  /**
+   * Fetches the multi-leader and leaderless writes that any node has acknowledged. Returns descriptions of data that may be missing.
+   * @param changedHere the databases that have changed on this node since the caller's last call
+   */
+  catchUp(changedHere: readonly string[]): Promise<readonly string[]>;
+}
+
 export interface NodeServices {
   readonly bucketMaintenance?: BucketMaintenanceService;
   readonly bucket?: BucketService;
@@ -473,6 +481,7 @@ export interface NodeServices {
   readonly signOuts?: SignOutService;
   readonly switches?: StrategySwitchServices;
   readonly strategies?: ReplicationStrategies;
+  readonly backupCatchUp?: BackupCatchUpService;
   /** Absent in a node without peers. */
   readonly roamingClients?: CrossNodeClientService;
   /** The indexes of views and Mango queries. */

@@ -63,7 +63,8 @@
 import type { StoreKeyRange } from './store.ts';
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder();
+/** An id may begin with U+FEFF, which a decoder drops by default. */
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 const CATALOG = 0x43;
 const NEXT_NUMBER = 0x4e;

@@ -339,7 +339,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'bucket/maintenance': ['runtime', 'store', 'objects', 'database', 'services', 'peers', 'log/group', 'log/catalog'],
   'backup/format': ['document', 'store', 'reporting', 'database'],
   'backup/create': ['reporting', 'admin', 'backup/format', 'store'],
-  'backup/capture': ['reporting', 'admin', 'backup/format'],
+  'backup/capture': ['database', 'reporting', 'admin', 'backup/format'],
   'backup/points': [
     'runtime',
     'store',

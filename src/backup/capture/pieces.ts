@@ -5,7 +5,7 @@
 
 import type { BackupMissingData } from '../format/lines.ts';
 
-/** For each database, the position of its last stored piece. Only nodes read a position, which has about 200 characters. */
+/** For each database, the position of its last stored piece. Only nodes read a position, which has about 100 characters. */
 export type PiecePositions = ReadonlyMap<string, string>;
 
 /** `whole` replaces all earlier pieces of the database. `changes` continues them. */

@@ -80,7 +80,7 @@ export async function* readVerifiedBackupLines(
   let isEmpty = true;
   let part: { readonly digest: Hash; lines: number } | undefined;
   let number = 0;
-  for await (const bytes of splitLines(source)) {
+  for await (const bytes of splitBackupLines(source)) {
     number += 1;
     const text = bytes.toString().trim();
     if (text === '') continue;
@@ -148,7 +148,7 @@ function interrupted(): OptionsError {
 }
 
 /** Gives each line with its line feed, which the last one may lack. */
-async function* splitLines(source: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
+export async function* splitBackupLines(source: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
   let partial: Uint8Array[] = [];
   let partialBytes = 0;
   for await (const chunk of source) {

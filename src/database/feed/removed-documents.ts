@@ -7,8 +7,8 @@
  */
 
 import { isDamagedDataError } from '../../store/damaged-values.ts';
-import { databaseKeyKinds } from '../../store/keys.ts';
-import type { DatabaseStoreAndKeyBuilder } from '../context.ts';
+import { type DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
+import type { StoreReader } from '../../store/store.ts';
 import { type DocumentHead, decodeJsonRecord } from '../storage/records.ts';
 
 const idsMax = 1_000;
@@ -25,7 +25,13 @@ export interface PurgedDocumentsRecord {
   readonly forgottenPlace: number;
 }
 
-export function readPurgedDocumentsRecord({ keys, store }: DatabaseStoreAndKeyBuilder): PurgedDocumentsRecord {
+export function readPurgedDocumentsRecord({
+  keys,
+  store,
+}: {
+  readonly keys: DatabaseKeyBuilder;
+  readonly store: StoreReader;
+}): PurgedDocumentsRecord {
   try {
     const record = store.get(keys.single(databaseKeyKinds.vanished));
     if (record === undefined) return { purged: 0, ids: [], forgottenPlace: 0 };

@@ -102,7 +102,7 @@ export class ReplicaChangesFeed {
     adopt(operations);
     if (hasChanges) this.#commits.committed();
     // A replica passes a purge on even if it had nothing to remove.
-    this.#context.onCommit(hasChanges || batch.counters.purgeSequence !== purgeSequence);
+    this.#context.onCommit(hasChanges || batch.counters.purgeSequence !== purgeSequence, batch.unlistedIds);
   }
 
   /** Fails the live readers. */

@@ -8,8 +8,8 @@ import { revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { BucketContent } from '../../objects/content-objects.ts';
 import { damagedValueError, isDamagedDataError } from '../../store/damaged-values.ts';
-import { databaseKeyKinds, documentIdOfKey } from '../../store/keys.ts';
-import type { StoreEntry, StoreReader } from '../../store/store.ts';
+import { type DatabaseKeyBuilder, databaseKeyKinds, documentIdOfKey } from '../../store/keys.ts';
+import type { StoreEntry, StoreKeyRange, StoreReader } from '../../store/store.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import { type LocalDocument, scanLocalDocuments } from '../local-documents.ts';
 import type { DocumentRevision } from '../model.ts';
@@ -27,6 +27,8 @@ export interface DatabaseSnapshot {
 }
 
 export interface DatabaseSnapshotReader extends Omit<DatabaseSnapshot, 'close'> {
+  /** For readers of a part of the database. */
+  readonly records: SnapshotReadContext;
   fieldVersionsOf(document: DocumentRevision): string | undefined;
   /** The content of an attachment, in chunks. @throws TercetError `damaged_data`, BucketUnavailableError */
   readBlob(blob: string): AsyncIterable<Uint8Array>;
@@ -34,7 +36,7 @@ export interface DatabaseSnapshotReader extends Omit<DatabaseSnapshot, 'close'> 
   bucketContentOf(blob: string): (BucketContent & { readonly location: string }) | undefined;
 }
 
-type SnapshotReadContext = DocumentReadContext &
+export type SnapshotReadContext = DocumentReadContext &
   Pick<ServerDatabaseContext, 'bucket'> & { readonly store: StoreReader };
 
 /** @param onLost is called for each document that the disk has damaged, which is then left out. Without it, reading throws. */
@@ -43,6 +45,7 @@ export function readDatabaseSnapshot(
   onLost?: (error: TercetError) => void,
 ): DatabaseSnapshotReader {
   return {
+    records: context,
     documents: documentsOf(context, onLost),
     localDocuments: scanLocalDocuments(context, {}),
     fieldVersionsOf: ({ id, revision }) => fieldVersionsOfRevision(context, id, revision),
@@ -56,19 +59,23 @@ export function readDatabaseSnapshot(
   };
 }
 
-async function* documentsOf(context: SnapshotReadContext, onLost: ((error: TercetError) => void) | undefined) {
-  const { from, to } = context.keys.range(databaseKeyKinds.head);
-  const designs = documentIdKeyRange(context.keys, databaseKeyKinds.head, {
+export function headKeyRangesInBackupOrder(keys: DatabaseKeyBuilder): readonly StoreKeyRange[] {
+  const { from, to } = keys.range(databaseKeyKinds.head);
+  const designs = documentIdKeyRange(keys, databaseKeyKinds.head, {
     startKey: '_design/',
     endKey: '_design0',
     inclusiveEnd: false,
   });
+  return [designs, { from, to: designs.from }, { from: designs.to, to }];
+}
+
+async function* documentsOf(context: SnapshotReadContext, onLost: ((error: TercetError) => void) | undefined) {
   const options = onLost && { onLost: ({ key }: StoreEntry) => onLost(damagedValueError(key)) };
-  for (const range of [designs, { from, to: designs.from }, { from: designs.to, to }]) {
+  for (const range of headKeyRangesInBackupOrder(context.keys)) {
     for await (const chunk of context.store.scan(range, options)) {
       for (const { key, value } of chunk) {
         try {
-          yield* leavesOf(context, decodeDocumentHead(documentIdOfKey(key), value));
+          yield* leavesForBackup(context, decodeDocumentHead(documentIdOfKey(key), value));
         } catch (error) {
           if (onLost === undefined || !isDamagedDataError(error)) throw error;
           onLost(error as TercetError);
@@ -97,7 +104,7 @@ function readContentValue({ store }: SnapshotReadContext, key: Uint8Array): Uint
 }
 
 /** The leaves of the tree, with the tombstones that end merged branches. Without these, a merged side would return as a conflict. */
-function* leavesOf(context: DocumentReadContext, head: DocumentHead): Generator<DocumentRevision> {
+export function* leavesForBackup(context: DocumentReadContext, head: DocumentHead): Generator<DocumentRevision> {
   const { graph } = head;
   const leaves = revisionTreeLeavesOf(graph, context.digest);
   /** A document may have a thousand merged branches, so the path of each ends where it meets an earlier one. */

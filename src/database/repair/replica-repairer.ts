@@ -28,6 +28,7 @@ import type { StoreEntry } from '../../store/store.ts';
 import type { ServerDatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import { applyPeerGrave } from '../leaderless/forgetting.ts';
+import { putLocalDocument } from '../local-documents.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import { stubToStoredAttachment } from '../reading/full-revisions.ts';
 import { closeUnreadStoreScan, readDocumentHeadRecord } from '../reading/reads.ts';
@@ -237,7 +238,7 @@ export class DiskDamageRepairer {
     const key = keys.ofText(databaseKeyKinds.local, id);
     return this.#database.submit((batch) => {
       const isStillLost = readUnlessDamaged(() => [store.get(key)]) === undefined;
-      if (isStillLost) batch.add({ kind: 'delete', key });
+      if (isStillLost) putLocalDocument(batch, this.#context, { id, revision: '0-0', body: undefined });
       return isStillLost;
     });
   }

@@ -61,6 +61,8 @@ export interface BlobStoreContext
   > {
   /** Called with the bytes of each content that has arrived. */
   readonly onStored?: (bytes: number) => void;
+  /** Called when a record in the bucket has been replaced. */
+  readonly onLeftBucket?: () => void;
 }
 
 export class AttachmentBlobStore {
@@ -440,7 +442,10 @@ export class AttachmentBlobStore {
         ? this.#arrivedAgain(blob, record)
         : [unnamed.addWanted(keys.number, `blob:${blob}`, blobMetadataBytesMax + record.length)]),
     ]);
-    if (replaced?.bucket !== undefined) this.#context.bucket?.forget(replaced.bucket);
+    if (replaced?.bucket !== undefined) {
+      this.#context.bucket?.forget(replaced.bucket);
+      this.#context.onLeftBucket?.();
+    }
     if (this.#lost.has(blob)) this.#lost = new Set([...this.#lost].filter((each) => each !== blob));
     if (!isMoved) this.#contentsChanged(isNew ? record.length : undefined);
   }

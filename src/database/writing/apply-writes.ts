@@ -365,6 +365,7 @@ export function compactDocument(
   for (const revision of old) batch.setBody(id, revision, undefined);
   deleteRemovedRevisionBodies(batch, head, head.graph, graph);
   if (graph !== head.graph) batch.keepSequence(id, { ...head, graph });
+  if (graph.nodes.length < head.graph.nodes.length) batch.recordUnlistedChange(id);
 }
 
 function baseOf(head: DocumentHead | undefined, edit: DocumentEdit): RevisionId | undefined | 'conflict' {
@@ -476,8 +477,9 @@ function takeMissingFieldVersions(
 ): void {
   // No function validates a known revision, so a client cannot add to it.
   if (fieldVersions === undefined || from !== undefined) return;
-  if (isLeafRevision(graph, revision) && batch.fieldVersionsOf(id, revision) === undefined)
-    batch.setFieldVersions(id, revision, fieldVersions);
+  if (!isLeafRevision(graph, revision) || batch.fieldVersionsOf(id, revision) !== undefined) return;
+  batch.setFieldVersions(id, revision, fieldVersions);
+  batch.recordUnlistedChange(id);
 }
 
 function keepEarlierStamp(
@@ -489,6 +491,7 @@ function keepEarlierStamp(
   if (stamp === undefined || head === undefined || record === undefined) return;
   const merged = mergeHlcStamps(record.stamp, stamp);
   if (merged === record.stamp || isCoveredByPurge(batch, id, { revision, stamp })) return;
+  batch.recordUnlistedChange(id);
   if (revision === head.winner) batch.keepSequence(id, { ...head, stamp: merged });
   else batch.setBody(id, revision, { ...record, stamp: merged });
 }

@@ -117,6 +117,8 @@ export interface CommitReadyWriteBatch {
   /** Ids of documents whose conflicts the batch has left to the background resolver. */
   readonly putOff?: ReadonlySet<string> | undefined;
   readonly hasListedConflict?: boolean | undefined;
+  /** See {@link WriteBatch.recordUnlistedChange}. */
+  readonly unlistedIds?: ReadonlySet<string> | undefined;
   /** Present when leaves have begun or stopped to name attachment contents. */
   readonly garbage?: BatchGarbage | undefined;
 }
@@ -166,6 +168,7 @@ export class WriteBatch {
   #fieldVersions: Map<string, { key: Uint8Array; text: string | undefined }> | undefined;
   #hasFieldVersions: true | undefined;
   #removed: RemovedDocument[] | undefined;
+  #unlistedIds: Set<string> | undefined;
   #areFunctionsKnown = true;
   #hasListedConflict = false;
   #lastSequence: number;
@@ -251,6 +254,7 @@ export class WriteBatch {
     const lost = this.#context.lost?.get(id);
     if (lost === undefined || !this.#isLost(id)) return false;
     this.#committed.set(id, undefined);
+    this.recordUnlistedChange(id);
     for (const revision of lost.bodies) this.setBody(id, revision, undefined);
     this.add({ kind: 'delete', key: this.#context.keys.ofText(databaseKeyKinds.head, id) });
     return true;
@@ -428,6 +432,13 @@ export class WriteBatch {
     this.#mutations += 1;
     this.#removed ??= [];
     this.#removed.push(document);
+    this.recordUnlistedChange(document.id);
+  }
+
+  /** Tells continuous backups of a document, or a local one, whose lines change although the changes feed does not show it. */
+  recordUnlistedChange(id: string): void {
+    this.#unlistedIds ??= new Set();
+    this.#unlistedIds.add(id);
   }
 
   /** Stores a head without a change of the document: no new sequence, and no row in the changes feed. */
@@ -589,6 +600,7 @@ export class WriteBatch {
       sums: leaderless?.sums,
       putOff: this.leaderless?.putOff,
       hasListedConflict: this.#hasListedConflict,
+      unlistedIds: this.#unlistedIds,
       garbage: garbage.concernsContents ? garbage : undefined,
     };
   }

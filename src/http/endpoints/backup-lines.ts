@@ -1,7 +1,8 @@
 /** Writes the lines of a backup into an HTTP response, for `GET /_backup` and for the changes since a point. backup.ts shows the lines. */
 
 import { createHash } from 'node:crypto';
-import { isLocalDocumentBackedUp } from '../../database/backed-up-locals.ts';
+import { isLocalDocumentBackedUp } from '../../database/backup/backed-up-locals.ts';
+import type { RemovedFromBackup } from '../../database/backup/changed-documents.ts';
 import type { LocalDocument } from '../../database/local-documents.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import type { DatabaseSnapshotReader } from '../../database/reading/snapshot.ts';
@@ -12,15 +13,12 @@ import { type BackupSnapshot, recordLoss } from './backup-snapshots.ts';
 /** Bytes of a content in one line, before base64: a multiple of three, so that each line can be decoded by itself. */
 const dataBytes = 196_608;
 
-/** A line that only the changes since a point have. */
-interface Removal {
-  readonly removed: string;
-}
-
 /** The parts of a database to write. */
-interface BackupContent extends Pick<BackupSnapshot, 'purgePages'> {
-  readonly documents: AsyncIterable<DocumentRevision | Removal>;
-  readonly localDocuments: AsyncIterable<readonly (LocalDocument | Removal)[]>;
+export interface BackupContent extends Pick<BackupSnapshot, 'purgePages'> {
+  readonly documents: AsyncIterable<DocumentRevision | RemovedFromBackup>;
+  readonly localDocuments: AsyncIterable<readonly (LocalDocument | RemovedFromBackup)[]>;
+  /** Gives the record that stands in place of a content's bytes. Absent: all bytes are written. */
+  readonly bucketContentOf?: DatabaseSnapshotReader['bucketContentOf'];
 }
 
 /** @param content default: the whole database */
@@ -39,7 +37,7 @@ export async function writeBackupDatabase(
     for await (const document of content.documents) {
       if ('removed' in document) lines.json(document);
       else
-        await writeLeaf(lines, snapshot, document).catch((error: unknown) =>
+        await writeLeaf(lines, snapshot, document, content).catch((error: unknown) =>
           recordLoss(lacks, `the document ${JSON.stringify(document.id)} of ${name}`)(error),
         );
       await lines.flushIfFull();
@@ -63,20 +61,23 @@ async function writeLeaf(
   lines: BackupLineWriter,
   snapshot: DatabaseSnapshotReader,
   document: DocumentRevision,
+  { bucketContentOf }: BackupContent,
 ): Promise<void> {
-  const attachments = document.attachments.map(({ contentType, digest, length, name, revpos }) => ({
+  const attachments = document.attachments.map(({ blob, contentType, digest, length, name, revpos }) => ({
     name,
     content_type: contentType,
     revpos,
     digest,
     length,
+    bucket: bucketContentOf?.(blob),
   }));
   const origin = { stamp: document.stamp, parents: document.parents, marks: snapshot.fieldVersionsOf(document) };
   // Earlier releases refuse a line of a new kind, but skip a new field. So they can restore this backup too.
   if (Object.values(origin).some((value) => value !== undefined)) lines.json({ attachments, origin });
   else if (attachments.length > 0) lines.json({ attachments });
   lines.wrapped('doc', renderDocument({ ...document, attachments: [] }));
-  for (const { blob } of document.attachments) {
+  for (const [at, { blob }] of document.attachments.entries()) {
+    if (attachments[at]!.bucket !== undefined) continue;
     let rest = Buffer.alloc(0);
     for await (const bytes of snapshot.readBlob(blob)) {
       rest = Buffer.concat([rest, bytes]);

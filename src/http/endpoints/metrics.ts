@@ -1,6 +1,7 @@
 /** HTTP handler (routes.ts) of `/metrics`: the gauges and counters of a node and its replication, for Prometheus. */
 
 import { memoryUsage } from 'node:process';
+import { type BackupTarget, isBackupPointOverdue, readBackupTargetsIfReadable } from '../../database/backup-targets.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { AckSettings } from '../../database/model.ts';
 import type { LeaderlessMetrics } from '../../services/leaderless-services.ts';
@@ -153,16 +154,43 @@ function durations({ durationCounts, durationSum }: HttpExchange['shared']['coun
 function timestampMetrics({ services, shared }: HttpExchange): MetricFamily[] {
   const date = (name: string, help: string, atMs: number | undefined) =>
     atMs === undefined ? [] : [gauge(name, help, { value: Math.floor(atMs / 1_000) })];
+  const targets = readBackupTargetsIfReadable(services.databases);
+  const completeAtMs = targets.flatMap(({ complete_at: at }) => (at === undefined ? [] : Date.parse(at)));
+  if (shared.counters.backupAtMs !== undefined) completeAtMs.push(shared.counters.backupAtMs);
   return [
+    ...backupPointMetrics(targets, services.clock.now()),
     ...date(
       'last_backup_timestamp_seconds',
-      'Moment of the last whole backup of all databases that was taken at this process.',
-      shared.counters.backupAtMs,
+      'Moment of the last whole backup of all databases that was taken at this process, or of the last point that lacks nothing.',
+      completeAtMs.length === 0 ? undefined : Math.max(...completeAtMs),
     ),
     ...date(
       'certificate_expiry_timestamp_seconds',
       'End of the certificate that this node shows.',
       services.tls?.serverCertificate?.validUntilMs,
+    ),
+  ];
+}
+
+function backupPointMetrics(targets: readonly BackupTarget[], nowMs: number): MetricFamily[] {
+  if (targets.length === 0) return [];
+  const each = (sampleOf: (point: BackupTarget) => Sample) =>
+    targets.map((point) => ({ labels: { target: point.target }, ...sampleOf(point) }));
+  return [
+    gauge(
+      'backup_point_timestamp_seconds',
+      'Moment of the last point in a target of a continuous backup.',
+      ...each(({ made_at: madeAt }) => ({ value: Math.floor(Date.parse(madeAt) / 1_000) })),
+    ),
+    gauge(
+      'backup_point_overdue',
+      'Whether that point is older than two intervals and five minutes.',
+      ...each((point) => booleanSample(isBackupPointOverdue(point, nowMs))),
+    ),
+    gauge(
+      'backup_point_complete',
+      'Whether that point lacks nothing.',
+      ...each(({ complete }) => booleanSample(complete)),
     ),
   ];
 }

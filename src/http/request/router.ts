@@ -289,9 +289,13 @@ function selectEndpoint<Endpoint>(
   const { method } = exchange;
   const endpoint = methods.get(method) ?? (method === 'HEAD' ? methods.get('GET') : undefined);
   if (endpoint !== undefined) return endpoint;
-  const allowed = [...methods.keys(), ...alsoAllowed];
+  refuseMethod(exchange, [...methods.keys(), ...alsoAllowed]);
+  return undefined;
+}
+
+export function refuseMethod(exchange: HttpExchange, methods: readonly string[]): void {
+  const allowed = [...methods];
   if (allowed.includes('GET') && !allowed.includes('HEAD')) allowed.push('HEAD');
   const reason = `Only ${allowed.toSorted().join(',')} allowed`;
   sendErrorResponse(exchange, failure('method_not_allowed', reason), ['Allow', allowed.toSorted().join(', ')]);
-  return undefined;
 }

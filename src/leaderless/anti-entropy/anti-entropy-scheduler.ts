@@ -192,6 +192,18 @@ export class AntiEntropyScheduler extends BackgroundTask {
     return rounds;
   }
 
+  /** Compares those databases with a peer that both own, and that have caught up here. Returns those whose round has failed. */
+  async runWith(peer: string, names: readonly string[]): Promise<readonly string[]> {
+    const failed: string[] = [];
+    await forEachConcurrently(names, comparedAtOnce, async (name) => {
+      const set = this.#options.sets.of(name);
+      if (set?.isCaughtUp !== true || !set.owners.includes(peer)) return;
+      const round = await this.compare(set, peer).catch((error: unknown) => this.#report(error));
+      if ((round?.outcome ?? 'failed') === 'failed') failed.push(name);
+    });
+    return failed;
+  }
+
   /** Counted since the node started. */
   counts(): Readonly<Record<FinishedAntiEntropyRound['outcome'], number>> {
     return { ...this.#counts };

@@ -7,6 +7,7 @@
 import { diskErrorCodeFromMessage } from '../../errors/error-messages.ts';
 import type { DiskErrorCode } from '../../errors/errors.ts';
 import {
+  lastBackupPointsOf,
   type NodeWithStatusReport,
   nodeNamesOf,
   type ObservedClusterState,
@@ -137,6 +138,10 @@ const rules = {
   },
   missingDocuments: nodesWhere(({ health }) => health?.missing_documents),
   bucketUnused: bucketRule(['waiting', 'paused', 'foreign']),
+  backupOverdue: (state) => {
+    const late = lastBackupPointsOf(state).find(({ overdue }) => overdue);
+    return late && { nodes: [], other: late.target, silentMs: late.age_ms };
+  },
   certificateEnding: nodesWhere(({ health }) => health?.certificate === 'ending'),
   choicesDiffer: mismatchRule(({ cluster }) => cluster.leader_choice),
   detour: ({ answering }) => {

@@ -154,6 +154,10 @@ export const koreanClusterHealthTexts: ClusterHealthTexts = {
       `${nodes} 노드의 복제 작업이 일부 문서를 복사하지 못했습니다.`,
       '콘솔이나 `/_scheduler/docs`, 또는 그 노드의 `/_scheduler/jobs`에서 문서를 확인하세요. 원인을 없애면 노드가 스스로 다시 시도합니다. 직접 시작한 복제에서는 `selector`로 그 문서를 제외할 수 있습니다.',
     ],
+    backupOverdue: ({ other, since }) => [
+      `${other} 백업에 ${since} 이후 새 복구 시점이 없습니다.`,
+      '`tercet backup --every` 명령을 확인하세요. 더 쓰지 않는다면 `tercet backup TARGET --forget` 명령을 실행하세요.',
+    ],
     certificateEnding: ({ nodes }) => [`${nodes} 노드의 인증서가 곧 만료됩니다.`, renew],
     choicesDiffer: ({ other }) => [
       `노드마다 리더를 정하는 방식이 다릅니다(${other}).`,

@@ -152,6 +152,10 @@ const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => rea
       `A replication on ${nodes} could not copy some documents.`,
       'The console names them, and so does `/_scheduler/docs`, or `/_scheduler/jobs` of that node. Remove the cause: the node tries them again by itself. A replication that you started can leave them out with a `selector`.',
     ],
+    backupOverdue: ({ other, since }) => [
+      `The backup in ${other} has had no point since ${since}.`,
+      'Check `tercet backup --every`. If it has ended for good, run `tercet backup TARGET --forget`.',
+    ],
     certificateEnding: ({ nodes }) => [
       `The certificate ends soon on ${nodes}.`,
       'Put a new one in its place. No restart is needed.',

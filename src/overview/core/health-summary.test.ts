@@ -59,6 +59,10 @@ const writes = 'All databases take writes.';
 const notHere = 'Single-leader databases take no writes or linearizable reads through n2.';
 const unconfirmed = 'Too few nodes are in reach to confirm writes to ledger and 2 more.';
 
+const lastPoint = (overdue: boolean) => ({
+  health: { backups: [{ target: '/backups', age_ms: 900_000, complete: true, overdue }] },
+});
+
 const table: readonly (readonly [
   ClusterHealthSummary['cause'],
   ClusterHealthSummary['tone'],
@@ -128,6 +132,8 @@ const table: readonly (readonly [
     'on the disks of n3',
   ],
   ['missingDocuments', 'warn', { n3: { health: { missing_documents: 1 } } }, 'on n3 could not copy'],
+  ['backupOverdue', 'warn', { all: lastPoint(true) }, 'in /backups has had no point since T-900000.'],
+  ['well', 'good', { all: lastPoint(false), n3: lastPoint(true) }, writes],
   ['openFiles', 'warn', { n3: disk('too_many_open_files') }, 'ulimit'],
   ['diskForgot', 'warn', { n3: { disk: 'the disk lost writes' } }, 'fsync'],
   ['diskLow', 'warn', { n3: { health: { room: { free_bytes: 1, size_bytes: 20 } } } }, writes],

@@ -11,6 +11,7 @@ import type {
   AckRequirementWithDatabaseCount,
   ClusterOverview,
   ClusterOverviewNode,
+  LastBackupPoint,
   NodeHealth,
   NodeStatusReport,
 } from './overview.ts';
@@ -104,6 +105,12 @@ export function unmetAckRequirements(state: ObservedClusterState): readonly AckR
     const wanted = need.followers === 'all' ? voters.length : need.followers + 1;
     return group.leader !== undefined && confirming < wanted;
   });
+}
+
+/** A node that lags would show older points, so they come from the one that knows most. */
+export function lastBackupPointsOf({ answering, view }: ObservedClusterState): readonly LastBackupPoint[] {
+  const reporting = answering.filter(({ health }) => health);
+  return (reporting.find(({ cluster }) => cluster === view) ?? reporting[0])?.health?.backups ?? [];
 }
 
 export function nodeNamesOf(nodes: readonly { readonly name: string }[]): readonly string[] {

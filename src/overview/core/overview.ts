@@ -79,6 +79,16 @@ export interface NodeHealth {
   readonly restoring?: DatabaseCountAndNames;
   /** The databases that went on without their documents, because all copies were lost. */
   readonly lost?: DatabaseCountAndNames;
+  /** The last point in each target of a continuous backup. Absent: none. */
+  readonly backups?: readonly LastBackupPoint[];
+}
+
+export interface LastBackupPoint {
+  readonly target: string;
+  readonly age_ms: number;
+  /** Whether the point lacks nothing. */
+  readonly complete: boolean;
+  readonly overdue: boolean;
 }
 
 export interface DatabaseCountAndNames {

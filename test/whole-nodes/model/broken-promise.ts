@@ -23,6 +23,7 @@ export type Law =
   | 'deleting makes room'
   | 'a backup names its gaps'
   | 'a restored backup equals its source'
+  | 'a point equals a full backup'
   | 'the cluster recovers'
   | 'no request gets 500'
   | 'nodes log no error'

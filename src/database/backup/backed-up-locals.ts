@@ -1,13 +1,13 @@
 /** Says which local documents belong into a backup, for the endpoints that write one. */
 
-import { backupTargetsId } from './backup-targets.ts';
-import type { LocalDocument } from './local-documents.ts';
-import { bucketRecordDocumentId } from './settings-document.ts';
-import { unfinishedRestoreIdPrefix } from './unfinished-restores.ts';
+import { backupTargetsId } from '../backup-targets.ts';
+import type { LocalDocument } from '../local-documents.ts';
+import { bucketRecordDocumentId } from '../settings-document.ts';
+import { unfinishedRestoreIdPrefix } from '../unfinished-restores.ts';
 
 export function isLocalDocumentBackedUp(database: string, { body, id }: LocalDocument): boolean {
   const isBucketRecord = database === '_users' && id === bucketRecordDocumentId;
-  return !isBucketRecord && !isNoteOfBackupCommands(database, id) && !isCheckpoint(body);
+  return !isBucketRecord && !isNoteOfBackupCommands(database, id) && !isReplicationCheckpoint(body);
 }
 
 /** These notes are about the cluster that has them, and would be wrong in a restored one. */
@@ -19,7 +19,9 @@ export function isNoteOfBackupCommands(database: string, id: string): boolean {
  * Whether a local document is a checkpoint of a replication with this replica: its sequences mean nothing where the backup is
  * restored. Applications keep local documents of their own, so a single field in common with a checkpoint does not make one.
  */
-function isCheckpoint(body: Uint8Array): boolean {
-  const value = JSON.parse(Buffer.from(body).toString()) as object;
+export function isReplicationCheckpoint(body: Uint8Array): boolean {
+  const bytes = Buffer.from(body.buffer, body.byteOffset, body.length);
+  if (!bytes.includes('"session_id"')) return false;
+  const value = JSON.parse(bytes.toString()) as object;
   return 'session_id' in value && ('last_seq' in value || 'source_last_seq' in value);
 }

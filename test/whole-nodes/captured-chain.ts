@@ -1,0 +1,45 @@
+/** A chain of points in memory, and the law that its merged pieces are the lines of a full backup. */
+
+import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
+import { parsePiecePosition } from '../../src/database/backup/piece-position.ts';
+import { linesByDatabase, MemoryChain } from '../support/memory-chain.ts';
+import { admin } from './machines/cluster.ts';
+import { BrokenPromise } from './model/broken-promise.ts';
+import type { World } from './world.ts';
+
+export function openChain(world: World, url: string, send = world.fetchOf('admin')): MemoryChain {
+  return new MemoryChain(createRunningNodeClient(url, { credentials: admin, fetch: send }));
+}
+
+async function fullBackups(world: World): Promise<ReadonlyMap<string, ReadonlyMap<string, readonly string[]>>> {
+  const running = world.cluster.members.filter(({ serving }) => serving);
+  const answers = await Promise.all(running.map((host) => world.ask('admin', host, 'GET /_backup?confirm=later')));
+  return new Map(
+    answers.map(({ json, status }, at) => [running[at]!.name, linesByDatabase(status === 200 ? json : '')]),
+  );
+}
+
+/** Takes a point between two equal full backups of all nodes, and compares each database with the node that gave it. */
+export async function expectChainToEqualBackup(world: World, chain: MemoryChain): Promise<void> {
+  const law = 'a point equals a full backup';
+  const textOf = (backups: Awaited<ReturnType<typeof fullBackups>>) =>
+    JSON.stringify([...backups.values()].map((databases) => [...databases]));
+  await world.eventually(law, async () => {
+    const before = await fullBackups(world);
+    const point = await chain.take();
+    if (textOf(before) !== textOf(await fullBackups(world))) return 'The nodes do not come to rest.';
+    if (point.unread.length > 0) return point.lacks[0]!.lacks;
+    const names = new Set([...chain.positions.keys(), ...[...before.values()].flatMap((each) => [...each.keys()])]);
+    for (const name of names) {
+      const giver = parsePiecePosition(chain.positions.get(name))?.node ?? point.node;
+      const full = (before.get(point.node)!.get(name) ?? before.get(giver)?.get(name) ?? []).join('\n');
+      const merged = (await chain.linesOf(name)).join('\n');
+      if (merged !== full)
+        throw new BrokenPromise(
+          law,
+          `${name} at ${point.node} has\n${full.slice(0, 6_000)}\nand its pieces\n${merged.slice(0, 6_000)}`,
+        );
+    }
+    return undefined;
+  });
+}
