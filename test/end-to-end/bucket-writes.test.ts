@@ -15,7 +15,7 @@ const writtenBytesMax = Math.max((photos * photoBytes) / 30, 1_000_000);
 const harness = openHarness();
 afterAll(() => harness.close());
 
-// Only Linux says what a process has written.
+// skip: only Linux says what a process has written.
 test.skipIf(figuresMissing)(
   'each node writes less than a thirtieth of the photos',
   { timeout: 300_000 },

@@ -10,8 +10,8 @@ export const s3Flags = {
   },
   's3-region': { value: 'NAME', help: "The bucket's region (default us-east-1, or TERCET_S3_REGION)." },
   's3-addressing': {
-    value: 'path|virtual',
-    help: 'Whether the bucket is in the path of a request or in its host name (default path).',
+    value: 'STYLE',
+    help: 'path (default) puts the bucket into the path of a request, virtual into its host name.',
   },
   's3-credentials-file': {
     value: 'FILE',
