@@ -15,7 +15,7 @@ const help = `usage: tercet COMMAND [flags]
   promote    Make a node the leader.
   switch     Give a live database another strategy of replication.
   node       Show the members of a running cluster; add, promote, remove and replace them.
-  backup     Write a running cluster into a file.
+  backup     Save a running cluster in a file, or continuously in a directory or a bucket.
   restore    Put such a file into a running cluster.
   attachments
              Move large attachments into a bucket or back, check them, and sweep unused ones.

@@ -1,35 +1,74 @@
-/** The CLI command `tercet backup FILE`, run by main.ts: saves a running cluster, or one database, in one file. */
+/** The CLI command `tercet backup`, run by main.ts: saves a running cluster in one file, or as points (backup-points.ts). */
 
 import { existsSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { sep } from 'node:path';
 import type { Writable } from 'node:stream';
 import type { BackupSummary } from '../backup/create/backup-collector.ts';
 import { backupWriteError, reportBackupCompleted, writeBackup } from '../backup/create/write-backup.ts';
+import { OptionsError } from '../config/config.ts';
 import { formatCount } from '../reporting/counts.ts';
+import { runBackupOnPoints } from './backup-points.ts';
 import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp } from './input/flags.ts';
+import { s3Flags } from './input/s3-flags.ts';
 import { writeFileAtomically } from './output/atomic-file.ts';
 import { type CliCommandContext, incompleteBackupExitCode, runCliCommandAgainstNode } from './run-command.ts';
 
+const pointFlags = {
+  every: { value: 'DURATION', help: 'Add a point at this interval, such as 1m, until a signal ends the command.' },
+  keep: {
+    value: 'DURATION',
+    help: 'Delete the chains that no time within this duration needs, such as 30d. Without it, nothing is deleted.',
+  },
+  full: { help: 'Begin a new chain with a full point now, also after the points of a cluster that this one replaces.' },
+  list: { help: 'Show the points, their gaps, and which are incomplete. It needs no node.' },
+  verify: { help: 'Read and check all points, and their attachments in a bucket. It needs no node.' },
+  ...s3Flags,
+} as const satisfies CliFlagTable;
+
 const backupFlags = {
-  database: { value: 'NAME', help: 'Only this database.' },
+  database: { value: 'NAME', help: 'With FILE: only this database.' },
+  ...pointFlags,
   ...nodeConnectionFlags,
 } as const satisfies CliFlagTable;
 
-const description = `Writes all databases of a running cluster into one file, as they are at one moment: documents with their histories, conflicts,
-deletions and attachments, users with their passwords, and settings. FILE appears when it is complete; "-" is standard output.
+const description = `Saves all databases of a running cluster, as they are at one moment: documents with their histories, conflicts, deletions and
+attachments, users with their passwords, and settings. FILE appears when it is complete; "-" is standard output.
 
-Exits with 0 when the backup is whole, with 3 when it saved all that it could but may lack data, with 1 when a node fails, and with 2 for a
-wrong command or a file that cannot be written.`;
+A TARGET is s3://BUCKET/PREFIX, or a directory: one that exists, or DIR/. It gets a point with the changes since its last one.
+A full point begins a new chain each week. "tercet restore TARGET --at TIME" brings a point back.
+
+Exits with 0 when the backup is whole, with 3 when it saved all that it could but may lack data, with 1 when a node or the target fails
+or --verify finds damage, and with 2 for a wrong command or a file that cannot be written.`;
 
 const epilog = `  tercet backup tercet.backup --url http://10.0.0.1:5984 --user anna:secret
   tercet backup - | ssh backups 'cat > tercet.backup'
+  tercet backup /mnt/backups/ --every 1m --keep 30d
+  tercet backup s3://bucket/backups --s3-endpoint https://s3.example --list
 
 docs/operating/backup.md says more.`;
 
 /** @returns the exit code @throws OptionsError */
 export function runBackupCommand(argv: readonly string[]): Promise<number> {
-  const help = formatCommandHelp('tercet backup FILE [flags]', description, backupFlags, epilog);
-  return runCliCommandAgainstNode(argv, { flags: backupFlags, operands: ['FILE'], help }, save);
+  const help = formatCommandHelp('tercet backup FILE|TARGET [flags]', description, backupFlags, epilog);
+  return runCliCommandAgainstNode(argv, { flags: backupFlags, operands: ['FILE'], help }, async (command) =>
+    (await isTargetOfPoints(command)) ? runBackupOnPoints(command) : save(command),
+  );
+}
+
+/** @throws OptionsError when the flags ask for points, and the operand is a file */
+async function isTargetOfPoints({ operands: [target = ''], values }: CliCommandContext): Promise<boolean> {
+  // A path that cannot be looked at fails later, with the reason.
+  const found = await stat(target).catch(() => undefined);
+  if (/^[a-z][a-z0-9]+:\/\//i.test(target) || target.endsWith('/') || target.endsWith(sep) || found?.isDirectory())
+    return true;
+  const flag = Object.keys(pointFlags).find((name) => values.has(name));
+  if (flag === undefined) return false;
+  if (target !== '-' && target !== '' && found === undefined && values.has('every')) return true;
+  throw new OptionsError(
+    `--${flag} needs a directory or s3://BUCKET/PREFIX, and "${target}" is neither. A new directory is written DIR/.`,
+  );
 }
 
 async function save({ node, operands: [file = ''], progress, values }: CliCommandContext): Promise<number> {

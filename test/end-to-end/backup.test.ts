@@ -302,11 +302,11 @@ test('a wrong file, a server that is no node and a release without backups get o
   const told = await Promise.all([
     tercet({ url }, 'backup', join(directory, 'old')),
     tercet({ url }, 'status'),
-    tercet(source, 'backup', directory),
+    tercet(source, 'backup', '/dev/null'),
   ]);
   other.close();
   expect(told.map(({ text }) => text)).toEqual(
-    ['copy its data directory', 'it is no node', 'is a directory'].map((cause) =>
+    ['copy its data directory', 'it is no node', 'is a directory or a device'].map((cause) =>
       expect.stringMatching(`^tercet: .*${cause}.*\n$`),
     ),
   );

@@ -68,7 +68,7 @@ async function chooseExpiredChains(archive: PointArchive, options: ExpiryOptions
   const expired: PointChain[] = [];
   let found: 'nothing' | 'with_gaps' | 'whole' = 'nothing';
   for (const [index, chain] of old.entries()) {
-    let isNeeded = found === 'nothing';
+    let isNeeded: boolean = found === 'nothing';
     if (isNeeded && !old.slice(index + 1).some(mayExpire)) break;
     if (found !== 'whole') {
       const { manifests } = await archive.readChain(chain);

@@ -92,14 +92,27 @@ export function encodePointRecord(number: number, value: object): Buffer {
   return Buffer.concat([packed, Buffer.from(sha256Digest128(packed))]);
 }
 
+/** @throws DamagedPointError for a missing object, and for one that the store itself calls damaged */
+export async function getPointObject(
+  store: ObjectStore,
+  { name, number }: { readonly name: string; readonly number: number },
+  options: Parameters<ObjectStore['get']>[1],
+): Promise<Uint8Array> {
+  const bytes = await store.get(name, options).catch((error: unknown) => {
+    const isDamage = error instanceof ObjectStoreError && error.kind === 'damaged';
+    throw isDamage ? new DamagedPointError(number, error.message) : error;
+  });
+  if (bytes === undefined) throw DamagedPointError.ofObject(number, name, 'missing');
+  return bytes;
+}
+
 /** @throws DamagedPointError, and OptionsError for a later format */
 export async function readPointRecord<Value>(
   store: ObjectStore,
   { name, number }: { readonly name: string; readonly number: number },
   options: ObjectRequestOptions,
 ): Promise<Value> {
-  const bytes = await store.get(name, options);
-  if (bytes === undefined) throw DamagedPointError.ofObject(number, name, 'missing');
+  const bytes = await getPointObject(store, { name, number }, options);
   const packed = bytes.subarray(0, -checksumLength);
   if (packed.length === 0 || sha256Digest128(packed) !== Buffer.from(bytes.subarray(packed.length)).toString())
     throw DamagedPointError.ofObject(number, name, 'changed');

@@ -8,7 +8,13 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { ObjectByteRange, ObjectRequestOptions, ObjectStore } from '../../objects/object-store.ts';
 import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
-import { DamagedPointError, type PointDataRange, type PointManifest, type PointTable } from './manifest.ts';
+import {
+  DamagedPointError,
+  getPointObject,
+  type PointDataRange,
+  type PointManifest,
+  type PointTable,
+} from './manifest.ts';
 import { pointObjectNames } from './object-names.ts';
 
 /** A frame ends with the line that passes this length. */
@@ -133,8 +139,8 @@ export async function readPointObjectPart(
   { end, name, start }: PointObjectPart,
   request: ObjectRequestOptions,
 ): Promise<Uint8Array> {
-  const bytes = await store.get(name, { ...request, range: { start, end } });
-  if (bytes?.length !== end - start) throw DamagedPointError.ofObject(number, name, bytes ? 'changed' : 'missing');
+  const bytes = await getPointObject(store, { name, number }, { ...request, range: { start, end } });
+  if (bytes.length !== end - start) throw DamagedPointError.ofObject(number, name, 'changed');
   return bytes;
 }
 
@@ -152,9 +158,9 @@ export async function verifyPointObject(
   request: ObjectRequestOptions,
 ): Promise<void> {
   const name = pointObjectNames.data(manifest, index);
-  const bytes = await store.get(name, request);
-  if (bytes === undefined || sha256Digest128(bytes) !== manifest.objects[index]![1])
-    throw DamagedPointError.ofObject(manifest.number, name, bytes ? 'changed' : 'missing');
+  const bytes = await getPointObject(store, { name, number: manifest.number }, request);
+  if (sha256Digest128(bytes) !== manifest.objects[index]![1])
+    throw DamagedPointError.ofObject(manifest.number, name, 'changed');
 }
 
 /** The lines of a range whose checksum is right. One frame is in memory at a time. */

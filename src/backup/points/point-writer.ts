@@ -8,6 +8,7 @@
  */
 
 import { OptionsError } from '../../config/config.ts';
+import { assert } from '../../errors/errors.ts';
 import { type ObjectRequestOptions, type ObjectStore, objectBytesMax } from '../../objects/object-store.ts';
 import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
@@ -238,6 +239,8 @@ export class PointWriter {
       );
       return undefined;
     }
+    for (const { database, extent } of captured.pieces)
+      assert(extent === 'whole' || (!isFull && this.#positions.has(database)), 'changes continue a piece of the chain');
     const rows: PointIndexRow[] = [
       ...(isFull ? [] : captured.deleted).map((name) => [name, 'deleted'] as const),
       ...captured.pieces.map(

@@ -1,0 +1,101 @@
+/** The part of `tercet backup` whose target is a directory or a bucket: makes points, lists them and verifies them. */
+
+import { NodeAdminRequestError, type RunningNodeClient } from '../admin/running-node-client.ts';
+import { createPointCapturer } from '../backup/capture/point-capturer.ts';
+import { backupRequestTimeoutMs } from '../backup/create/backup-collector.ts';
+import { ContinuousBackup } from '../backup/points/continuous-backup.ts';
+import { listPoints } from '../backup/points/list-points.ts';
+import { isCompletePoint } from '../backup/points/manifest.ts';
+import { AnotherPointWriterError } from '../backup/points/point-writer.ts';
+import { verifyPoints } from '../backup/points/verify-points.ts';
+import { OptionsError } from '../config/config.ts';
+import { checkConditionalWrites } from '../objects/conditional-writes.ts';
+import { type ObjectStore, ObjectStoreError } from '../objects/object-store.ts';
+import { openObjectStore } from '../objects/open-object-store.ts';
+import { systemClock } from '../runtime/system-clock.ts';
+import { systemRandom } from '../runtime/system-random.ts';
+import { parseDurationFlag } from './input/durations.ts';
+import type { CliFlagValues } from './input/flags.ts';
+import { onShutdownSignal } from './input/process-signals.ts';
+import { s3SettingsFromFlags } from './input/s3-flags.ts';
+import { formatPointList, formatPointsVerification } from './output/points-text.ts';
+import { type CliCommandContext, incompleteBackupExitCode } from './run-command.ts';
+
+/** @returns the exit code @throws OptionsError, NodeAdminRequestError */
+export async function runBackupOnPoints(command: CliCommandContext): Promise<number> {
+  const { operands, progress, values } = command;
+  if (values.has('database'))
+    throw new OptionsError('--database needs a FILE: points have all databases, and a restore can choose one.');
+  const [reading, other] = ['list', 'verify', 'every', 'keep', 'full'].filter((flag) => values.has(flag));
+  if ((reading === 'list' || reading === 'verify') && other !== undefined)
+    throw new OptionsError(`--${reading} makes no point and takes no --${other}: run two commands.`);
+  const open = (location: string) =>
+    openObjectStore(location, s3SettingsFromFlags(values, process.env), { clock: systemClock });
+  try {
+    const store = open(operands[0]!);
+    if (reading === 'verify') return await verify(store, open, command);
+    if (reading !== 'list') return await addPoints(store, command);
+    const chains = await listPoints(store, progress);
+    progress.clear();
+    process.stdout.write(formatPointList(chains, Date.now()));
+    return 0;
+  } catch (error) {
+    if (!(error instanceof ObjectStoreError || error instanceof AnotherPointWriterError)) throw error;
+    progress.print(`tercet: ${error.message}`);
+    return 1;
+  }
+}
+
+async function addPoints(store: ObjectStore, { node, progress, values }: CliCommandContext): Promise<number> {
+  const [everyMs, keepMs] = [durationOf(values, 'every'), durationOf(values, 'keep')];
+  if (everyMs === 0) throw new OptionsError('--every needs at least 1s.');
+  const stop = new AbortController();
+  const { signal } = stop;
+  if (everyMs !== undefined)
+    onShutdownSignal((reason) => {
+      progress.print(`The backup stops: ${reason}.`);
+      stop.abort();
+    });
+  try {
+    const cluster = await fetchClusterUuid(node);
+    const backup = await ContinuousBackup.open({
+      ...{ store, cluster, everyMs, keepMs, progress, signal, clock: systemClock, random: systemRandom },
+      capturer: createPointCapturer(node, progress),
+      beginsChain: values.has('full'),
+    });
+    await checkConditionalWrites(store, { signal });
+    if (everyMs === undefined) return (await backup.runOnce()) ? 0 : incompleteBackupExitCode;
+    await backup.runUntilAborted(everyMs, signal);
+    return 0;
+  } catch (error) {
+    if (signal.aborted) return 0;
+    throw error;
+  } finally {
+    // An expiry must not outlive a command that has failed.
+    stop.abort();
+  }
+}
+
+function durationOf(values: CliFlagValues, flag: string): number | undefined {
+  const text = values.get(flag)?.[0];
+  return text === undefined ? undefined : parseDurationFlag(flag, text);
+}
+
+async function fetchClusterUuid(node: RunningNodeClient): Promise<string> {
+  const { uuid } = await node.json<{ readonly uuid?: unknown }>('GET', '/', { timeoutMs: backupRequestTimeoutMs });
+  if (typeof uuid === 'string') return uuid;
+  throw new NodeAdminRequestError(`${node.url} names no cluster, so it is no node: name one with --url.`);
+}
+
+async function verify(
+  store: ObjectStore,
+  openBucket: (location: string) => ObjectStore,
+  { progress }: CliCommandContext,
+): Promise<number> {
+  const result = await verifyPoints(store, { openBucket, progress });
+  progress.clear();
+  process.stdout.write(formatPointsVerification(result));
+  if (result.chains.some(({ damage }) => damage.length > 0)) return 1;
+  const isComplete = result.lostAttachments.length === 0 && isCompletePoint(result.chains.at(-1)!.whole.at(-1)!);
+  return isComplete ? 0 : incompleteBackupExitCode;
+}

@@ -1,0 +1,117 @@
+/** `tercet backup DIRECTORY` with real processes: the command and its node are killed, and the points restore into a new cluster. */
+
+import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode, type TestProcess } from './harness.ts';
+
+const harness = openHarness();
+afterAll(() => harness.close());
+
+const admin = 'root:secret';
+const headers = { authorization: `Basic ${btoa(admin)}`, 'content-type': 'application/json' };
+const start = (node: TestNode, ...words: readonly string[]) =>
+  harness.run([...words, '--url', node.url], { environment: { TERCET_ADMIN: admin } });
+
+async function tercet(node: TestNode, ...words: readonly string[]) {
+  const command = start(node, ...words);
+  return { code: await command.exited, text: command.output() };
+}
+
+async function ask(node: TestNode, method: string, path: string, body?: object) {
+  const answer = await fetch(`${node.url}${path}`, { method, headers, body: body ? JSON.stringify(body) : null });
+  expect(answer.status).toBeLessThan(300);
+  return JSON.parse(await answer.text());
+}
+
+const documentsAt = async (node: TestNode, name: string) =>
+  (await ask(node, 'GET', `/${name}/_all_docs?include_docs=true&attachments=true`)).rows;
+
+/** Waits for a line that the command prints after this call. */
+function nextLine(command: TestProcess, pattern: RegExp): Promise<unknown> {
+  const { length } = command.output();
+  return waitUntil(`the command prints ${pattern}`, () => pattern.test(command.output().slice(length)));
+}
+
+let source: TestNode;
+let other: TestNode;
+beforeAll(async () => {
+  const flags = ['--admin', admin];
+  [source, other] = await Promise.all([harness.startNode({ flags }), harness.startNode({ flags })]);
+});
+
+test('points go on after kill -9 of the command and of its node, and restore into a cluster that takes the target over', async () => {
+  const target = join(await harness.temporaryDirectory(), 'backups');
+  const flags = ['backup', target, '--every', '1s', '--keep', '30d'];
+  await ask(source, 'PUT', '/notes');
+  await ask(source, 'PUT', '/notes/first', {
+    _attachments: { a: { content_type: 'text/plain', data: btoa('hello') } },
+  });
+  const killed = start(source, ...flags);
+  await nextLine(killed, /full point/);
+  await ask(source, 'PUT', '/notes/second', {});
+  killed.child.kill('SIGKILL');
+  await killed.exited;
+
+  const command = start(source, ...flags);
+  await nextLine(command, /: point with/);
+  await ask(source, 'PUT', '/notes/third', {});
+  await source.kill();
+  await nextLine(command, /the command goes on/);
+  await source.start();
+  await ask(source, 'PUT', '/notes/fourth', {});
+  // The first point may have begun before the write.
+  for (const _ of [1, 2]) await nextLine(command, /: point with/);
+  command.child.kill('SIGTERM');
+  expect(await command.exited).toBe(0);
+  expect(command.output()).not.toContain('full point');
+
+  expect(await tercet(source, 'backup', target, '--verify')).toEqual({
+    code: 0,
+    text: expect.stringContaining('points are whole'),
+  });
+  expect((await tercet(other, 'restore', target, '--at', new Date().toISOString())).code).toBe(0);
+  expect(await documentsAt(other, 'notes')).toEqual(await documentsAt(source, 'notes'));
+  const refused = await tercet(other, 'backup', target);
+  expect(refused).toEqual({ code: 2, text: expect.stringContaining('has the points of another cluster') });
+  expect((await tercet(other, 'backup', target, '--full')).code).toBe(0);
+  expect((await tercet(other, 'backup', target, '--list')).text).toContain('points in 2 chains');
+
+  const name = (await readdir(join(target, 'points')))
+    .filter((each) => each.includes('.data-'))
+    .sort()
+    .at(-1)!;
+  await writeFile(join(target, 'points', name), 'other bytes');
+  const damaged = await tercet(other, 'backup', target, '--verify');
+  expect(damaged).toEqual({ code: 1, text: expect.stringContaining(`${name} has changed`) });
+  expect(damaged.text).toContain('The last whole point is');
+});
+
+test('a wrong password ends a continuous backup at its start, and points need a directory', async () => {
+  const directory = await harness.temporaryDirectory();
+  expect(
+    await Promise.all([
+      tercet(source, 'backup', directory, '--every', '1m', '--user', 'root:wrong'),
+      tercet(source, 'backup', join(directory, 'file'), '--keep', '30d'),
+    ]),
+  ).toEqual([
+    { code: 1, text: expect.stringContaining('name an admin with --user') },
+    { code: 2, text: expect.stringContaining('--keep needs a directory') },
+  ]);
+});
+
+test('points of format 1 restore', async () => {
+  const target = await harness.temporaryDirectory();
+  const fixture = await readFile(new URL('../fixtures/points-format-1.json.gz', import.meta.url));
+  const { documents, objects } = JSON.parse(gunzipSync(fixture).toString());
+  await mkdir(join(target, 'points'));
+  for (const [name, bytes] of Object.entries<string>(objects)) await writeFile(join(target, name), bytes, 'base64');
+  expect(await tercet(other, 'backup', target, '--verify')).toEqual({
+    code: 0,
+    text: expect.stringContaining('102 of 102 points are whole'),
+  });
+  expect((await tercet(other, 'restore', target, '--database', 'calendar')).code).toBe(0);
+  expect(await documentsAt(other, 'calendar')).toEqual(documents);
+});
