@@ -16,7 +16,7 @@ const help = `usage: tercet COMMAND [flags]
   switch     Give a live database another strategy of replication.
   node       Show the members of a running cluster; add, promote, remove and replace them.
   backup     Save a running cluster in a file, or continuously in a directory or a bucket.
-  restore    Put such a file into a running cluster.
+  restore    Put a backup into a running cluster, or set its documents back to an earlier time.
   attachments
              Move large attachments into a bucket or back, check them, and sweep unused ones.
   import     Put a JSON or CSV file into a database.

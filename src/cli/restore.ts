@@ -1,51 +1,40 @@
-/** The CLI command `tercet restore FILE`, run by main.ts: loads a backup file into a running cluster. */
+/** The CLI command `tercet restore SOURCE`, run by main.ts: loads a backup file, or a point, into a running cluster. */
 
-import { NodeAdminRequestError } from '../admin/running-node-client.ts';
-import { withRereadableBackupFile } from '../backup/format/backup-file.ts';
+import { stat } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { NodeAdminRequestError, type RunningNodeClient } from '../admin/running-node-client.ts';
+import { type RereadableBackupFile, withRereadableBackupFile } from '../backup/format/backup-file.ts';
+import { withPointAsBackupFile } from '../backup/points/point-file.ts';
 import { abandonUnfinishedRestores } from '../backup/restore/abandon.ts';
 import type { RestoreOptions } from '../backup/restore/options.ts';
+import { choosePointToRestore } from '../backup/restore/point-choice.ts';
 import { restoreBackup } from '../backup/restore/restore-backup.ts';
-import { RestoreRightsReport } from '../backup/restore/rights-report.ts';
 import { OptionsError } from '../config/config.ts';
-import { isSystemDatabase, validateDatabaseName } from '../database/databases.ts';
-import { TercetError } from '../errors/errors.ts';
-import type { CliProgressReporter } from '../reporting/progress.ts';
+import { templatesDatabaseName } from '../database/databases.ts';
+import { ObjectStoreError } from '../objects/object-store.ts';
+import { openObjectStore } from '../objects/open-object-store.ts';
+import { formatNameList } from '../reporting/counts.ts';
+import { systemClock } from '../runtime/system-clock.ts';
 import { nodeConnectionFlags } from './input/connection-flags.ts';
-import { type CliFlagTable, type CliFlagValues, formatCommandHelp } from './input/flags.ts';
+import { formatCommandHelp } from './input/flags.ts';
+import { parseRestoreOptions, restoreFlags } from './input/restore-flags.ts';
+import { parseRestoreTime } from './input/restore-time.ts';
+import { s3SettingsFromFlags } from './input/s3-flags.ts';
 import { RestoreResultPrinter } from './output/restore-result-printer.ts';
 import { formatRestoreRightsReport } from './output/rights-text.ts';
 import { type CliCommandContext, incompleteBackupExitCode, runCliCommandAgainstNode } from './run-command.ts';
 
-const restoreFlags = {
-  database: { value: 'NAME', help: 'Only this database.' },
-  as: { value: 'NAME', help: 'With --database: put it into the database of this name.' },
-  document: {
-    value: 'ID',
-    help: 'With --database: only this document, also if it was deleted since. May be repeated.',
-    repeatable: true,
-  },
-  overwrite: { help: 'With --document: write its content over changes that were made since.' },
-  replace: {
-    help: 'With --database: set its documents and settings back to the backup. Its rights stay, and no device drops a newer document.',
-  },
-  revive: { help: 'Bring back documents that were deleted since.' },
-  replications: { help: 'Also the documents of _replicator, whose replications this cluster then runs too.' },
-  abandon: {
-    help: 'Without FILE: give up unfinished restores, or that into --database. The documents restored so far stay, and users may use them.',
-  },
-  ...nodeConnectionFlags,
-} as const satisfies CliFlagTable;
+const description = `Puts a backup into a running cluster. SOURCE is a file of "tercet backup", "-" for standard input, or the directory or
+s3://bucket/prefix of its points. The backup is checked first. Missing databases are made, with their settings. Documents are joined
+into databases that exist: newer revisions there stay, and restoring twice changes nothing. --overwrite goes back in time instead.
 
-const description = `Puts a file of "tercet backup" into a running cluster. The file is checked first. Missing databases are made, with their settings.
-Documents are joined into databases that exist: newer revisions there stay, and restoring twice changes nothing. "-" is standard
-input.
-
-Exits with 0 when all is restored, with 3 when the backup lacks data, with 1 when a node fails or refuses documents, and with 2 for a
-wrong command or a damaged file.`;
+Exits with 0 when all is restored, with 3 when the backup lacks data or an overwrite may have missed writes, with 1 when a node or the
+store fails or documents are refused, and with 2 for a wrong command or a damaged backup.`;
 
 const epilog = `  tercet restore tercet.backup --url http://10.0.0.1:5984 --user anna:secret
-  tercet restore tercet.backup --database calendar --as calendar-of-monday
   tercet restore tercet.backup --database calendar --document 2026-10-03
+  tercet restore /backups --at "10m ago" --database calendar --as calendar-before
+  tercet restore /backups --at 14:02 --database orders --overwrite --dry-run
 
 docs/operating/backup.md says more.`;
 
@@ -53,25 +42,90 @@ docs/operating/backup.md says more.`;
 export function runRestoreCommand(argv: readonly string[]): Promise<number> {
   const syntax = {
     flags: restoreFlags,
-    help: formatCommandHelp('tercet restore FILE [flags]', description, restoreFlags, epilog),
+    help: formatCommandHelp('tercet restore SOURCE [flags]', description, restoreFlags, epilog),
   };
   if (argv.includes('--abandon')) return runCliCommandAgainstNode(argv, { ...syntax, operands: [] }, abandon);
-  return runCliCommandAgainstNode(argv, { ...syntax, operands: ['FILE'] }, restoreFile);
+  return runCliCommandAgainstNode(argv, { ...syntax, operands: ['SOURCE'] }, restore);
 }
 
-async function restoreFile({ node, operands: [file = ''], progress, values }: CliCommandContext): Promise<number> {
+async function restore(command: CliCommandContext): Promise<number> {
+  const {
+    node,
+    operands: [source = ''],
+    progress,
+    values,
+  } = command;
   const options = parseRestoreOptions(values, progress);
-  const report = new RestoreResultPrinter(progress);
+  const reportStoreFailure = (error: unknown) => {
+    if (!(error instanceof ObjectStoreError)) throw error;
+    progress.print(`tercet: ${error.message}`);
+    return 1;
+  };
+  if (/^[a-z][a-z0-9]+:\/\//i.test(source)) return restorePoint(source, command, options).catch(reportStoreFailure);
+  // An interrupted restore is recognized by this path, from any working directory.
+  if (source !== '-' && (await isDirectory(source)))
+    return restorePoint(resolve(source), command, options).catch(reportStoreFailure);
+  if (values.has('at'))
+    throw new OptionsError(
+      `--at needs the directory or the s3:// address of "tercet backup --every", and ${source} is neither. A file has only one time, so it needs no --at.`,
+    );
+  return withRereadableBackupFile(source === '-' ? process.stdin : source, (file) => restoreFile(file, node, options));
+}
+
+/** The reader of files says why a path cannot be read. */
+function isDirectory(path: string): Promise<boolean> {
+  return stat(path).then(
+    (found) => found.isDirectory(),
+    () => false,
+  );
+}
+
+async function restorePoint(
+  location: string,
+  { node, progress, values }: CliCommandContext,
+  options: RestoreOptions,
+): Promise<number> {
+  const { as, database, ids, overwrites, replaces, revives } = options;
+  const openBucket = (at: string) =>
+    openObjectStore(at, s3SettingsFromFlags(values, process.env), { clock: systemClock });
+  const at = values.get('at')?.[0];
+  const parseTime = (text: string) => {
+    const { atMs, reading } = parseRestoreTime(text, Date.now());
+    if (reading !== undefined) progress.print(reading);
+    return atMs;
+  };
+  const { isResumed, point, ...ofRun } = await choosePointToRestore(openBucket(location), node, {
+    ...options,
+    at,
+    parseTime,
+  });
+  const refusesMerge = at !== undefined && !(overwrites || replaces || revives || isResumed);
+  // The checks before a restore look for accounts that were deleted since, and for the rules of templates.
+  const alongWith = as === undefined && !revives ? ['_users', templatesDatabaseName] : [templatesDatabaseName];
+  return withPointAsBackupFile(point, { database, alongWith, ids, openBucket, progress }, (file) =>
+    restoreFile(file, node, { ...options, ...ofRun, refusesMerge }),
+  );
+}
+
+async function restoreFile(
+  file: RereadableBackupFile,
+  node: RunningNodeClient,
+  options: RestoreOptions,
+): Promise<number> {
+  const { database, ids, isDryRun, overwrites, progress } = options;
+  const report = new RestoreResultPrinter(progress, { namesChanges: isDryRun || (overwrites && ids === undefined) });
+  if (isDryRun) progress.print('This is a dry run, which writes nothing. The restore would report:');
   try {
-    const input = file === '-' ? process.stdin : file;
-    const gaps = await withRereadableBackupFile(input, (path) => restoreBackup(path, node, options, report));
-    for (const sentence of gaps.formatWarnings(options.database)) progress.print(sentence);
-    if (options.ids !== undefined && !options.overwrites && report.has('newer'))
+    const { gaps, unseen } = await restoreBackup(file, node, options, report);
+    for (const sentence of gaps.formatWarnings(database)) progress.print(sentence);
+    if (unseen.length > 0)
+      progress.print(`The overwrite could not see ${formatNameList(unseen)}. Run it again when all nodes answer.`);
+    if (ids !== undefined && !overwrites && report.has('newer'))
       progress.print('--overwrite sets a newer document back to the content of the backup.');
     if (report.has('refused')) return 1;
-    return options.ids === undefined && gaps.lacks(options.database).length > 0 ? incompleteBackupExitCode : 0;
+    return unseen.length > 0 || (ids === undefined && gaps.lacks(database).length > 0) ? incompleteBackupExitCode : 0;
   } catch (error) {
-    if (!(error instanceof NodeAdminRequestError)) throw error;
+    if (!(error instanceof NodeAdminRequestError) || isDryRun) throw error;
     progress.print(
       `tercet: ${error.message}\nThe documents restored so far stay. Run the same command again to go on.`,
     );
@@ -98,43 +152,4 @@ async function abandon({ node, progress, values }: CliCommandContext): Promise<n
   });
   if (names.length === 0) progress.print('No restore is unfinished.');
   return 0;
-}
-
-function parseRestoreOptions(values: CliFlagValues, progress: CliProgressReporter): RestoreOptions {
-  if (values.has('as') && !values.has('database'))
-    throw new OptionsError('--as needs --database: name the database that gets the new name.');
-  const as = values.get('as')?.[0];
-  if (as !== undefined) checkNewName(as);
-  const ids = values.get('document');
-  if (ids !== undefined && !values.has('database'))
-    throw new OptionsError('--document needs --database: name the database that had the document.');
-  if (ids === undefined && values.has('overwrite'))
-    throw new OptionsError('--overwrite needs --document: name each document that is set back.');
-  const target = (values.get('as') ?? values.get('database'))?.[0];
-  if (values.has('replace') && (target === undefined || ids !== undefined))
-    throw new OptionsError('--replace needs --database, without --document: it replaces one whole database.');
-  if (values.has('replace') && isSystemDatabase(target!))
-    throw new OptionsError(
-      `--replace does not delete ${target}, which the cluster needs: use --revive, or --document.`,
-    );
-  return {
-    database: values.get('database')?.[0],
-    as,
-    ids: ids && new Set(ids),
-    revives: values.has('revive') || ids !== undefined,
-    overwrites: values.has('overwrite'),
-    replaces: values.has('replace'),
-    rightsReport: new RestoreRightsReport(),
-    withReplications: values.has('replications'),
-    progress,
-  };
-}
-
-/** A restore into a database that cannot exist would stay unfinished. */
-function checkNewName(name: string): void {
-  try {
-    validateDatabaseName(name);
-  } catch (error) {
-    throw error instanceof TercetError ? new OptionsError(`--as: ${error.reason}`) : error;
-  }
 }

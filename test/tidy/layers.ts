@@ -342,7 +342,6 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'backup/capture': ['database', 'reporting', 'admin', 'backup/format'],
   'backup/points': [
     'runtime',
-    'store',
     'objects',
     'database',
     'reporting',
@@ -364,7 +363,10 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'sharing',
     'reporting',
     'admin',
+    'objects',
+    'store',
     'backup/format',
+    'backup/points',
   ],
   dev: ['store', 'reporting', 'runtime', 'admin'],
 };

@@ -1,9 +1,10 @@
 import { createHash } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { readBackupFileLines, withRereadableBackupFile } from './backup-file.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'tercet-backup-'));
@@ -48,6 +49,20 @@ test.each([
   await expect(read(saved)).rejects.toMatchObject({ name: 'OptionsError', message: expect.stringContaining(cause) });
 });
 
+test('the copy of a pipe has no name that a killed process could leave behind, and can be read twice', async () => {
+  const temporary = mkdtempSync(join(directory, 'tmp-'));
+  vi.stubEnv('TMPDIR', temporary);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await withRereadableBackupFile(Readable.from([gzipSync(whole)]), async (file) => {
+    expect(readdirSync(temporary)).toEqual([]);
+    for (const _ of [1, 2]) expect(await Readable.from(readBackupFileLines(file)).toArray()).toHaveLength(4);
+  });
+  rmSync(temporary, { recursive: true });
+  await expect(withRereadableBackupFile(Readable.from([whole]), async () => undefined)).rejects.toThrow('TMPDIR names');
+});
+
 test('a directory is refused', async () => {
-  await expect(withRereadableBackupFile(directory, read)).rejects.toThrow('is a directory: name the file');
+  await expect(withRereadableBackupFile(directory, async () => undefined)).rejects.toThrow(
+    'is a directory: name the file',
+  );
 });

@@ -1,17 +1,20 @@
 /** Reads a backup file for `tercet restore` in any form: gzipped or plain, from a pipe, or saved again as UTF-16. */
 
-import { createReadStream, createWriteStream } from 'node:fs';
-import { mkdtemp, rm, stat } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import type { Readable } from 'node:stream';
+import { createReadStream } from 'node:fs';
+import { type FileHandle, stat, writeFile } from 'node:fs/promises';
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { OptionsError } from '../../config/config.ts';
 import { detectUtf16ByBom } from '../../document/charsets.ts';
 import { systemErrorCodeOf } from '../../store/data-directory.ts';
 import { type BackupLine, readVerifiedBackupLines } from './lines.ts';
+import { explainTemporaryFileFailure, withUnnamedTemporaryFile } from './temporary-file.ts';
+
+const chunkBytes = 65_536;
+
+/** A path, or a temporary file that has none. */
+export type RereadableBackupFile = string | FileHandle;
 
 /**
  * Calls `use` with a file that can be read several times: to check it, and to restore it. The content of a pipe is kept on the disk
@@ -21,7 +24,7 @@ import { type BackupLine, readVerifiedBackupLines } from './lines.ts';
  */
 export async function withRereadableBackupFile<Result>(
   input: string | Readable,
-  use: (path: string) => Promise<Result>,
+  use: (file: RereadableBackupFile) => Promise<Result>,
 ): Promise<Result> {
   if (typeof input === 'string') {
     const found = await stat(input).catch(failWith(`Cannot read ${input}`));
@@ -29,25 +32,26 @@ export async function withRereadableBackupFile<Result>(
     if (found.isDirectory())
       throw new OptionsError(`${input} is a directory: name the file that "tercet backup" wrote.`);
   }
-  const copyFailed = failWith(`Cannot copy the backup into ${tmpdir()}`);
-  const directory = await mkdtemp(join(tmpdir(), 'tercet-restore-')).catch(copyFailed);
-  try {
-    const file = join(directory, 'backup');
-    const source = typeof input === 'string' ? createReadStream(input) : input;
-    await pipeline(source, createWriteStream(file, { mode: 0o600 })).catch(copyFailed);
-    return await use(file);
-  } finally {
-    await rm(directory, { recursive: true, force: true });
-  }
+  return withUnnamedTemporaryFile(async (file) => {
+    await writeFile(file, typeof input === 'string' ? createReadStream(input) : input).catch(
+      explainTemporaryFileFailure,
+    );
+    return use(file);
+  });
 }
 
 /** @throws OptionsError when the file cannot be read, or is no complete backup */
-export async function* readBackupFileLines(path: string): AsyncGenerator<BackupLine> {
-  const unreadable = failWith(`Cannot read ${path}`);
-  const start = await buffer(createReadStream(path, { end: 1 })).catch(unreadable);
-  if (start.toString('latin1') === 'PK') throw new OptionsError(`${path} is a ZIP archive: unpack it first.`);
+export async function* readBackupFileLines(file: RereadableBackupFile): AsyncGenerator<BackupLine> {
+  const name = typeof file === 'string' ? file : 'the backup';
+  const read = (end = Number.POSITIVE_INFINITY): Readable =>
+    typeof file === 'string'
+      ? createReadStream(file, { end: end - 1 })
+      : Readable.from(chunksOf(file, end), { objectMode: false });
+  const unreadable = failWith(`Cannot read ${name}`);
+  const start = await buffer(read(2)).catch(unreadable);
+  if (start.toString('latin1') === 'PK') throw new OptionsError(`${name} is a ZIP archive: unpack it first.`);
   const encoding = detectUtf16ByBom(start);
-  const source = createReadStream(path);
+  const source = read();
   try {
     if (start[0] === 0x1f && start[1] === 0x8b) {
       const unpacked = createGunzip();
@@ -66,6 +70,17 @@ export async function* readBackupFileLines(path: string): AsyncGenerator<BackupL
     throw new OptionsError('The backup is damaged or incomplete: it was interrupted. Use another one.');
   } finally {
     source.destroy();
+  }
+}
+
+/** A stream of the handle would close it, and the file would be gone before the next reading. */
+async function* chunksOf(file: FileHandle, end: number): AsyncGenerator<Uint8Array> {
+  for (let position = 0; position < end; ) {
+    const chunk = Buffer.allocUnsafe(Math.min(chunkBytes, end - position));
+    const { bytesRead } = await file.read(chunk, 0, chunk.length, position);
+    if (bytesRead === 0) return;
+    position += bytesRead;
+    yield chunk.subarray(0, bytesRead);
   }
 }
 

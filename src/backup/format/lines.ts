@@ -19,6 +19,8 @@ export interface BackupHeader {
   readonly tercet_backup: number;
   readonly made_at: string;
   readonly node: string;
+  /** The uuid of the cluster. */
+  readonly cluster?: string;
   readonly databases: readonly string[];
   /** Databases that this part does not have, with the nodes that hold them. */
   readonly elsewhere: Readonly<Record<string, readonly string[]>>;

@@ -1,15 +1,12 @@
 /** Downloads the pieces that a point needs into one temporary file and verifies them, before a restore uses any of them. */
 
 import { createHash } from 'node:crypto';
-import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { OptionsError } from '../../config/config.ts';
+import { readSync, writeSync } from 'node:fs';
 import { formatCount } from '../../reporting/counts.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
 import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
-import { systemErrorCodeOf } from '../../store/data-directory.ts';
 import type { PieceOpener } from '../capture/merge-pieces.ts';
+import { explainTemporaryFileFailure, withUnnamedTemporaryFile } from '../format/temporary-file.ts';
 import type { PointDataRange, PointManifest } from './manifest.ts';
 import type { PointArchive } from './point-archive.ts';
 import {
@@ -39,41 +36,23 @@ export interface PieceSpoolOptions {
 
 /**
  * @param manifests a chain up to the point
- * @param use gets the pieces of each database, and a temporary directory. Both last until it ends.
+ * @param use gets the pieces of each database. They last until it ends.
  * @throws DamagedPointError before `use` is called
  */
 export async function withSpooledPieces<Result>(
   archive: PointArchive,
   manifests: readonly PointManifest[],
   options: PieceSpoolOptions,
-  use: (pieces: ReadonlyMap<string, readonly PieceOpener[]>, directory: string) => Promise<Result>,
+  use: (pieces: ReadonlyMap<string, readonly PieceOpener[]>) => Promise<Result>,
 ): Promise<Result> {
   const needed = await findNeededPieces(archive, manifests, options.databases);
-  const directory = await inTemporaryDirectory(async () => mkdtempSync(join(tmpdir(), 'tercet-restore-')));
-  try {
-    const file = await inTemporaryDirectory(async () => openSync(join(directory, 'pieces'), 'w+', 0o600));
-    try {
-      await inTemporaryDirectory(() => download(archive, [...needed.values()].flat(), file, options));
-      const openerOf = ({ range, spoolOffset }: SpooledPiece): PieceOpener =>
-        async function* () {
-          yield* linesOfFrames((offset, bytes) => readAt(file, spoolOffset + offset, bytes), range[1]);
-        };
-      return await use(new Map([...needed].map(([name, pieces]) => [name, pieces.map(openerOf)])), directory);
-    } finally {
-      closeSync(file);
-    }
-  } finally {
-    rmSync(directory, { recursive: true, force: true });
-  }
-}
-
-/** Explains a failure of the disk. @throws OptionsError */
-export function inTemporaryDirectory<Result>(work: () => Promise<Result>): Promise<Result> {
-  return work().catch((error: unknown) => {
-    if (systemErrorCodeOf(error) === undefined) throw error;
-    throw new OptionsError(
-      `Cannot keep the point in ${tmpdir()}: ${(error as Error).message}. TMPDIR names another directory.`,
-    );
+  return withUnnamedTemporaryFile(async ({ fd }) => {
+    await download(archive, [...needed.values()].flat(), fd, options).catch(explainTemporaryFileFailure);
+    const openerOf = ({ range, spoolOffset }: SpooledPiece): PieceOpener =>
+      async function* () {
+        yield* linesOfFrames((offset, bytes) => readAt(fd, spoolOffset + offset, bytes), range[1]);
+      };
+    return use(new Map([...needed].map(([name, pieces]) => [name, pieces.map(openerOf)])));
   });
 }
 

@@ -1,19 +1,20 @@
 /** Writes a point as an ordinary backup file, so that `tercet restore` treats both alike. */
 
 import { createHash } from 'node:crypto';
-import { createWriteStream } from 'node:fs';
-import { join } from 'node:path';
+import { writeFile } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { OptionsError } from '../../config/config.ts';
 import { formatCount } from '../../reporting/counts.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
 import { mergePieces, type PieceOpener } from '../capture/merge-pieces.ts';
+import type { RereadableBackupFile } from '../format/backup-file.ts';
 import type { BackupMissingData } from '../format/lines.ts';
+import { explainTemporaryFileFailure, withUnnamedTemporaryFile } from '../format/temporary-file.ts';
 import { type AttachmentBucketOpener, AttachmentBucketReader, withBucketContentsInline } from './bucket-references.ts';
 import { explainPointDamage, type FoundPoint } from './find-point.ts';
 import { DamagedPointError, resultOrPointDamage } from './manifest.ts';
-import { inTemporaryDirectory, withSpooledPieces } from './piece-spool.ts';
+import { withSpooledPieces } from './piece-spool.ts';
 import { readPointTable } from './point-data.ts';
 
 const chunkLengthMin = 65_536;
@@ -36,20 +37,21 @@ export interface PointFileOptions {
 export async function withPointAsBackupFile<Result>(
   point: FoundPoint,
   options: PointFileOptions,
-  use: (path: string) => Promise<Result>,
+  use: (file: RereadableBackupFile) => Promise<Result>,
 ): Promise<Result> {
   const { archive, manifests } = point;
   const { alongWith = [], database, progress } = options;
   const spooling = { databases: database === undefined ? undefined : [database, ...alongWith], progress };
   const result = await resultOrPointDamage(
-    withSpooledPieces(archive, manifests, spooling, async (pieces, directory) => {
-      const path = join(directory, 'backup');
-      const chunks = endWithChecksum(backupLinesOf(point, pieces, options));
-      await inTemporaryDirectory(() =>
-        pipeline(chunks, createGzip({ level: 1 }), createWriteStream(path, { mode: 0o600 })),
-      );
-      return use(path);
-    }),
+    withSpooledPieces(archive, manifests, spooling, (pieces) =>
+      withUnnamedTemporaryFile(async (file) => {
+        const chunks = endWithChecksum(backupLinesOf(point, pieces, options));
+        await pipeline(chunks, createGzip({ level: 1 }), (packed) => writeFile(file, packed)).catch(
+          explainTemporaryFileFailure,
+        );
+        return use(file);
+      }),
+    ),
   );
   if (result instanceof DamagedPointError) throw await explainPointDamage(archive, result, spooling);
   return result;

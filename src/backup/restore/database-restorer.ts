@@ -1,12 +1,17 @@
 /** Restores one database of a backup for restore-backup.ts: creates it if needed, then writes bounded batches. */
 
-import { adminDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
+import {
+  adminDatabaseUrlPath,
+  fetchDatabaseSecurity,
+  ignoreNotFound,
+  requestJsonWithRetry,
+} from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { defaultDatabaseSettings } from '../../database/settings.ts';
 import { isDbLockedByRestore } from '../../database/unfinished-restores.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
-import { formatProgress } from '../../reporting/counts.ts';
+import { formatCountWithNoun } from '../../reporting/counts.ts';
 import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
 import { RestoreAttachmentSpool } from './attachment-spool.ts';
 import {
@@ -17,29 +22,25 @@ import {
   type PredictedRestoreOutcome,
   parseBackupLeafRevision,
   predictRestoreOutcomes,
-  type RestoreOutcomeCounts,
 } from './documents.ts';
 import type { RestoreJournal } from './journal.ts';
 import type { RestoreOptions } from './options.ts';
+import { type DatabaseRestoreResult, RestoreOutcomeTally } from './outcome-tally.ts';
 import {
   createDatabaseForRestore,
   describeReplicationSettingsDiff,
   raiseReplicationFactorOnRestore,
   restoreFieldRules,
 } from './replication.ts';
-import { type RestorePayloadDocument, type RestoreRefusalReason, RestoreRequestSender } from './request-sender.ts';
+import {
+  type RestorePayloadDocument,
+  type RestoreRefusalReason,
+  RestoreRequestSender,
+  restoreBatchBytesMax,
+  restoreBatchDocumentsMax,
+} from './request-sender.ts';
 import { DatabaseRightsRestorer, fetchSecurityIfDatabaseUsed } from './rights-restorer.ts';
 import { restoredCopyLosesTemplateRules, withNonMergingResolver } from './templates.ts';
-
-const batchBytesMax = 4_000_000;
-const batchDocumentsMax = 1_000;
-const listedRefusalsMax = 5;
-
-export interface DatabaseRestoreResult {
-  readonly name: string;
-  readonly outcomeCounts: RestoreOutcomeCounts;
-  readonly notes: readonly string[];
-}
 
 interface DatabaseRestoreOptions extends RestoreOptions {
   readonly name: string;
@@ -56,8 +57,7 @@ export class DatabaseRestorer {
   readonly #options: DatabaseRestoreOptions;
   readonly #path: string;
   readonly #requests: RestoreRequestSender;
-  readonly #outcomeCounts: RestoreOutcomeCounts = new Map();
-  readonly #notes: string[];
+  readonly #tally: RestoreOutcomeTally;
   readonly #isNew: boolean;
   readonly #isInUse: boolean;
   readonly #rights: DatabaseRightsRestorer;
@@ -67,21 +67,25 @@ export class DatabaseRestorer {
   #last: { readonly document: BackupLeafRevision; readonly contents: RestoreAttachmentSpool } | undefined;
   #batch: PendingDocument[] = [];
   #batchBytes = 0;
-  #documents = 0;
 
   private constructor(node: RunningNodeClient, options: DatabaseRestoreOptions, prepared: PreparedDatabase) {
     this.#node = node;
     this.#options = options;
     this.#path = adminDatabaseUrlPath(options.name);
     this.#requests = new RestoreRequestSender(node, this.#path);
-    this.#notes = prepared.notes;
+    this.#tally = new RestoreOutcomeTally(options.name, options.progress, options.settings.documents);
+    this.#tally.notes.push(...prepared.notes);
     this.#isNew = prepared.isNew;
     this.#isInUse = prepared.isInUse;
     this.#rights = prepared.rights;
   }
 
   static async begin(node: RunningNodeClient, options: DatabaseRestoreOptions): Promise<DatabaseRestorer> {
-    return new DatabaseRestorer(node, options, await prepareDatabase(node, options));
+    return new DatabaseRestorer(
+      node,
+      options,
+      await (options.isDryRun ? previewDatabase : prepareDatabase)(node, options),
+    );
   }
 
   async addLine({ kind, text }: BackupLine): Promise<void> {
@@ -98,8 +102,8 @@ export class DatabaseRestorer {
       this.#previousId = document.id;
       if (this.#options.ids?.has(document.id) === false) return;
       // The leaves of a document stay together, because a rule for conflicts would merge a part of them.
-      const isFull = this.#batch.length >= batchDocumentsMax || this.#batchBytes >= batchBytesMax;
-      if (isFull && (document.isWinner || this.#batchBytes >= 2 * batchBytesMax)) await this.#send();
+      const isFull = this.#batch.length >= restoreBatchDocumentsMax || this.#batchBytes >= restoreBatchBytesMax;
+      if (isFull && (document.isWinner || this.#batchBytes >= 2 * restoreBatchBytesMax)) await this.#send();
       this.#last = { document, contents: new RestoreAttachmentSpool() };
     } else if (kind === 'local' && this.#options.ids === undefined) {
       await this.#writeLocal(text.slice('{"local":'.length, -1));
@@ -109,16 +113,18 @@ export class DatabaseRestorer {
   async end(): Promise<DatabaseRestoreResult> {
     await this.#finishLast();
     await this.#send();
+    const { ids, isDryRun, name, journal } = this.#options;
+    if (isDryRun) return this.#tally;
     await this.#rights.letUsersIn();
-    const { ids, name, journal } = this.#options;
     if (ids === undefined) await journal.end(name);
-    return { name, outcomeCounts: this.#outcomeCounts, notes: this.#notes };
+    return this.#tally;
   }
 
   /** A database that is in use has its own purges, and a restore removes nothing from it. */
   async #restorePurges(purges: readonly object[]): Promise<void> {
-    if (this.#isInUse) return;
-    for (const reason of await this.#requests.writePurges(purges)) this.#notes.push(`A purge is forgotten: ${reason}`);
+    if (this.#isInUse || this.#options.isDryRun) return;
+    for (const reason of await this.#requests.writePurges(purges))
+      this.#tally.notes.push(`A purge is forgotten: ${reason}`);
   }
 
   async #finishLast(): Promise<void> {
@@ -150,7 +156,7 @@ export class DatabaseRestorer {
 
   async #restore(batch: readonly PendingDocument[]): Promise<void> {
     const before = this.#isNew ? undefined : await this.#predictOutcomes(batch);
-    const refusals = await this.#requests.write(batch, 'revisions');
+    const refusals = await this.#write(batch, 'revisions');
     // A rule for conflicts may have resolved a conflict as soon as the revision was joined.
     const isContested = this.#options.revives && before?.some(({ outcome }) => outcome === 'conflict') === true;
     // After a switch of strategy, a forgotten deletion shows only when an old revision arrives.
@@ -173,7 +179,7 @@ export class DatabaseRestorer {
           origin: undefined,
         });
     }
-    for (const [at, refusal] of (await this.#requests.write(edits, 'edits')).entries())
+    for (const [at, refusal] of (await this.#write(edits, 'edits')).entries())
       this.#countOutcome(edits[at]!.id, edits[at]!.outcome, refusal);
   }
 
@@ -198,15 +204,15 @@ export class DatabaseRestorer {
 
   /** Counts a leaf. Conflicts and deleted leaves count too. */
   #countOutcome(id: string, predicted: DocumentRestoreOutcome, refusal: RestoreRefusalReason): void {
-    const outcome: DocumentRestoreOutcome = refusal !== undefined ? 'refused' : predicted;
-    this.#outcomeCounts.set(outcome, (this.#outcomeCounts.get(outcome) ?? 0) + 1);
-    if (refusal !== undefined && (this.#outcomeCounts.get('refused') ?? 0) <= listedRefusalsMax)
-      this.#notes.push(`${id}: ${refusal}`);
-    this.#documents += 1;
-    const { name, progress, rightsReport, settings } = this.#options;
-    if (name === '_users') rightsReport.recordAccount(id, outcome);
-    if (this.#documents % batchDocumentsMax === 0)
-      progress.show(`${name}: ${formatProgress(this.#documents, settings.documents ?? 0)}`);
+    const outcome = this.#tally.count(id, predicted, refusal);
+    if (this.#options.name === '_users') this.#options.rightsReport.recordAccount(id, outcome);
+  }
+
+  /** In a dry run, every write counts as taken. */
+  async #write(
+    ...[documents, kind]: Parameters<RestoreRequestSender['write']>
+  ): Promise<readonly RestoreRefusalReason[]> {
+    return this.#options.isDryRun ? documents.map(() => undefined) : this.#requests.write(documents, kind);
   }
 
   /** Writes a local document unless the database has one with this id. */
@@ -215,7 +221,7 @@ export class DatabaseRestorer {
     const { _id } = JSON.parse(text) as { readonly _id: string };
     const path = `${this.#path}/_local/${encodeURIComponent(_id.slice('_local/'.length))}`;
     if (!this.#isNew && (await ignoreNotFound(requestJsonWithRetry(this.#node, 'GET', path))) !== undefined) return;
-    const [refusal] = await this.#requests.write([{ text, attachments: [], contents: Buffer.alloc(0) }], 'revisions');
+    const [refusal] = await this.#write([{ text, attachments: [], contents: Buffer.alloc(0) }], 'revisions');
     if (refusal !== undefined) this.#countOutcome(_id, 'refused', refusal);
   }
 }
@@ -225,6 +231,29 @@ interface PreparedDatabase {
   readonly isInUse: boolean;
   readonly notes: string[];
   readonly rights: DatabaseRightsRestorer;
+}
+
+/** Says what {@link prepareDatabase} would do, and writes nothing. */
+async function previewDatabase(node: RunningNodeClient, options: DatabaseRestoreOptions): Promise<PreparedDatabase> {
+  const { ids, name, replaces, rightsReport, settings } = options;
+  const path = adminDatabaseUrlPath(name);
+  const present = await fetchDatabaseSecurity(node, name);
+  const inUse = present && (replaces ? present : await fetchSecurityIfDatabaseUsed(node, name));
+  const rights = new DatabaseRightsRestorer(node, options);
+  rights.preview(inUse);
+  if (ids === undefined || inUse === undefined) rightsReport.databases.push(rights.outcome);
+  const notes = present === undefined ? ['It is created.'] : [];
+  if (present !== undefined && replaces) {
+    const { doc_count } = await requestJsonWithRetry<{ readonly doc_count: number }>(node, 'GET', path);
+    notes.push(`It is deleted first, with its ${formatCountWithNoun(doc_count, 'document')}.`);
+    const changed = await describeReplicationSettingsDiff(
+      node,
+      path,
+      await raiseReplicationFactorOnRestore(node, settings),
+    );
+    if (changed !== undefined) notes.push(`It gets the settings of the backup: ${changed}.`);
+  }
+  return { isNew: present === undefined || replaces, isInUse: inUse !== undefined, notes, rights };
 }
 
 /** Creates the database with its settings, unless it exists. */

@@ -21,6 +21,8 @@ export type DocumentRestoreOutcome =
   | 'deleted'
   | 'revived'
   | 'overwritten'
+  | 'removed'
+  | 'purged'
   | 'conflict'
   | 'refused';
 export type RestoreOutcomeCounts = Map<DocumentRestoreOutcome, number>;
@@ -80,6 +82,10 @@ export function parseBackupLeafRevision(
 /** The same content as an edit of the revision `base`. @param base undefined: the database has forgotten the document */
 export function backupRevisionToNewEditJson({ text }: BackupLeafRevision, base: string | undefined): string {
   return text.replace(underscoreFields, (_, id: string) => `{"_id":${id}${base ? `,"_rev":"${base}"` : ''}`);
+}
+
+export function backupRevisionBodyJson({ text }: BackupLeafRevision): string {
+  return `{${text.replace(underscoreFields, '').replace(/^,/, '')}`;
 }
 
 export interface PredictedRestoreOutcome {

@@ -21,6 +21,7 @@ import { perUserPrefixInBackup } from './templates.ts';
 
 const accountsPerRequest = 1_000;
 const revisionsMax = 10_000;
+const purgedAccount = { revision: '', deleted: true };
 
 export interface BackupAccountLeaf {
   readonly _id: string;
@@ -66,11 +67,12 @@ export class ErasedUserDatabaseFinder {
 
   /**
    * @param options.revives whether the restore brings deleted accounts back
+   * @param options.keepsAccounts whether the restore leaves `_users` alone, so that a purged account stays away too
    * @param options.database looks only at the people of this database
    */
   async find(
     node: RunningNodeClient,
-    options: { readonly revives?: boolean; readonly database?: string },
+    options: { readonly revives?: boolean; readonly keepsAccounts?: boolean; readonly database?: string },
   ): Promise<ReadonlyMap<string, DeletedAccount>> {
     const users = [...this.#databasesByUser].flatMap(([user, databases]) => {
       const account = this.#accounts.get(userDocumentIdPrefix + user);
@@ -84,7 +86,7 @@ export class ErasedUserDatabaseFinder {
       const ids = some.map(({ account }) => account._id);
       const winners = await ignoreNotFound(fetchWinnersOfDocuments(node, '/_users', ids));
       for (const { account, databases, user } of some) {
-        const now = winners?.get(account._id);
+        const now = winners?.get(account._id) ?? (options.keepsAccounts ? purgedAccount : undefined);
         if (now === undefined || now.revision === account._rev) continue;
         if (!now.deleted && (await isCreatedAgain(node, account))) {
           for (const { database, isPrivate } of databases)

@@ -18,14 +18,30 @@ import { restoreReplacementsDocumentId } from '../../sharing/restore-replacement
 const writesAtOnce = 32;
 const replacementsPath = `/${templatesDatabaseName}/${restoreReplacementsDocumentId}`;
 
+/** Lets an interrupted restore go on with its point, although "10m ago" and the last point have moved meanwhile. */
+export interface PointRestoreRun {
+  /** A digest of the place of the points, of what is restored from there, and how. */
+  readonly subject: string;
+  /** `--at` as it was typed, or empty. */
+  readonly at: string;
+  /** The time of the chosen point. */
+  readonly point: string;
+  /** The time of the last point before the first attempt. */
+  readonly last: string;
+}
+
 interface JournalRecord {
   readonly security?: SecurityObject | undefined;
+  readonly run?: PointRestoreRun | undefined;
+  /** The restore was only of chosen documents. */
+  readonly partial?: true;
 }
 
 /** A cluster whose `_users` was deleted keeps no journal. */
 export class RestoreJournal {
   readonly #node: RunningNodeClient;
   readonly #earlier: ReadonlyMap<string, JournalRecord>;
+  #run: PointRestoreRun | undefined;
   #replacementWrites: Promise<unknown> = Promise.resolve();
 
   private constructor(node: RunningNodeClient, earlier: ReadonlyMap<string, JournalRecord>) {
@@ -59,18 +75,44 @@ export class RestoreJournal {
     return this.#earlier.get(database)?.security;
   }
 
-  begin(databases: readonly string[], progress: CliProgressReporter): Promise<void> {
-    const unrecorded = databases.filter((database) => !this.#earlier.has(database));
+  /** The interrupted runs with this subject. */
+  unfinishedRuns(subject: string): readonly PointRestoreRun[] {
+    return [...this.#earlier.values()].flatMap(({ run }) => (run?.subject === subject ? run : []));
+  }
+
+  /**
+   * Runs a restore of chosen documents. It leaves no database half restored and completes none, so it needs a record only for its point.
+   * The record of a whole restore stays as it is.
+   */
+  async recordPartialRestore(
+    database: string,
+    run: PointRestoreRun | undefined,
+    restore: () => Promise<void>,
+  ): Promise<void> {
+    const earlier = this.#earlier.get(database);
+    const hasRecord = earlier === undefined ? run !== undefined : earlier.partial === true;
+    if (hasRecord) await this.#send('PUT', database, { run, partial: true });
+    await restore();
+    if (hasRecord) await this.end(database);
+  }
+
+  /** Takes over the records of earlier restores, whose points then count no more. */
+  begin(databases: readonly string[], run: PointRestoreRun | undefined, progress: CliProgressReporter): Promise<void> {
+    this.#run = run;
+    const unrecorded = databases.filter((database) => {
+      const earlier = this.#earlier.get(database);
+      return earlier === undefined || earlier.partial || !isDeepStrictEqual(earlier.run, run);
+    });
     let recorded = 0;
     return forEachConcurrently(unrecorded, writesAtOnce, async (database) => {
-      await this.#send('PUT', database, {});
+      await this.saveRights(database, this.savedRights(database));
       recorded += 1;
       if (recorded % 1_000 === 0) progress.show(`Preparing the restore: ${formatCount(recorded)} databases`);
     });
   }
 
   saveRights(database: string, security: SecurityObject | undefined): Promise<void> {
-    return this.#send('PUT', database, { security });
+    return this.#send('PUT', database, { security, run: this.#run });
   }
 
   end(database: string): Promise<void> {

@@ -1,6 +1,7 @@
 /** The options of one run of `tercet restore`, which its precondition check and each database's restorer read. */
 
 import type { CliProgressReporter } from '../../reporting/progress.ts';
+import type { PointRestoreRun } from './journal.ts';
 import type { RestoreRightsReport } from './rights-report.ts';
 
 export interface RestoreOptions {
@@ -12,11 +13,20 @@ export interface RestoreOptions {
   readonly ids: ReadonlySet<string> | undefined;
   /** Whether documents come back that were deleted after the backup. */
   readonly revives: boolean;
-  /** Whether the backup's content is written over newer revisions. */
+  /** Whether the backup's content is written over newer revisions. Without `ids`, documents that were made since are deleted. */
   readonly overwrites: boolean;
   /** Whether the database is deleted first. It keeps its rights. */
   readonly replaces: boolean;
   readonly withReplications: boolean;
+  /** Whether an overwrite may use the backup of another cluster. */
+  readonly acceptsOtherCluster: boolean;
+  /** Whether a database that has documents is an error, because the operator has asked for its state at a time. */
+  readonly refusesMerge: boolean;
+  readonly isDryRun: boolean;
+  /** Undefined: the backup is a file. */
+  readonly run: PointRestoreRun | undefined;
+  /** Says how to undo an overwrite. It is printed before the first write. */
+  readonly undoAdvice: string;
   /** The restore adds to it as it goes, so that the caller has the rights of an interrupted one too. */
   readonly rightsReport: RestoreRightsReport;
   readonly progress: CliProgressReporter;

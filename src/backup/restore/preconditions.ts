@@ -6,29 +6,32 @@ import { OptionsError } from '../../config/config.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import { findMostSimilarName } from '../../errors/nearest-name.ts';
 import type { ClusterOverview } from '../../overview/core/overview.ts';
-import { formatCount } from '../../reporting/counts.ts';
+import { formatCount, formatNameList } from '../../reporting/counts.ts';
 import { perUserDatabaseTemplateName } from '../../sharing/shared-database-names.ts';
-import { readBackupFileLines } from '../format/backup-file.ts';
-import type { BackupMissingDataTracker } from '../format/gap-tracker.ts';
+import { type RereadableBackupFile, readBackupFileLines } from '../format/backup-file.ts';
+import { BackupMissingDataTracker } from '../format/gap-tracker.ts';
 import {
   type BackupDatabaseHeader,
+  type BackupHeader,
   type BackupLine,
   type BackupReplicationSettings,
   parseBackupLine,
 } from '../format/lines.ts';
 import { type BackupAccountLeaf, ErasedUserDatabaseFinder } from './erased-users.ts';
 import type { RestoreOptions } from './options.ts';
+import { type CheckedBackup, hasDatabaseBeenWritten } from './target-survey.ts';
 import { requireNonMergingRestoreTarget, requirePerUserTemplateForRestore } from './templates.ts';
 
 const listedNamesMax = 20;
 
-/** Reads the whole file. @returns the databases to restore @throws OptionsError */
+/** Reads the whole file. @throws OptionsError */
 export async function checkRestorePreconditions(
-  path: string,
+  file: RereadableBackupFile,
   node: RunningNodeClient,
-  { as, database, ids, progress, replaces, revives, rightsReport, withReplications }: RestoreOptions,
-  gaps: BackupMissingDataTracker,
-): Promise<string[]> {
+  { as, database, ids, overwrites, progress, replaces, revives, rightsReport, withReplications }: RestoreOptions,
+): Promise<CheckedBackup> {
+  const gaps = new BackupMissingDataTracker();
+  let header: BackupHeader | undefined;
   const names: string[] = [];
   const unseen = new Set(ids);
   const erased = new ErasedUserDatabaseFinder();
@@ -38,8 +41,9 @@ export async function checkRestorePreconditions(
   const withFieldRules = new Set<string>();
   let lastLiveId: string | undefined;
   let conflictId: string | undefined;
-  for await (const line of readBackupFileLines(path)) {
+  for await (const line of readBackupFileLines(file)) {
     gaps.addLine(line);
+    if (line.kind === 'header') header ??= parseBackupLine<BackupHeader>(line);
     if (line.kind === 'database') {
       const settings = parseBackupLine<BackupDatabaseHeader>(line);
       const { database: name, security } = settings;
@@ -68,17 +72,19 @@ export async function checkRestorePreconditions(
     documents += 1;
     if (documents % 10_000 === 0) progress.show(`Checking the backup: ${formatCount(documents)} documents`);
   }
+  const checked = (wanted: readonly string[]) => ({ header: header!, gaps, names: wanted, allNames: names });
   const hasFieldRules = database === undefined ? withFieldRules.size > 0 : withFieldRules.has(database);
   if (hasFieldRules) await requireUpgraded(node, 'The setting fields', { mustAllAnswer: replaces });
   if (database === undefined) {
-    const leftOut = await erased.find(node, { revives });
+    const keepsAccounts = overwrites && (await hasDatabaseBeenWritten(node, '_users'));
+    const leftOut = await erased.find(node, { keepsAccounts, revives });
     for (const [name, { isCreatedAgain, user }] of leftOut) {
       const reason = isCreatedAgain
         ? createdAgainReason(name, user)
         : `the account ${user} was deleted since (--revive brings both back)`;
       progress.print(`${name}: left out, because ${reason}`);
     }
-    return names.filter((name) => !leftOut.has(name) && (name !== '_replicator' || withReplications));
+    return checked(names.filter((name) => !leftOut.has(name) && (name !== '_replicator' || withReplications)));
   }
   const [missing] = gaps.lacks(database);
   if (missing !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
@@ -94,8 +100,8 @@ export async function checkRestorePreconditions(
   if (hasUserFunction) await requirePerUserTemplateForRestore(node, chosen, as ?? database);
   if (conflictId !== undefined && !replaces)
     await requireNonMergingRestoreTarget(node, chosen, as ?? database, conflictId);
-  if (unseen.size === 0) return names.filter((name) => name === database);
-  const quoted = [...unseen].map((id) => JSON.stringify(id)).join(', ');
+  if (unseen.size === 0) return checked([database]);
+  const quoted = formatNameList([...unseen].map((id) => JSON.stringify(id)));
   throw new OptionsError(
     `The backup has no document ${quoted} in ${database}: it was deleted by then, or did not exist.`,
   );

@@ -77,7 +77,8 @@ export async function describeReplicationSettingsDiff(
     node.json<BackupReplicationSettings>('GET', `${path}/_replication`, { timeoutMs }),
   );
   if (present === undefined) return undefined;
-  const names = present.strategy === desired.strategy ? Object.keys({ ...desired, fields: null }) : ['strategy'];
+  const names =
+    present.strategy === desired.strategy ? Object.keys({ ...desired, resolver: null, fields: null }) : ['strategy'];
   const changes = names
     .filter((name) => name !== 'owners' && !isDeepStrictEqual(present[name], desired[name]))
     .map(

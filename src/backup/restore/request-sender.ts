@@ -14,6 +14,8 @@ import {
 import { type BatchBisectionOptions, sendBisectingOnRefusal } from '../../files/batch-bisection.ts';
 import type { BackupAttachmentMetadata } from './documents.ts';
 
+export const restoreBatchBytesMax = 4_000_000;
+export const restoreBatchDocumentsMax = 1_000;
 const pieceBytesMax = 4_194_304;
 /** When not even so few bytes arrive, the size is not the cause. */
 const pieceBytesMin = 1_024;
@@ -68,6 +70,15 @@ export class RestoreRequestSender {
       send: (some) => this.#post([], asJson(JSON.stringify({ purges: some }))),
       onRowRefused: async (_, error) => [(error as Error).message],
     });
+  }
+
+  /** Asks for the present state; see http/documents/restore-comparison.ts. @throws NodeAdminRequestError */
+  async compare<Result>(request: object): Promise<Result> {
+    const answer = await this.#call<Result>('POST', asJson(JSON.stringify({ compare: request })));
+    // A node that does not know the field takes the request for one without documents.
+    if (Array.isArray(answer))
+      throw new NodeAdminRequestError('A node is too old to set a whole database back: upgrade all nodes.');
+    return answer;
   }
 
   /** Sends a request that changes nothing. @throws NodeAdminRequestError when the node is gone, or of an older release */

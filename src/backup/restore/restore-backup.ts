@@ -1,25 +1,27 @@
 /**
  * Restores a backup file into a running cluster; the command `tercet restore` calls it. It checks the whole file first,
  * records in the cluster which databases are unfinished, and then restores them in an order in which none depends on a
- * later one.
+ * later one. An overwrite then sets back the databases that were in use.
  */
 
+import { adminDatabaseUrlPath, fetchDatabaseSecurity } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
-import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
+import { formatCountWithNoun } from '../../reporting/counts.ts';
 import { perUserDatabaseTemplateName } from '../../sharing/shared-database-names.ts';
-import { readBackupFileLines } from '../format/backup-file.ts';
-import { BackupMissingDataTracker } from '../format/gap-tracker.ts';
-import { type BackupDatabaseHeader, type BackupLine, parseBackupLine } from '../format/lines.ts';
-import { type DatabaseRestoreResult, DatabaseRestorer } from './database-restorer.ts';
+import type { RereadableBackupFile } from '../format/backup-file.ts';
+import type { BackupMissingDataTracker } from '../format/gap-tracker.ts';
+import { removeAbandonedAttachmentSpools } from './attachment-spool.ts';
+import { forEachDatabaseInBackup } from './database-lines.ts';
+import { DatabaseOverwriter } from './database-overwriter.ts';
+import { DatabaseRestorer } from './database-restorer.ts';
 import { RestoreJournal } from './journal.ts';
 import type { RestoreOptions } from './options.ts';
+import type { DatabaseRestoreResult } from './outcome-tally.ts';
 import { checkRestorePreconditions } from './preconditions.ts';
+import { describeReplicationSettingsDiff } from './replication.ts';
 import { RestoreRequestSender } from './request-sender.ts';
-
-/** Databases up to this size are read into memory and restored side by side, so that they share the waits for disks and peers. */
-const smallBytesMax = 262_144;
-const smallAtOnce = 32;
+import { chooseOverwriteTargets, refuseMergeIntoUsedDatabases } from './target-survey.ts';
 
 /** Receives the number of databases, then the result of each one, and then the end. */
 export interface RestoreListener {
@@ -28,27 +30,48 @@ export interface RestoreListener {
   end(): void;
 }
 
-/** @returns the data that the backup lacks @throws OptionsError, NodeAdminRequestError */
+export interface RestoreSummary {
+  /** The data that the backup lacks. */
+  readonly gaps: BackupMissingDataTracker;
+  /** Describes the writes that an overwrite could not see, because nodes did not answer. */
+  readonly unseen: readonly string[];
+}
+
+/** @throws OptionsError, NodeAdminRequestError */
 export async function restoreBackup(
-  path: string,
+  file: RereadableBackupFile,
   node: RunningNodeClient,
   options: RestoreOptions,
   report: RestoreListener,
-): Promise<BackupMissingDataTracker> {
-  const gaps = new BackupMissingDataTracker();
-  const names = await checkRestorePreconditions(path, node, options, gaps);
+): Promise<RestoreSummary> {
+  const { as, ids, isDryRun, overwrites, progress, run } = options;
+  await removeAbandonedAttachmentSpools();
+  const backup = await checkRestorePreconditions(file, node, options);
   // A node of an older release has to refuse before any database is made and closed to its members.
   await new RestoreRequestSender(node, '/_users').probe();
-  report.begin(names.length);
-  const context = { node, report, journal: await RestoreJournal.read(node), options };
-  const targets = names.map((name) => options.as ?? name);
-  // Chosen documents leave no database half restored, and complete none.
-  if (options.ids === undefined) await context.journal.begin(targets, options.progress);
-  if (names.length > 1 && names.includes(templatesDatabaseName)) await restoreUserTemplate(path, context);
-  for (const round of orderInRounds(names)) await restoreDatabases(readBackupFileLines(path), round, context);
+  if (options.refusesMerge) await refuseMergeIntoUsedDatabases(node, backup.names, options);
+  const journal = await RestoreJournal.read(node);
+  const { compared, overwritten, restored, unseen } =
+    overwrites && ids === undefined
+      ? await chooseOverwriteTargets(node, backup, journal, options)
+      : { restored: backup.names, overwritten: [], compared: [], unseen: [] };
+  if (overwritten.length > 0 || (overwrites && ids !== undefined)) progress.print(options.undoAdvice);
+  const context = { file, node, report, journal, options, backupTimeMs: Date.parse(backup.header.made_at) };
+  const restoreAll = async () => {
+    if (restored.length > 1 && restored.includes(templatesDatabaseName)) await restoreUserTemplate(context);
+    for (const round of orderInRounds(restored)) await restoreDatabases(round, context);
+    await overwriteDatabases(overwritten, context);
+  };
+  const targets = [...new Set([...restored, ...overwritten])].map((name) => as ?? name);
+  report.begin(restored.length + overwritten.length);
+  if (!isDryRun && ids === undefined) await journal.begin(targets, run, progress);
+  await (isDryRun || ids === undefined ? restoreAll() : journal.recordPartialRestore(targets[0]!, run, restoreAll));
   report.end();
+  await reportDifferences(compared, context);
+  if (overwritten.length > 0)
+    progress.print('Databases that were in use keep their rights, settings and local documents.');
   await options.rightsReport.checkRevivedAccounts(node);
-  return gaps;
+  return { gaps: backup.gaps, unseen };
 }
 
 /**
@@ -68,65 +91,82 @@ function orderInRounds(names: readonly string[]): readonly (readonly string[])[]
  * The template of users' databases comes before them, because a node would merge conflicts that its function keeps open.
  * The round of all templates meets it again, and reports it.
  */
-function restoreUserTemplate(path: string, context: RestoreContext): Promise<void> {
-  return restoreDatabases(readBackupFileLines(path), [templatesDatabaseName], {
+function restoreUserTemplate(context: RestoreContext): Promise<void> {
+  const ids = new Set([`_design/${perUserDatabaseTemplateName}`]);
+  return restoreDatabases([templatesDatabaseName], {
     ...context,
     report: { add: () => undefined },
-    options: { ...context.options, ids: new Set([`_design/${perUserDatabaseTemplateName}`]), revives: false },
+    options: { ...context.options, ids, revives: false },
   });
 }
 
 interface RestoreContext {
+  readonly file: RereadableBackupFile;
+  readonly backupTimeMs: number;
   readonly node: RunningNodeClient;
   readonly report: Pick<RestoreListener, 'add'>;
   readonly journal: RestoreJournal;
   readonly options: RestoreOptions;
 }
 
-interface PartlyReadDatabase {
-  readonly settings: BackupDatabaseHeader;
-  /** The lines so far, as long as the database is small. */
-  readonly held: BackupLine[];
-  bytes: number;
-  large?: DatabaseRestorer;
+function restoreDatabases(names: readonly string[], context: RestoreContext): Promise<void> {
+  const { file, journal, node, options, report } = context;
+  // Whole databases are set back by overwriteDatabases alone.
+  const overwrites = options.overwrites && options.database !== undefined && options.ids !== undefined;
+  return forEachDatabaseInBackup(file, names, async (settings) => {
+    const name = options.as ?? settings.database;
+    const database = await DatabaseRestorer.begin(node, { ...options, overwrites, name, journal, settings });
+    return { addLine: (line) => database.addLine(line), end: async () => report.add(await database.end()) };
+  });
 }
 
-async function restoreDatabases(
-  lines: AsyncIterable<BackupLine>,
-  names: readonly string[],
-  { node, report, journal, options }: RestoreContext,
-): Promise<void> {
-  const begin = async ({ held, settings }: PartlyReadDatabase) => {
+function overwriteDatabases(names: readonly string[], context: RestoreContext): Promise<void> {
+  const { backupTimeMs, file, journal, node, options, report } = context;
+  return forEachDatabaseInBackup(file, names, async (settings) => {
     const name = options.as ?? settings.database;
-    const database = await DatabaseRestorer.begin(node, { ...options, name, journal, settings });
-    for (const line of held.splice(0)) await database.addLine(line);
-    return database;
-  };
-  const ending = new BoundedTaskGroup(smallAtOnce * smallBytesMax);
-  const end = (read: PartlyReadDatabase) =>
-    ending.begin(Math.max(read.bytes, smallBytesMax), async () => {
-      const database = read.large ?? (await begin(read));
-      report.add(await database.end());
-    });
-  const wanted = new Set(names);
-  let left = names.length;
-  let current: PartlyReadDatabase | undefined;
-  try {
-    for await (const line of lines) {
-      if (line.kind === 'database' || line.kind === 'end') {
-        if (current !== undefined) await end(current);
-        if (left === 0) break;
-        const settings = line.kind === 'database' ? parseBackupLine<BackupDatabaseHeader>(line) : undefined;
-        current = settings && wanted.has(settings.database) ? { settings, held: [], bytes: 0 } : undefined;
-        if (current !== undefined) left -= 1;
-      } else if (current !== undefined) {
-        current.bytes += line.text.length;
-        if (current.bytes > smallBytesMax) current.large ??= await begin(current);
-        if (current.large === undefined) current.held.push(line);
-        else await current.large.addLine(line);
-      }
-    }
-  } finally {
-    await ending.allDone();
-  }
+    const database = new DatabaseOverwriter(node, { ...options, name, settings, backupTimeMs });
+    const end = async () => {
+      const result = await database.end();
+      const changed = await describeReplicationSettingsDiff(
+        node,
+        adminDatabaseUrlPath(name),
+        settings.replication ?? {},
+      );
+      const [now, backedUp] = [await fetchDatabaseSecurity(node, name), settings.security];
+      if (now && backedUp) options.rightsReport.databases.push({ kind: 'kept', database: name, now, backedUp });
+      if (!options.isDryRun) await journal.end(name);
+      report.add({
+        ...result,
+        notes: [...result.notes, ...(changed ? [`The backup has other settings: ${changed}.`] : [])],
+      });
+    };
+    return { addLine: (line) => database.addLine(line), end };
+  });
+}
+
+const systemDatabaseAdvice: Readonly<Record<string, string>> = {
+  _users:
+    '--revive brings deleted accounts back, and --database _users --document ID --overwrite sets one back, with its old password',
+  _replicator: '--replications sets it back too',
+};
+
+/** Names the databases of the cluster itself that an overwrite leaves alone, although they differ from the backup. */
+function reportDifferences(
+  names: readonly string[],
+  { backupTimeMs, file, node, options }: RestoreContext,
+): Promise<void> {
+  return forEachDatabaseInBackup(file, names, async (settings) => {
+    const name = settings.database;
+    const database = new DatabaseOverwriter(node, { ...options, isDryRun: true, name, settings, backupTimeMs });
+    const end = async () => {
+      const { outcomeCounts } = await database.end();
+      const count = [...outcomeCounts].reduce((sum, [outcome, each]) => sum + (outcome === 'unchanged' ? 0 : each), 0);
+      const advice = systemDatabaseAdvice[name] ?? `--database ${name} --overwrite sets it back`;
+      if (count > 0)
+        options.progress.print(
+          `${name} is left as it is, and differs from the backup in ${formatCountWithNoun(count, 'document')}: ${advice}.`,
+        );
+    };
+    return { addLine: (line) => database.addLine(line), end };
+  });
 }

@@ -96,6 +96,12 @@ export class DatabaseRightsRestorer {
     if (isSharedDatabaseSecurity(this.#security)) await this.#journal.recordReplacement(this.#name, undefined);
   }
 
+  /** Only decides the {@link outcome}, for a dry run. */
+  preview(inUse: SecurityObject | undefined): void {
+    const kept = inUse ?? this.#journal.savedRights(this.#name);
+    if (kept !== undefined) this.#keep(kept);
+  }
+
   async #give(): Promise<void> {
     // A system database without rights has to stay in service.
     const isUsual = isDeepStrictEqual(this.#security, adminsOnlySecurity);

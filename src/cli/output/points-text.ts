@@ -3,7 +3,7 @@
 import type { ListedChain } from '../../backup/points/list-points.ts';
 import { formatPointTime, isCompletePoint, type PointManifest } from '../../backup/points/manifest.ts';
 import type { PointsVerification } from '../../backup/points/verify-points.ts';
-import { formatByteSize, formatCount, formatCountWithNoun } from '../../reporting/counts.ts';
+import { formatByteSize, formatCount, formatCountWithNoun, formatTimeSpan } from '../../reporting/counts.ts';
 import { formatTextTable } from '../../reporting/text-table.ts';
 
 /** Up to this many points get a row each. */
@@ -21,7 +21,7 @@ export function formatPointList(chains: readonly ListedChain[], nowMs: number): 
   let previous: PointManifest | undefined;
   const gapBefore = (atMs: number): ListRow | undefined => {
     if (previous === undefined || atMs - previous.at <= gapIntervals * (previous.every_ms ?? usualMs)) return undefined;
-    return ['', '', '', '', `gap of ${formatSpan(atMs - previous.at)}`];
+    return ['', '', '', '', `gap of ${formatTimeSpan(atMs - previous.at)}`];
   };
   for (const { chain, damage, points } of chains) {
     let run: { first: PointManifest; count: number; bytes: number } | undefined;
@@ -66,12 +66,6 @@ function medianInterval(points: readonly PointManifest[]): number {
   const intervals = points.slice(1).flatMap(({ at, every_ms }, index) => (every_ms ? [] : [at - points[index]!.at]));
   const median = intervals.sort((one, other) => one - other)[intervals.length >> 1] ?? Number.POSITIVE_INFINITY;
   return Math.max(median, 60_000);
-}
-
-function formatSpan(ms: number): string {
-  const units = { day: 86_400_000, hour: 3_600_000, minute: 60_000 };
-  const [unit, length] = Object.entries(units).find(([, each]) => ms >= 2 * each) ?? ['second', 1_000];
-  return formatCountWithNoun(Math.floor(ms / length), unit);
 }
 
 export function formatPointsVerification({ chains, lostAttachments, noteFailure }: PointsVerification): string {

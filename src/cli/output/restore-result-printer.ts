@@ -1,23 +1,36 @@
 /** Prints the results of the CLI command `tercet restore`: counts of documents per database, or one sum for many. */
 
-import type { DatabaseRestoreResult } from '../../backup/restore/database-restorer.ts';
 import type { DocumentRestoreOutcome, RestoreOutcomeCounts } from '../../backup/restore/documents.ts';
+import type { DatabaseRestoreResult } from '../../backup/restore/outcome-tally.ts';
 import type { RestoreListener } from '../../backup/restore/restore-backup.ts';
-import { formatCount } from '../../reporting/counts.ts';
+import { formatCount, formatNameList } from '../../reporting/counts.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
 
 /** About one screen. */
 const listedDatabasesMax = 20;
+const listedChangedDatabasesMax = 100;
 
 const outcomeTexts: Readonly<Record<DocumentRestoreOutcome, string>> = {
   restored: 'restored',
   revived: 'brought back after they had been deleted',
   overwritten: 'set back to the content of the backup',
+  removed: 'deleted, because the backup does not have them',
   unchanged: 'there already',
   newer: 'newer there, and left so',
   deleted: 'deleted since, and left so (--revive brings them back)',
+  purged: 'purged since, and left so (--revive brings them back)',
   conflict: 'written anew since: both versions are kept, as conflicts',
   refused: 'refused',
+};
+
+/** The outcomes whose documents an operator wants to see before, or after, an overwrite. */
+const exampleTitles: Readonly<Partial<Record<DocumentRestoreOutcome, string>>> = {
+  restored: 'Restored',
+  revived: 'Brought back',
+  overwritten: 'Set back',
+  removed: 'Deleted',
+  purged: 'Purged',
+  conflict: 'In conflict',
 };
 
 export class RestoreResultPrinter implements RestoreListener {
@@ -27,8 +40,12 @@ export class RestoreResultPrinter implements RestoreListener {
   readonly #notes = new Map<string, number>();
   #databases = 0;
   #done = 0;
+  readonly #namesChanges: boolean;
+  #changed = 0;
 
-  constructor(progress: CliProgressReporter) {
+  /** @param options.namesChanges whether changed databases are named also among many, each with some ids */
+  constructor(progress: CliProgressReporter, { namesChanges }: { readonly namesChanges: boolean }) {
+    this.#namesChanges = namesChanges;
     this.#progress = progress;
   }
 
@@ -41,12 +58,15 @@ export class RestoreResultPrinter implements RestoreListener {
   }
 
   /** A database with refused documents is always named, because the operator has to look at it. */
-  add({ outcomeCounts, name, notes }: DatabaseRestoreResult): void {
+  add({ examples, outcomeCounts, name, notes }: DatabaseRestoreResult): void {
     this.#done += 1;
     for (const [outcome, count] of outcomeCounts)
       this.#outcomeCounts.set(outcome, (this.#outcomeCounts.get(outcome) ?? 0) + count);
-    if (this.#databases <= listedDatabasesMax || outcomeCounts.has('refused')) {
-      this.#progress.print([`${name}: ${formatOutcomeCounts(outcomeCounts)}`, ...notes].join('\n  '));
+    const changes = this.#namesChanges ? formatExamples(examples) : [];
+    if (changes.length > 0) this.#changed += 1;
+    const isListed = changes.length > 0 && this.#changed <= listedChangedDatabasesMax;
+    if (this.#databases <= listedDatabasesMax || outcomeCounts.has('refused') || isListed) {
+      this.#progress.print([`${name}: ${formatOutcomeCounts(outcomeCounts)}`, ...changes, ...notes].join('\n  '));
       return;
     }
     for (const note of notes) this.#notes.set(note, (this.#notes.get(note) ?? 0) + 1);
@@ -55,9 +75,22 @@ export class RestoreResultPrinter implements RestoreListener {
 
   end(): void {
     if (this.#databases <= listedDatabasesMax) return;
+    const unlisted = this.#changed - listedChangedDatabasesMax;
+    if (unlisted > 0) this.#progress.print(`and ${formatCount(unlisted)} more databases with changes`);
     this.#progress.print(`${formatCount(this.#databases)} databases: ${formatOutcomeCounts(this.#outcomeCounts)}`);
-    for (const [note, count] of this.#notes) this.#progress.print(`  ${formatCount(count)} of them: ${note}`);
+    const notes = [...this.#notes].slice(0, this.#namesChanges ? listedDatabasesMax : undefined);
+    for (const [note, count] of notes) this.#progress.print(`  ${formatCount(count)} of them: ${note}`);
+    if (this.#notes.size > notes.length)
+      this.#progress.print(`  and ${formatCount(this.#notes.size - notes.length)} more remarks`);
   }
+}
+
+function formatExamples(examples: DatabaseRestoreResult['examples']): string[] {
+  return (Object.entries(exampleTitles) as [DocumentRestoreOutcome, string][]).flatMap(([outcome, title]) => {
+    const { ids = [], more = 0 } = examples.get(outcome) ?? {};
+    const quoted = [...ids].map((id) => JSON.stringify(id));
+    return quoted.length === 0 ? [] : `${title}: ${formatNameList(quoted, quoted.length + more)}`;
+  });
 }
 
 function formatOutcomeCounts(outcomeCounts: RestoreOutcomeCounts): string {

@@ -9,6 +9,7 @@ import { listOpenDbInvitations } from '../../sharing/rights.ts';
 
 /** About one screen. A new cluster gets thousands of databases and accounts, and nobody would read their names. */
 const listedMax = 20;
+const listedDifferencesMax = 100;
 
 export function formatRestoreRightsReport(report: RestoreRightsReport): string[] {
   const { changedAccounts, databases, revivedAccounts } = report;
@@ -21,7 +22,9 @@ export function formatRestoreRightsReport(report: RestoreRightsReport): string[]
     revivedAccounts.length > 0 && `These people can sign in again: ${revivedAccounts.join(', ')}.`,
     ...(given.length > listedMax ? [`${formatCount(given.length)} databases have the rights of the backup.`] : given),
     given.length > 0 && 'That includes people who were removed after the backup.',
-    ...differing,
+    ...differing.slice(0, listedDifferencesMax),
+    differing.length > listedDifferencesMax &&
+      `${formatCount(differing.length - listedDifferencesMax)} more databases have other rights than in the backup.`,
     differing.length > 0 && 'PUT /{db}/_people/{name} or PUT /{db}/_security changes a right.',
   ].filter((sentence) => sentence !== false);
 }

@@ -7,6 +7,8 @@
  *
  *     POST {"docs":[…],"origins":[{"stamp":…,"parents":…,"marks":…},…]}     joins revisions, and writes local documents
  *     POST {"docs":[…],"new_edits":true}                                     writes old contents as new revisions
+ *     POST {"docs":[…],"new_edits":true,"origins":[{"sides":[…]},…]}         the same, in place of all sides of a conflict
+ *     POST {"compare":{…}}                                                   see documents/restore-comparison.ts
  *
  * The answer lists the refused documents by their index in `docs`. One document may come as `multipart/related`, with its attachments.
  * Behind a proxy that limits the size of requests, long values come in pieces:
@@ -41,6 +43,7 @@ import {
   storeIncomingAttachments,
 } from '../documents/document-input.ts';
 import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
+import { compareForRestore } from '../documents/restore-comparison.ts';
 import { parseRestoredPurge } from '../documents/restored-purges.ts';
 import { withDocumentsFromRequestBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
@@ -72,6 +75,9 @@ export async function handleRestoreFromBackup(exchange: HttpExchange, database: 
   requireJsonContentType(exchange);
   await withDocumentsFromRequestBody(exchange, database, 'documents', async (value) => {
     const body = await assembleBody(exchange, database, requireJsonObject(value));
+    const compared = ownJsonField(body, 'compare');
+    if (compared !== undefined)
+      return sendJsonResponse(exchange, 200, await compareForRestore(exchange, database, requireJsonObject(compared)));
     const named = requireJsonObject(ownJsonField(body, 'contents') ?? {});
     const contents = new Map<string, BlobReference>();
     for (const name of Object.keys(named))
@@ -132,7 +138,7 @@ async function restoreAll(
   const prepare = async (index: number, incoming: IncomingDocument) => {
     const attachments = await storeIncomingAttachments(exchange, database, incoming, contents);
     const write = isEdit
-      ? buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments)
+      ? withSides(buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments), origins[index])
       : withOrigin(buildReplicatedRevision(exchange, incoming, attachments), origins[index]);
     writes[index] = { ...write, author: undefined };
   };
@@ -207,6 +213,19 @@ function withOrigin(revision: ReplicatedRevision, value: unknown): ReplicatedRev
   const merged = listIn(origin, 'parents');
   const parents = merged.length === 0 ? undefined : merged.map((each) => parseRevisionParameter(String(each)));
   return { ...revision, from: undefined, marks: fieldVersions, parents, stamp };
+}
+
+/**
+ * An edit with an origin sets a document back. Its key makes it one revision, also when it is repeated at a node that lacks the first
+ * attempt. Two such revisions would each take the same difference off a counter.
+ */
+function withSides(edit: DocumentEdit, value: unknown): DocumentEdit {
+  if (value === undefined || value === null) return edit;
+  const origin = requireJsonObject(value, 'An origin must be an object.');
+  const sides = listIn(origin, 'sides').map((each) => parseRevisionParameter(String(each)));
+  if (sides.length > 0 && sides[0] !== edit.base)
+    throw failure('bad_request', 'The first of `sides` must be the _rev.');
+  return { ...edit, idempotencyKey: 'restore', sides: origin.sides === undefined ? undefined : sides };
 }
 
 function writeAll(

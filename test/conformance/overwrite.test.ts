@@ -1,0 +1,267 @@
+/** What `tercet restore --overwrite` and `--dry-run` do beside the law in overwrite-law.test.ts: limits, people, and mistakes. */
+
+import { randomBytes } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { runBackupCommand } from '../../src/cli/backup.ts';
+import { runRestoreCommand } from '../../src/cli/restore.ts';
+import { openEditor } from '../end-to-end/live-editors.ts';
+import { runOn, wayTo } from './backup-commands.ts';
+import { openWorld } from './replication-world.ts';
+import { openSharingWorld, type SharingWorld } from './sharing-world.ts';
+
+const files = openWorld();
+const soon = { timeout: 20_000 };
+
+let world: SharingWorld;
+let file: string;
+
+beforeEach(async () => {
+  world = await openSharingWorld([undefined], { perUser: true });
+  file = join(await files.directory(), 'backup');
+  await ask('PUT /shop');
+});
+afterEach(() => world.close());
+afterAll(() => files.close());
+
+const ask = (line: string, body?: object) => world.must('root', line, body);
+const statusOf = (path: string) => world.status('root', `GET ${path}`);
+const backUp = async () => expect((await runOn(file, runBackupCommand, world.nodes[0]!)).code).toBe(0);
+
+async function edit(path: string, fields: object): Promise<string> {
+  const { json, status } = await world.as('root', `GET ${path}`);
+  return (await ask(`PUT ${path}`, { ...(status === 200 && json), ...fields })).rev;
+}
+
+async function restore(...words: readonly string[]): Promise<string> {
+  const { code, text } = await runOn(file, runRestoreCommand, world.nodes[0]!, ...words);
+  expect(code, text).toBe(0);
+  return text;
+}
+
+test('documents that were made since are found between, before and after the batches of a large database', async () => {
+  const docs = Array.from({ length: 2_200 }, (_, n) => ({ _id: `m${String(n).padStart(4, '0')}`, n }));
+  await ask('POST /shop/_bulk_docs', { docs });
+  await backUp();
+  const flood = Array.from({ length: 2_100 }, (_, n) => `m0999-${n}`);
+  await ask('POST /shop/_bulk_docs', {
+    docs: ['0', '_design/new', 'm0998x', 'm1999\0', 'z', ...flood].map((_id) => ({ _id })),
+  });
+  await edit('/shop/m1000', { n: -1 });
+  expect(await restore('--overwrite')).toMatch(
+    /shop: 1 set back.*; 2,105 deleted.*; 2,199 there already\n.*"m1000"\n.* and 2,100 more/,
+  );
+  expect(
+    (await ask('GET /shop/_all_docs?include_docs=true')).rows.map(({ doc }: { doc: object }) => doc),
+  ).toMatchObject(docs);
+});
+
+test('numbers, indexes and long attachments come back as they were, past a rule that refuses everything', async () => {
+  const send = (path: string, body: string | Buffer) =>
+    world.nodes[0]!.fetch(path, { method: 'PUT', headers: world.loginOf('root'), body });
+  const read = async (path: string) =>
+    Buffer.from(await (await world.nodes[0]!.fetch(path, { headers: world.loginOf('root') })).arrayBuffer());
+  const film = randomBytes(3_100_000);
+  await send('/shop/exact', '{"big":12345678901234567890,"tiny":1e-400,"yjs":{"own":1}}');
+  await send('/shop/film/reel', film);
+  await ask('POST /shop/_index', { ddoc: 'by', index: { fields: ['z', 'a'] } });
+  const withoutRev = async (path: string) => (await read(path)).toString().replace(/"_rev":"[^"]*"/, '');
+  const before = [await withoutRev('/shop/exact'), await withoutRev('/shop/_design/by')];
+  await backUp();
+  await send(
+    '/shop/exact',
+    `{"_rev":"${(await ask('GET /shop/exact'))._rev}","big":12345678901234567891,"tiny":1e-400,"yjs":{"own":1}}`,
+  );
+  await edit('/shop/film', { _attachments: {} });
+  await edit('/shop/_design/by', { _deleted: true });
+  await ask('PUT /shop/_design/rule', { validate_doc_update: 'function () { throw { forbidden: "closed" }; }' });
+  await restore('--database', 'shop', '--overwrite');
+  expect([await withoutRev('/shop/exact'), await withoutRev('/shop/_design/by')]).toEqual(before);
+  expect(film.equals(await read('/shop/film/reel'))).toBe(true);
+  expect(await restore('--database', 'shop', '--overwrite')).toContain('shop: 3 there already');
+});
+
+test('a full quota stops no document', async () => {
+  await world.setTemplate('small', { bytes_max: 1_000_000 });
+  const db = await world.create(await world.addAccount('anna'), 'small');
+  await edit(`/${db}/note`, { text: 'x'.repeat(50_000) });
+  await backUp();
+  await edit(`/${db}/note`, { text: '' });
+  await world.setTemplate('small', { bytes_max: 1_000 });
+  expect(await restore('--overwrite')).toMatch(
+    /_templates is left as it is, .* 1 document: --database _templates --overwrite/,
+  );
+  expect((await ask(`GET /${db}/note`)).text).toHaveLength(50_000);
+  await restore('--database', '_templates', '--overwrite');
+  expect((await ask('GET /_templates/_design/small')).bytes_max).toBe(1_000_000);
+});
+
+test('an open editor gets the old words, also of a deleted text, and goes on typing', async () => {
+  const editors = ['changed', 'deleted'].map((id) => ({
+    id,
+    ...openEditor(world.nodes[0]!.url, 'shop', id, { headers: world.loginOf('root') }),
+  }));
+  onTestFinished(() => editors.forEach((editor) => void editor.close()));
+  const expectEverywhere = async (words: string) => {
+    for (const { id, read } of editors)
+      await expect
+        .poll(async () => [read(), (await world.as('root', `GET /shop/${id}`)).json.text], soon)
+        .toEqual([words, words]);
+  };
+  for (const { text } of editors) text.insert(0, 'good words');
+  await expectEverywhere('good words');
+  await backUp();
+  for (const { id } of editors) await edit(`/shop/${id}`, { text: 'bad words, and more' });
+  await expectEverywhere('bad words, and more');
+  await ask(`DELETE /shop/deleted?rev=${(await ask('GET /shop/deleted'))._rev}`);
+  await expect.poll(editors[1]!.read, soon).toBe('');
+  await restore('--overwrite');
+  await expectEverywhere('good words');
+  expect(await restore('--overwrite')).toContain('shop: 2 there already');
+  for (const { text } of editors) text.insert(0, 'still ');
+  await expectEverywhere('still good words');
+}, 60_000);
+
+test('a document that is written between the comparison and the edit is compared again', async () => {
+  await edit('/shop/lamp', { n: 1 });
+  await backUp();
+  await edit('/shop/lamp', { n: 2 });
+  let rivals = 3;
+  const way = await wayTo(world.nodes[0]!, async (answer, out) => {
+    const text = await answer.text();
+    if (text.startsWith('{"documents":[{"id":"lamp"') && rivals-- > 0) await edit('/shop/lamp', { rivals });
+    out.write(text);
+  });
+  expect(await runOn(file, runRestoreCommand, way, '--overwrite')).toEqual({
+    code: 0,
+    text: expect.stringContaining('shop: 1 set back'),
+  });
+  expect(await ask('GET /shop/lamp?conflicts=true')).toEqual({ _id: 'lamp', _rev: expect.stringMatching(/^6-/), n: 1 });
+  rivals = Number.MAX_SAFE_INTEGER;
+  await edit('/shop/lamp', { n: 3 });
+  expect(await runOn(file, runRestoreCommand, way, '--overwrite')).toEqual({
+    code: 1,
+    text: expect.stringContaining('lamp: conflict'),
+  });
+});
+
+test('erased data and old passwords come back only when they are asked for', async () => {
+  const [anna, ben] = ['anna', 'ben'].map((name) => `/_users/org.couchdb.user:${name}`) as [string, string];
+  for (const name of ['anna', 'ben']) await world.addAccount(name);
+  await expect.poll(() => statusOf('/userdb-62656e'), soon).toBe(200);
+  const secret = await edit('/shop/secret', { n: 1 });
+  await backUp();
+  await ask('POST /shop/_purge', { secret: [secret] });
+  await edit(anna, { password: 'new' });
+  await ask('POST /_users/_purge', { 'org.couchdb.user:ben': [await edit(ben, { _deleted: true })] });
+  await ask('DELETE /userdb-62656e');
+  const text = await restore('--overwrite');
+  expect(text).toMatch(/userdb-62656e: left out.*shop: 1 purged since.*_users is left as it is, .* 2 documents/s);
+  for (const path of ['/shop/secret', ben, '/userdb-62656e']) expect(await statusOf(path), path).toBe(404);
+  await expect(restore('--database', '_users', '--overwrite')).rejects.toThrow('old passwords');
+  await restore('--overwrite', '--revive');
+  for (const path of ['/shop/secret', ben, '/userdb-62656e']) expect(await statusOf(path), path).toBe(200);
+  expect(await world.status('anna', 'GET /_session')).toBe(401);
+});
+
+test('rights, settings, local documents and new databases stay, and deleted databases come back', async () => {
+  for (const name of ['gone', 'again']) {
+    await ask(`PUT /${name}`);
+    const docs = ['a', 'b'].map((digest) => ({ _id: 'torn', _rev: `1-${digest}`, digest }));
+    await ask(`POST /${name}/_bulk_docs`, { new_edits: false, docs });
+  }
+  await edit('/shop/lamp', {});
+  await edit('/shop/_local/place', { at: 1 });
+  await backUp();
+  for (const line of ['DELETE /gone', 'DELETE /again', 'PUT /again', 'PUT /new']) await ask(line);
+  await edit('/again/seed', {});
+  await edit('/shop/_local/place', { at: 2 });
+  await ask('PUT /shop/_security', { members: { names: ['eve'] } });
+  await ask('PUT /shop/_replication', { resolver: 'last-write-wins' });
+  const text = await restore('--overwrite');
+  for (const words of [
+    'created with the rights of the backup: gone.',
+    'left as they are: new.',
+    'other settings: resolver',
+    '"eve" has write',
+    'undo',
+  ])
+    expect(text).toContain(words);
+  for (const name of ['gone', 'again'])
+    expect((await ask(`GET /${name}/_all_docs?include_docs=true&conflicts=true`)).rows).toMatchObject([
+      { doc: { _rev: '1-b', _conflicts: ['1-a'] } },
+    ]);
+  expect((await ask('GET /shop/_local/place')).at).toBe(2);
+  expect((await ask('GET /shop/_security')).members.names).toEqual(['eve']);
+  expect((await ask('GET /_users/_local_docs')).rows).toEqual([]);
+});
+
+test('the backup of another cluster is refused, and that of another database gets a warning', async () => {
+  await edit('/shop/lamp', {});
+  await backUp();
+  await ask('PUT /other');
+  await edit('/other/own', {});
+  expect(await restore('--database', 'shop', '--as', 'other', '--overwrite', '--dry-run')).toMatch(
+    /Warning: other .* another database.*Deleted: "own"/s,
+  );
+  const other = await openSharingWorld([undefined]);
+  onTestFinished(other.close);
+  await other.must('root', 'PUT /shop');
+  await other.must('root', 'PUT /shop/own', {});
+  await expect(runOn(file, runRestoreCommand, other.nodes[0]!, '--overwrite')).rejects.toThrow('--other-cluster');
+  expect(await other.status('root', 'GET /shop/own')).toBe(200);
+  expect((await runOn(file, runRestoreCommand, other.nodes[0]!, '--overwrite', '--other-cluster')).code).toBe(0);
+  expect((await other.must('root', 'GET /shop/_all_docs')).rows).toMatchObject([{ id: 'lamp' }]);
+});
+
+test('a dry run of any form writes nothing, and counts as the real run does', async () => {
+  const list = `${file}.ids`;
+  await writeFile(list, '\ufeffchanged\r\n\r\ndeleted\r\n');
+  for (const id of ['changed', 'deleted', 'same', '_local/place']) await edit(`/shop/${id}`, {});
+  await backUp();
+  const state = async () => {
+    const names: string[] = await ask('GET /_all_dbs');
+    const paths = names.flatMap((name) =>
+      ['_changes', '_local_docs', '_security'].map((part) => `GET /${name}/${part}`),
+    );
+    return Promise.all(paths.map((line) => ask(line)));
+  };
+  const counts = (text: string) => text.match(/^(shop|copy): .*/gm);
+  const forms = [
+    '',
+    '--revive',
+    '--overwrite',
+    ...['--as copy', '--replace', '--document deleted', `--documents ${list} --overwrite`].map(
+      (more) => `--database shop ${more}`,
+    ),
+  ];
+  for (const words of forms.map((form) => form.split(' ').filter(Boolean))) {
+    await edit('/shop/changed', { words });
+    await edit('/shop/deleted', {});
+    await edit('/shop/deleted', { _deleted: true });
+    const before = await state();
+    const foreseen = await restore(...words, '--dry-run');
+    expect(await state()).toEqual(before);
+    expect(counts(await restore(...words)), `${words}`).toEqual([...counts(foreseen)!]);
+  }
+});
+
+test('among many databases, the report names only the changed ones', async () => {
+  const names = Array.from({ length: 40 }, (_, n) => `list-${n}`);
+  await Promise.all(names.map((name) => ask(`PUT /${name}`).then(() => edit(`/${name}/item`, {}))));
+  await backUp();
+  await edit('/list-33/item', { wrong: true });
+  const text = await restore('--overwrite', '--dry-run');
+  expect(text.match(/list-\d+.*\n.*/g)).toEqual([
+    'list-33: 1 set back to the content of the backup\n  Set back: "item"',
+  ]);
+  expect(text).toMatch(/4\d databases: 1 set back.*; 39 there already/);
+});
+
+test.each([
+  ['--at 14:02', 'A file has only one time'],
+  ['--database shop --overwrite --replace', 'give one of them'],
+  ['--other-cluster', 'needs --overwrite'],
+  ['--database shop --documents /no/such/file', 'cannot read /no/such/file'],
+])('%s is refused', (words, cause) => expect(restore(...words.split(' '))).rejects.toThrow(cause));

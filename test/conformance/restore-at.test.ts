@@ -1,0 +1,137 @@
+/** `tercet restore` from points: which point it takes, also after an interruption, and how it says to undo an overwrite. */
+
+import { afterAll, afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { runBackupCommand } from '../../src/cli/backup.ts';
+import { runRestoreCommand } from '../../src/cli/restore.ts';
+import { runOn, wayTo } from './backup-commands.ts';
+import { openWorld } from './replication-world.ts';
+import { openSharingWorld, type SharingWorld } from './sharing-world.ts';
+
+const files = openWorld();
+
+let world: SharingWorld;
+let points: string;
+
+beforeEach(async () => {
+  world = await openSharingWorld([undefined]);
+  points = await files.directory();
+  await world.must('root', 'PUT /shop');
+});
+afterEach(() => world.close());
+afterAll(() => files.close());
+
+const lamp = async (db = 'shop', at = world) => (await at.as('root', `GET /${db}/lamp`)).json;
+const setLamp = async (n: number) => world.must('root', 'PUT /shop/lamp', { _rev: (await lamp())._rev, n });
+
+/** @returns the time of the new point, as `--list` prints it */
+async function pointWith(n: number): Promise<string> {
+  await setLamp(n);
+  expect((await runOn(points, runBackupCommand, world.nodes[0]!)).code).toBe(0);
+  return /point of (\S+Z)/.exec(await restore('--database', 'shop', '--dry-run'))![1]!;
+}
+
+async function restore(...words: readonly string[]): Promise<string> {
+  const { code, text } = await runOn(points, runRestoreCommand, world.nodes[0]!, ...words);
+  expect(code, text).toBe(0);
+  return text;
+}
+
+/** The connection breaks at the second write to the journal, which for most forms is the last step of the restore. */
+async function interrupted(...words: readonly string[]): Promise<void> {
+  let hasBegun = false;
+  const isLost = (url: string) => {
+    const isLast = hasBegun && url.startsWith('/_users/_local/tercet-restoring');
+    hasBegun ||= url.startsWith('/_users/_local/tercet-restoring');
+    return isLast;
+  };
+  const way = await wayTo(world.nodes[0]!, async (answer, out) => out.write(await answer.text()), {
+    test: isLost,
+  } as RegExp);
+  expect(await runOn(points, runRestoreCommand, way, ...words)).toEqual({
+    code: 1,
+    text: expect.stringContaining('again to go on'),
+  });
+}
+
+test('--at takes the last point at or before the time, and merges into no database that has documents', async () => {
+  const [first, second] = [await pointWith(1), await pointWith(2)];
+  const justBefore = (time: string) => new Date(Date.parse(time) - 1).toISOString();
+  for (const [index, [at, n]] of (
+    [
+      [first, 1],
+      [justBefore(second), 1],
+      [second, 2],
+      ['now', 2],
+    ] as const
+  ).entries()) {
+    await restore('--at', at, '--database', 'shop', '--as', `copy${index}`);
+    expect((await lamp(`copy${index}`)).n).toBe(n);
+  }
+  await expect(restore('--at', justBefore(first))).rejects.toThrow(`Its oldest point is ${first}`);
+  await expect(restore('--at', '2999-01-01 10:00Z')).rejects.toThrow('in the future');
+  for (const words of [[], ['--database', 'shop'], ['--database', 'shop', '--as', 'copy2']])
+    await expect(restore('--at', first, ...words)).rejects.toThrow(/exists.*--overwrite.*--as.*--document/);
+  expect(await restore()).toContain('shop: 1 there already');
+  await restore('--at', first, '--database', 'shop', '--document', 'lamp', '--overwrite');
+  expect((await lamp()).n).toBe(1);
+
+  const fresh = await openSharingWorld([undefined]);
+  onTestFinished(fresh.close);
+  expect((await runOn(points, runRestoreCommand, fresh.nodes[0]!, '--at', first)).code).toBe(0);
+  expect((await lamp('shop', fresh)).n).toBe(1);
+});
+
+test('a point that is much earlier than asked gets a warning', async () => {
+  const time = await pointWith(1);
+  expect(await restore('--dry-run')).not.toContain('Warning');
+  const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.parse(time) + 4 * 3_600_000);
+  onTestFinished(() => clock.mockRestore());
+  expect(await restore('--at', '1h ago', '--overwrite', '--dry-run')).toMatch(/Warning: .* 3 hours earlier/);
+});
+
+test('an overwrite prints the command that undoes it, or says that there is none', async () => {
+  const good = await pointWith(1);
+  expect(await restore('--overwrite')).toContain('No point here covers the present state');
+  await pointWith(2);
+  const [, source, ...undo] = /To undo the overwrite: tercet (.*)/
+    .exec(await restore('--at', good, '--overwrite'))![1]!
+    .split(' ');
+  expect([source, (await lamp()).n]).toEqual([points, 1]);
+  await restore(...undo);
+  expect((await lamp()).n).toBe(2);
+});
+
+test.each([
+  ['shop', '--at now --database shop --overwrite'],
+  ['shop', '--database shop --replace'],
+  ['shop', '--at now --database shop --document lamp --overwrite'],
+  ['copy', '--at now --database shop --as copy'],
+])('an interrupted restore into %s keeps its point, and a finished one does not: %s', async (db, line) => {
+  const words = line.split(' ');
+  const first = await pointWith(1);
+  await setLamp(2);
+  await interrupted(...words);
+  await setLamp(3);
+  await runOn(points, runBackupCommand, world.nodes[0]!);
+  expect(await restore(...words)).toContain(`goes on with the point of ${first}`);
+  expect((await lamp(db)).n).toBe(1);
+  expect(JSON.stringify(await world.must('root', 'GET /_users/_local_docs'))).not.toContain('restoring');
+  if (db === 'copy') await world.must('root', 'DELETE /copy');
+  const last = await pointWith(4);
+  expect(await restore(...words)).toContain(`uses the point of ${last}`);
+});
+
+test('a restore that was given up, or finished by another command, leaves no point behind', async () => {
+  const words = ['--database', 'shop', '--overwrite'];
+  const ends = [
+    () => runOn('--abandon', runRestoreCommand, world.nodes[0]!),
+    (at: string) => restore(...words, '--at', at),
+  ];
+  for (const end of ends) {
+    const first = await pointWith(1);
+    await interrupted(...words);
+    await end(first);
+    const last = await pointWith(2);
+    expect(await restore(...words)).toContain(`uses the point of ${last}`);
+  }
+});
