@@ -1,9 +1,11 @@
 /** `tercet backup DIRECTORY` with real processes: the command and its node are killed, and the points restore into a new cluster. */
 
-import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { randomBytes } from 'node:crypto';
+import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { startS3Mock } from '../support/s3-mock.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode, type TestProcess } from './harness.ts';
 
@@ -100,6 +102,41 @@ test('a wrong password ends a continuous backup at its start, and points need a 
     { code: 1, text: expect.stringContaining('name an admin with --user') },
     { code: 2, text: expect.stringContaining('--keep needs a directory') },
   ]);
+});
+
+test("a bucket needs no right to delete, and points need the attachments' bucket only until these move back", async () => {
+  const [s3, files] = [await startS3Mock(), await harness.temporaryDirectory()];
+  onTestFinished(() => s3.close());
+  s3.rights.delete('delete');
+  const node = await harness.startNode({ flags: ['--admin', admin, '--attachments', files] });
+  const run = async (at: TestNode, command: string, words: readonly string[] = [], variables = {}) => {
+    const environment = { TERCET_ADMIN: admin, ...s3.environment, ...variables };
+    const target = `s3://${s3.bucket}/backups`;
+    const started = harness.run([command, target, ...words, ...s3.flags, '--url', at.url], { environment });
+    return { code: await started.exited, text: started.output() };
+  };
+  const wrong = await run(node, 'backup', ['--every', '1m'], { TERCET_S3_SECRET: 'not-the-secret' });
+  expect(wrong).toEqual({ code: 1, text: expect.not.stringContaining('not-the-secret') });
+
+  await ask(node, 'PUT', '/photos');
+  const photo = { content_type: 'image/png', data: randomBytes(400_000).toString('base64') };
+  await ask(node, 'PUT', '/photos/cat', { _attachments: { photo } });
+  expect((await tercet(node, 'attachments', 'move')).code).toBe(0);
+  expect((await run(node, 'backup')).code).toBe(0);
+  expect([...s3.objects.values()].reduce((sum, { length }) => sum + length, 0)).toBeLessThan(10_000);
+  expect((await run(other, 'restore', ['--database', 'photos'])).code).toBe(0);
+  expect(await documentsAt(other, 'photos')).toEqual(await documentsAt(node, 'photos'));
+
+  expect((await tercet(node, 'attachments', 'move', '--back')).code).toBe(0);
+  expect((await run(node, 'backup')).code).toBe(0);
+  await rm(join(files, 'contents'), { recursive: true });
+  expect(await run(node, 'backup', ['--verify'])).toEqual({
+    code: 3,
+    text: expect.stringContaining('An attachment "photo" of photos is lost'),
+  });
+  expect((await run(other, 'restore', ['--database', 'photos', '--as', 'later'])).code).toBe(0);
+  expect(await documentsAt(other, 'later')).toEqual(await documentsAt(node, 'photos'));
+  expect(s3.requests.filter(({ action }) => action === 'delete')).toEqual([]);
 });
 
 test('points of format 1 restore', async () => {
