@@ -142,6 +142,7 @@ describe.skipIf(!hasNginx)('two cells behind nginx', () => {
     await run('us1', 'restore', file, '--database', 'orders-eu1', '--as', 'copied');
     expect(await adminOf('us1').database('copied').get('1001')).toBeDefined();
     expect(await adminOf('eu1').databaseNames()).not.toContain('copied');
+    await run('eu1', 'backup', await harness.temporaryDirectory());
   });
 
   /** Ben's app, which has opened both cells as `eu1` and `us1` after each load. */
