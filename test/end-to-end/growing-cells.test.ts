@@ -113,8 +113,10 @@ describe.skipIf(!hasNginx)('two cells behind nginx', () => {
     expect(await cookies()).toEqual(['/eu1 true', '/us1 true']);
     await page.getByRole('button', { name: 'Sign out' }).click();
     await expect.poll(cookies).toEqual(['/eu1 true']);
-    await page.goto(`${origin}/eu1/_console/#/databases`);
-    await page.getByRole('link', { name: 'orders-eu1' }).waitFor();
+    // The first tab loads itself again after the sign-out.
+    const tab = await page.context().newPage();
+    await tab.goto(`${origin}/eu1/_console/#/databases`);
+    await tab.getByRole('link', { name: 'orders-eu1' }).waitFor();
   });
 
   test("a live editor's WebSocket reaches its cell with a token of that cell, and no other", async () => {
