@@ -1,7 +1,7 @@
 /** The part of `tercet backup` whose target is a directory or a bucket: makes points, lists them and verifies them. */
 
 import { NodeAdminRequestError, type RunningNodeClient } from '../admin/running-node-client.ts';
-import { createPointCapturer } from '../backup/capture/point-capturer.ts';
+import { createPointCapturer, forgetBackupTarget } from '../backup/capture/point-capturer.ts';
 import { backupRequestTimeoutMs } from '../backup/create/backup-collector.ts';
 import { ContinuousBackup } from '../backup/points/continuous-backup.ts';
 import { listPoints } from '../backup/points/list-points.ts';
@@ -26,9 +26,10 @@ export async function runBackupOnPoints(command: CliCommandContext): Promise<num
   const { operands, progress, values } = command;
   if (values.has('database'))
     throw new OptionsError('--database needs a FILE: points have all databases, and a restore can choose one.');
-  const [reading, other] = ['list', 'verify', 'every', 'keep', 'full'].filter((flag) => values.has(flag));
-  if ((reading === 'list' || reading === 'verify') && other !== undefined)
+  const [reading, other] = ['list', 'verify', 'forget', 'every', 'keep', 'full'].filter((flag) => values.has(flag));
+  if ((reading === 'list' || reading === 'verify' || reading === 'forget') && other !== undefined)
     throw new OptionsError(`--${reading} makes no point and takes no --${other}: run two commands.`);
+  if (reading === 'forget') return forget(command);
   const open = (location: string) =>
     openObjectStore(location, s3SettingsFromFlags(values, process.env), { clock: systemClock });
   try {
@@ -74,6 +75,14 @@ async function addPoints(store: ObjectStore, { node, progress, values }: CliComm
     // An expiry must not outlive a command that has failed.
     stop.abort();
   }
+}
+
+/** The store is not opened, because it may be gone. So the operand is the location as status shows it. */
+async function forget({ node, operands: [target = ''], progress }: CliCommandContext): Promise<number> {
+  const location = target.replace(/(?<=.)\/+$/, '');
+  await forgetBackupTarget(node, location);
+  progress.print(`The cluster has forgotten the points in ${location}.`);
+  return 0;
 }
 
 function durationOf(values: CliFlagValues, flag: string): number | undefined {

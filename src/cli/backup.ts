@@ -24,6 +24,7 @@ const pointFlags = {
   full: { help: 'Begin a new chain with a full point now, also after the points of a cluster that this one replaces.' },
   list: { help: 'Show the points, their gaps, and which are incomplete. It needs no node.' },
   verify: { help: 'Read and check all points, and their attachments in a bucket. It needs no node.' },
+  forget: { help: 'Make status, alerts and sweeps forget a TARGET that is gone for good. It deletes no point.' },
   ...s3Flags,
 } as const satisfies CliFlagTable;
 
@@ -53,7 +54,7 @@ docs/operating/backup.md says more.`;
 export function runBackupCommand(argv: readonly string[]): Promise<number> {
   const help = formatCommandHelp('tercet backup FILE|TARGET [flags]', description, backupFlags, epilog);
   return runCliCommandAgainstNode(argv, { flags: backupFlags, operands: ['FILE'], help }, async (command) =>
-    (await isTargetOfPoints(command)) ? runBackupOnPoints(command) : save(command),
+    command.values.has('forget') || (await isTargetOfPoints(command)) ? runBackupOnPoints(command) : save(command),
   );
 }
 

@@ -6,7 +6,7 @@
  * 2. A replica that is replaced here may lose writes of peers, so the caller names the databases that have changed here.
  */
 
-import { usesPullReplication } from '../config/strategies.ts';
+import { usesLogReplication, usesPullReplication } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import { formatTruncatedNameList } from '../database/name-list.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
@@ -89,7 +89,7 @@ export class BackupCatchUp implements BackupCatchUpService {
   #gapsOfSilent(peer: string): readonly string[] {
     const profiles = this.#context.databases.census.groups().map(({ profile }) => profile);
     const shared = profiles.filter(({ isInCatalog, owners, strategy }) =>
-      Array.isArray(owners) ? owners.includes(peer) : isInCatalog && strategy !== 'single-leader',
+      Array.isArray(owners) ? owners.includes(peer) : isInCatalog && !usesLogReplication({ strategy }),
     );
     return [...new Set(shared.map(({ strategy }) => `what ${peer} alone has of ${strategy} databases`))];
   }

@@ -2,6 +2,8 @@
 
 import { expect, it, vi } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
+import { runAttachmentsCommand } from '../../src/cli/attachments.ts';
+import { runBackupCommand } from '../../src/cli/backup.ts';
 import { runStatusCommand } from '../../src/cli/status.ts';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { Databases } from '../../src/database/databases.ts';
@@ -205,6 +207,51 @@ it('a point has the writes that only another node had when it began', () =>
     main.extraSyncMs = 0;
   }));
 
+it('a point has the record of an attachment in the bucket, and its bytes after a move back', () =>
+  expectToHoldOn(
+    [undefined, undefined, undefined],
+    async (world) => {
+      const [host] = world.cluster.members as [Host];
+      const _attachments = { photo: { content_type: 'image/png', data: btoa('.'.repeat(270_000)) } };
+      for (const strategy of replicationStrategyNames) {
+        await create(world, strategy, { strategy });
+        await world.insist('admin', `PUT /${strategy}/cat`, { _attachments });
+      }
+      const chain = openChain(world, host.url);
+      await Operator.of(world).untilCalm();
+      for (const _ of [1, 2, 3]) await chain.take();
+      for (const name of replicationStrategyNames) {
+        const text = (await chain.linesOf(name)).join('\n');
+        expect([text.includes('"bucket":{'), text.includes('{"data":')]).toEqual([true, false]);
+      }
+      expect((await Operator.of(world).run(runAttachmentsCommand, host, 'move', '--back')).code).toBe(0);
+      await expectChainToEqualBackup(world, chain);
+    },
+    { hasBucket: true },
+  ));
+
+it('a forgotten tombstone leaves a point by one line, and by a whole piece after a restart of the command', () =>
+  onThreeNodes(async (world) => {
+    await create(world, 'carts', { strategy: 'leaderless' });
+    const { rev } = (await world.insist('admin', 'PUT /carts/a', {})).json;
+    await world.insist('admin', `DELETE /carts/a?rev=${rev}`);
+    const chains = [1, 2].map(() => openChain(world, world.cluster.urls[0]!));
+    for (const chain of chains) await chain.take();
+    chains[1]!.restart();
+    await world.eventually('the cluster recovers', async () => {
+      world.time.jump(30 * 86_400_000);
+      await world.time.wait(10_000);
+      await world.insist('admin', 'POST /carts/_anti_entropy', {});
+      return (await world.insist('admin', 'GET /carts')).json.doc_del_count === 0 ? undefined : 'The tombstone stays.';
+    });
+    const pieces = [];
+    for (const chain of chains) pieces.push(...(await chain.take()).pieces);
+    expect(pieces.map(({ extent, stored }) => [extent, ...stored.slice(1)])).toEqual([
+      ['changes', '{"removed":"a"}'],
+      ['whole'],
+    ]);
+  }));
+
 it('every node knows the last point after a restart, and warns when it is overdue, until its target is forgotten', () =>
   onThreeNodes(async (world) => {
     const { cluster, time } = world;
@@ -227,6 +274,6 @@ it('every node knows the last point after a restart, and warns when it is overdu
     await time.wait(10_000);
     expect(await status()).toMatch(/^The backup in s3:\/\/b\/p has had no point since .*made 5 minutes ago/s);
     expect(await metrics()).toContain('tercet_backup_point_overdue{target="s3://b/p"} 1');
-    await world.insist('admin', `DELETE /_backup/targets?target=${encodeURIComponent('s3://b/p')}`);
+    expect((await Operator.of(world).run(runBackupCommand, second, 's3://b/p/', '--forget')).code).toBe(0);
     expect(await status()).not.toContain('s3://');
   }));

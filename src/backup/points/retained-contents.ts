@@ -43,10 +43,6 @@ export async function* namesInRetainedPoints(
   }
 }
 
-export async function forgetBackupTarget(node: RunningNodeClient, target: string): Promise<void> {
-  await node.json('DELETE', `/_backup/targets?target=${encodeURIComponent(target)}`, { timeoutMs });
-}
-
 /** A directory may have another path on this machine. */
 async function findCopy(archives: Iterable<PointArchive>, target: BackupTarget): Promise<PointArchive | undefined> {
   const atMs = Date.parse(target.made_at);
