@@ -188,10 +188,10 @@ it('without a bucket each command says so, and bad input is refused', () =>
     expect((await world.ask('anna', host, 'GET /_attachments')).status).toBeOneOf([401, 403]);
   }));
 
-it('moves and sweeps meet a restart, a cut and a switch', () =>
+it('moves and sweeps meet a restart, a cut, a switch and points', () =>
   expectToHold(
     parsePlan(
       '3 write:1+0 write:2+0 write:3+0 write:4+0 attach:1+500 attach:2+50 move-attachments:1+200 restart:1+100 switch:2+100 ' +
-        'sweep-bucket:1+2000 cut:1+300 move-attachments:2+500 sweep-bucket:2+20000',
+        'capture:1+0 sweep-bucket:1+2000 cut:1+300 move-attachments:2+500 sweep-bucket:2+20000',
     ),
   ));

@@ -1,6 +1,8 @@
 /** A chain of points in memory, and the law that its merged pieces are the lines of a full backup. */
 
+import { createHash } from 'node:crypto';
 import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
+import { AttachmentBucketReader, withBucketContentsInline } from '../../src/backup/points/bucket-references.ts';
 import { parsePiecePosition } from '../../src/database/backup/piece-position.ts';
 import { linesByDatabase, MemoryChain } from '../support/memory-chain.ts';
 import { admin } from './machines/cluster.ts';
@@ -32,8 +34,12 @@ export async function expectChainToEqualBackup(world: World, chain: MemoryChain)
     const names = new Set([...chain.positions.keys(), ...[...before.values()].flatMap((each) => [...each.keys()])]);
     for (const name of names) {
       const giver = parsePiecePosition(chain.positions.get(name))?.node ?? point.node;
-      const full = (before.get(point.node)!.get(name) ?? before.get(giver)?.get(name) ?? []).join('\n');
-      const merged = (await chain.linesOf(name)).join('\n');
+      const full = await comparable(
+        world,
+        name,
+        before.get(point.node)!.get(name) ?? before.get(giver)?.get(name) ?? [],
+      );
+      const merged = await comparable(world, name, await chain.linesOf(name));
       if (merged !== full)
         throw new BrokenPromise(
           law,
@@ -42,4 +48,17 @@ export async function expectChainToEqualBackup(world: World, chain: MemoryChain)
     }
     return undefined;
   });
+}
+
+/** A point refers to contents in the bucket, and a full backup has their bytes. So the bytes of each leaf become one digest. */
+async function comparable({ bucket }: World, name: string, lines: readonly string[]): Promise<string> {
+  const options = { buckets: new AttachmentBucketReader(() => bucket.store), ids: undefined };
+  const parts: (string | ReturnType<typeof createHash>)[] = [];
+  for await (const line of withBucketContentsInline(name, ReadableStream.from(lines), options)) {
+    const last = parts.at(-1);
+    if (!line.startsWith('{"data":')) parts.push(line);
+    else if (typeof last === 'object') last.update(JSON.parse(line).data, 'base64');
+    else parts.push(createHash('sha256').update(JSON.parse(line).data, 'base64'));
+  }
+  return parts.map((part) => (typeof part === 'string' ? part : part.digest('hex'))).join('\n');
 }
