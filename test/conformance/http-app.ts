@@ -84,7 +84,7 @@ export interface TestApp {
   readonly toldOfPages: string[];
   /** Changes a stored value, as a broken disk does. */
   spoil(key: Uint8Array): void;
-  /** How many entries the store has, of documents, contents and everything else. */
+  /** How many entries the store has, of documents, contents and everything else. An open upload to the bucket counts too. */
   entryCount(): Promise<number>;
   /** How many groups of commits were made durable so far. */
   syncCount(): number;
@@ -172,7 +172,7 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
     ...{ url, port, databases, defects, toldOfPages, warnings, server: app.server.parser },
     isListening: () => app.server.listener.listening,
     syncCount: () => store.syncCount(),
-    entryCount: () => entryCount(store),
+    entryCount: async () => (await entryCount(store)) + (bucket?.uploadingNames().length ?? 0),
     request: (method, path, body, headers) => request(`${url}${path}`, { method, body, headers: headers ?? {} }),
     raw: (text) => raw(port, text),
     leave: (handOver) => app.leave(handOver),

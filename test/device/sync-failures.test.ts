@@ -27,6 +27,22 @@ async function scene(settings = {}, options = {}) {
   return { ...phone, name, states, remote: world.client.database<Note>(name) };
 }
 
+it.each([
+  [503, 'service_unavailable'],
+  [500, 'damaged_data'],
+])('prefetches other files beside a large one for which the bucket gives %i', async (status, error) => {
+  const { line, remote } = await scene({}, { attachments: 'all' });
+  const asked: string[] = [];
+  line.fetch = async (url, init) => {
+    asked.push(new URL(String(url)).pathname.split('/').at(-1)!);
+    return String(url).includes('/large') ? refusing(status, error) : world.fetch(url, init);
+  };
+  await remote.attach(await remote.put({ _id: 'a' }), 'large', new Blob([new Uint8Array(300_000)]));
+  await expect.poll(() => asked).toContain('large');
+  await remote.attach(await remote.put({ _id: 'b' }), 'small', new Blob(['tea']));
+  await expect.poll(() => asked).toContain('small');
+});
+
 describe('other edits go on', () => {
   it("beside a file above a proxy's limit, and its document goes once the file is taken out", async () => {
     const { line, notes, remote } = await scene();
