@@ -226,6 +226,8 @@ it('a point has the record of an attachment in the bucket, and its bytes after a
       }
       expect((await Operator.of(world).run(runAttachmentsCommand, host, 'move', '--back')).code).toBe(0);
       await expectChainToEqualBackup(world, chain);
+      // A run has to end with a cluster that is well.
+      await Operator.of(world).run(runAttachmentsCommand, host, 'move');
     },
     { hasBucket: true },
   ));
