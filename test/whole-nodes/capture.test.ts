@@ -12,6 +12,7 @@ import { expectChainToEqualBackup, openChain } from './captured-chain.ts';
 import { expectToHold, expectToHoldOn } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';
+import { parsePlan } from './plan.ts';
 import type { World } from './world.ts';
 
 const isLong = process.env.TERCET_CASES === 'all';
@@ -91,6 +92,13 @@ it.each(isLong ? Array.from({ length: 40 }, (_, seed) => seed) : [2, 6])(
   },
   120_000,
 );
+
+it('points that meet cuts, restarts, a switch and a lost disk end as a full backup', () =>
+  expectToHold(
+    parsePlan(
+      '6 keep-writing:1+0 capture:2+50 cut:3+200 capture:4+500 switch:5+100 restart:6+900 lose-disk:7+2000 capture:8+100',
+    ),
+  ));
 
 it('an idle point visits no database and sends no position, and a change costs its document, also behind a balancer', () =>
   onThreeNodes(async (world) => {
