@@ -8,7 +8,7 @@ import { failureText } from './search/report.ts';
 import { steps } from './steps.ts';
 
 /** A new kind of step changes the plans, so choose them anew when the first test fails. */
-const seeds = [10, 29, 51, 56, 74, 389, 536, 1262, 1843];
+const seeds = [10, 12, 29, 51, 56, 74, 389, 536, 1262, 1843];
 
 it('has seeds for every kind of step, and for every strategy with and without `fields`', () => {
   const plans = seeds.map(drawPlan);
