@@ -51,14 +51,6 @@ export function contentNameOfObject(object: string): string | undefined {
   return /^contents\/([0-9a-f]{32})\/\d{6,}$/.exec(object)?.[1];
 }
 
-/** The objects of a whole content, as a list of the store shows them. */
-export function objectsOfBucketContent({ length, name }: BucketContent): { name: string; bytes: number }[] {
-  return Array.from({ length: Math.ceil(length / CONTENT_BYTES_PER_OBJECT) }, (_, index) => {
-    const bytes = Math.min(length - index * CONTENT_BYTES_PER_OBJECT, CONTENT_BYTES_PER_OBJECT);
-    return { name: contentObjectName(name, index), bytes: bytes + Math.ceil(bytes / bucketChunkBytes) * HMAC_BYTES };
-  });
-}
-
 /** Stores the object with this index. Only the last object of a content has fewer chunks, or a short one. */
 export async function putContentObject(
   store: ObjectStore,
