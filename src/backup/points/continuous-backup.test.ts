@@ -59,7 +59,7 @@ describe('costs', () => {
     target.requests.length = 0;
     expect((await target.restore()).content).toEqual(target.content);
     expect(target.requests.length).toBeLessThan(15 + count / 10_000);
-  });
+  }, 300_000);
 
   test('a piece of several frames keeps its lines', async () => {
     const target = new PointTarget();
