@@ -109,7 +109,7 @@ class Target {
   }
 
   get #reading() {
-    return { progress: this.#progress, openBucket: () => this.#store };
+    return { progress: this.#progress, openBucket: () => this.#world.bucket.store };
   }
 
   async #saveAsFile(atMs: number | undefined): Promise<string> {
