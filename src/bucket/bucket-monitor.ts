@@ -3,8 +3,9 @@
  *
  * 1. The leader records the bucket in the cluster's log once every member has the same one (member-check.ts). So no replica ever
  *    gets a record of a content that its release cannot read.
- * 2. The leader then claims the bucket, unless another cluster has (owner-object.ts).
- * 3. A node uploads only while its bucket is the recorded one, and its last probe has found this cluster as the owner.
+ * 2. The leader then claims the bucket, unless another cluster has (owner-object.ts). The claim counts once every member has found
+ *    it there, because one path or address may lead to another store on each machine.
+ * 3. A node uploads only while its bucket is the recorded one, the claim counts, and its last probe has found this cluster as the owner.
  * 4. A node that has seen the record raises the format of its data directory before its first upload.
  */
 
@@ -22,10 +23,12 @@ import type { BucketState, BucketStatus } from '../services/bucket.ts';
 import type { ClusterServices } from '../services/node-services.ts';
 import { BucketConnection } from './bucket-connection.ts';
 import { type BucketRecord, readBucketRecord, type StoredBucketRecord, writeBucketRecord } from './bucket-record.ts';
-import { bucketLocationPeerRequest, type CheckedPeer, findBucketBlocker } from './member-check.ts';
+import { bucketLocationPeerRequest, type CheckedPeer, explainSharedStore, findBucketBlocker } from './member-check.ts';
 import { type BucketOwner, readBucketOwner, writeBucketOwner } from './owner-object.ts';
 
-const pauseMs = { waiting: 250, failing: 1_000, steady: 60_000 } as const;
+const pauseMs = { waiting: 250, waitingLong: 5_000, failing: 1_000, steady: 60_000 } as const;
+/** A wait that outlasts so many runs needs the operator. */
+const quickRunsMax = 40;
 /** The first uploads into a new cluster wait so long for its record. */
 const firstUploadWaitMs = 2_000;
 const takeOverAdvice = '`tercet attachments take-over`';
@@ -61,6 +64,7 @@ export class BucketMonitor {
   #blocker: string | undefined;
   #raising: Promise<void> | undefined;
   #hasUploadWaited = false;
+  #waitingRuns = 0;
   #logged = '';
 
   constructor(context: BucketMonitorContext) {
@@ -74,7 +78,11 @@ export class BucketMonitor {
         log[err instanceof TercetError ? 'info' : 'error']({ err }, 'the bucket was not recorded yet'),
       backoff: { firstMs: pauseMs.failing },
     });
-    inbox.handleRequest(bucketLocationPeerRequest, () => ({ location: objects?.location }));
+    inbox.handleRequest(bucketLocationPeerRequest, (_, { claim }) => {
+      const found = this.#owner?.claim?.id;
+      if (claim !== undefined && claim !== found && this.#record !== undefined) this.#task.wake();
+      return { location: objects?.location, claim: found };
+    });
   }
 
   get record(): BucketRecord | undefined {
@@ -86,7 +94,7 @@ export class BucketMonitor {
     const databases = this.#context.databases();
     const onChange = (name: string) => name === '_users' && this.#hasRecordChanged() && this.#task.wakeSoon();
     await this.#readRecord();
-    await this.#probe();
+    if (!this.#isWitness) await this.#probe();
     const outage = this.connection?.outage;
     if (outage !== undefined && (outage.kind === 'refused' || this.#record === undefined))
       throw new OptionsError(`The bucket for attachments (--attachments) cannot be used. ${outage.message}`);
@@ -106,8 +114,9 @@ export class BucketMonitor {
   describe(): Pick<BucketStatus, 'problem' | 'state'> {
     const [record, connection] = [this.#record, this.connection];
     const state = (name: BucketState, problem?: string) => ({ state: name, problem });
+    if (this.#isWitness) return state('none');
     if (connection === undefined) {
-      if (record === undefined || !this.#context.cluster().hasDocuments()) return state('none');
+      if (record === undefined) return state('none');
       return record.acceptsUploads ? state('unconfigured', this.explainMismatch()) : state('paused');
     }
     const { location } = connection.store;
@@ -124,7 +133,11 @@ export class BucketMonitor {
     }
     if (this.#explainForeign() !== undefined) return state('foreign', this.#explainForeign());
     if (connection.writeFailure !== undefined) return state('failing', connection.writeFailure.message);
-    return this.#isOwner ? state('active') : state('waiting', `The leader has to claim ${location}.`);
+    if (record.isClaimed) return state('active');
+    return state(
+      'waiting',
+      `The cluster does not use ${location} yet. ${this.#blocker ?? 'The leader has to claim it.'}`,
+    );
   }
 
   /** Undefined unless the cluster has a bucket that this node was not given. */
@@ -134,6 +147,11 @@ export class BucketMonitor {
     const what = `The cluster keeps attachments in ${theirs}, and this node has ${own ?? 'no bucket'}`;
     const moved = own === undefined ? '' : ` If all objects were copied to ${own}, run ${takeOverAdvice}.`;
     return `${what}: start it with --attachments ${theirs}.${moved}`;
+  }
+
+  /** Undefined unless this node seems to look into another store than the cluster's. */
+  explainOtherStore(): string | undefined {
+    return this.explainMismatch() ?? (this.#owner === undefined ? this.#explainForeign() : undefined);
   }
 
   async mayUpload(): Promise<boolean> {
@@ -169,39 +187,43 @@ export class BucketMonitor {
     const connection = this.#requireConnection();
     const { clusterUuid: cluster, random } = this.#context;
     const { location } = connection.store;
-    const blocker = await this.#findBlocker(location);
+    const blocker = await this.#findBlocker({ location });
     if (blocker !== undefined)
       throw failure('precondition_failed', `All nodes need the bucket ${location}. ${blocker}`);
     await this.#probeOwner().catch(throwAsUnavailable);
     await this.#readRecord();
     // A new id also takes the bucket from a cluster that began as a copy of this one.
     const claim = { cluster, id: random.hex(16) };
-    await this.#writeRecord({ ...claim, location, isClaimed: true, acceptsUploads: true });
+    await this.#writeRecord({ ...claim, location, isClaimed: false, acceptsUploads: true });
     const isWon = await this.#claim((this.#owner?.generation ?? 0) + 1, claim).catch(throwAsUnavailable);
     if (!isWon) throw failure('precondition_failed', `Another cluster has taken ${location} over at the same time.`);
-    // The other nodes probe when the record changes.
-    await this.#writeRecord(this.#record!);
+    this.#task.wake();
   }
 
   async #run(): Promise<NextTaskRun | undefined> {
+    if (this.#isWitness) return undefined;
     try {
       await this.#readRecord();
-      if (this.#record === undefined && this.connection !== undefined)
-        this.#blocker = await this.#findBlocker(this.connection.store.location);
       if (this.#record !== undefined || this.connection?.outage !== undefined) await this.#probe();
-      if (this.#context.cluster().status().role === 'leader') await this.#lead();
+      const location = this.connection?.store.location;
+      const claim = this.#record?.isClaimed === false && this.#isOwner ? this.#record.id : undefined;
+      const isAsking = location !== undefined && (this.#record === undefined || claim !== undefined);
+      this.#blocker = isAsking ? await this.#findBlocker({ location, claim }) : undefined;
+      if (this.#context.cluster().status().role === 'leader') await this.#lead(claim);
     } finally {
       this.#announce();
     }
     const { state } = this.describe();
-    if (state === 'waiting') return { afterMs: pauseMs.waiting };
+    this.#waitingRuns = state === 'waiting' ? this.#waitingRuns + 1 : 0;
+    if (state === 'waiting')
+      return { afterMs: this.#waitingRuns > quickRunsMax ? pauseMs.waitingLong : pauseMs.waiting };
     const isRecordDue = this.#record && (!this.#stored || this.#record.cluster !== this.#context.clusterUuid);
     if (state === 'failing' || this.connection?.outage || isRecordDue) return { afterMs: pauseMs.failing };
     return this.connection && { beatMs: pauseMs.steady };
   }
 
-  /** Invariants 1 and 2. Each change of the record wakes the task for the next step. */
-  async #lead(): Promise<void> {
+  /** Invariants 1 and 2. Each step wakes the task for the next one. @param asked the claim about which the members were asked */
+  async #lead(asked: string | undefined): Promise<void> {
     const { clusterUuid: cluster, random } = this.#context;
     const [record, location] = [this.#record, this.connection?.store.location];
     const unclaimed = () => ({ cluster, id: random.hex(16), isClaimed: false });
@@ -211,8 +233,10 @@ export class BucketMonitor {
     } else if (record.cluster !== cluster) await this.#writeRecord({ ...record, ...unclaimed() });
     else if (this.#stored === undefined) await this.#writeRecord(record);
     else if (!record.isClaimed && record.location === location && this.connection?.outage === undefined) {
-      if (this.#owner === undefined) await this.#claim(1, record).catch(leaveToConnection);
-      if (this.#isOwner) await this.#writeRecord({ ...record, isClaimed: true });
+      if (this.#owner === undefined)
+        await this.#claim(1, record).then((isWon) => isWon && this.#task.wake(), leaveToConnection);
+      else if (asked === record.id && this.#blocker === undefined)
+        await this.#writeRecord({ ...record, isClaimed: true });
     }
   }
 
@@ -237,31 +261,36 @@ export class BucketMonitor {
     return isWon;
   }
 
+  /** A witness has no documents, so it neither sees the record nor needs the bucket. */
+  get #isWitness(): boolean {
+    return !this.#context.cluster().hasDocuments();
+  }
+
   get #isOwner(): boolean {
     const claim = this.#owner?.claim;
     return claim?.cluster === this.#context.clusterUuid && claim.id === this.#record?.id;
   }
 
   #explainForeign(): string | undefined {
-    const location = this.connection?.store.location;
     if (this.#isOwner || this.#record === undefined) return undefined;
+    const { location } = this.#record;
     if (this.#owner === undefined) {
-      const remedy = `Check --s3-endpoint. If the bucket was emptied, run ${takeOverAdvice}.`;
+      const remedy = `${explainSharedStore(location)} If the bucket was emptied, run ${takeOverAdvice}.`;
       return this.#record.isClaimed ? `${location} has no owner object, so this node only reads. ${remedy}` : undefined;
     }
     const other = `another cluster (${this.#owner.claim?.cluster ?? 'its owner object is damaged'})`;
-    const remedy = `Give this cluster a prefix of its own, or run ${takeOverAdvice} if the other one is gone for good.`;
+    const remedy = `Run ${takeOverAdvice} after giving this cluster a prefix of its own, or when the other one is gone for good.`;
     return `${location} belongs to ${other}, so this one only reads. ${remedy}`;
   }
 
-  #findBlocker(location: string): Promise<string | undefined> {
+  #findBlocker(bucket: Parameters<typeof findBucketBlocker>[2]): Promise<string | undefined> {
     const { cluster, peers, self, transport } = this.#context;
     const roles = new Map<string, CheckedPeer['role']>(peers().map((name) => [name, 'waiting']));
     for (const { kind, name } of cluster().status().members)
       roles.set(name, kind === 'witness' ? 'witness' : 'replica');
     roles.delete(self);
     const checked = [...roles].map(([name, role]) => ({ name, role }));
-    return findBucketBlocker(transport, checked, location);
+    return findBucketBlocker(transport, checked, bucket);
   }
 
   #hasRecordChanged(): boolean {
@@ -286,6 +315,7 @@ export class BucketMonitor {
       });
       await this.#raising;
     }
+    if (this.#hasRecordChanged()) this.#waitingRuns = 0;
     this.#stored = this.#tryReadRecord();
     this.#record = this.#stored?.record ?? this.#record;
   }

@@ -13,7 +13,7 @@ export interface BucketRecord {
   readonly cluster: string;
   /** Random, because two clusters may have one uuid. The cluster owns the bucket while the owner object has this id. */
   readonly id: string;
-  /** The owner object was written once. A node that finds none after that has another store than its peers. */
+  /** All members have found the owner object once. A node that finds none after that has another store than its peers. */
   readonly isClaimed: boolean;
   readonly acceptsUploads: boolean;
 }

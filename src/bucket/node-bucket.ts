@@ -127,7 +127,7 @@ export class NodeBucket implements BucketService, ContentBucket, LifecycleCompon
     } catch (error) {
       if (!(error instanceof ObjectStoreError)) throw error;
       // An object that another bucket lacks is not lost.
-      const cause = error.kind === 'damaged' ? this.#monitor.explainMismatch() : error.message;
+      const cause = error.kind === 'damaged' ? this.#monitor.explainOtherStore() : error.message;
       throw cause === undefined ? this.#recordDamage(content, offset, error) : this.#unavailable(cause);
     }
     // The operator may have put the object back.

@@ -51,6 +51,7 @@ and the nodes use their own keys for the bucket. The --s3 flags are only for --b
   check      Reads every file in the bucket, and names the documents whose files are missing or changed.
   sweep      Deletes the files that two sweeps, --keep apart, both found in no member and no backup. Run it daily or weekly.
   take-over  Makes this cluster the owner of the bucket. Its sweeps then delete the files that only the former owner names.
+             If the nodes were given another location, it then checks that all files were copied there.
 
 Exit status: 0 done · 1 files are damaged, the work is not complete, or no answer · 2 not understood.`;
 
@@ -148,9 +149,16 @@ async function sweep({ node, progress, values }: CliCommandContext): Promise<num
   return print(lines.join('\n'));
 }
 
-async function takeOver({ node }: CliCommandContext): Promise<number> {
-  const { location } = await new BucketAdminClient(node).takeOver();
-  return print(`This cluster owns ${location} now. A former owner stops writing there within a minute.`);
+async function takeOver(command: CliCommandContext): Promise<number> {
+  const { former, location } = await new BucketAdminClient(command.node).takeOver();
+  print(`This cluster owns ${location} now. A former owner stops writing there within a minute.`);
+  if (former === location) return 0;
+  const code = await check(command);
+  if (code !== 0)
+    command.progress.print(
+      `tercet: Keep ${former}. Copy its objects to ${location} until "tercet attachments check" passes.`,
+    );
+  return code;
 }
 
 function files({ bytes, contents }: { readonly contents: number; readonly bytes: number }): string {

@@ -3,8 +3,8 @@
 import type { ObjectStore } from '../objects/object-store.ts';
 
 /**
- * - `none`: neither the node nor its cluster has a bucket.
- * - `waiting`: the cluster has not recorded the bucket yet.
+ * - `none`: neither the node nor its cluster has a bucket, or the node is a witness.
+ * - `waiting`: the cluster has not recorded the bucket yet, or not all members have found its owner object.
  * - `active`: new large contents go to the bucket.
  * - `paused`: the cluster takes no new contents into the bucket.
  * - `unconfigured`: the cluster has a bucket, and this node was started with none, or with another one.

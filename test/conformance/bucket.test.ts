@@ -6,9 +6,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, type TestContext, test } from 'vitest';
 import { type OpenOptions, openNode, type S3Options, type TercetNode } from '../../src/node.ts';
+import { freePorts } from '../ports.ts';
 import { type S3Mock, startS3Mock } from '../support/s3-mock.ts';
 import { create, openNodes, until } from './linked-nodes.ts';
 import { ask } from './node-requests.ts';
+import { ok, openWorld } from './replication-world.ts';
 
 const mebibyte = 1_048_576;
 
@@ -152,6 +154,40 @@ test('contents stay on the disks until every member has the bucket', async (cont
   expect(mock.objects.size).toBe(0);
 });
 
+test('contents stay on the disks when one location is another store on each node', async (context) => {
+  const buckets = [await openBucket(context), await openBucket(context)];
+  const options = buckets.map(({ options }) => options);
+  const nodes = await openNodes(context, options, '/db?strategy=multi-leader');
+  const isNamed = async (node: TercetNode) => (await bucketOf(node)).problem?.includes('lead to one store') === true;
+  await until(async () => (await Promise.all(nodes.map(isNamed))).includes(true));
+  await Promise.all(nodes.map((node) => upload(node, `/db/${node.name}/file`, randomBytes(300_000))));
+  expect(buckets.flatMap(({ mock }) => contentKeys(mock))).toEqual([]);
+});
+
+test('a witness with --attachments waits for no record, and starts during an outage', async (context) => {
+  const { mock, options } = await openBucket(context);
+  const world = openWorld();
+  context.onTestFinished(() => world.close());
+  const n1 = await world.openNode('n1', options);
+  const joining = { ...options, join: n1.url };
+  const own = { ...joining, dataDirectory: await world.directory(), listen: `127.0.0.1:${(await freePorts(1))[0]}` };
+  const [n2, witness] = [await world.openNode('n2', joining), await world.openNode('w', own)];
+  await ok(n1.url, 'POST', '/_cluster/nodes', { name: 'n2', url: n2.url });
+  const added = { name: 'w', url: witness.url, kind: 'witness' };
+  await until(async () => (await ask(n1, 'POST /_cluster/nodes?with=n2', added)).status < 300);
+  await untilState(witness, 'none');
+  for (const task of [
+    { kind: 'watch', watch: 'a', leaves_bucket: true },
+    { kind: 'records', place: 'bucket' },
+  ])
+    expect((await ask(n1, 'POST /_attachments/member', { member: 'w', id: task.kind, task })).json).toHaveProperty(
+      'result',
+    );
+  await witness.close();
+  await mock.close();
+  await world.openNode('w', own);
+});
+
 test('a wrong key or bucket stops the start, and an outage does so only before the first use', async (context) => {
   const { mock, options } = await openBucket(context);
   const dataDirectory = newDirectory(context);
@@ -180,6 +216,16 @@ test('a node without the bucket, or with another one, says so and answers 503', 
     expect((await bucketOf(node)).state).toBe('unconfigured');
     await node.close();
   }
+});
+
+test('a node that looks into another store answers 503, and reports no damage', async (context) => {
+  const [{ options }, other] = [await openBucket(context), await openBucket(context)];
+  const dataDirectory = newDirectory(context);
+  const first = await open(context, { ...options, dataDirectory });
+  await upload(first, '/db/a/file', randomBytes(300_000));
+  await first.close();
+  const { json, status } = await ask(await open(context, { ...other.options, dataDirectory }), 'GET /db/a/file');
+  expect([status, json.reason]).toEqual([503, expect.stringContaining('--s3-endpoint')]);
 });
 
 test('a second cluster and a copy read the bucket, and do not write', async (context) => {

@@ -72,6 +72,7 @@ export interface World {
       readonly region?: string;
       readonly limits?: { readonly jsonDepthMax: number };
       readonly join?: string;
+      readonly attachments?: string;
       readonly copy?: 'moved';
       readonly secret?: string;
       readonly admins?: Readonly<Record<string, string>>;

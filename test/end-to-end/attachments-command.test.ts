@@ -1,7 +1,7 @@
 /** The real `tercet attachments`, with a node on a real disk, a directory as its bucket, and points beside it. */
 
 import { randomBytes } from 'node:crypto';
-import { rm } from 'node:fs/promises';
+import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { openHarness, type TestNode } from './harness.ts';
@@ -55,4 +55,17 @@ test('a file moves into a bucket and back, points keep it, and a second cluster 
     expect(photo.equals(Buffer.from(await (await fetch(`${later.url}/${database}/cat/photo`)).arrayBuffer()))).toBe(
       true,
     );
+});
+
+test('a take-over of another location names the files that were not copied there', async () => {
+  const directory = await harness.temporaryDirectory();
+  const [dataDirectory, former, next] = [join(directory, 'data'), join(directory, 'former'), join(directory, 'next')];
+  const earlier = await harness.startNode({ dataDirectory, flags: ['--attachments', former] });
+  await fetch(`${earlier.url}/photos`, { method: 'PUT' });
+  await fetch(`${earlier.url}/photos/cat/photo`, { method: 'PUT', body: photo });
+  await earlier.stop();
+  const node = await harness.startNode({ dataDirectory, flags: ['--attachments', next] });
+  expect(await tercet(node, 'attachments', 'take-over')).toMatch(/^1 .*document "cat".*Keep \S+former\./s);
+  await cp(join(former, 'contents'), join(next, 'contents'), { recursive: true });
+  expect(await tercet(node, 'attachments', 'check')).toMatch(/^0 .*Found 1 file/s);
 });

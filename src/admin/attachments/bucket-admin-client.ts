@@ -51,7 +51,7 @@ export class BucketAdminClient {
     await this.#call('/uploads', { enabled });
   }
 
-  takeOver(): Promise<{ readonly location: string }> {
+  takeOver(): Promise<{ readonly location: string; readonly former: string }> {
     return this.#call('/take_over', {});
   }
 

@@ -32,8 +32,9 @@ export async function handleBucketMaintenance(exchange: HttpExchange): Promise<v
       return { ok: true };
     },
     'POST take_over': async () => {
+      const former = bucket.status().location;
       await bucket.takeOver();
-      return { ok: true, location: bucket.status().location };
+      return { ok: true, location: bucket.status().location, former };
     },
   };
   const handle = handlers[route];
