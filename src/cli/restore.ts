@@ -11,13 +11,14 @@ import { choosePointToRestore } from '../backup/restore/point-choice.ts';
 import { restoreBackup } from '../backup/restore/restore-backup.ts';
 import { OptionsError } from '../config/config.ts';
 import { templatesDatabaseName } from '../database/databases.ts';
-import { ObjectStoreError } from '../objects/object-store.ts';
+import { contentObjectsPrefix } from '../objects/content-objects.ts';
+import { type ObjectStore, ObjectStoreError } from '../objects/object-store.ts';
 import { openObjectStore } from '../objects/open-object-store.ts';
 import { formatNameList } from '../reporting/counts.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { formatCommandHelp } from './input/flags.ts';
-import { parseRestoreOptions, restoreFlags } from './input/restore-flags.ts';
+import { flagsOfUndoCommand, parseRestoreOptions, restoreFlags } from './input/restore-flags.ts';
 import { parseRestoreTime } from './input/restore-time.ts';
 import { s3SettingsFromFlags } from './input/s3-flags.ts';
 import { RestoreResultPrinter } from './output/restore-result-printer.ts';
@@ -69,6 +70,8 @@ async function restore(command: CliCommandContext): Promise<number> {
     throw new OptionsError(
       `--at needs the directory or the s3:// address of "tercet backup --every", and ${source} is neither. A file has only one time, so it needs no --at.`,
     );
+  if (values.has('attachments'))
+    throw new OptionsError(`--attachments is for points, and ${source} is a file, which has its attachments in it.`);
   return withRereadableBackupFile(source === '-' ? process.stdin : source, (file) => restoreFile(file, node, options));
 }
 
@@ -86,24 +89,36 @@ async function restorePoint(
   options: RestoreOptions,
 ): Promise<number> {
   const { as, database, ids, overwrites, replaces, revives } = options;
-  const openBucket = (at: string) =>
+  const openStore = (at: string) =>
     openObjectStore(at, s3SettingsFromFlags(values, process.env), { clock: systemClock });
+  const [copy] = (values.get('attachments') ?? []).map(openStore);
+  if (copy !== undefined) await requireAttachmentContents(copy);
+  const openBucket = (named: string) => copy ?? openStore(named);
   const at = values.get('at')?.[0];
   const parseTime = (text: string) => {
     const { atMs, reading } = parseRestoreTime(text, Date.now());
     if (reading !== undefined) progress.print(reading);
     return atMs;
   };
-  const { isResumed, point, ...ofRun } = await choosePointToRestore(openBucket(location), node, {
+  const { isResumed, point, ...ofRun } = await choosePointToRestore(openStore(location), node, {
     ...options,
     at,
     parseTime,
+    undoFlags: flagsOfUndoCommand(values, node.url),
   });
   const refusesMerge = at !== undefined && !(overwrites || replaces || revives || isResumed);
   // The checks before a restore look for accounts that were deleted since, and for the rules of templates.
   const alongWith = as === undefined && !revives ? ['_users', templatesDatabaseName] : [templatesDatabaseName];
   return withPointAsBackupFile(point, { database, alongWith, ids, openBucket, progress }, (file) =>
     restoreFile(file, node, { ...options, ...ofRun, refusesMerge }),
+  );
+}
+
+/** With a mistyped copy every attachment would count as lost, and the restore would go on without their documents. */
+async function requireAttachmentContents(copy: ObjectStore): Promise<void> {
+  for await (const _ of copy.list(contentObjectsPrefix)) return;
+  throw new OptionsError(
+    `--attachments: ${copy.location} has nothing in ${contentObjectsPrefix}, so it is no copy of the location that the nodes' --attachments names.`,
   );
 }
 

@@ -1,8 +1,13 @@
 /** `tercet restore` from points: which point it takes, also after an interruption, and how it says to undo an overwrite. */
 
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { runBackupCommand } from '../../src/cli/backup.ts';
 import { runRestoreCommand } from '../../src/cli/restore.ts';
+import type { S3Options } from '../../src/node.ts';
+import { startS3Mock } from '../support/s3-mock.ts';
 import { runOn, wayTo } from './backup-commands.ts';
 import { openWorld } from './replication-world.ts';
 import { openSharingWorld, type SharingWorld } from './sharing-world.ts';
@@ -97,8 +102,81 @@ test('an overwrite prints the command that undoes it, or says that there is none
     .exec(await restore('--at', good, '--overwrite'))![1]!
     .split(' ');
   expect([source, (await lamp()).n]).toEqual([points, 1]);
-  await restore(...undo);
+  await restore(...undo.slice(0, undo.indexOf('--url')));
   expect((await lamp()).n).toBe(2);
+});
+
+test('the command that undoes an overwrite of a document names the document and the node', async () => {
+  const good = await pointWith(1);
+  await pointWith(2);
+  await world.must('root', 'PUT /shop/later', {});
+  const text = await restore('--at', good, '--database', 'shop', '--document', 'lamp', '--overwrite');
+  const [, , ...undo] = /To undo the overwrite: tercet (.*)/.exec(text)![1]!.split(' ');
+  expect(undo.slice(-4)).toEqual(['--document', 'lamp', '--url', expect.stringMatching(/^http:[^@]+$/)]);
+  await restore(...undo.slice(0, -2));
+  expect((await lamp()).n).toBe(2);
+  await world.must('root', 'GET /shop/later');
+});
+
+test('after the loss of the bucket, no restore calls a lost document restored, and --attachments reads a copy', async () => {
+  const mock = await startS3Mock();
+  onTestFinished(() => mock.close());
+  const s3 = mock.settings as S3Options;
+  const source = await openSharingWorld([undefined], { attachments: 's3://bucket/app', s3 });
+  onTestFinished(source.close);
+  const [photo, headers] = [randomBytes(300_000), { authorization: `Basic ${btoa('root:word')}` }];
+  await source.must('root', 'PUT /shop');
+  await source.nodes[0]!.fetch('/shop/lamp/photo', { method: 'PUT', headers, body: photo });
+  expect((await runOn(points, runBackupCommand, source.nodes[0]!)).code).toBe(0);
+  const copy = await files.directory();
+  await expect(restore('--attachments', copy)).rejects.toThrow('has nothing in contents/');
+  for (const [key, bytes] of mock.objects) {
+    mkdirSync(dirname(join(copy, key)), { recursive: true });
+    writeFileSync(join(copy, key), bytes);
+  }
+  mock.objects.clear();
+
+  await expect(restore()).rejects.toThrow(/--s3-endpoint.*--attachments/);
+  vi.stubEnv('TERCET_S3_KEY_ID', mock.settings.keyId).stubEnv('TERCET_S3_SECRET', mock.settings.secret);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await setLamp(1);
+  const words = ['--database', 'shop', '--overwrite', '--other-cluster', '--s3-endpoint', mock.settings.endpoint!];
+  await expect(restore(...words)).rejects.toThrow(/"photo" is lost.*--attachments/);
+  expect((await runOn(points, runRestoreCommand, world.nodes[0]!, ...words, '--document', 'lamp')).code).toBe(1);
+  expect((await lamp()).n).toBe(1);
+  await restore(...words, '--attachments', join(copy, 'app'));
+  const restored = await world.nodes[0]!.fetch('/shop/lamp/photo', { headers });
+  expect(photo.equals(Buffer.from(await restored.arrayBuffer()))).toBe(true);
+});
+
+test.each(['--at now', '--at now --overwrite'])(
+  '%s brings users and their databases into a new cluster',
+  async (line) => {
+    const open = () => openSharingWorld([undefined], { perUser: true });
+    const [source, fresh] = [await open(), await open()];
+    for (const each of [source, fresh]) onTestFinished(each.close);
+    const [account, database] = ['/_users/org.couchdb.user:a', 'userdb-61'];
+    await source.must('root', `PUT ${account}`, { name: 'a', type: 'user', roles: [], password: 'a long word' });
+    await vi.waitFor(() => source.must('root', `PUT /${database}/lamp`, { n: 1 }));
+    await runOn(points, runBackupCommand, source.nodes[0]!);
+    const { code, text } = await runOn(points, runRestoreCommand, fresh.nodes[0]!, ...line.split(' '));
+    expect([code, text]).toEqual([0, expect.not.stringMatching(/left (out|as it is)/)]);
+    await fresh.must('root', `GET ${account}`);
+    expect((await lamp(database, fresh)).n).toBe(1);
+  },
+);
+
+test('a restore that was interrupted long ago does not give its old point to the same words', async () => {
+  const words = ['--database', 'shop', '--overwrite'];
+  const first = await pointWith(1);
+  await interrupted(...words);
+  await setLamp(2);
+  await runOn(points, runBackupCommand, world.nodes[0]!);
+  const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 2 * 3_600_000);
+  onTestFinished(() => clock.mockRestore());
+  await expect(restore(...words)).rejects.toThrow(`Go on with --at ${first}, or start anew`);
+  expect((await lamp()).n).toBe(2);
+  expect(await restore(...words, '--at', first)).toContain(`goes on with the point of ${first}`);
 });
 
 test.each([

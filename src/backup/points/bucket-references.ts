@@ -12,6 +12,8 @@ import type { PointArchive } from './point-archive.ts';
 /** Opens the bucket that a line names, with the operator's settings. @throws OptionsError */
 export type AttachmentBucketOpener = (location: string) => ObjectStore;
 
+const copyAdvice = '"tercet restore --attachments LOCATION" reads a copy of the bucket.';
+
 interface LineAttachment {
   readonly name: string;
   readonly length: number;
@@ -58,11 +60,13 @@ export class AttachmentBucketReader {
       yield* readBucketContent(store, content);
       return undefined;
     } catch (error) {
-      const context = `The attachments of the backup are in ${location}, and need that bucket too.`;
-      if (error instanceof OptionsError) throw new OptionsError(`${context} ${error.message}`);
+      const asked = this.#stores.get(location)?.location ?? location;
+      const explain = ({ message }: Error) =>
+        `The attachments of the backup are in ${asked}, and need that bucket too. ${message} ${copyAdvice}`;
+      if (error instanceof OptionsError) throw new OptionsError(explain(error));
       if (!(error instanceof ObjectStoreError)) throw error;
       if (error.kind === 'damaged') return error.message;
-      throw new ObjectStoreError(error.kind, `${context} ${error.message}`);
+      throw new ObjectStoreError(error.kind, explain(error));
     }
   }
 }
@@ -103,7 +107,7 @@ export async function* withBucketContentsInline(
         yield `{"data":"${Buffer.from(next.value).toString('base64')}"}`;
       if (next.value !== undefined)
         lacks.push(
-          `the document ${JSON.stringify(id)} of ${database}, whose attachment ${JSON.stringify(name)} is lost: ${next.value}`,
+          `the document ${JSON.stringify(id)} of ${database}, whose attachment ${JSON.stringify(name)} is lost: ${next.value} ${copyAdvice}`,
         );
     }
   }

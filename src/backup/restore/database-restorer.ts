@@ -133,7 +133,12 @@ export class DatabaseRestorer {
     this.#last = undefined;
     try {
       // The backup could not read the rest, and a line of it says so.
-      if (spool.length < document.attachments.reduce((sum, { length }) => sum + length, 0)) return;
+      if (spool.length < document.attachments.reduce((sum, { length }) => sum + length, 0)) {
+        // The gaps of a backup do not decide the exit code of a restore of chosen documents.
+        if (this.#options.ids !== undefined)
+          this.#countOutcome(document.id, 'refused', 'The backup lacks an attachment.');
+        return;
+      }
       const contents = await spool.toBufferOrBlob();
       if (contents instanceof Blob) {
         await this.#send();

@@ -28,6 +28,8 @@ export interface PointRestoreRun {
   readonly point: string;
   /** The time of the last point before the first attempt. */
   readonly last: string;
+  /** When the first attempt began. */
+  readonly began_ms: number;
 }
 
 interface JournalRecord {

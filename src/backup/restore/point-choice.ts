@@ -14,13 +14,16 @@ import type { RestoreOptions } from './options.ts';
 /** A point is much earlier than asked when this many others should have followed it. */
 const missedIntervalsMax = 3;
 const intervalMsMin = 20_000;
+/** Later, the same words may come from somebody who knows nothing of the interrupted restore, and means another point. */
+const resumeMsMax = 3_600_000;
 
 interface PointRequest
   extends Pick<RestoreOptions, 'as' | 'database' | 'ids' | 'overwrites' | 'progress' | 'replaces'> {
   /** `--at` as it was typed. Undefined: the last point. */
   readonly at: string | undefined;
-  /** An interrupted restore does not call it, because `14:02` means something else on the next day. @throws OptionsError */
+  /** A restore that was just interrupted does not call it, because `10m ago` has moved since. @throws OptionsError */
   readonly parseTime: (text: string) => number;
+  readonly undoFlags: readonly string[];
 }
 
 export interface ChosenPoint {
@@ -43,13 +46,19 @@ export async function choosePointToRestore(
   );
   const unfinished = (await RestoreJournal.read(node)).unfinishedRuns(subject);
   const same = unfinished.find((run) => run.at === at);
-  const point = same === undefined ? await findAskedPoint(store, request) : await findPointAgain(store, same, request);
+  const isRecent = same !== undefined && Date.now() - same.began_ms < resumeMsMax;
+  const point = isRecent ? await findPointAgain(store, same, request) : await findAskedPoint(store, request);
+  if (same !== undefined && same.point !== point.at)
+    throw new OptionsError(
+      `The same restore began at ${formatPointTime(same.began_ms)} with the point of ${same.point}, and was interrupted. Go on with --at ${same.point}, or start anew with --at ${point.at}.`,
+    );
   const earlier = same ?? unfinished.find((run) => run.point === point.at);
   progress.print(`${earlier ? 'An interrupted restore goes on with' : 'The restore uses'} the point of ${point.at}.`);
   if (!isCompletePoint(point.manifests.at(-1)!))
     progress.print('Warning: this point is incomplete, because nodes did not answer or data could not be read.');
   const { cluster, lastAtMs } = point.archive.chains.at(-1)!;
-  const run = { subject, at, point: point.at, last: earlier?.last ?? formatPointTime(lastAtMs) };
+  const { began_ms = Date.now(), last = formatPointTime(lastAtMs) } = earlier ?? {};
+  const run = { subject, at, point: point.at, last, began_ms };
   const { uuid } = await requestJsonWithRetry<{ readonly uuid: string }>(node, 'GET', '/');
   const undoAdvice =
     run.last === run.point || cluster !== uuid
@@ -92,13 +101,17 @@ async function findPointAgain(
 function formatUndoCommand(
   { location }: ObjectStore,
   { last }: PointRestoreRun,
-  { as, database, ids }: PointRequest,
+  { as, database, ids, undoFlags }: PointRequest,
 ): string {
   const quote = (word: string) => (/^[\w/:.+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
-  const only = database === undefined ? '' : ` --database ${quote(as ?? database)}`;
-  const documents = ids === undefined ? '' : ', with the same documents as far as they existed then';
+  const only = database === undefined ? [] : ['--database', as ?? database];
+  const words = [location, '--at', last, '--overwrite', ...only, ...undoFlags];
+  const limit =
+    ids === undefined
+      ? 'Databases and accounts that this restore brings back stay.'
+      : 'Leave out the documents that this restore brings back, and delete them.';
   return [
-    `To undo the overwrite: tercet restore ${quote(location)} --at ${last} --overwrite${only}${documents}`,
-    '  That is the last point before it. Writes after that point do not come back.',
+    `To undo the overwrite: tercet restore ${words.map(quote).join(' ')}`,
+    `  That is the last point before it. Writes after that point do not come back. ${limit}`,
   ].join('\n');
 }

@@ -91,13 +91,12 @@ export async function chooseOverwriteTargets(
     if (state === 'missing' || state === 'unused') restored.push(name);
     else if (isSystemDatabase(name) && !isNamed)
       (unfinished.has(name) || (name === '_users' && revives) ? restored : compared).push(name);
-    else if (gaps.lacks(name).length > 0) incomplete.push(name);
     else {
       if (state === 'half_made') restored.push(name);
-      overwritten.push(name);
+      (gaps.lacks(name).length > 0 ? incomplete : overwritten).push(name);
     }
   }
-  if (database !== undefined && incomplete.length > 0)
+  if (database !== undefined && incomplete.length > 0 && restored.length === 0)
     throw new OptionsError(
       `--overwrite would delete good documents, because the backup lacks ${gaps.lacks(database)[0]}`,
     );

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { serve } from '../../../test/client/faulty-line.ts';
 import { closedUrl } from '../../../test/ports.ts';
 import { OptionsError } from '../../config/config.ts';
@@ -66,6 +66,20 @@ describe('the path of an address', () => {
     const warnings: string[] = [];
     expect(await urlOf({ url: proxy.url + path, user: 'anna:wrong' }, {}, warnings)).toBe(proxy.url + root);
     expect(warnings).toHaveLength(count);
+  });
+
+  test.each([
+    ['/orders', 'secret', ''],
+    ['/cells/eu1/orders', 'secret', '/cells/eu1'],
+    ['/cells/eu1', 'wrong', '/cells/eu1'],
+  ])('behind a proxy that demands a login, %s with the password "%s" leads to "%s"', async (path, password, root) => {
+    const guard = await serve(async (url, init) => {
+      const headers = new Headers(init?.headers);
+      if (headers.has('authorization')) return fetch(proxy.url + new URL(String(url)).pathname, { headers });
+      return new Response('<html>Log in</html>', { status: 401, headers: { 'content-type': 'text/html' } });
+    });
+    onTestFinished(() => guard.close());
+    expect(await urlOf({ url: guard.url + path, user: `anna:${password}` })).toBe(guard.url + root);
   });
 
   test('stays while nothing answers', async () => {

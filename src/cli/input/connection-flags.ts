@@ -49,28 +49,35 @@ export async function createNodeClientFromFlags(
     authorities === undefined ? {} : { fetch: createFetchWithCustomCa(readTlsConnectOptions(authorities)) };
   // People paste the address of the console.
   const given = url.origin + url.pathname.replace(/\/(_console|_utils)(\/.*)?$/, '').replace(/\/+$/, '');
-  // A wrong password would make the root look like a private database, so the search sends none.
-  const root = await findApiRoot(createRunningNodeClient(given, transport));
+  const admin = createRunningNodeClient(given, { ...transport, ...login });
+  const root = await findApiRoot(given, createRunningNodeClient(given, transport), admin);
   if (root !== given) warn(`tercet: no cluster is served at ${given}, so this command asks ${root}.`);
-  return createRunningNodeClient(root, { ...transport, ...login });
+  return admin.at(root);
 }
 
 /**
  * A path may be a proxy's prefix, a database, or both. The root is its longest beginning below which a node answers `/_up`.
  * Only a node's own answer shortens the path. While a proxy cannot reach one cluster, a shorter path may lead to another cluster.
  */
-async function findApiRoot(candidate: RunningNodeClient): Promise<string> {
-  const { url } = candidate;
+async function findApiRoot(url: string, anonymous: RunningNodeClient, admin: RunningNodeClient): Promise<string> {
   if (new URL(url).pathname === '/') return url;
-  const isBelowRoot = await candidate.json<{ seeds?: unknown }>('GET', '/_up', { timeoutMs: probeTimeoutMs }).then(
-    (answer) => answer?.seeds === undefined,
-    (error: unknown) => {
-      if (!(error instanceof NodeAdminRequestError)) throw error;
-      // The command's own first request meets any other failure again, and reports it.
-      return error.answer !== undefined && error.answer.subcode !== 'proxy';
-    },
-  );
-  return isBelowRoot ? findApiRoot(candidate.at(url.slice(0, url.lastIndexOf('/')))) : url;
+  // A wrong password would make the root look like a private database, so only a proxy that asks for a login gets one.
+  let answer = await probe(anonymous.at(url));
+  if (answer === 'proxy_login') answer = await probe(admin.at(url), { hasLogin: true });
+  return answer === 'below_root' ? findApiRoot(url.slice(0, url.lastIndexOf('/')), anonymous, admin) : url;
+}
+
+async function probe(node: RunningNodeClient, { hasLogin = false } = {}) {
+  try {
+    const up = await node.json<{ seeds?: unknown }>('GET', '/_up', { timeoutMs: probeTimeoutMs });
+    return up?.seeds === undefined ? 'below_root' : 'root';
+  } catch (error) {
+    if (!(error instanceof NodeAdminRequestError)) throw error;
+    const { answer, status } = error;
+    if (answer?.subcode === 'proxy') return status === 401 || status === 403 ? 'proxy_login' : 'unknown';
+    // The command's own first request meets such a failure again, and reports it.
+    return answer === undefined || (hasLogin && status === 401) ? 'unknown' : 'below_root';
+  }
 }
 
 function credentialsOf(text: string) {

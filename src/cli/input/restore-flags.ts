@@ -1,6 +1,7 @@
 /** The flags of the CLI command `tercet restore`, and the checks of their combinations. */
 
 import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import type { RestoreOptions } from '../../backup/restore/options.ts';
 import { RestoreRightsReport } from '../../backup/restore/rights-report.ts';
 import { OptionsError } from '../../config/config.ts';
@@ -34,6 +35,10 @@ export const restoreFlags = {
   },
   revive: { help: 'Bring back documents that were deleted since. With --overwrite: purged ones and accounts too.' },
   replications: { help: 'Also the documents of _replicator, whose replications this cluster then runs too.' },
+  attachments: {
+    value: 'LOCATION',
+    help: "With points: read attachments from this copy of the nodes' bucket, a directory or s3://bucket/prefix.",
+  },
   'dry-run': { help: 'Say what would change, and write nothing.' },
   abandon: {
     help: 'Without SOURCE: give up unfinished restores, or that into --database. The documents restored so far stay, and users may use them.',
@@ -87,6 +92,26 @@ export function parseRestoreOptions(values: CliFlagValues, progress: CliProgress
       'A file has no point of the present state, so only a backup from just before this overwrite can undo it.',
     progress,
   };
+}
+
+/**
+ * The flags with which a second overwrite reaches the same cluster, store and documents, from any working directory. They have no
+ * password. @param nodeUrl replaces `--url`, which may have one
+ */
+export function flagsOfUndoCommand(values: CliFlagValues, nodeUrl: string): readonly string[] {
+  const repeat = (flag: string, form = (value: string) => value) =>
+    (values.get(flag) ?? []).flatMap((value) =>
+      // As a word of its own, such a value would be taken for a flag.
+      form(value).startsWith('--') ? `--${flag}=${value}` : [`--${flag}`, form(value)],
+    );
+  return [
+    ...(values.has('replications') ? ['--replications'] : []),
+    ...['document', 's3-region', 's3-addressing'].flatMap((flag) => repeat(flag)),
+    ...repeat('s3-endpoint', (url) => url.replace(/\/\/.*@/, '//')),
+    ...['documents', 's3-credentials-file', 'tls-ca'].flatMap((flag) => repeat(flag, resolve)),
+    ...repeat('attachments', (location) => (location.startsWith('s3://') ? location : resolve(location))),
+    ...['--url', nodeUrl],
+  ];
 }
 
 function readIds(path: string): readonly string[] {
