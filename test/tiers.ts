@@ -172,7 +172,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'test/end-to-end/single-leader-kill.',
     'test/end-to-end/single-leader.',
   ],
-  TERCET_SCREENS: ['all', 'test/console/'],
+  TERCET_SCREENS: ['all', 'test/console/', 'test/end-to-end/growing-cells.'],
   TERCET_SEED: [
     'new',
     'src/',
