@@ -130,7 +130,8 @@ async function changedLocalsOf(
     return { localIds: locals !== '' && locals === position.locals ? [] : 'all', locals };
   }
   const localIds = [...unlistedIds].filter(isLocalId);
-  return { localIds, locals: localIds.length === 0 ? position.locals : '' };
+  // The position has to change with each piece, because only by it a session learns that the piece was not stored.
+  return { localIds, locals: localIds.length === 0 ? position.locals : digestOf(position.locals) };
 }
 
 /** The piece itself names the damage, when it reads the same documents. */

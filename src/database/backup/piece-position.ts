@@ -14,7 +14,7 @@ export interface PiecePosition {
   readonly removals: string;
   /** A digest of the line with the settings and rights, and of the gaps. */
   readonly settings: string;
-  /** A digest of the local documents. Empty when they were not all read. */
+  /** A digest of the local documents. When they were not all read, it equals that of no replica. */
   readonly locals: string;
   /** A digest of the damaged keys, if the pieces lack their values. Otherwise it is empty. */
   readonly damage: string;
