@@ -1,4 +1,7 @@
-import { expect, test } from 'vitest';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { SeededRandom } from '../../../simulation/random.ts';
 import { collectLines } from '../../../test/support/memory-chain.ts';
 import { mergePieces } from './merge-pieces.ts';
@@ -83,4 +86,20 @@ test.each([0, 3, 39])('the failure of piece %i ends the merge, and closes all pi
 
 test('a line of an unknown kind is refused', async () => {
   expect((await merge([['{"database":"d"}'], ['{"database":"d"}', '{"new":1}']])).lines).toContain('does not know');
+});
+
+test('a merge that is killed would leave no file with documents behind', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'tercet-test-'));
+  vi.stubEnv('TMPDIR', directory);
+  onTestFinished(async () => {
+    vi.unstubAllEnvs();
+    await rm(directory, { recursive: true });
+  });
+  const long = JSON.stringify({ doc: { _id: 'a', text: '가'.repeat(100_000) } });
+  const piece = async function* () {
+    yield* ['{"database":"d"}', long];
+  };
+  const seen = [];
+  for await (const line of mergePieces(Array(20).fill(piece))) seen.push(line, ...(await readdir(directory)));
+  expect(seen).toEqual(['{"database":"d"}', long]);
 });

@@ -5,20 +5,19 @@
  * files do, and the newer piece wins. The changes of a long chain are merged into temporary files first, a few at a time.
  */
 
-import { createReadStream, createWriteStream } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
+import type { FileHandle } from 'node:fs/promises';
 import { OptionsError } from '../../config/config.ts';
 import { backupOrderKeyOf } from '../../database/backup/backup-order.ts';
 import { allLocalsLine } from '../../database/backup/changes-protocol.ts';
+import { assert } from '../../errors/errors.ts';
 import { splitBackupLines } from '../format/lines.ts';
+import { openUnnamedTemporaryFile } from '../format/temporary-file.ts';
 
 /** Opens a stored piece, and gives its lines without line feeds. It is called at most once. */
 export type PieceOpener = () => AsyncIterable<string>;
 
 const openChangesMax = 16;
+const chunkBytes = 65_536;
 
 /** All lines of one document have the same key. The keys of other lines sort around those of backup-order.ts. */
 interface KeyedLine {
@@ -37,36 +36,51 @@ const idAtStart = /^\{"(?:(?:doc|local)":\{"_id|removed)":("(?:[^"\\]|\\.)*")/;
 export async function* mergePieces([whole, ...later]: readonly PieceOpener[]): AsyncGenerator<string> {
   if (whole === undefined) return;
   if (later.length === 0) return yield* whole();
-  const directory = later.length > openChangesMax ? await mkdtemp(join(tmpdir(), 'tercet-merge-')) : undefined;
+  const files: FileHandle[] = [];
   try {
     let changes = later;
-    for (let pass = 0; changes.length > openChangesMax; pass += 1)
-      changes = await mergeIntoFiles(changes, join(directory!, `${pass}`));
+    while (changes.length > openChangesMax) {
+      files.push(await openUnnamedTemporaryFile());
+      changes = await mergeIntoFile(changes, files.at(-1)!);
+      if (files.length > 1) await files.shift()!.close();
+    }
     for await (const { key, text } of mergeTwo(keyedLinesOf(whole()), mergeAll(changes)))
       if (key !== keys.allLocals && !text.startsWith('{"removed":')) yield text;
   } finally {
-    if (directory !== undefined) await rm(directory, { recursive: true, force: true });
+    for (const file of files) await file.close();
   }
 }
 
-async function mergeIntoFiles(pieces: readonly PieceOpener[], prefix: string): Promise<PieceOpener[]> {
-  const files: PieceOpener[] = [];
+/** Each few pieces become one, which is a range of the file. */
+async function mergeIntoFile(pieces: readonly PieceOpener[], file: FileHandle): Promise<PieceOpener[]> {
+  const merged: PieceOpener[] = [];
   for (let at = 0; at < pieces.length; at += openChangesMax) {
-    const path = `${prefix}-${at}`;
-    const merged = mergeAll(pieces.slice(at, at + openChangesMax));
-    await pipeline(
-      async function* () {
-        for await (const { text } of merged) yield `${text}\n`;
-      },
-      createWriteStream(path, { mode: 0o600 }),
-    );
-    files.push(async function* () {
-      for await (const bytes of splitBackupLines(createReadStream(path)))
+    const { size: start } = await file.stat();
+    let chunk = '';
+    for await (const { text } of mergeAll(pieces.slice(at, at + openChangesMax))) {
+      chunk += `${text}\n`;
+      if (chunk.length < chunkBytes) continue;
+      await file.writeFile(chunk);
+      chunk = '';
+    }
+    await file.writeFile(chunk);
+    const { size: end } = await file.stat();
+    merged.push(async function* () {
+      for await (const bytes of splitBackupLines(readRange(file, start, end)))
         yield bytes.toString('utf8', 0, bytes.length - 1);
-      await rm(path);
     });
   }
-  return files;
+  return merged;
+}
+
+/** A stream would close the file, which other ranges still need. */
+async function* readRange(file: FileHandle, start: number, end: number): AsyncGenerator<Uint8Array> {
+  for (let position = start; position < end; ) {
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(Math.min(chunkBytes, end - position)), { position });
+    assert(bytesRead > 0, 'a file without a name keeps its length');
+    position += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
 }
 
 function mergeAll(pieces: readonly PieceOpener[]): AsyncGenerator<KeyedLine> {

@@ -10,12 +10,18 @@ import { join } from 'node:path';
 import { OptionsError } from '../../config/config.ts';
 import { systemErrorCodeOf } from '../../store/data-directory.ts';
 
-/** @throws OptionsError */
-export async function withUnnamedTemporaryFile<Result>(use: (file: FileHandle) => Promise<Result>): Promise<Result> {
+/** The caller closes it. @throws OptionsError */
+export async function openUnnamedTemporaryFile(): Promise<FileHandle> {
   const path = join(tmpdir(), `tercet-restore-${randomUUID()}`);
   const file = await open(path, 'wx+', 0o600).catch(explainTemporaryFileFailure);
+  await unlink(path).catch((error: unknown) => file.close().then(() => explainTemporaryFileFailure(error)));
+  return file;
+}
+
+/** @throws OptionsError */
+export async function withUnnamedTemporaryFile<Result>(use: (file: FileHandle) => Promise<Result>): Promise<Result> {
+  const file = await openUnnamedTemporaryFile();
   try {
-    await unlink(path).catch(explainTemporaryFileFailure);
     return await use(file);
   } finally {
     await file.close();
