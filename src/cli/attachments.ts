@@ -5,7 +5,7 @@ import { checkBucketContents } from '../admin/attachments/check-contents.ts';
 import type { ContentVisits } from '../admin/attachments/content-visits.ts';
 import { moveContents } from '../admin/attachments/move-contents.ts';
 import { planBucketSweep } from '../admin/attachments/sweep-bucket.ts';
-import { forgetBackupTarget } from '../backup/capture/point-capturer.ts';
+import { forgetBackupTarget } from '../backup/capture/known-targets.ts';
 import { namesInRetainedPoints } from '../backup/points/retained-contents.ts';
 import { OptionsError } from '../config/config.ts';
 import { formatDiskSize } from '../errors/format-size.ts';

@@ -1,7 +1,8 @@
 /** The part of `tercet backup` whose target is a directory or a bucket: makes points, lists them and verifies them. */
 
 import { NodeAdminRequestError, type RunningNodeClient } from '../admin/running-node-client.ts';
-import { createPointCapturer, forgetBackupTarget } from '../backup/capture/point-capturer.ts';
+import { fetchBackupTargets, forgetBackupTarget } from '../backup/capture/known-targets.ts';
+import { createPointCapturer } from '../backup/capture/point-capturer.ts';
 import { backupRequestTimeoutMs } from '../backup/create/backup-collector.ts';
 import { ContinuousBackup } from '../backup/points/continuous-backup.ts';
 import { listPoints } from '../backup/points/list-points.ts';
@@ -9,6 +10,7 @@ import { isCompletePoint } from '../backup/points/manifest.ts';
 import { AnotherPointWriterError } from '../backup/points/point-writer.ts';
 import { verifyPoints } from '../backup/points/verify-points.ts';
 import { OptionsError } from '../config/config.ts';
+import type { BackupTarget } from '../database/backup-targets.ts';
 import { checkConditionalWrites } from '../objects/conditional-writes.ts';
 import { type ObjectStore, ObjectStoreError } from '../objects/object-store.ts';
 import { openObjectStore } from '../objects/open-object-store.ts';
@@ -59,11 +61,17 @@ async function addPoints(store: ObjectStore, { node, progress, values }: CliComm
     });
   try {
     const cluster = await fetchClusterUuid(node);
+    // Points are also made without a leader. A node that cannot give them says why at the first one.
+    const known = await fetchBackupTargets(node).catch((error: unknown) =>
+      error instanceof NodeAdminRequestError ? [] : Promise.reject(error),
+    );
     const backup = await ContinuousBackup.open({
       ...{ store, cluster, everyMs, keepMs, progress, signal, clock: systemClock, random: systemRandom },
       capturer: createPointCapturer(node, progress),
       beginsChain: values.has('full'),
     });
+    const loss = describeLostPoints(store, known, backup.newestAtMs);
+    if (loss !== undefined) progress.print(`Warning: ${loss}`);
     await checkConditionalWrites(store, { signal });
     if (everyMs === undefined) return (await backup.runOnce()) ? 0 : incompleteBackupExitCode;
     await backup.runUntilAborted(everyMs, signal);
@@ -77,11 +85,18 @@ async function addPoints(store: ObjectStore, { node, progress, values }: CliComm
   }
 }
 
-/** The store is not opened, because it may be gone. So the operand is the location as status shows it. */
+/**
+ * A target cannot tell by itself that its newest points are gone, or that its disk is not mounted.
+ * @param known fetched before the target was listed
+ */
+function describeLostPoints({ location }: ObjectStore, known: readonly BackupTarget[], newestAtMs: number) {
+  const madeAt = known.find(({ target }) => target === location)?.made_at;
+  if (madeAt === undefined || Date.parse(madeAt) <= newestAtMs) return undefined;
+  return `${location} has lost its newest points: the cluster stored one there at ${madeAt}.`;
+}
+
 async function forget({ node, operands: [target = ''], progress }: CliCommandContext): Promise<number> {
-  const location = target.replace(/(?<=.)\/+$/, '');
-  await forgetBackupTarget(node, location);
-  progress.print(`The cluster has forgotten the points in ${location}.`);
+  progress.print(`The cluster has forgotten the points in ${await forgetBackupTarget(node, target)}.`);
   return 0;
 }
 
@@ -99,12 +114,15 @@ async function fetchClusterUuid(node: RunningNodeClient): Promise<string> {
 async function verify(
   store: ObjectStore,
   openBucket: (location: string) => ObjectStore,
-  { progress }: CliCommandContext,
+  { node, progress, values }: CliCommandContext,
 ): Promise<number> {
+  const known = values.has('url') ? await fetchBackupTargets(node) : [];
   const result = await verifyPoints(store, { openBucket, progress });
   progress.clear();
   process.stdout.write(formatPointsVerification(result));
-  if (result.chains.some(({ damage }) => damage.length > 0)) return 1;
+  const loss = describeLostPoints(store, known, result.chains.at(-1)?.chain.lastAtMs ?? 0);
+  if (loss !== undefined) process.stdout.write(`${loss}\n`);
+  if (loss !== undefined || result.chains.some(({ damage }) => damage.length > 0)) return 1;
   const isComplete = result.lostAttachments.length === 0 && isCompletePoint(result.chains.at(-1)!.whole.at(-1)!);
   return isComplete ? 0 : incompleteBackupExitCode;
 }

@@ -10,11 +10,11 @@ export const backupTargetsId = '_local/tercet-backups';
 
 /** As it is stored, and as `GET /_backup/targets` lists it under `targets`. */
 export interface BackupTarget {
-  /** `s3://bucket/prefix` or a path. */
+  /** `s3://bucket/prefix` or an absolute path. */
   readonly target: string;
   /** The time of the last point. */
   readonly made_at: string;
-  /** Absent when the command made one point and ended. */
+  /** Absent while no command has run with `--every`. */
   readonly interval_ms?: number | undefined;
   /** Whether the last point lacks nothing. */
   readonly complete: boolean;

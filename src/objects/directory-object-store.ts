@@ -180,7 +180,7 @@ export function createDirectoryObjectStore(location: string, disk = { ...files, 
   }
 
   return {
-    location,
+    location: root,
     async put(name, bytes, { signal } = {}) {
       assertValidObject(name, bytes);
       for (let attempt = 1; ; attempt += 1) {

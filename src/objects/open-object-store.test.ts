@@ -1,6 +1,6 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { s3SettingsFromFlags } from '../cli/input/s3-flags.ts';
 import { OptionsError } from '../config/config.ts';
@@ -36,10 +36,17 @@ test.each(['s3:/b', 's3:b', 's3//b', 'S3://b', ' s3://b', 's3:\\\\b', 'https://i
   (location) => expect(refusalOf(location, {})).toContain('write s3://BUCKET/PREFIX'),
 );
 
-test('with an endpoint, only a directory that exists is taken for one', () => {
+test('a directory has one location, however it is written', () => {
+  for (const location of ['backups/', './backups', resolve('backups')])
+    expect(refusalOf(location, {})).toBe(`opened ${resolve('backups')}`);
+});
+
+test('with an endpoint, a directory has to exist or to be written DIR/', () => {
+  expect(refusalOf('backups/', settings)).toBe(`opened ${resolve('backups')}`);
+  expect(refusalOf('bucket/backups/', settings)).toContain('is no bucket');
   expect(refusalOf('bucket/backups', settings)).toContain('--s3-endpoint is given, but "bucket/backups" is no bucket');
   expect(refusalOf(directory, settings)).toBe(`opened ${directory}`);
-  expect(refusalOf('C:\\backups', {})).toBe('opened C:\\backups');
+  expect(refusalOf('C:\\backups', {})).toBe(`opened ${resolve('C:\\backups')}`);
 });
 
 test.each<[string, S3Settings, string]>([

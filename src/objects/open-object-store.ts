@@ -1,6 +1,7 @@
 /** Opens the object store that an operator has named, for the nodes and for the commands. */
 
 import { existsSync } from 'node:fs';
+import { dirname, isAbsolute } from 'node:path';
 import { OptionsError } from '../config/config.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import { systemRandom } from '../runtime/system-random.ts';
@@ -71,7 +72,9 @@ function refuseMistypedBucket(location: string, { endpoint }: S3Settings): void 
   const [beginning] = /^\s*([a-z][a-z\d+.-]+:[/\\]+|s3(:|\/\/))/i.exec(location) ?? [];
   if (beginning !== undefined)
     throw new OptionsError(`"${beginning}…" is neither a bucket nor a directory: ${advice}.`);
-  if (endpoint !== undefined && !existsSync(location)) {
+  // `DIR/` asks for a new directory, but `bucket/prefix/` does not.
+  const isNewDirectory = /[/\\]$/.test(location) && (isAbsolute(location) || existsSync(dirname(location)));
+  if (endpoint !== undefined && !isNewDirectory && !existsSync(location)) {
     throw new OptionsError(
       `--s3-endpoint is given, but "${location}" is no bucket: write s3://BUCKET/PREFIX. If you mean a directory, create it first.`,
     );

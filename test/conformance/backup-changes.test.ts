@@ -45,6 +45,16 @@ test('a point has only the changed local documents, and none for a checkpoint', 
   await expectFullBackup();
 });
 
+test('a changed local document is not lost with a point that was not stored', async () => {
+  await chain.take();
+  for (const id of ['x', 'y']) {
+    await app.request('PUT', `/notes/_local/${id}`, {});
+    await chain.take({ isStored: id === 'x' });
+  }
+  await chain.take();
+  await expectFullBackup();
+});
+
 test('an id that begins with a byte-order mark keeps it', async () => {
   await app.request('POST', '/notes', { _id: '\ufeffa' });
   await chain.take();
@@ -134,4 +144,10 @@ test('commands for several targets report at once, and a point with gaps does no
   const { text } = await app.request('GET', '/metrics');
   expect(text).toContain('\ntercet_last_backup_timestamp_seconds 1577836800\n');
   expect(text).toContain('\ntercet_backup_point_overdue{target="/b"} 0\n');
+});
+
+test('a single point in the target of a command with --every does not end its alert', async () => {
+  for (const intervalMs of [60_000, undefined])
+    await chain.capturer.report({ target: '/b', madeAt: '2020-01-01T00:00:00.000Z', intervalMs, isComplete: true });
+  expect((await app.request('GET', '/metrics')).text).toContain('\ntercet_backup_point_overdue{target="/b"} 1\n');
 });

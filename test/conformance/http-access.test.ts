@@ -84,6 +84,12 @@ test.each([
   ['GET', '/_users/_local/x', [200, 401, 401, 401, 401]],
   ['DELETE', '/_users/_local/x?rev=0-1', [200, 401, 401, 401, 401]],
   ['GET', '/_users/_local_docs', [200, 401, 401, 401, 401]],
+  ['GET', '/_users/_local%2Ftercet-backups', [404, 401, 401, 401, 401]],
+  ['POST', '/_users/_sync', [200, 401, 401, 401, 401]],
+  ['POST', '/_backup/changes', [200, 401, 401, 401, 401]],
+  ['GET', '/_backup/targets', [200, 401, 401, 401, 401]],
+  ['POST', '/_backup/targets', [400, 401, 401, 401, 401]],
+  ['DELETE', '/_backup/targets?target=x', [404, 401, 401, 401, 401]],
   ['PUT', '/db/_local/y', [201, 201, 201, 403, 401]],
   ['GET', '/db/_local/y', [200, 200, 200, 403, 401]],
   ['GET', '/_replicator/_all_docs', [200, 403, 403, 403, 401]],
@@ -120,6 +126,14 @@ test('local documents of users are for admins by POST, in bulk and as copies too
     expect((await app.request('COPY', path, undefined, copy)).status).toBe(401);
   }
   expect((await app.request('GET', '/_users/_local/z', undefined, who.admin)).status).toBe(404);
+});
+
+test('`_bulk_get` shows no user the targets of backups', async () => {
+  const point = { target: '/hidden', made_at: '2020-01-01T00:00:00.000Z', complete: true };
+  expect((await app.request('POST', '/_backup/targets', point, who.admin)).status).toBe(200);
+  const docs = [{ id: '_local/tercet-backups' }];
+  for (const headers of [who.member, who.nobody])
+    expect((await app.request('POST', '/_users/_bulk_get', { docs }, headers)).text).not.toContain('/hidden');
 });
 
 test.each(['org.couchdb.user:new', 'org.couchdb.user:anna', '_design/x'])(

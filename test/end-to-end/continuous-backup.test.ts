@@ -91,6 +91,20 @@ test('points go on after kill -9 of the command and of its node, and restore int
   expect(damaged.text).toContain('The last whole point is');
 });
 
+test('a target has one name however it is written, and the loss of its newest point is noticed', async () => {
+  const target = join(await harness.temporaryDirectory(), 'new');
+  await tercet(source, 'backup', `${target}/`, '--s3-endpoint', source.url);
+  await tercet(source, 'backup', `${target}/../new`);
+  expect((await tercet(source, 'status')).text.match(/The last point in \S*new\S*/g)).toEqual([
+    `The last point in ${target}`,
+  ]);
+  await rm(join(target, 'points', '0000000002.manifest'));
+  const text = expect.stringContaining(`${target} has lost its newest points`);
+  expect(await tercet(source, 'backup', target, '--verify')).toEqual({ code: 1, text });
+  expect(await tercet(source, 'backup', target)).toEqual({ code: 0, text });
+  expect((await tercet(source, 'backup', `${target}/./`, '--forget')).code).toBe(0);
+});
+
 test('a wrong password ends a continuous backup at its start, and points need a directory', async () => {
   const directory = await harness.temporaryDirectory();
   expect(

@@ -59,7 +59,7 @@ export interface StoredPointReport {
   /** The location of the object store, which has no credential. */
   readonly target: string;
   readonly madeAt: string;
-  /** Undefined: the command makes one point and ends, so no point is ever overdue. */
+  /** Undefined: the command makes one point and ends. */
   readonly intervalMs: number | undefined;
   /** Whether `behind` and `lacks` are empty. */
   readonly isComplete: boolean;

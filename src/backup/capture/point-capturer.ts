@@ -28,11 +28,6 @@ export function createPointCapturer(node: RunningNodeClient, progress: CliProgre
   return new ClusterPointCapturer(new MemberRoutes(node), progress);
 }
 
-/** Makes status and alerts forget a target that gets no more points. @throws NodeAdminRequestError */
-export async function forgetBackupTarget(node: RunningNodeClient, target: string): Promise<void> {
-  await node.json('DELETE', `/_backup/targets?target=${encodeURIComponent(target)}`, { timeoutMs: reportTimeoutMs });
-}
-
 interface Sessions {
   readonly main: MemberSession;
   readonly holders: HolderSessions;

@@ -6,7 +6,7 @@
 import { OptionsError } from '../../config/config.ts';
 import { readBucketContent } from '../../objects/content-objects.ts';
 import { type ObjectStore, ObjectStoreError } from '../../objects/object-store.ts';
-import type { LocatedBucketContent, PointContentRow } from './manifest.ts';
+import { DamagedPointError, type LocatedBucketContent, type PointContentRow } from './manifest.ts';
 import type { PointArchive } from './point-archive.ts';
 
 /** Opens the bucket that a line names, with the operator's settings. @throws OptionsError */
@@ -35,10 +35,18 @@ export function bucketReferencesOfLine(database: string, line: string): PointCon
 /** @throws ObjectStoreError, `damaged` when some references cannot be read */
 export async function* readBucketReferences(archive: PointArchive): AsyncGenerator<PointContentRow> {
   for (const chain of archive.chains) {
-    const { damage, manifests } = await archive.readChain(chain);
-    if (damage !== undefined)
-      throw new ObjectStoreError('damaged', `The backup in ${archive.store.location} is damaged: ${damage.message}`);
-    for await (const [, rows] of archive.readTables(manifests, ({ contents }) => contents)) yield* rows;
+    try {
+      const { damage, manifests } = await archive.readChain(chain);
+      if (damage !== undefined) throw damage;
+      for await (const [, rows] of archive.readTables(manifests, ({ contents }) => contents)) yield* rows;
+    } catch (error) {
+      if (!(error instanceof DamagedPointError)) throw error;
+      const { location } = archive.store;
+      throw new ObjectStoreError(
+        'damaged',
+        `The backup in ${location} is damaged: ${error.message} Put that object back, or wait until its chain expires. To give the chain up now, run the backup with --full, and then delete the objects of the points ${chain.first} to ${chain.last}.`,
+      );
+    }
   }
 }
 

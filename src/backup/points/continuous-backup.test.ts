@@ -246,3 +246,12 @@ Incomplete: 2. A restore of such a point names the data that it lacks.
 A gap is more than 3 times the interval between points. Only --verify reads the data.
 `);
 });
+
+test('a point of which the cluster has not heard is no success if a sweep could delete its attachments', async () => {
+  const target = new PointTarget();
+  const command = await target.start({ capturer: { ...target.capturer, report: async () => 'No leader.' } });
+  target.write('a');
+  expect(await command.runOnce()).toBe(true);
+  target.write('a', JSON.stringify({ attachments: [{ name: 'photo', bucket: { name: 'x' } }] }));
+  expect(await command.runOnce()).toBe(false);
+});

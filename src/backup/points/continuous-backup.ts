@@ -41,11 +41,15 @@ export class ContinuousBackup {
     return new ContinuousBackup(options, writer);
   }
 
-  /** @returns whether the point is complete @throws the errors of {@link PointWriter.write} */
+  get newestAtMs(): number {
+    return this.#writer.newestAtMs;
+  }
+
+  /** @returns whether the point is complete, and no sweep can take its attachments @throws the errors of {@link PointWriter.write} */
   async runOnce(): Promise<boolean> {
-    const { manifest } = await this.#addPoint();
+    const { isReported, manifest } = await this.#addPoint();
     await this.#expireIfDue(manifest.at);
-    return isCompletePoint(manifest);
+    return isCompletePoint(manifest) && (isReported || manifest.contents === undefined);
   }
 
   /**
@@ -88,7 +92,7 @@ export class ContinuousBackup {
     await expiry;
   }
 
-  async #addPoint(): Promise<WrittenPoint> {
+  async #addPoint(): Promise<WrittenPoint & { readonly isReported: boolean }> {
     const { capturer, everyMs, progress, store } = this.#options;
     const written = await this.#writer.write();
     const { captured, manifest } = written;
@@ -101,10 +105,11 @@ export class ContinuousBackup {
     if (warnings !== '' && warnings !== this.#lastWarnings) progress.print(warnings);
     this.#lastWarnings = warnings;
     const isComplete = isCompletePoint(manifest);
-    const report = { target: store.location, madeAt: captured.madeAt, intervalMs: everyMs, isComplete };
+    const report = { target: store.location, madeAt: formatPointTime(manifest.at), intervalMs: everyMs, isComplete };
     const failure = await capturer.report(report);
-    if (failure !== undefined) progress.print(`The point is stored, but the cluster does not know of it. ${failure}`);
-    return written;
+    if (failure !== undefined)
+      progress.print(`The point is stored, but status and sweeps do not know of it. ${failure}`);
+    return { ...written, isReported: failure === undefined };
   }
 
   /** The earlier of two clocks counts, so that one wrong clock deletes nothing. */

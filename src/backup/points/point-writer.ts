@@ -108,6 +108,11 @@ export class PointWriter {
     return writer;
   }
 
+  /** Minus infinity in a target without points. */
+  get newestAtMs(): number {
+    return this.#newest.atMs;
+  }
+
   /** It may be called again after a failure. @throws AnotherPointWriterError, ObjectStoreError, NodeAdminRequestError, OptionsError */
   async write(): Promise<WrittenPoint> {
     for (;;) {

@@ -56,3 +56,12 @@ test('refuses backups that are missing, empty, stale, foreign or damaged', async
   target.changeByte(target.names(/manifest/)[0]!);
   await expect(read([target.store])).rejects.toThrow('is damaged');
 });
+
+test('the refusal of a damaged chain names a way out, after which sweeps go on', async () => {
+  const { names, read, target } = await twoPoints();
+  target.changeByte(target.names(/manifest/)[0]!);
+  await expect(read([target.store])).rejects.toThrow('with --full, and then delete the objects of the points 1 to 2.');
+  await target.addPoint(await target.start({ beginsChain: true }));
+  for (const name of target.names(/0[12]\./)) target.objects.delete(name);
+  expect(await read([target.store])).toEqual(names);
+});

@@ -7,11 +7,10 @@ import { AttachmentCommandBlocker } from '../../admin/attachments/bucket-admin-c
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import type { BackupTarget } from '../../database/backup-targets.ts';
 import type { ObjectStore } from '../../objects/object-store.ts';
+import { fetchBackupTargets, recordedTargetName } from '../capture/known-targets.ts';
 import { readBucketReferences } from './bucket-references.ts';
 import { formatPointTime } from './manifest.ts';
 import { chainsBegunBy, PointArchive } from './point-archive.ts';
-
-const timeoutMs = 30_000;
 
 /** @throws AttachmentCommandBlocker, ObjectStoreError */
 export async function* namesInRetainedPoints(
@@ -20,8 +19,9 @@ export async function* namesInRetainedPoints(
   { cluster, location }: { readonly cluster: string; readonly location: string },
 ): AsyncGenerator<string> {
   // A target is listed after the cluster has named its last point, so it has that point or a later one.
-  const known = await node.json<{ targets: BackupTarget[] }>('GET', '/_backup/targets', { timeoutMs });
-  const targets = known.targets.filter(({ target }) => !forgotten.includes(target));
+  const known = await fetchBackupTargets(node);
+  const gone = forgotten.map((typed) => recordedTargetName(typed, known));
+  const targets = known.filter(({ target }) => !gone.includes(target));
   const archives = await Promise.all(stores.map((store) => PointArchive.open(store)));
   const empty = archives.find(({ chains }) => chains.length === 0);
   if (empty !== undefined) throw refusal(`${empty.store.location} has no points: name the target of "tercet backup".`);

@@ -26,7 +26,7 @@ export async function handleReportBackupPoint(exchange: HttpExchange): Promise<v
   if (!isBackupTarget(body))
     throw failure('bad_request', 'A point has `target`, the time `made_at`, `complete`, and perhaps `interval_ms`.');
   if (await forwardAdminRequestIfNotLeader(exchange, 'always')) return;
-  const { complete, interval_ms, target } = body;
+  const { complete, target } = body;
   // The time is that of another node. One in the future would silence the alert.
   const madeAt = new Date(Math.min(Date.parse(body.made_at), exchange.services.clock.now())).toISOString();
   await changeTargets(exchange, (targets) => {
@@ -36,8 +36,11 @@ export async function handleReportBackupPoint(exchange: HttpExchange): Promise<v
         'precondition_failed',
         `The cluster knows ${targetsMax} targets: "tercet backup TARGET --forget" removes one.`,
       );
-    const completeAt = complete ? madeAt : targets.find((each) => each.target === target)?.complete_at;
-    const reported = { target, made_at: madeAt, interval_ms, complete, complete_at: completeAt };
+    const earlier = targets.find((each) => each.target === target);
+    const completeAt = complete ? madeAt : earlier?.complete_at;
+    // A single point ends the command that ran with --every, and must not end its alert too.
+    const intervalMs = body.interval_ms ?? earlier?.interval_ms;
+    const reported = { target, made_at: madeAt, interval_ms: intervalMs, complete, complete_at: completeAt };
     return [...others, reported].sort((one, other) => (one.target < other.target ? -1 : 1));
   });
 }
