@@ -18,6 +18,9 @@ export interface Backup {
 
 const backupsOf = (world: World) => world.keep('backups', () => ({ tried: 0, whole: [] as Backup[] }));
 
+/** The target of the run's continuous backups. */
+export const pointsDirectoryOf = (world: World) => join(world.directory, 'backups');
+
 /** More than the buffers between a node and a command hold. */
 const archiveBytes = 600_000;
 

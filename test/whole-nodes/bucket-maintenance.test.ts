@@ -1,11 +1,15 @@
 /** `tercet attachments` against whole nodes: no move and no sweep takes an attachment that somebody may still need. */
 
+import { mkdirSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { runAttachmentsCommand } from '../../src/cli/attachments.ts';
+import { runBackupCommand } from '../../src/cli/backup.ts';
+import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { runStatusCommand } from '../../src/cli/status.ts';
 import type { Database } from '../../src/database/database.ts';
 import { contentNameOfObject } from '../../src/objects/content-objects.ts';
 import { databaseKeyKindOf, databaseKeyKinds, databaseNumberOfKey } from '../../src/store/keys.ts';
+import { pointsDirectoryOf } from './backups.ts';
 import { expectToHold, expectToHoldOn } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';
@@ -119,6 +123,53 @@ it('a sweep deletes only after two sweeps, and nothing while a member is silent'
     withBucket,
   ));
 
+it('a point keeps the attachment of a deleted database through sweeps, also if the cluster has not heard of it', () =>
+  expectToHoldOn(
+    [undefined],
+    async (world) => {
+      const [operator, host, target] = [Operator.of(world), world.cluster.members[0]!, pointsDirectoryOf(world)];
+      await world.insist('admin', 'PUT /account');
+      await putPhoto(world, 'account/cat');
+      mkdirSync(target);
+      expect((await operator.run(runBackupCommand, host, target)).code).toBe(0);
+      await putPhoto(world, 'account/dog');
+      await world.insist('admin', 'DELETE /account');
+      expect(await tercet(world, 'sweep --keep 1d')).toMatchObject({
+        code: 1,
+        said: expect.stringContaining(`add --backups ${target}`),
+      });
+      await world.insist('admin', `DELETE /_backup/targets?target=${encodeURIComponent(target)}`);
+      for (const _ of [1, 2, 3]) {
+        expect((await tercet(world, `sweep --keep 1d --backups ${target}`)).code).toBe(0);
+        await pass(world, 25);
+      }
+      expect(await objectsOf(world)).toHaveLength(1);
+      expect((await operator.run(runRestoreCommand, host, target, '--database', 'account')).code).toBe(0);
+      await expectPhotos(world, ['account/cat']);
+    },
+    withBucket,
+  ));
+
+it('without its bucket a node answers 503 for a file there, and keeps new ones until a move takes them', () =>
+  expectToHoldOn(
+    threeNodes,
+    async (world) => {
+      await world.insist('admin', 'PUT /photos?strategy=multi-leader');
+      await putPhoto(world, 'photos/cat');
+      world.bucket.faults.add({ kind: 'down' });
+      const reader = world.cluster.members[1]!;
+      expect((await world.ask('admin', reader, 'GET /photos/cat/photo')).status).toBe(503);
+      expect((await world.ask('admin', reader, 'GET /photos/cat')).status).toBe(200);
+      await putPhoto(world, 'photos/dog');
+      await expectPhotos(world, ['photos/dog']);
+      world.bucket.faults.clear();
+      await Operator.of(world).untilWell();
+      expect((await tercet(world, 'move')).printed).toContain('Moved 1 file');
+      await expectPhotos(world, ['photos/cat', 'photos/dog']);
+    },
+    withBucket,
+  ));
+
 it('a sweep sees a record that goes from a member that it has not read to one that it has', () =>
   expectToHoldOn(
     threeNodes,
@@ -192,6 +243,6 @@ it('moves and sweeps meet a restart, a cut, a switch and points', () =>
   expectToHold(
     parsePlan(
       '3 write:1+0 write:2+0 write:3+0 write:4+0 attach:1+500 attach:2+50 move-attachments:1+200 restart:1+100 switch:2+100 ' +
-        'capture:1+0 sweep-bucket:1+2000 cut:1+300 move-attachments:2+500 sweep-bucket:2+20000',
+        'capture:1+0 keep-points:1+0 sweep-bucket:1+2000 cut:1+300 move-attachments:2+500 sweep-bucket:2+20000',
     ),
   ));

@@ -1,13 +1,17 @@
 /** What a point contains: the lines of a full backup (law 7), at a cost that follows the changes (law 8), whichever nodes fail. */
 
+import { readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import { runAttachmentsCommand } from '../../src/cli/attachments.ts';
 import { runBackupCommand } from '../../src/cli/backup.ts';
+import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { runStatusCommand } from '../../src/cli/status.ts';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { Databases } from '../../src/database/databases.ts';
 import type { MemoryChain } from '../support/memory-chain.ts';
+import { pointsDirectoryOf } from './backups.ts';
 import { expectChainToEqualBackup, openChain } from './captured-chain.ts';
 import { expectToHold, expectToHoldOn } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
@@ -195,6 +199,40 @@ it('a node that is cut off is passed over, and as the last one it neither delete
     await Promise.all(others.map((host) => world.cluster.start(host)));
     await Operator.of(world).untilWell();
     await expectChainToEqualBackup(world, chain);
+  }));
+
+it('a point says that a region is cut off', () =>
+  expectToHoldOn(['east', 'east', 'east', 'west'], async (world) => {
+    const [east, west] = [world.cluster.members[0]!, world.cluster.members[3]!];
+    await create(world, 'notes', { strategy: 'multi-leader' });
+    await Operator.of(world).untilCalm();
+    const chain = openChain(world, east.url);
+    const heal = cutOff(world, west);
+    await world.time.wait(10_000);
+    expect((await world.ask('admin', west, 'PUT /notes/far', {})).status).toBe(201);
+    expect((await chain.take()).behind.join()).toMatch(new RegExp(`west|${west.name}`));
+    heal();
+    await Operator.of(world).untilCalm();
+    expect([(await chain.take()).behind, await idsIn(chain, 'notes')]).toEqual([[], ['far']]);
+  }));
+
+it('a restore to a time writes nothing into a database that exists, and nothing from a damaged point', () =>
+  expectToHoldOn([undefined], async (world) => {
+    const [operator, host, target] = [Operator.of(world), world.cluster.members[0]!, pointsDirectoryOf(world)];
+    const restore = (...words: string[]) =>
+      operator.run(runRestoreCommand, host, target, '--at', 'now', '--database', 'notes', ...words);
+    await create(world, 'notes', kinds[0]!);
+    for (const id of ['a', 'b']) {
+      await world.insist('admin', `PUT /notes/${id}`, {});
+      expect((await operator.run(runBackupCommand, host, `${target}/`)).code).toBe(0);
+      await world.time.wait(2_000);
+    }
+    await expect(restore()).rejects.toThrow(/exists.*--overwrite.*--as.*--document/);
+    const folder = join(target, 'points');
+    for (const name of readdirSync(folder)) if (name.includes('2.data-')) writeFileSync(join(folder, name), 'noise');
+    const said = await restore('--as', 'copy').then(({ said }) => said, String);
+    expect(said).toMatch(/last whole point.* 2030-/i);
+    expect((await world.ask('admin', host, 'GET /copy')).status).toBe(404);
   }));
 
 it('a point has the writes that only another node had when it began', () =>

@@ -19,4 +19,5 @@ export const findings: Readonly<Record<string, string>> = {
   'a purged replication keeps running': '1 replicate:2+0 replicate:3+0',
   'a new node keeps a copy of a deleted database that was switched twice':
     '4032 write:1+0 write:2+100 write:3+100 write:4+100 backup:6360+500 switch:1022+100 switch:1565+5000 set-back:864+3000 grow:7044+100 shrink:7409+10 grow:6827+10 shrink:2905+10',
+  'the model misses the resolution that a removal has seen': '200 remove-sides:7148+0 resolve-conflict:3646+1000',
 };

@@ -24,6 +24,7 @@ export type Law =
   | 'a backup names its gaps'
   | 'a restored backup equals its source'
   | 'a point equals a full backup'
+  | 'points stay whole'
   | 'an overwrite goes back'
   | 'the cluster recovers'
   | 'no request gets 500'

@@ -39,7 +39,10 @@ export const step: Step = {
     // The operator edits the first two rows, and people change the documents of the last two.
     const own = [`row-${batch}-1`, `row-${batch}-2`, `row-${batch}-3`] as const;
     const [edited, contested, changed] = own;
+    const faultsSinceStart = operator.faultsSince();
     await importNewDocuments(world, random, database, own);
+    // A node that has failed may have stored the rows too. Its revisions come later, and change the documents after the export.
+    const mayHaveTwins = faultsSinceStart();
 
     const file = join(world.directory, `${batch}.csv`);
     const selector = JSON.stringify({ _id: { $in: [...own, ...ids] } });
@@ -54,7 +57,7 @@ export const step: Step = {
     const reported = await importUpdate(world, random, name, file);
     // The import may report a row that it has written, if a node failed meanwhile.
     for (const [id, { write }] of rows) if (!reported.includes(id)) documents.end(write, 'acknowledged');
-    if (hadFaults() || !isIntact()) return;
+    if (mayHaveTwins || hadFaults() || !isIntact()) return;
     if (rows.has(contested) && rival?.outcome === 'acknowledged') {
       if (!reported.includes(contested)) throw new BrokenPromise(law, `${name}/${contested} is not reported`);
       documents.end(rows.get(contested)!.write, 'refused');

@@ -13,9 +13,9 @@ import { withPointAsBackupFile } from '../../../src/backup/points/point-file.ts'
 import { AnotherPointWriterError } from '../../../src/backup/points/point-writer.ts';
 import { verifyPoints } from '../../../src/backup/points/verify-points.ts';
 import { runRestoreCommand } from '../../../src/cli/restore.ts';
-import { createMemoryObjectStore } from '../../../src/objects/memory-object-store.ts';
+import { createDirectoryObjectStore } from '../../../src/objects/directory-object-store.ts';
 import type { ObjectStore } from '../../../src/objects/object-store.ts';
-import { takeBackup } from '../backups.ts';
+import { pointsDirectoryOf, takeBackup } from '../backups.ts';
 import { admin } from '../machines/cluster.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';
@@ -50,7 +50,7 @@ export const step: Step = {
 class Target {
   readonly #world: World;
   readonly #random: SeededRandom;
-  readonly #store = createMemoryObjectStore();
+  readonly #store: ObjectStore;
   /** By the number of a point: it has all writes that were acknowledged before this time. */
   readonly #beganAtMs = new Map<number, number>();
   readonly #progress = { print: (text: string) => this.#world.say(`points: ${text}`), show() {}, clear() {} };
@@ -58,6 +58,7 @@ class Target {
   constructor(world: World, random: SeededRandom) {
     this.#world = world;
     this.#random = random;
+    this.#store = createDirectoryObjectStore(pointsDirectoryOf(world));
   }
 
   async start(random: SeededRandom, signal?: AbortSignal): Promise<ContinuousBackup> {
@@ -79,9 +80,11 @@ class Target {
       if (number !== undefined && outcome === 'created') this.#beganAtMs.set(Number(number), beganAtMs);
       return outcome;
     };
+    const refuse = async (name: string) =>
+      this.#world.fail(new BrokenPromise('points stay whole', `A backup without --keep deletes ${name}.`));
     return ContinuousBackup.open({
       ...{ capturer, random, signal, clock: time, cluster: json.uuid, progress: this.#progress },
-      ...{ store: { ...this.#store, put }, beginsChain: false, everyMs: undefined, keepMs: undefined },
+      ...{ store: { ...this.#store, put, delete: refuse }, beginsChain: false, everyMs: undefined, keepMs: undefined },
     });
   }
 
@@ -99,7 +102,9 @@ class Target {
     ];
     if (inPoint !== inFile) throw new BrokenPromise(law, `The last point has ${inPoint}, a full backup ${inFile}`);
 
-    const { chains } = await verifyPoints(this.#store, this.#reading);
+    const { chains, lostAttachments } = await verifyPoints(this.#store, this.#reading);
+    const harm = [...chains.flatMap(({ damage }) => damage), ...lostAttachments];
+    if (harm.length > 0) throw new BrokenPromise('points stay whole', harm.join('\n'));
     const { at, number } = random.pick(chains.flatMap(({ whole }) => whole).filter(isCompletePoint));
     const database = random.pick(world.databases);
     const copy = `point-${number}`;

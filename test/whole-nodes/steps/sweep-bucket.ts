@@ -1,6 +1,9 @@
 /** The operator sweeps the bucket twice, a day apart. In the end, `tercet attachments check` finds all that documents name. */
 
+import { PointArchive } from '../../../src/backup/points/point-archive.ts';
 import { runAttachmentsCommand } from '../../../src/cli/attachments.ts';
+import { createDirectoryObjectStore } from '../../../src/objects/directory-object-store.ts';
+import { pointsDirectoryOf } from '../backups.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
 import { step as attach } from './attach.ts';
@@ -12,8 +15,10 @@ export const step: Step = {
     const operator = Operator.of(world);
     const sweep = async () => {
       const host = random.pick(world.cluster.members);
-      const { targets = [] } = (await world.ask('admin', host, 'GET /_backup/targets')).json;
-      const backups = targets.flatMap(({ target }: { target: string }) => ['--backups', target]);
+      // The operator names the target even if the cluster has not heard of its points. A sweep refuses one without points.
+      const target = pointsDirectoryOf(world);
+      const { chains } = await PointArchive.open(createDirectoryObjectStore(target));
+      const backups = chains.length > 0 ? ['--backups', target] : [];
       await operator.run(runAttachmentsCommand, host, 'sweep', '--keep', '1d', ...backups);
     };
     world.keep('sweep-bucket', () =>
