@@ -55,6 +55,22 @@ test('a changed local document is not lost with a point that was not stored', as
   await expectFullBackup();
 });
 
+test('an earlier stamp of a known revision reaches a point, also when the command has restarted', async () => {
+  const arrive = (ms: number) =>
+    app.request('POST', '/notes/_restore', {
+      docs: [{ _id: 'c', _rev: '1-c' }],
+      origins: [{ stamp: { ms, counter: 0, node: 'n9' } }],
+    });
+  await arrive(3_000);
+  await chain.take();
+  await arrive(2_000);
+  expect(await chain.take()).toMatchObject({ pieces: [{ extent: 'changes' }] });
+  await arrive(1_000);
+  chain.restart();
+  expect(await chain.take()).toMatchObject({ pieces: [{ extent: 'whole' }] });
+  await expectFullBackup();
+});
+
 test('an id that begins with a byte-order mark keeps it', async () => {
   await app.request('POST', '/notes', { _id: '\ufeffa' });
   await chain.take();

@@ -74,7 +74,7 @@ export async function planPiece(replica: CapturedReplica, position: PiecePositio
   const own = {
     sequence: database.feed.sequenceAt(counters.lastSequence),
     epoch: digestOf(replica.epoch),
-    removals: digestOf([forgottenPlace, purged, counters.leaderless?.graves ?? 0]),
+    unlisted: digestOf([forgottenPlace, purged, counters.leaderless?.graves ?? 0, counters.amendments ?? 0]),
     settings: digestOf(replica.settings),
   };
   const after = position && continuedPlaceOf(replica, position, own);
@@ -95,12 +95,12 @@ export async function planPiece(replica: CapturedReplica, position: PiecePositio
 function continuedPlaceOf(
   { counters, damage, database, unlistedIds }: CapturedReplica,
   position: PiecePosition,
-  own: Pick<PiecePosition, 'epoch' | 'removals'>,
+  own: Pick<PiecePosition, 'epoch' | 'unlisted'>,
 ): number | undefined {
   const place = feedPositionOf(position)?.place;
   const isRepaired = position.damage !== '' && position.damage !== damage;
-  const hasUnknownRemovals = unlistedIds === undefined && position.removals !== own.removals;
-  if (place === undefined || position.epoch !== own.epoch || isRepaired || hasUnknownRemovals) return undefined;
+  const hasUnknownChanges = unlistedIds === undefined && position.unlisted !== own.unlisted;
+  if (place === undefined || position.epoch !== own.epoch || isRepaired || hasUnknownChanges) return undefined;
   return place <= counters.lastSequence && database.feed.readThrough(position.sequence) === place ? place : undefined;
 }
 

@@ -10,8 +10,8 @@ export interface PiecePosition {
   readonly sequence: string;
   /** A digest of everything whose change needs a whole piece. */
   readonly epoch: string;
-  /** A digest of the counts that rise when tombstones are forgotten. */
-  readonly removals: string;
+  /** A digest of the counts that rise when tombstones are forgotten, or revisions are amended. */
+  readonly unlisted: string;
   /** A digest of the line with the settings and rights, and of the gaps. */
   readonly settings: string;
   /** A digest of the local documents. When they were not all read, it equals that of no replica. */
@@ -22,7 +22,7 @@ export interface PiecePosition {
   readonly bucketBlob: string;
 }
 
-const textFields = ['node', 'sequence', 'epoch', 'removals', 'settings', 'locals', 'damage', 'bucketBlob'] as const;
+const textFields = ['node', 'sequence', 'epoch', 'unlisted', 'settings', 'locals', 'damage', 'bucketBlob'] as const;
 const format = '1';
 
 export function formatPiecePosition(position: PiecePosition): string {

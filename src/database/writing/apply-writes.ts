@@ -479,7 +479,7 @@ function takeMissingFieldVersions(
   if (fieldVersions === undefined || from !== undefined) return;
   if (!isLeafRevision(graph, revision) || batch.fieldVersionsOf(id, revision) !== undefined) return;
   batch.setFieldVersions(id, revision, fieldVersions);
-  batch.recordUnlistedChange(id);
+  batch.recordAmendment(id);
 }
 
 function keepEarlierStamp(
@@ -491,7 +491,7 @@ function keepEarlierStamp(
   if (stamp === undefined || head === undefined || record === undefined) return;
   const merged = mergeHlcStamps(record.stamp, stamp);
   if (merged === record.stamp || isCoveredByPurge(batch, id, { revision, stamp })) return;
-  batch.recordUnlistedChange(id);
+  batch.recordAmendment(id);
   if (revision === head.winner) batch.keepSequence(id, { ...head, stamp: merged });
   else batch.setBody(id, revision, { ...record, stamp: merged });
 }

@@ -89,6 +89,8 @@ export interface DatabaseCounters {
   readonly seen?: HlcTime | undefined;
   /** Field versions have arrived from devices, although no rule of the database needs them. The key is a stored one. */
   readonly hasMarks?: boolean | undefined;
+  /** Rises when a stored revision gets another stamp or its field versions, which the changes feed does not show. */
+  readonly amendments?: number | undefined;
 }
 
 export const emptyDatabaseCounters: DatabaseCounters = {
@@ -169,6 +171,7 @@ export class WriteBatch {
   #hasFieldVersions: true | undefined;
   #removed: RemovedDocument[] | undefined;
   #unlistedIds: Set<string> | undefined;
+  #amendments: number | undefined;
   #areFunctionsKnown = true;
   #hasListedConflict = false;
   #lastSequence: number;
@@ -198,6 +201,7 @@ export class WriteBatch {
     this.#lastBlobEntry = context.counters.lastBlobEntry;
     this.#logChapter = context.counters.logChapter;
     this.#seen = context.counters.seen;
+    this.#amendments = context.counters.amendments;
   }
 
   /** The approximate size of the batch. The writer ends the batch when it grows too big. */
@@ -441,6 +445,12 @@ export class WriteBatch {
     this.#unlistedIds.add(id);
   }
 
+  /** See {@link DatabaseCounters.amendments}. The count tells a backup that begins later that it has missed something. */
+  recordAmendment(id: string): void {
+    this.#amendments = (this.#amendments ?? 0) + 1;
+    this.recordUnlistedChange(id);
+  }
+
   /** Stores a head without a change of the document: no new sequence, and no row in the changes feed. */
   keepSequence(id: string, head: DocumentHead): void {
     this.#mutations += 1;
@@ -575,6 +585,7 @@ export class WriteBatch {
       leaderless: leaderless?.counters ?? this.#finishFormerLeaderless(operations),
       seen: this.#seen,
       hasMarks: this.#hasFieldVersions ?? this.#context.counters.hasMarks,
+      amendments: this.#amendments,
     };
     const settings = this.#settingsWritten();
     const isEmpty =
