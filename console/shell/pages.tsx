@@ -6,7 +6,6 @@ import { dictionary } from '../../examples/shared/language.ts';
 import { isAdmin, person } from '../api/session.ts';
 import { ClusterPage } from '../cluster/cluster-page.tsx';
 import { warning } from '../cluster/headline.tsx';
-import { AllConflictsPage, ConflictsPage } from '../conflicts/conflict-lists.tsx';
 import { DatabaseFrame } from '../databases/database-frame.tsx';
 import { lazy } from '../parts/lazy.tsx';
 import { usePresentLinkInView } from '../parts/present-link.ts';
@@ -38,7 +37,7 @@ const words = dictionary({
 const sections = {
   cluster: ClusterPage,
   databases: lazy(async () => (await import('../databases/databases-page.tsx')).DatabasesPage),
-  conflicts: AllConflictsPage,
+  conflicts: lazy(async () => (await import('../conflicts/conflict-lists.tsx')).AllConflictsPage),
   replications: lazy(async () => (await import('../replications/replications-page.tsx')).ReplicationsPage),
   trace: lazy(async () => (await import('../trace/trace-page.tsx')).TracePage),
   access: lazy(async () => (await import('../access/access-page.tsx')).AccessPage),
@@ -53,7 +52,7 @@ const pagesOfDatabase = new Map<string, FunctionComponent<{ readonly db: string 
   ['views', lazy(async () => (await import('../views/views-page.tsx')).ViewsPage)],
   ['settings', lazy(async () => (await import('../settings/settings-page.tsx')).SettingsPage)],
   ['changes', lazy(async () => (await import('../documents/changes-page.tsx')).ChangesPage)],
-  ['conflicts', ConflictsPage],
+  ['conflicts', lazy(async () => (await import('../conflicts/conflict-lists.tsx')).ConflictsPage)],
   ['members', lazy(async () => (await import('../access/members-page.tsx')).MembersPage)],
 ]);
 
