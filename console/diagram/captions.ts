@@ -35,9 +35,11 @@ export function bandLabelBox(plane: Plane, band: Band): Box | undefined {
   const length = textWidth(band.label ?? '');
   const isWide = ['leads', 'holds', 'off'].includes(band.kind);
   if (!isWide || length + 12 >= to.x - from.x + to.y - from.y) return undefined;
+  // The letters on a band are bold, and so wider than the estimate.
+  const boldLength = 1.1 * length;
   return plane.isDown
-    ? { x: from.x - 6, y: from.y + 8, width: 12, height: length }
-    : { x: from.x + 8, y: from.y - 6, width: length, height: 12 };
+    ? { x: from.x - 6, y: from.y + 8, width: 12, height: boldLength }
+    : { x: from.x + 8, y: from.y - 6, width: boldLength, height: 12 };
 }
 
 /** The marks of people's requests and answers, which no words may cover. Where time runs down, words need the room of the lanes. */
