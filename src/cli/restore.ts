@@ -88,19 +88,23 @@ async function restorePoint(
   { node, progress, values }: CliCommandContext,
   options: RestoreOptions,
 ): Promise<number> {
-  const { as, database, ids, overwrites, replaces, revives } = options;
+  const { as, database, ids, isDryRun, overwrites, replaces, revives } = options;
   const openStore = (at: string) =>
     openObjectStore(at, s3SettingsFromFlags(values, process.env), { clock: systemClock });
   const [copy] = (values.get('attachments') ?? []).map(openStore);
   if (copy !== undefined) await requireAttachmentContents(copy);
-  const openBucket = (named: string) => copy ?? openStore(named);
+  let refersToBucket = false;
+  const openBucket = (named: string) => {
+    refersToBucket = true;
+    return copy ?? openStore(named);
+  };
   const at = values.get('at')?.[0];
   const parseTime = (text: string) => {
     const { atMs, reading } = parseRestoreTime(text, Date.now());
     if (reading !== undefined) progress.print(reading);
     return atMs;
   };
-  const { isResumed, point, ...ofRun } = await choosePointToRestore(openStore(location), node, {
+  const { isOfOtherCluster, isResumed, point, ...ofRun } = await choosePointToRestore(openStore(location), node, {
     ...options,
     at,
     parseTime,
@@ -109,9 +113,16 @@ async function restorePoint(
   const refusesMerge = at !== undefined && !(overwrites || replaces || revives || isResumed);
   // The checks before a restore look for accounts that were deleted since, and for the rules of templates.
   const alongWith = as === undefined && !revives ? ['_users', templatesDatabaseName] : [templatesDatabaseName];
-  return withPointAsBackupFile(point, { database, alongWith, ids, openBucket, progress }, (file) =>
+  const code = await withPointAsBackupFile(point, { database, alongWith, ids, openBucket, progress }, (file) =>
     restoreFile(file, node, { ...options, ...ofRun, refusesMerge }),
   );
+  if (isOfOtherCluster && database === undefined && !isDryRun && code !== 1) {
+    const takeOver = refersToBucket ? ', and "tercet attachments take-over" to own its bucket' : '';
+    progress.print(
+      `If this cluster replaces the one that made the points, run "tercet backup ${location} --full" to go on in that target${takeOver}.`,
+    );
+  }
+  return code;
 }
 
 /** With a mistyped copy every attachment would count as lost, and the restore would go on without their documents. */
@@ -138,7 +149,9 @@ async function restoreFile(
     if (ids !== undefined && !overwrites && report.has('newer'))
       progress.print('--overwrite sets a newer document back to the content of the backup.');
     if (report.has('refused')) return 1;
-    return unseen.length > 0 || (ids === undefined && gaps.lacks(database).length > 0) ? incompleteBackupExitCode : 0;
+    // An overwrite takes back the writes that the backup has missed, although they are older than the backup.
+    const hasGaps = gaps.lacks(database).length > 0 || (overwrites && gaps.mayLackWrites);
+    return unseen.length > 0 || (ids === undefined && hasGaps) ? incompleteBackupExitCode : 0;
   } catch (error) {
     if (!(error instanceof NodeAdminRequestError) || isDryRun) throw error;
     progress.print(

@@ -1,8 +1,9 @@
 /** What `tercet restore --overwrite` and `--dry-run` do beside the law in overwrite-law.test.ts: limits, people, and mistakes. */
 
-import { randomBytes } from 'node:crypto';
-import { writeFile } from 'node:fs/promises';
+import { createHash, randomBytes } from 'node:crypto';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { runBackupCommand } from '../../src/cli/backup.ts';
 import { runRestoreCommand } from '../../src/cli/restore.ts';
@@ -245,6 +246,42 @@ test('a dry run of any form writes nothing, and counts as the real run does', as
     expect(await state()).toEqual(before);
     expect(counts(await restore(...words)), `${words}`).toEqual([...counts(foreseen)!]);
   }
+});
+
+test('the report names no deleted document as restored and none twice, and says what it counts', async () => {
+  const ids = ['a', 'b', 'c', 'd', 'e', 'f'];
+  const docs = ids.flatMap((_id) => ['1', '2'].map((digit) => ({ _id, _rev: `1-${digit.repeat(32)}`, digit })));
+  await ask('POST /shop/_bulk_docs', { docs, new_edits: false });
+  const live = await edit('/shop/ax', {});
+  await edit('/shop/ax', { _deleted: true });
+  await backUp();
+  await ask('DELETE /shop');
+  expect(await restore('--overwrite')).toMatch(
+    /shop: 13 restored \(deletions and losing sides of conflicts count too: 7\)\n {2}Restored: "a", "b", "c", "d", "e",? and 1 more\n/,
+  );
+
+  await ask('PUT /copy');
+  await ask('POST /copy/_bulk_docs', { docs: [{ _id: 'ax', _rev: live }, ...docs], new_edits: false });
+  const text = await restore('--database', 'shop', '--as', 'copy', '--dry-run');
+  expect(text).toContain('Deleted: "ax"');
+  expect(text).not.toContain('Restored:');
+});
+
+test('an overwrite from a backup that may lack writes exits with 3', async () => {
+  await backUp();
+  const lines = gunzipSync(await readFile(file))
+    .toString()
+    .trimEnd()
+    .split('\n')
+    .slice(0, -1);
+  const text = `${lines.join('\n')}\n`.replace('"behind":[]', '"behind":["what n2 alone has"]');
+  const end = { end: lines.length, sha256: createHash('sha256').update(text).digest('hex') };
+  await writeFile(file, `${text}${JSON.stringify(end)}\n`);
+  await edit('/shop/missed', {});
+  expect(await runOn(file, runRestoreCommand, world.nodes[0]!, '--overwrite')).toEqual({
+    code: 3,
+    text: expect.stringContaining('The backup may lack what n2 alone has'),
+  });
 });
 
 test('among many databases, the report names only the changed ones', async () => {

@@ -82,7 +82,11 @@ test('--at takes the last point at or before the time, and merges into no databa
 
   const fresh = await openSharingWorld([undefined]);
   onTestFinished(fresh.close);
-  expect((await runOn(points, runRestoreCommand, fresh.nodes[0]!, '--at', first)).code).toBe(0);
+  expect(await runOn(points, runRestoreCommand, fresh.nodes[0]!, '--at', first)).toEqual({
+    code: 0,
+    text: expect.stringContaining(`"tercet backup ${points} --full" to go on in that target.`),
+  });
+  expect(await restore()).not.toContain('--full');
   expect((await lamp('shop', fresh)).n).toBe(1);
 });
 
@@ -147,6 +151,7 @@ test('after the loss of the bucket, no restore calls a lost document restored, a
   await restore(...words, '--attachments', join(copy, 'app'));
   const restored = await world.nodes[0]!.fetch('/shop/lamp/photo', { headers });
   expect(photo.equals(Buffer.from(await restored.arrayBuffer()))).toBe(true);
+  expect(await restore('--attachments', join(copy, 'app'))).toContain('"tercet attachments take-over"');
 });
 
 test.each(['--at now', '--at now --overwrite'])(

@@ -32,6 +32,11 @@ export class BackupMissingDataTracker {
     return this.#awaited;
   }
 
+  /** Whether nodes did not answer, which may have had further writes. */
+  get mayLackWrites(): boolean {
+    return this.#possiblyMissing.size > 0;
+  }
+
   /** The data that is certainly missing. @param only the one database of interest */
   lacks(only?: string): readonly string[] {
     const leftOut = [...this.#awaited.keys()].map((database) => ({

@@ -140,7 +140,7 @@ export class DatabaseOverwriter {
     for (let attempt = 0; open.length > 0 && attempt < attemptsMax; attempt++)
       open = await this.#attempt(open, attempt === 0);
     for (const { id, lacksSide, outcome, refusal } of documents) {
-      if (outcome !== undefined) this.#tally.count(id, outcome, refusal);
+      if (outcome !== undefined) this.#tally.addExample(id, this.#tally.count(id, outcome, refusal));
       if (lacksSide && this.#closedConflicts.count++ < listedIdsMax) this.#closedConflicts.ids.push(id);
     }
   }

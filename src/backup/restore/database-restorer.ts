@@ -175,8 +175,11 @@ export class DatabaseRestorer {
       if (refusals[at] === undefined && looksLikeDerivedTombstone(document.revision as RevisionId)) continue;
       const staysDeleted = first?.outcome === 'restored' && after![at]!.outcome === 'deleted';
       const outcome = staysDeleted ? 'deleted' : (first?.outcome ?? 'restored');
-      if (wanted === undefined) this.#countOutcome(document.id, outcome, refusals[at]);
-      else
+      if (document.deleted || !document.isWinner) this.#tally.hiddenLeaves += 1;
+      if (wanted === undefined) {
+        const counted = this.#countOutcome(document.id, outcome, refusals[at]);
+        if (edits.at(-1)?.id !== document.id) this.#addExample(document, counted, first?.present);
+      } else
         edits.push({
           ...document,
           ...wanted,
@@ -185,7 +188,13 @@ export class DatabaseRestorer {
         });
     }
     for (const [at, refusal] of (await this.#write(edits, 'edits')).entries())
-      this.#countOutcome(edits[at]!.id, edits[at]!.outcome, refusal);
+      this.#tally.addExample(edits[at]!.id, this.#countOutcome(edits[at]!.id, edits[at]!.outcome, refusal));
+  }
+
+  /** A deletion of the backup is named only where it follows a revision that the database has. */
+  #addExample({ deleted, id, isWinner }: BackupLeafRevision, outcome: DocumentRestoreOutcome, present?: string): void {
+    if (!deleted) this.#tally.addExample(id, outcome);
+    else if (isWinner && outcome === 'restored' && present !== undefined) this.#tally.addExample(id, 'removed');
   }
 
   #predictOutcomes(documents: readonly BackupLeafRevision[]): Promise<readonly PredictedRestoreOutcome[]> {
@@ -208,9 +217,10 @@ export class DatabaseRestorer {
   }
 
   /** Counts a leaf. Conflicts and deleted leaves count too. */
-  #countOutcome(id: string, predicted: DocumentRestoreOutcome, refusal: RestoreRefusalReason): void {
+  #countOutcome(id: string, predicted: DocumentRestoreOutcome, refusal: RestoreRefusalReason): DocumentRestoreOutcome {
     const outcome = this.#tally.count(id, predicted, refusal);
     if (this.#options.name === '_users') this.#options.rightsReport.recordAccount(id, outcome);
+    return outcome;
   }
 
   /** In a dry run, every write counts as taken. */

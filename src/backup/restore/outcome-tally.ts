@@ -11,6 +11,8 @@ const documentsPerProgress = 1_000;
 export interface DatabaseRestoreResult {
   readonly name: string;
   readonly outcomeCounts: RestoreOutcomeCounts;
+  /** How many of the counted leaves are deletions or losing sides of conflicts. */
+  readonly hiddenLeaves: number;
   /** The first ids of each outcome, and the number of further ones. */
   readonly examples: ReadonlyMap<DocumentRestoreOutcome, { readonly ids: ReadonlySet<string>; readonly more: number }>;
   readonly notes: readonly string[];
@@ -21,9 +23,11 @@ export class RestoreOutcomeTally implements DatabaseRestoreResult {
   readonly outcomeCounts: RestoreOutcomeCounts = new Map();
   readonly examples = new Map<DocumentRestoreOutcome, { ids: Set<string>; more: number }>();
   readonly notes: string[] = [];
+  hiddenLeaves = 0;
   readonly #progress: CliProgressReporter;
   readonly #expected: number;
   #counted = 0;
+  #lastExampleId: string | undefined;
 
   /** @param expected the number of documents in the backup */
   constructor(name: string, progress: CliProgressReporter, expected = 0) {
@@ -38,13 +42,19 @@ export class RestoreOutcomeTally implements DatabaseRestoreResult {
     const count = (this.outcomeCounts.get(outcome) ?? 0) + 1;
     this.outcomeCounts.set(outcome, count);
     if (count <= listedIdsMax && refusal !== undefined) this.notes.push(`${id}: ${refusal}`);
-    const examples = this.examples.get(outcome) ?? { ids: new Set<string>(), more: 0 };
-    this.examples.set(outcome, examples);
-    if (examples.ids.size < listedIdsMax) examples.ids.add(id);
-    else examples.more += 1;
     this.#counted += 1;
     if (this.#counted % documentsPerProgress === 0)
       this.#progress.show(`${this.name}: ${formatProgress(this.#counted, this.#expected)}`);
     return outcome;
+  }
+
+  /** The leaves of a document follow each other, and only the first one that changes something names it. */
+  addExample(id: string, outcome: DocumentRestoreOutcome): void {
+    if (outcome === 'unchanged' || outcome === 'newer' || id === this.#lastExampleId) return;
+    this.#lastExampleId = id;
+    const examples = this.examples.get(outcome) ?? { ids: new Set<string>(), more: 0 };
+    this.examples.set(outcome, examples);
+    if (examples.ids.size < listedIdsMax) examples.ids.add(id);
+    else examples.more += 1;
   }
 }

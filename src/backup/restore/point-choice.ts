@@ -31,6 +31,8 @@ export interface ChosenPoint {
   readonly run: PointRestoreRun;
   /** Whether an interrupted restore of this point has written to the same databases. */
   readonly isResumed: boolean;
+  /** Whether the newest points of the target are of another cluster than the one that is restored into. */
+  readonly isOfOtherCluster: boolean;
   readonly undoAdvice: string;
 }
 
@@ -60,11 +62,12 @@ export async function choosePointToRestore(
   const { began_ms = Date.now(), last = formatPointTime(lastAtMs) } = earlier ?? {};
   const run = { subject, at, point: point.at, last, began_ms };
   const { uuid } = await requestJsonWithRetry<{ readonly uuid: string }>(node, 'GET', '/');
+  const isOfOtherCluster = cluster !== uuid;
   const undoAdvice =
-    run.last === run.point || cluster !== uuid
+    run.last === run.point || isOfOtherCluster
       ? 'No point here covers the present state, so only a backup from just before this overwrite can undo it.'
       : formatUndoCommand(store, run, request);
-  return { point, run, isResumed: earlier !== undefined, undoAdvice };
+  return { point, run, isResumed: earlier !== undefined, isOfOtherCluster, undoAdvice };
 }
 
 async function findAskedPoint(store: ObjectStore, { at, parseTime, progress }: PointRequest): Promise<FoundPoint> {

@@ -40,6 +40,7 @@ export class RestoreResultPrinter implements RestoreListener {
   readonly #notes = new Map<string, number>();
   #databases = 0;
   #done = 0;
+  #hiddenLeaves = 0;
   readonly #namesChanges: boolean;
   #changed = 0;
 
@@ -58,7 +59,8 @@ export class RestoreResultPrinter implements RestoreListener {
   }
 
   /** A database with refused documents is always named, because the operator has to look at it. */
-  add({ examples, outcomeCounts, name, notes }: DatabaseRestoreResult): void {
+  add({ examples, hiddenLeaves, outcomeCounts, name, notes }: DatabaseRestoreResult): void {
+    this.#hiddenLeaves += hiddenLeaves;
     this.#done += 1;
     for (const [outcome, count] of outcomeCounts)
       this.#outcomeCounts.set(outcome, (this.#outcomeCounts.get(outcome) ?? 0) + count);
@@ -66,7 +68,9 @@ export class RestoreResultPrinter implements RestoreListener {
     if (changes.length > 0) this.#changed += 1;
     const isListed = changes.length > 0 && this.#changed <= listedChangedDatabasesMax;
     if (this.#databases <= listedDatabasesMax || outcomeCounts.has('refused') || isListed) {
-      this.#progress.print([`${name}: ${formatOutcomeCounts(outcomeCounts)}`, ...changes, ...notes].join('\n  '));
+      this.#progress.print(
+        [`${name}: ${formatOutcomeCounts(outcomeCounts, hiddenLeaves)}`, ...changes, ...notes].join('\n  '),
+      );
       return;
     }
     for (const note of notes) this.#notes.set(note, (this.#notes.get(note) ?? 0) + 1);
@@ -77,7 +81,9 @@ export class RestoreResultPrinter implements RestoreListener {
     if (this.#databases <= listedDatabasesMax) return;
     const unlisted = this.#changed - listedChangedDatabasesMax;
     if (unlisted > 0) this.#progress.print(`and ${formatCount(unlisted)} more databases with changes`);
-    this.#progress.print(`${formatCount(this.#databases)} databases: ${formatOutcomeCounts(this.#outcomeCounts)}`);
+    this.#progress.print(
+      `${formatCount(this.#databases)} databases: ${formatOutcomeCounts(this.#outcomeCounts, this.#hiddenLeaves)}`,
+    );
     const notes = [...this.#notes].slice(0, this.#namesChanges ? listedDatabasesMax : undefined);
     for (const [note, count] of notes) this.#progress.print(`  ${formatCount(count)} of them: ${note}`);
     if (this.#notes.size > notes.length)
@@ -93,10 +99,12 @@ function formatExamples(examples: DatabaseRestoreResult['examples']): string[] {
   });
 }
 
-function formatOutcomeCounts(outcomeCounts: RestoreOutcomeCounts): string {
+function formatOutcomeCounts(outcomeCounts: RestoreOutcomeCounts, hiddenLeaves: number): string {
   const counts = Object.entries(outcomeTexts).flatMap(([outcome, text]) => {
     const count = outcomeCounts.get(outcome as DocumentRestoreOutcome);
     return count === undefined ? [] : [`${formatCount(count)} ${text}`];
   });
-  return counts.length === 0 ? 'no documents' : counts.join('; ');
+  const hidden =
+    hiddenLeaves > 0 ? ` (deletions and losing sides of conflicts count too: ${formatCount(hiddenLeaves)})` : '';
+  return counts.length === 0 ? 'no documents' : counts.join('; ') + hidden;
 }
