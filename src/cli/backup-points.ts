@@ -1,5 +1,6 @@
 /** The part of `tercet backup` whose target is a directory or a bucket: makes points, lists them and verifies them. */
 
+import { setMaxListeners } from 'node:events';
 import { NodeAdminRequestError, type RunningNodeClient } from '../admin/running-node-client.ts';
 import { fetchBackupTargets, forgetBackupTarget } from '../backup/capture/known-targets.ts';
 import { createPointCapturer } from '../backup/capture/point-capturer.ts';
@@ -23,6 +24,9 @@ import { s3SettingsFromFlags } from './input/s3-flags.ts';
 import { formatPointList, formatPointsVerification } from './output/points-text.ts';
 import { type CliCommandContext, incompleteBackupExitCode } from './run-command.ts';
 
+/** A lasting command repeats a failed point anyway, so it says early that the store fails. A silent request still gets a second attempt. */
+const lastingRetryMs = 15_000;
+
 /** @returns the exit code @throws OptionsError, NodeAdminRequestError */
 export async function runBackupOnPoints(command: CliCommandContext): Promise<number> {
   const { operands, progress, values } = command;
@@ -32,8 +36,9 @@ export async function runBackupOnPoints(command: CliCommandContext): Promise<num
   if ((reading === 'list' || reading === 'verify' || reading === 'forget') && other !== undefined)
     throw new OptionsError(`--${reading} makes no point and takes no --${other}: run two commands.`);
   if (reading === 'forget') return forget(command);
+  const retryMs = values.has('every') ? lastingRetryMs : undefined;
   const open = (location: string) =>
-    openObjectStore(location, s3SettingsFromFlags(values, process.env), { clock: systemClock });
+    openObjectStore(location, s3SettingsFromFlags(values, process.env), { clock: systemClock, retryMs });
   try {
     const store = open(operands[0]!);
     if (reading === 'verify') return await verify(store, open, command);
@@ -41,7 +46,7 @@ export async function runBackupOnPoints(command: CliCommandContext): Promise<num
     const chains = await listPoints(store, progress);
     progress.clear();
     process.stdout.write(formatPointList(chains, Date.now()));
-    return 0;
+    return chains.some(({ damage }) => damage !== undefined) ? 1 : 0;
   } catch (error) {
     if (!(error instanceof ObjectStoreError || error instanceof AnotherPointWriterError)) throw error;
     progress.print(`tercet: ${error.message}`);
@@ -54,6 +59,8 @@ async function addPoints(store: ObjectStore, { node, progress, values }: CliComm
   if (everyMs === 0) throw new OptionsError('--every needs at least 1s.');
   const stop = new AbortController();
   const { signal } = stop;
+  // Each request to the store listens, and more than ten run at once.
+  setMaxListeners(100, signal);
   if (everyMs !== undefined)
     onShutdownSignal((reason) => {
       progress.print(`The backup stops: ${reason}.`);
@@ -122,7 +129,7 @@ async function verify(
   process.stdout.write(formatPointsVerification(result));
   const loss = describeLostPoints(store, known, result.chains.at(-1)?.chain.lastAtMs ?? 0);
   if (loss !== undefined) process.stdout.write(`${loss}\n`);
-  if (loss !== undefined || result.chains.some(({ damage }) => damage.length > 0)) return 1;
-  const isComplete = result.lostAttachments.length === 0 && isCompletePoint(result.chains.at(-1)!.whole.at(-1)!);
-  return isComplete ? 0 : incompleteBackupExitCode;
+  const isDamaged = result.lostAttachments.length > 0 || result.chains.some(({ damage }) => damage.length > 0);
+  if (loss !== undefined || isDamaged) return 1;
+  return isCompletePoint(result.chains.at(-1)!.whole.at(-1)!) ? 0 : incompleteBackupExitCode;
 }

@@ -43,7 +43,7 @@ A TARGET is s3://BUCKET/PREFIX, or a directory: one that exists, or DIR/. It get
 A full point begins a new chain each week. "tercet restore TARGET --at TIME" brings a point back.
 
 Exits with 0 when the backup is whole, with 3 when it saved all that it could but may lack data, with 1 when a node or the target fails
-or --verify finds damage, and with 2 for a wrong command or a file that cannot be written.`;
+or --list or --verify finds damage, and with 2 for a wrong command or a file that cannot be written.`;
 
 const epilog = `  tercet backup tercet.backup --url http://10.0.0.1:5984 --user anna:secret
   tercet backup - | ssh backups 'cat > tercet.backup'
@@ -69,6 +69,8 @@ async function isTargetOfPoints({ operands: [target = ''], values }: CliCommandC
   const flag = Object.keys(pointFlags).find((name) => values.has(name));
   if (flag === undefined) return false;
   if (target !== '-' && target !== '' && found === undefined && values.has('every')) return true;
+  if (flag === 'verify' && found !== undefined)
+    throw new OptionsError(`--verify reads points. "tercet restore ${target} --dry-run" checks a file.`);
   throw new OptionsError(
     `--${flag} needs a directory or s3://BUCKET/PREFIX, and "${target}" is neither. A new directory is written DIR/.`,
   );

@@ -119,7 +119,7 @@ export class ClusterNode extends RaftLeaderTracker implements ClusterServices {
     return this.#group.renewedDisk();
   }
 
-  committedMembership(): object | undefined {
+  committedMembership(): ReturnType<ClusterServices['committedMembership']> {
     return this.#group.committedMembership();
   }
 

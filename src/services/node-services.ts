@@ -395,7 +395,7 @@ export interface ClusterServices extends LeadershipServices {
   /** Whether a leader may answer linearizable reads by lease. */
   readonly readLease: boolean;
   /** For nodes that ask whether they were removed. Undefined when this node is no member. */
-  committedMembership(): object | undefined;
+  committedMembership(): { readonly founders: readonly string[] } | undefined;
   /** Why this node is no longer a member, and what to do. Undefined when it is one, or does not know of its removal. */
   removal(): string | undefined;
   /** The number of members that can own leaderless databases. Undefined when this node does not know the members yet. */

@@ -91,6 +91,33 @@ test('points go on after kill -9 of the command and of its node, and restore int
   expect(damaged.text).toContain('The last whole point is');
 });
 
+test('a lasting command outlasts a single point, and refuses a cluster whose disks were all wiped', async () => {
+  const secretFile = join(await harness.temporaryDirectory(), 'secret');
+  await writeFile(secretFile, randomBytes(32).toString('hex'));
+  const nodes = await harness.startCluster(2, { flags: ['--admin', admin, '--secret-file', secretFile] });
+  const [node, target] = [nodes[0]!, await harness.temporaryDirectory()];
+  await ask(node, 'PUT', '/kept');
+  const command = start(node, 'backup', target, '--every', '1s');
+  await nextLine(command, /full point/);
+  await ask(node, 'PUT', '/kept/first', {});
+  // A single run that loses the race for a number stops.
+  await waitUntil('a single point is stored', async () => (await tercet(node, 'backup', target)).code === 0);
+  await ask(node, 'PUT', '/kept/second', {});
+  for (const _ of [1, 2]) await nextLine(command, /: point with/);
+  const documents = await documentsAt(node, 'kept');
+
+  await Promise.all(nodes.map((each) => each.kill()));
+  for (const each of nodes) await rm(each.dataDirectory, { recursive: true });
+  await Promise.all(nodes.map((each) => each.start()));
+  const text = expect.stringContaining('was founded anew');
+  expect({ code: await command.exited, text: command.output() }).toEqual({ code: 2, text });
+  expect(await tercet(node, 'backup', target)).toEqual({ code: 2, text });
+  expect((await tercet(node, 'restore', target, '--database', 'kept')).code).toBe(0);
+  expect(await documentsAt(node, 'kept')).toEqual(documents);
+  expect((await tercet(node, 'backup', target, '--full')).code).toBe(0);
+  await Promise.all(nodes.map((each) => each.kill()));
+});
+
 test('a target has one name however it is written, and the loss of its newest point is noticed', async () => {
   const target = join(await harness.temporaryDirectory(), 'new');
   await tercet(source, 'backup', `${target}/`, '--s3-endpoint', source.url);
@@ -145,8 +172,8 @@ test("a bucket needs no right to delete, and points need the attachments' bucket
   expect((await run(node, 'backup')).code).toBe(0);
   await rm(join(files, 'contents'), { recursive: true });
   expect(await run(node, 'backup', ['--verify'])).toEqual({
-    code: 3,
-    text: expect.stringContaining('An attachment "photo" of photos is lost'),
+    code: 1,
+    text: expect.stringMatching(/An attachment "photo" of photos is lost.*\nThe backup is damaged/),
   });
   expect((await run(other, 'restore', ['--database', 'photos', '--as', 'later'])).code).toBe(0);
   expect(await documentsAt(other, 'later')).toEqual(await documentsAt(node, 'photos'));

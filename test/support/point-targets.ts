@@ -34,6 +34,7 @@ export class PointTarget {
   readonly points: { readonly atMs: number; readonly content: ClusterContent }[] = [];
   readonly databases = new Map<string, { readonly epoch: string; readonly lines: string[] }>();
   cluster = 'first';
+  founding: string | undefined;
   /** The clock of the nodes is ahead of the command's by this much. */
   skewMs = 0;
   /** No node can read these databases. */
@@ -89,7 +90,7 @@ export class PointTarget {
   readonly capturer: PointCapturer = {
     report: async () => undefined,
     capture: async <Stored>({ isFull, positions, storePiece }: CaptureOptions<Stored>) => {
-      const { cluster, unread } = this;
+      const { cluster, founding, unread } = this;
       const captured = { atMs: this.clock.now() + this.skewMs, content: this.content };
       const pieces: CapturedPiece<Stored>[] = [];
       for (const [database, { epoch, lines }] of this.databases) {
@@ -104,7 +105,7 @@ export class PointTarget {
       }
       this.#captured = captured;
       return {
-        ...{ madeAt: new Date(captured.atMs).toISOString(), node: 'a', cluster, version: '0', behind: [] },
+        ...{ madeAt: new Date(captured.atMs).toISOString(), node: 'a', cluster, founding, version: '0', behind: [] },
         pieces,
         unread,
         deleted: [...positions.keys()].filter((name) => !this.databases.has(name)),

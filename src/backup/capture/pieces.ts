@@ -31,6 +31,8 @@ export interface CapturedPoint<Stored> {
   readonly madeAt: string;
   readonly node: string;
   readonly cluster: string;
+  /** Tells clusters with one uuid apart. Undefined: the node does not know it. */
+  readonly founding?: string | undefined;
   readonly version: string;
   /** The pieces that count, at most one for each database. Other pieces that were stored belong to no point. */
   readonly pieces: readonly CapturedPiece<Stored>[];
@@ -45,8 +47,10 @@ export interface CapturedPoint<Stored> {
 }
 
 export interface CaptureOptions<Stored> {
-  /** From one capture to the next, only the databases in `pieces`, `deleted` and `unread` may change here, unless `isFull` is set. */
+  /** From one capture to the next, only the databases in `pieces`, `deleted` and `unread` may change here, unless a flag below is set. */
   readonly positions: PiecePositions;
+  /** Another command has stored a point since the last capture, so any position may have changed. */
+  readonly hasForeignPositions?: boolean;
   /** Asks for every database whole. The positions then still keep a lagging node from giving an earlier state. */
   readonly isFull: boolean;
   /** Reads all lines of one piece. Calls do not overlap. A rejection ends the capture with that error. */

@@ -47,7 +47,7 @@ class ClusterPointCapturer implements PointCapturer {
   async capture<Stored>(given: CaptureOptions<Stored>): Promise<CapturedPoint<Stored>> {
     const { isFull, positions } = given;
     const options = { ...given, storePiece: this.#withProgress(given.storePiece) };
-    const earlier = isFull ? undefined : this.#sessions;
+    const earlier = isFull || given.hasForeignPositions ? undefined : this.#sessions;
     this.#sessions = undefined;
     // A full point needs no position to count, so it goes back to the node at `--url`.
     const first = earlier?.main ?? new MemberSession(this.#routes, isFull ? undefined : mainNodeOf(positions), 'all');
@@ -61,9 +61,9 @@ class ClusterPointCapturer implements PointCapturer {
     for (const { database } of [...pieces, ...unread]) main.untold.add(database);
     for (const database of deleted) main.untold.add(database);
     this.#sessions = { main, holders };
-    const { cluster, made_at: madeAt, node, version } = answer.header;
+    const { cluster, founding, made_at: madeAt, node, version } = answer.header;
     return {
-      ...{ madeAt, node, cluster, version, pieces, deleted },
+      ...{ madeAt, node, cluster, founding, version, pieces, deleted },
       unread: unread.map(({ database }) => database),
       behind: [...new Set(all.flatMap(({ header }) => header.behind))],
       lacks: [...all.flatMap((each) => each.lacks), ...unread],

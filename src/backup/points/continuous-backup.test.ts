@@ -80,6 +80,7 @@ describe('damage', () => {
     );
     expect(await target.restore()).toEqual(target.points.at(-1));
     expect(await listOf(target)).toMatch(/ 2 +damaged\. .* is missing/);
+    expect(await listOf(target)).toContain('is damaged, and has lost 2 more points');
   });
 
   test('the running command finds a changed byte by itself', async () => {
@@ -96,7 +97,7 @@ describe('damage', () => {
     for (const name of target.names(/050\.manifest|200\.summary/)) target.changeByte(name);
     expect(await target.restore()).toEqual(target.points.at(-1));
     expect(formatPointsVerification(await target.verify())).toMatch(
-      /050.manifest has changed.\n.*200.summary has changed.\n202 of 202 points are whole/,
+      /050.manifest has changed.\n.*200.summary has changed.\n202 of 202 points are whole.\nAll restores still work/,
     );
   });
 
@@ -176,6 +177,34 @@ test('another cluster goes on in a target only with --full', async () => {
   await target.addPoint(await target.start({ beginsChain: true }));
   await target.addPoint(await target.start());
   expect((await target.verify()).chains.map(({ whole }) => whole.length)).toEqual([1, 2]);
+});
+
+test('a cluster that was founded anew with the same uuid goes on in a target only with --full', async () => {
+  const { command, target } = await targetWithPoints([0]);
+  for (const founding of ['old disks', undefined]) {
+    target.founding = founding;
+    await target.addPoint(command);
+  }
+  target.founding = 'new disks';
+  target.databases.clear();
+  for (const each of [command, await target.start()])
+    await expect(target.addPoint(each)).rejects.toThrow(/founded anew.*--full/);
+  expect((await target.restore()).content).toHaveProperty('a');
+  await target.addPoint(await target.start({ beginsChain: true }));
+  await target.addPoint(await target.start());
+  expect((await target.verify()).chains.map(({ whole }) => whole.length)).toEqual([3, 2]);
+});
+
+test('a lasting command goes on after single points, and expires the chain that one has ended', async () => {
+  const { command, target } = await targetWithPoints([0], { keepMs: dayMs });
+  for (const beginsChain of [false, true]) {
+    target.write('a');
+    await target.addPoint(await target.start({ everyMs: undefined, beginsChain }));
+    target.write('b');
+    await target.addPoint(command, 2 * dayMs);
+    expect((await target.restore()).content).toEqual(target.content);
+  }
+  expect((await target.verify()).chains.map(({ chain }) => [chain.first, chain.last])).toEqual([[4, 5]]);
 });
 
 test('of two commands, the one that comes second to a number stops', async () => {

@@ -26,6 +26,7 @@ export class ContinuousBackup {
   readonly #options: ContinuousBackupOptions;
   readonly #writer: PointWriter;
   #lastWarnings = '';
+  #lastChain: number | undefined;
   #nextCutoffMs = Number.NEGATIVE_INFINITY;
 
   private constructor(options: ContinuousBackupOptions, writer: PointWriter) {
@@ -96,7 +97,9 @@ export class ContinuousBackup {
     const { capturer, everyMs, progress, store } = this.#options;
     const written = await this.#writer.write();
     const { captured, manifest } = written;
-    if (manifest.chain === manifest.number) this.#nextCutoffMs = Number.NEGATIVE_INFINITY;
+    // Another command may have begun the chain.
+    if (manifest.chain !== this.#lastChain) this.#nextCutoffMs = Number.NEGATIVE_INFINITY;
+    this.#lastChain = manifest.chain;
     progress.print(describePoint(written));
     const warnings = formatBackupGapWarnings(
       captured.lacks.map(({ lacks }) => lacks),

@@ -41,6 +41,8 @@ export interface PointManifest {
   readonly every_ms: number | undefined;
   readonly node: string;
   readonly cluster: string;
+  /** Tells the cluster from one that was founded anew with the same uuid. Undefined until a node has named it. */
+  readonly founding?: string | undefined;
   readonly version: string;
   /** All but the last one have the same size. */
   readonly objects: readonly (readonly [bytes: number, checksum: string])[];

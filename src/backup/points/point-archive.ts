@@ -24,6 +24,7 @@ export interface PointChain {
   /** The time of the last readable manifest. */
   readonly lastAtMs: number;
   readonly cluster: string | undefined;
+  readonly founding: string | undefined;
 }
 
 export interface ChainManifests {
@@ -147,7 +148,8 @@ export class PointArchive {
     }
     for (const { end, first, last, start } of found.reverse()) {
       const firstAtMs = start?.at ?? (this.chains.at(-1)?.lastAtMs ?? 0) + 1;
-      this.chains.push({ first, last, firstAtMs, lastAtMs: end?.at ?? firstAtMs, cluster: end?.cluster });
+      const { at: lastAtMs = firstAtMs, cluster, founding } = end ?? {};
+      this.chains.push({ first, last, firstAtMs, lastAtMs, cluster, founding });
     }
   }
 }

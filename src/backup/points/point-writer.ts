@@ -2,7 +2,8 @@
  * Appends points to a target, for continuous-backup.ts.
  *
  * 1. A manifest is written after all its data, and only if its number is free. A point without a manifest does not exist.
- * 2. A writer that finds a manifest of another writer after its own last point stops.
+ * 2. A writer that finds a manifest of another writer after its own last point stops. Only a writer with an interval goes on,
+ *    after a single point of its own cluster.
  * 3. The positions are those of the stored points, so the next point has all that a failed one had.
  * 4. The times of a chain ascend, and all its points are of one cluster.
  */
@@ -83,6 +84,9 @@ export class PointWriter {
   /** Undefined: the next point is a full one. */
   #chain: OpenChain | undefined;
   #positions = new Map<string, string>();
+  #hasForeignPositions = false;
+  /** Undefined: any founding of the cluster may write the next point. */
+  #founding: string | undefined;
   #newest = { number: 0, atMs: Number.NEGATIVE_INFINITY };
   /** The store has not answered a manifest with `created`, and may have it nevertheless. */
   #isInDoubt = false;
@@ -99,12 +103,9 @@ export class PointWriter {
     const writer = new PointWriter(options);
     const archive = await PointArchive.open(store, { signal });
     const owner = archive.chains.at(-1)?.cluster ?? cluster;
-    if (owner !== cluster && !beginsChain)
-      throw new OptionsError(
-        `${store.location} has the points of another cluster (${owner}; this one is ${cluster}): name another target. If this cluster replaces that one, run the command once with --full.`,
-      );
+    if (owner !== cluster && !beginsChain) throw anotherClusterError(store, `${owner}; this one is ${cluster}`);
     await writer.#load(archive, owner === cluster);
-    if (beginsChain) writer.#chain = undefined;
+    if (beginsChain) [writer.#chain, writer.#founding] = [undefined, undefined];
     return writer;
   }
 
@@ -142,6 +143,7 @@ export class PointWriter {
     const failure = (await resultOrPointDamage(readPositions())) ?? damage;
     this.#newest = { number: chain.last, atMs: chain.lastAtMs };
     this.#positions = positions;
+    this.#founding = chain.founding;
     this.#chain = undefined;
     if (failure instanceof DamagedPointError) return this.#endChain(`The last chain is damaged: ${failure.message}`);
     for (const manifest of manifests) {
@@ -153,15 +155,24 @@ export class PointWriter {
 
   /** Finds out who has written the manifests after the last known one (invariant 2). */
   async #resolveDoubt(): Promise<void> {
-    const archive = await PointArchive.open(this.#options.store, this.#request);
+    const { cluster, everyMs, store } = this.#options;
+    const archive = await PointArchive.open(store, this.#request);
     const last = archive.chains.at(-1)?.last ?? 0;
     if (last > this.#newest.number) {
       const manifest = await archive.readManifest(last);
-      if (manifest instanceof DamagedPointError || !manifest.id.startsWith(this.#writerId))
-        throw new AnotherPointWriterError(this.#options.store);
+      if (manifest instanceof DamagedPointError) throw new AnotherPointWriterError(store);
+      const isOwn = manifest.id.startsWith(this.#writerId);
+      const outlasts = everyMs !== undefined && manifest.every_ms === undefined && manifest.cluster === cluster;
+      if (!isOwn && !outlasts) throw new AnotherPointWriterError(store);
+      const wasFullDue = this.#chain === undefined;
       await this.#load(archive, true);
-      // The capturer expects the positions before or after its last capture, and no others.
-      if (manifest.id !== this.#lastAttemptId) this.#endChain('The store has taken an earlier point late.');
+      if (!isOwn) {
+        this.#hasForeignPositions = true;
+        if (wasFullDue && manifest.chain !== manifest.number) this.#chain = undefined;
+      } else if (manifest.id !== this.#lastAttemptId) {
+        // The capturer expects the positions before or after its last capture, and no others.
+        this.#endChain('The store has taken an earlier point late.');
+      }
     }
     this.#isInDoubt = false;
   }
@@ -173,6 +184,7 @@ export class PointWriter {
     this.#chain!.manifests.push(manifest);
     this.#chain!.monitor.add(manifest, manifestBytes);
     this.#newest = { number, atMs: at };
+    this.#founding = manifest.founding;
     return this.#chain!;
   }
 
@@ -227,13 +239,18 @@ export class PointWriter {
 
   /** Undefined: the changes cannot continue the chain. */
   async #storeData(point: Pick<PointManifest, 'id' | 'number'>, data: PointDataWriter) {
-    const { capturer, cluster, everyMs, signal } = this.#options;
+    const { capturer, cluster, everyMs, signal, store } = this.#options;
     const earlier = this.#chain?.manifests ?? [];
     const isFull = earlier.length === 0;
     const storePiece = (piece: IncomingPiece) => storePieceIn(data, piece);
-    const captured = await capturer.capture({ positions: this.#positions, isFull, storePiece, signal });
+    const known = { positions: this.#positions, hasForeignPositions: this.#hasForeignPositions };
+    const captured = await capturer.capture({ ...known, isFull, storePiece, signal });
+    this.#hasForeignPositions = false;
     if (captured.cluster !== cluster)
       throw new OptionsError(`The node ${captured.node} now belongs to another cluster (${captured.cluster}).`);
+    const founding = captured.founding ?? this.#founding;
+    if (founding !== (this.#founding ?? founding))
+      throw anotherClusterError(store, 'this one has the same uuid, but was founded anew');
     const madeAtMs = Date.parse(captured.madeAt);
     const hasSteppedBack = madeAtMs < this.#newest.atMs - clockStepMsMax;
     if (!isFull && (hasSteppedBack || madeAtMs - earlier[0]!.at >= chainMsMax)) {
@@ -267,12 +284,19 @@ export class PointWriter {
       every_ms: everyMs,
       node: captured.node,
       cluster,
+      founding,
       version: captured.version,
       objects: data.objects,
       ...tables,
     };
     return { captured, manifest, rows };
   }
+}
+
+function anotherClusterError({ location }: ObjectStore, difference: string): OptionsError {
+  return new OptionsError(
+    `${location} has the points of another cluster (${difference}): name another target. If this cluster replaces that one, restore it first, and then run the command once with --full.`,
+  );
 }
 
 async function storePieceIn(data: PointDataWriter, { database, lines }: IncomingPiece): Promise<StoredPiece> {

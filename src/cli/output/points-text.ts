@@ -45,9 +45,11 @@ export function formatPointList(chains: readonly ListedChain[], nowMs: number): 
   if (lastGap !== undefined) rows.push(['', '', '', '', `${lastGap[4]} until now`]);
   const bytes = chains.flatMap(({ points }) => points).reduce((sum, point) => sum + point.bytes, 0);
   const incomplete = all.filter((manifest) => !isCompletePoint(manifest)).length;
+  const lost = chains.reduce((sum, { chain }) => sum + chain.last - chain.first + 1, 0) - all.length;
   const sentences = [
     `${formatCountWithNoun(all.length, 'point')} in ${formatCountWithNoun(chains.length, 'chain')}, ${formatByteSize(bytes)}.`,
     rows.length > rowsMax && `${formatCount(rows.length - rowsMax)} earlier rows are left out.`,
+    lost > 0 && `The backup is damaged, and has lost ${formatCountWithNoun(lost, 'more point')}. Run --verify.`,
     incomplete > 0 && `Incomplete: ${formatCount(incomplete)}. A restore of such a point names the data that it lacks.`,
     `A gap is more than ${gapIntervals} times the interval between points. Only --verify reads the data.`,
   ];
@@ -83,11 +85,19 @@ export function formatPointsVerification({ chains, lostAttachments, noteFailure 
     lines.push(`The chain that begins with point ${chain.first} has lost ${lost}. ${where}.`);
   }
   const last = whole.at(-1);
-  lines.push(
-    `${formatCount(whole.length)} of ${formatCountWithNoun(points, 'point')} ${whole.length === 1 ? 'is' : 'are'} whole.`,
-  );
-  if (last !== undefined) lines.push(`The last whole point is ${timeOf(last)}.`);
-  if (last !== undefined && !isCompletePoint(last)) lines.push('It was incomplete when it was made; see --list.');
+  const share = `${formatCount(whole.length)} of ${formatCountWithNoun(points, 'point')}`;
+  if (lostAttachments.length > 0) {
+    const lost = formatCountWithNoun(lostAttachments.length, 'attachment');
+    lines.push(
+      `The backup is damaged: it has lost ${lost}. ${share} can be restored, but for the documents with those.`,
+    );
+  } else {
+    lines.push(`${share} ${whole.length === 1 ? 'is' : 'are'} whole.`);
+    if (problems.length > 0 && whole.length === points)
+      lines.push('All restores still work, because each damaged object has a copy.');
+    if (last !== undefined) lines.push(`The last whole point is ${timeOf(last)}.`);
+    if (last !== undefined && !isCompletePoint(last)) lines.push('It was incomplete when it was made; see --list.');
+  }
   if (chains.at(-1)?.damage.length)
     lines.push(
       noteFailure === undefined

@@ -24,6 +24,11 @@ export interface BackupChangesHeader {
   readonly version: string;
   readonly node: string;
   readonly cluster: string;
+  /**
+   * A digest of the disks that founded the cluster's log. Nodes that were all wiped have the same `cluster` again, but not this.
+   * Undefined while the node is no member.
+   */
+  readonly founding?: string | undefined;
   /** It counts for one request, and only if this answer has reached its end. */
   readonly cursor: string;
   /** The URLs of the members that keep documents, by name. */

@@ -18,6 +18,7 @@ import { isReplicaBeforePosition } from '../../database/backup/piece-plan.ts';
 import { type PiecePosition, parsePiecePosition } from '../../database/backup/piece-position.ts';
 import type { Databases } from '../../database/databases.ts';
 import { failure } from '../../errors/errors.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { Ticker } from '../../runtime/ticker.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { forwardedByNodeHeader, type HttpExchange } from '../exchange/exchange.ts';
@@ -156,6 +157,7 @@ class ChangesAnswer {
     try {
       // Settings and counters come from memory, so they are taken in the tick of the snapshot.
       const applied = cluster?.status().applied ?? 0;
+      const founders = cluster?.committedMembership()?.founders;
       const found = session.takeDue().map((due) => {
         const database = unready.has(due.name) ? undefined : readableReplicaOf(exchange, due.name);
         const source = database && takePieceSource(exchange, database, { ...due, applied, store, unfinishedRestores });
@@ -167,6 +169,7 @@ class ChangesAnswer {
         version: node.version,
         node: node.name,
         cluster: node.clusterUuid,
+        founding: founders && sha256Digest128(Buffer.from(founders.join())).slice(0, 12),
         cursor,
         members: this.#members,
         behind: this.#behind,

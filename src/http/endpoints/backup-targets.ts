@@ -38,7 +38,7 @@ export async function handleReportBackupPoint(exchange: HttpExchange): Promise<v
       );
     const earlier = targets.find((each) => each.target === target);
     const completeAt = complete ? madeAt : earlier?.complete_at;
-    // A single point ends the command that ran with --every, and must not end its alert too.
+    // A single point must not end the alert for the command that runs with --every.
     const intervalMs = body.interval_ms ?? earlier?.interval_ms;
     const reported = { target, made_at: madeAt, interval_ms: intervalMs, complete, complete_at: completeAt };
     return [...others, reported].sort((one, other) => (one.target < other.target ? -1 : 1));
