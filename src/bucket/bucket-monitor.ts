@@ -64,6 +64,7 @@ export class BucketMonitor {
   #blocker: string | undefined;
   #raising: Promise<void> | undefined;
   #hasUploadWaited = false;
+  #hasWritten = false;
   #waitingRuns = 0;
   #logged = '';
 
@@ -128,7 +129,7 @@ export class BucketMonitor {
     }
     if (!record.acceptsUploads) {
       const remedy =
-        'Run `tercet attachments move` to use it again, or finish the move and start without --attachments.';
+        'Run `tercet attachments move` to use it again. To give it up, finish the move, sweep until it is empty, and only then start the nodes without --attachments.';
       return state('paused', `${location} takes no new contents since \`tercet attachments move --back\`. ${remedy}`);
     }
     if (this.#explainForeign() !== undefined) return state('foreign', this.#explainForeign());
@@ -244,7 +245,8 @@ export class BucketMonitor {
     if (this.connection === undefined) return;
     await this.#probeOwner().catch(leaveToConnection);
     const { outage, writeFailure } = this.connection;
-    if (outage === undefined && writeFailure !== undefined && this.#isOwner)
+    // Putting the owner object again changes nothing. The first time, it shows a key that may only read before an upload does.
+    if (outage === undefined && (writeFailure !== undefined || !this.#hasWritten) && this.#isOwner)
       await this.#claim(this.#owner!.generation, this.#record!).catch(leaveToConnection);
   }
 
@@ -257,6 +259,7 @@ export class BucketMonitor {
     const connection = this.#requireConnection();
     const owner = { generation, claim };
     const isWon = await connection.probeWrite((options) => writeBucketOwner(connection.store, owner, options));
+    this.#hasWritten = true;
     if (isWon) this.#owner = owner;
     return isWon;
   }

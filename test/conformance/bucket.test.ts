@@ -203,6 +203,19 @@ test('a wrong key or bucket stops the start, and an outage does so only before t
   expect((await bucketOf(await open(context, { ...options, dataDirectory }))).state).toBe('failing');
 });
 
+test('a key that may only read is named before the first upload', async (context) => {
+  const { mock, options } = await openBucket(context);
+  const dataDirectory = newDirectory(context);
+  const first = await open(context, { ...options, dataDirectory });
+  await untilState(first, 'active');
+  await first.close();
+  mock.fault = ({ action }) => (action === 'put' ? { status: 403, code: 'AccessDenied' } : undefined);
+  const node = await open(context, { ...options, dataDirectory });
+  expect(await bucketOf(node)).toMatchObject({ state: 'failing', problem: expect.stringContaining('create') });
+  mock.fault = undefined;
+  await untilState(node, 'active');
+});
+
 test('a node without the bucket, or with another one, says so and answers 503', async (context) => {
   const { options } = await openBucket(context);
   const dataDirectory = newDirectory(context);
