@@ -150,7 +150,9 @@ export class NodeBucket implements BucketService, ContentBucket, LifecycleCompon
     if (!this.#damaged.has(name)) log.error({ problem: message }, 'the bucket has lost the content of an attachment');
     this.#damaged.set(name, { atMs: clock.monotonic(), offset });
     if (this.#damaged.size > damagedContentsMax) this.#damaged.delete(this.#damaged.keys().next().value!);
-    return failure('damaged_data', `${message} Upload the file again, or put the object back.`);
+    const remedy =
+      'Upload the file again, or put the object back. Or restore a backup file: `tercet attachments check` then repairs the other members.';
+    return failure('damaged_data', `${message} ${remedy}`);
   }
 }
 

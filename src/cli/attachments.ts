@@ -48,7 +48,7 @@ const description = `Looks after the bucket that nodes were given with --attachm
 and the nodes use their own keys for the bucket. The --s3 flags are only for --backups.
 
   move       Moves the files above 256 KiB from the disks into the bucket. After an interruption, run it again: it goes on.
-  check      Reads every file in the bucket, and names the documents whose files are missing or changed.
+  check      Reads every file in the bucket. It repairs missing or changed ones from other members, or names their documents.
   sweep      Deletes the files that two sweeps, --keep apart, both found in no member and no backup. Run it daily or weekly.
   take-over  Makes this cluster the owner of the bucket. Its sweeps then delete the files that only the former owner names.
              If the nodes were given another location, it then checks that all files were copied there.
@@ -87,14 +87,21 @@ async function move(command: CliCommandContext): Promise<number> {
   );
   const done = `Moved ${files(moved)} ${isBack ? 'back from' : 'to'} ${location}.`;
   const end = isBack
-    ? 'No member needs the bucket now. Keep it until sweeps have emptied it, because earlier points refer to it.'
+    ? 'No member needs the bucket now. Earlier points may, so sweep until it is empty, and only then start the nodes without --attachments.'
     : 'The disks give the space back within two hours.';
   return report(command, visits, { done, end });
 }
 
 async function check(command: CliCommandContext): Promise<number> {
-  const { intact, location, visits } = await checkBucketContents(new BucketAdminClient(command.node), command.progress);
-  return report(command, visits, { done: `Found ${files(intact)} intact in ${location}.`, end: 'Nothing is missing.' });
+  const { intact, location, repaired, visits } = await checkBucketContents(
+    new BucketAdminClient(command.node),
+    command.progress,
+  );
+  const repairs = repaired.contents > 0 ? ` Repaired ${files(repaired)} from other members.` : '';
+  return report(command, visits, {
+    done: `Found ${files(intact)} intact in ${location}.${repairs}`,
+    end: 'Nothing is missing.',
+  });
 }
 
 function report(
@@ -107,7 +114,7 @@ function report(
   print([done, ...[...damaged.values()].sort()].join('\n'));
   if (damaged.size > 0)
     progress.print(
-      `tercet: ${formatCountWithNoun(damaged.size, 'attachment')} cannot be read. Upload each again or delete it, or put its objects back.`,
+      `tercet: ${formatCountWithNoun(damaged.size, 'attachment')} cannot be read. Upload each again, delete it, or put its objects back. Or restore a backup file, and run this command again.`,
     );
   for (const message of new Set(blockers.map((blocker) => blocker.message))) progress.print(`tercet: ${message}`);
   if (blockers.length > 0)

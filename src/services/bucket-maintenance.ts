@@ -39,6 +39,8 @@ export interface ContentRecordPage {
 export type ContentOutcome =
   /** `unnamed`: no leaf names the content, and the node has left it alone. `absent`: the replica does not have it. */
   | { readonly kind: 'done' | 'unnamed' | 'absent' }
+  /** A check has found the objects lost, and the replica has taken the content from another member. */
+  | { readonly kind: 'repaired' }
   | { readonly kind: 'led'; readonly leader: string }
   | {
       readonly kind: 'damaged';
@@ -56,7 +58,9 @@ export type MemberTask =
   /** `is_alone`: a follower changes only its own replica, because its leader cannot move the content. */
   | (ContentAddress & { readonly kind: 'move'; readonly to: ContentPlace; readonly is_alone: boolean })
   | (ContentAddress & { readonly kind: 'check' })
-  | (ContentAddress & { readonly kind: 'locate' });
+  | (ContentAddress & { readonly kind: 'locate' })
+  /** For the repair of another member. The result is empty after the last chunk, and when the content is gone. */
+  | (ContentAddress & { readonly kind: 'chunk'; readonly index: number });
 
 export interface MemberTaskResults {
   readonly watch: object;
@@ -64,7 +68,8 @@ export interface MemberTaskResults {
   readonly records: ContentRecordPage;
   readonly move: ContentOutcome;
   readonly check: ContentOutcome;
-  readonly locate: { readonly bucket?: BucketContent | undefined };
+  readonly locate: { readonly bucket?: BucketContent | undefined; readonly is_on_disk?: boolean };
+  readonly chunk: { readonly base64: string };
 }
 
 /** While there is no `result`, the task goes on, and the same request waits for it again. */

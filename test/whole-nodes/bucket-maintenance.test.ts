@@ -52,6 +52,15 @@ async function countChunks(host: Host): Promise<number> {
   return (await host.records()).filter(isChunk).length;
 }
 
+async function allowLostObjects(world: World): Promise<void> {
+  const { onLog } = world.surroundings;
+  const expectingLoss: typeof onLog = (host, level, message, fields) =>
+    onLog(host, message.includes('bucket has lost') ? 'warn' : level, message, fields);
+  Object.assign(world.surroundings, { onLog: expectingLoss });
+  for (const host of world.cluster.members) await host.stop().then(() => world.cluster.start(host));
+  await Operator.of(world).untilWell();
+}
+
 async function pass(world: World, hours: number): Promise<void> {
   world.time.jump(hours * hourMs);
   await world.time.wait(8_000);
@@ -198,12 +207,7 @@ it('a lost object is named by its document, and holds up a move back only while 
   expectToHoldOn(
     threeNodes,
     async (world) => {
-      const { onLog } = world.surroundings;
-      const expectingLoss: typeof onLog = (host, level, message, fields) =>
-        onLog(host, message.includes('bucket has lost') ? 'warn' : level, message, fields);
-      Object.assign(world.surroundings, { onLog: expectingLoss });
-      for (const host of world.cluster.members) await host.stop().then(() => world.cluster.start(host));
-      await Operator.of(world).untilWell();
+      await allowLostObjects(world);
       await world.insist('admin', 'PUT /photos?strategy=single-leader');
       const rev = await putPhoto(world, 'photos/cat');
       await world.bucket.store.delete((await objectsOf(world))[0]!);
@@ -221,6 +225,33 @@ it('a lost object is named by its document, and holds up a move back only while 
       await world.insist('admin', `DELETE /photos/cat?rev=${rev}`);
       expect((await tercet(world, 'move --back')).code).toBe(0);
       expect((await tercet(world, 'move')).code).toBe(0);
+    },
+    withBucket,
+  ));
+
+it('after a restore of lost objects at one member, a check or a move back repairs the others', () =>
+  expectToHoldOn(
+    threeNodes,
+    async (world) => {
+      const [operator, file] = [Operator.of(world), `${pointsDirectoryOf(world)}.backup`];
+      const paths = strategies.map((strategy) => `${strategy}/cat`);
+      await allowLostObjects(world);
+      for (const strategy of strategies) await world.insist('admin', `PUT /${strategy}?strategy=${strategy}`);
+      for (const path of paths) await putPhoto(world, path);
+      expect((await operator.run(runBackupCommand, world.cluster.members[0]!, file)).code).toBe(0);
+      // The first member has its intact content on the disk before the others are asked. The last one has it in the bucket.
+      for (const [line, at, result] of [
+        ['check', 1, 'Repaired'],
+        ['move --back', 0, 'Moved 3 files'],
+        ['move --back', 2, 'Moved 3 files'],
+      ] as const) {
+        for (const object of await objectsOf(world)) await world.bucket.store.delete(object);
+        expect((await operator.run(runRestoreCommand, world.cluster.members[at]!, file)).code).toBe(0);
+        expect(await tercet(world, line)).toMatchObject({ code: 0, printed: expect.stringContaining(result) });
+        await expectPhotos(world, paths);
+        expect((await tercet(world, 'move')).code).toBe(0);
+        await operator.untilWell();
+      }
     },
     withBucket,
   ));

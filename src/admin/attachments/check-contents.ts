@@ -9,7 +9,7 @@ import { ContentTally, ContentVisits } from './content-visits.ts';
 export async function checkBucketContents(client: BucketAdminClient, progress: CliProgressReporter) {
   const { location, members } = await client.state();
   const visits = new ContentVisits(client);
-  const intact = new ContentTally();
+  const [intact, repaired] = [new ContentTally(), new ContentTally()];
   /** Replicas share objects, which are read once. Each replica names the documents of damaged ones, because it may have others. */
   const intactNames = new Set<string | undefined>();
   for (const { name: member } of members) {
@@ -17,13 +17,14 @@ export async function checkBucketContents(client: BucketAdminClient, progress: C
       if (row.holder !== 'database' || intactNames.has(row.name)) return;
       const outcome = await client.ask(member, { kind: 'check', database: row.database, blob: row.blob });
       visits.noteDamage(row, outcome);
-      if (outcome.kind !== 'done') return;
-      intactNames.add(row.name);
+      if (outcome.kind === 'repaired') repaired.add(row);
+      else if (outcome.kind === 'done') intactNames.add(row.name);
+      else return;
       intact.add(row);
       progress.show(
         `Checking ${member}: ${formatCountWithNoun(intact.contents, 'file')}, ${formatDiskSize(intact.bytes)}`,
       );
     });
   }
-  return { location, intact, visits };
+  return { location, intact, repaired, visits };
 }

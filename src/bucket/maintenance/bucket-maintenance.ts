@@ -7,7 +7,7 @@
 
 import { failure, isErrorCode, TercetError } from '../../errors/errors.ts';
 import { type SweepStep, sweepNotesPrefix, takeSweepStep } from '../../objects/bucket-sweep.ts';
-import { type BucketContent, contentObjectsPrefix, isBucketContent } from '../../objects/content-objects.ts';
+import { contentObjectsPrefix, isBucketContent } from '../../objects/content-objects.ts';
 import { type ListedObject, ObjectStoreError } from '../../objects/object-store.ts';
 import type { PeerInbox } from '../../peers/inbox.ts';
 import { type JsonShape, json } from '../../peers/json-shapes.ts';
@@ -21,7 +21,9 @@ import type {
   BucketMaintenanceService,
   MemberTask,
   MemberTaskResponse,
+  MemberTaskResults,
 } from '../../services/bucket-maintenance.ts';
+import type { ContentCopies } from './content-mover.ts';
 import { MemberTasks, type MemberTasksContext } from './member-tasks.ts';
 
 const taskWaitMs = 5_000;
@@ -43,6 +45,7 @@ const taskShape = json.unionOf<MemberTask, 'kind'>('kind', {
   move: { ...address, to: place, is_alone: json.boolean },
   check: address,
   locate: address,
+  chunk: { ...address, index: count },
 });
 const memberRequestShape = json.object({ member: json.string, id: json.string, task: taskShape });
 const stepShape = json.objectOf<SweepStep>({
@@ -163,19 +166,36 @@ export class BucketMaintenance implements BucketMaintenanceService {
     return { result: await outcome?.() };
   }
 
-  async #locate(database: string, blob: string): Promise<readonly BucketContent[]> {
+  async #locate(database: string, blob: string): Promise<ContentCopies> {
     const { cluster, random, self } = this.#context;
     const ask = async (member: string) => {
       const request = { id: random.hex(8), task: { kind: 'locate', database, blob } } as const;
-      // Without an answer the content is uploaded a second time, which costs only space.
+      // Without an answer a move uploads the content a second time, and a repair is left to the next run.
       const response = await this.#runThere(member, request, locateTimeoutMs).catch((error: unknown) => {
         if (!(error instanceof TercetError)) throw error;
       });
-      return (response?.result as { readonly bucket?: unknown } | undefined)?.bucket;
+      return { ...(response?.result as MemberTaskResults['locate'] | undefined), member };
     };
     const others = cluster.status().members.filter(({ name }) => name !== self);
-    const found = (await Promise.all(others.map(({ name }) => ask(name)))).filter(isBucketContent);
-    return [...new Map(found.map((content) => [content.name, content])).values()];
+    const answers = await Promise.all(others.map(({ name }) => ask(name)));
+    const found = answers.map(({ bucket }) => bucket).filter(isBucketContent);
+    return {
+      inBucket: [...new Map(found.map((content) => [content.name, content])).values()],
+      onDisks: answers
+        .filter(({ is_on_disk }) => is_on_disk)
+        .map(({ member }) => this.#readThere(member, database, blob)),
+    };
+  }
+
+  async *#readThere(member: string, database: string, blob: string): AsyncGenerator<Uint8Array> {
+    for (let index = 0; ; index += 1) {
+      const request = { id: this.#context.random.hex(8), task: { kind: 'chunk', database, blob, index } } as const;
+      let result: MemberTaskResponse['result'];
+      while (result === undefined) ({ result } = await this.#runThere(member, request));
+      const bytes = Buffer.from((result as MemberTaskResults['chunk']).base64, 'base64');
+      if (bytes.length === 0) return;
+      yield bytes;
+    }
   }
 }
 

@@ -4,6 +4,8 @@
  * 1. A record is replaced only after the bytes of the new place were compared with the content's SHA-256.
  * 2. The content of a logged database moves by entries of its log. Otherwise a new member would replay the old record.
  * 3. A replica uses the objects that another one has already, so replicas without a common log end with one set of objects.
+ * 4. A replica whose objects are lost takes the content from another member. A restore repairs only the replica that takes it,
+ *    because no new revision travels.
  *
  * Old chunks leave the disk like those of any replaced content (database/storage/unnamed-contents.ts), and old objects by a sweep.
  */
@@ -23,13 +25,21 @@ import { isDamagedDataError } from '../../store/damaged-values.ts';
 
 const chunksPerCommit = 4;
 
+type InstallParts = (parts: readonly BlobPart[]) => Promise<void>;
+
+/** What the other members have of a content. Nothing of it is verified yet. */
+export interface ContentCopies {
+  readonly inBucket: readonly BucketContent[];
+  /** The chunks are fetched only when they are read. */
+  readonly onDisks: readonly AsyncIterable<Uint8Array>[];
+}
+
 export interface ContentMoverContext {
   readonly bucket: BucketService & ContentBucket;
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly signal: AbortSignal;
-  /** The objects that other members have for the content. */
-  readonly locate: (database: string, blob: string) => Promise<readonly BucketContent[]>;
+  readonly locate: (database: string, blob: string) => Promise<ContentCopies>;
 }
 
 export class ContentMover {
@@ -46,36 +56,68 @@ export class ContentMover {
   check(): Promise<ContentOutcome> {
     return this.#reportingDamage(async () => {
       if (await this.#isUnnamed()) return { kind: 'unnamed' };
-      for await (const _ of this.#verified(this.#database.blobs.read(this.#blob)));
-      return { kind: 'done' };
+      try {
+        for await (const _ of this.#verified(this.#database.blobs.read(this.#blob)));
+        return { kind: 'done' };
+      } catch (error) {
+        await this.#repair(error, 'bucket', (parts) => this.#database.installBlobParts(parts, { isAlone: true }));
+        return { kind: 'repaired' };
+      }
     });
   }
 
   /** A content that has its place already is installed again, because the followers of this node may have it in the other one. */
   move(to: ContentPlace, { isAlone }: { readonly isAlone: boolean }): Promise<ContentOutcome> {
-    const install = (parts: readonly BlobPart[]) => this.#database.installBlobParts(parts, { isAlone });
+    const install: InstallParts = (parts) => this.#database.installBlobParts(parts, { isAlone });
     return this.#reportingDamage(async () => {
       // The file of a deleted document must not get a longer life in the bucket. But undo may still name one that is there.
       if (to === 'bucket' && (await this.#isUnnamed())) return { kind: 'unnamed' };
-      await (to === 'bucket' ? this.#toBucket(install) : this.#toDisk(install));
+      if (to === 'bucket') await this.#toBucket(install);
+      else
+        await this.#toDisk(this.#database.blobs.read(this.#blob), install).catch((error: unknown) =>
+          this.#repair(error, 'disk', install),
+        );
       return { kind: 'done' };
     });
   }
 
-  async #toBucket(install: (parts: readonly BlobPart[]) => Promise<void>): Promise<void> {
-    const { bucket, locate, random } = this.#context;
+  /** Invariant 4. @throws the error of the read, unless it is about lost objects and another member has the content */
+  async #repair(readError: unknown, preferred: ContentPlace, install: InstallParts): Promise<void> {
+    const { bucket, locate } = this.#context;
+    const own = this.#database.blobs.bucketPartOf(this.#blob);
+    if (own === undefined || !isDamagedDataError(readError)) throw readError;
+    const { inBucket, onDisks } = await locate(this.#database.name, this.#blob);
+    for (const content of inBucket) {
+      if (content.name === own.name || !(await this.#isIntact(content))) continue;
+      const staysInBucket = preferred === 'bucket' && bucket.status().state === 'active';
+      return staysInBucket ? this.#installRecord(content, install) : this.#toDisk(bucket.read(content), install);
+    }
+    for (const chunks of onDisks) {
+      try {
+        return await this.#toDisk(chunks, install);
+      } catch (error) {
+        if (!isDamagedDataError(error)) throw error;
+      }
+    }
+    throw readError;
+  }
+
+  #installRecord(bucket: BucketContent, install: InstallParts): Promise<void> {
+    this.#requireUploads();
+    const { digest, length } = this.#database.blobs.chunksOf(this.#blob);
+    return install([{ kind: 'blob', blob: this.#blob, digest, length, chunkSet: this.#context.random.hex(8), bucket }]);
+  }
+
+  async #toBucket(install: InstallParts): Promise<void> {
+    const { bucket, locate } = this.#context;
     const { blobs, name } = this.#database;
     const record = blobs.chunksOf(this.#blob);
-    const { digest, length } = record;
-    const installRecord = (content: BucketContent) => {
-      this.#requireUploads();
-      return install([{ kind: 'blob', blob: this.#blob, digest, length, chunkSet: random.hex(8), bucket: content }]);
-    };
+    const installRecord = (content: BucketContent) => this.#installRecord(content, install);
     if (isWhollyInBucket(record)) {
       await this.#verify(record.bucket!);
       return installRecord(record.bucket!);
     }
-    for (const content of await locate(name, this.#blob)) {
+    for (const content of (await locate(name, this.#blob)).inBucket) {
       if (await this.#isIntact(content)) return installRecord(content);
     }
     const upload = await bucket.beginUpload();
@@ -84,7 +126,7 @@ export class ContentMover {
     try {
       for await (const chunk of this.#verified(blobs.read(this.#blob))) if (!(await upload.add(chunk))) break;
       const { bucket: content } = await upload.end();
-      if (content?.length !== length) throw this.#uploadError();
+      if (content?.length !== record.length) throw this.#uploadError();
       if (!(await this.#isIntact(content)))
         throw failure('service_unavailable', `${bucket.location} gives back other bytes than it has just taken.`);
       mayBeRecorded = true;
@@ -94,7 +136,7 @@ export class ContentMover {
     }
   }
 
-  async #toDisk(install: (parts: readonly BlobPart[]) => Promise<void>): Promise<void> {
+  async #toDisk(chunks: AsyncIterable<Uint8Array>, install: InstallParts): Promise<void> {
     const { clock, random } = this.#context;
     const { blobs } = this.#database;
     const { digest, length } = blobs.chunksOf(this.#blob);
@@ -108,7 +150,7 @@ export class ContentMover {
       installedAtMs = clock.monotonic();
       await install(parts.splice(0));
     };
-    for await (const bytes of this.#verified(blobs.read(this.#blob)))
+    for await (const bytes of this.#verified(chunks))
       if (parts.push({ kind: 'chunk', chunkSet, index: index++, bytes }) === chunksPerCommit) await flush();
     if (parts.length > 0) await flush();
     parts.push({ kind: 'blob', blob: this.#blob, digest, length, chunkSet });

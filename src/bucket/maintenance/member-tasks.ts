@@ -14,6 +14,7 @@ import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import { isWhollyInBucket } from '../../database/storage/blob-record.ts';
 import { failure } from '../../errors/errors.ts';
+import { bucketChunkBytes } from '../../objects/content-objects.ts';
 import { BoundedMap } from '../../runtime/bounded-map.ts';
 import type {
   ContentAddress,
@@ -64,11 +65,19 @@ export class MemberTasks {
       case 'move':
         return this.#move(task);
       case 'check':
-        return this.#moverOf(task)?.check() ?? { kind: 'absent' };
+        return this.#mayNameBucket(this.#moverOf(task)?.check()) ?? { kind: 'absent' };
       case 'locate': {
         const blobs = this.#replicaOf(task)?.blobs;
         const bucket = blobs?.bucketPartOf(task.blob);
-        return bucket !== undefined && isWhollyInBucket(blobs!.chunksOf(task.blob)) ? { bucket } : {};
+        if (bucket === undefined) return { is_on_disk: blobs?.isWhole(task.blob) === true };
+        return isWhollyInBucket(blobs!.chunksOf(task.blob)) ? { bucket } : {};
+      }
+      case 'chunk': {
+        const blobs = this.#replicaOf(task)?.blobs;
+        const range = { start: task.index * bucketChunkBytes, end: (task.index + 1) * bucketChunkBytes };
+        const parts: Uint8Array[] = [];
+        if (blobs?.isWhole(task.blob)) for await (const part of blobs.read(task.blob, range)) parts.push(part);
+        return { base64: Buffer.concat(parts).toString('base64') };
       }
     }
   }
@@ -129,9 +138,13 @@ export class MemberTasks {
       if (leader !== self) return { kind: 'led', leader };
     }
     const moving = this.#moverOf(task)?.move(task.to, { isAlone: task.is_alone });
-    if (moving === undefined) return { kind: 'absent' };
-    if (task.to === 'bucket') this.#movesToBucket.add(moving);
-    return moving.finally(() => this.#movesToBucket.delete(moving));
+    return (task.to === 'bucket' ? this.#mayNameBucket(moving) : moving) ?? { kind: 'absent' };
+  }
+
+  /** Makes `move --back` wait for work that may install a record of objects. */
+  #mayNameBucket(work: Promise<ContentOutcome> | undefined): Promise<ContentOutcome> | undefined {
+    if (work !== undefined) this.#movesToBucket.add(work);
+    return work?.finally(() => this.#movesToBucket.delete(work));
   }
 
   #moverOf(address: ContentAddress): ContentMover | undefined {
