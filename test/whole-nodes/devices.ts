@@ -3,6 +3,7 @@
 import type { SeededRandom } from '../../simulation/random.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { Traffic } from '../traffic.ts';
+import { cardId } from './model/card.ts';
 import type { Revision, Write } from './model/documents.ts';
 import { difference } from './replicas.ts';
 import { credentialsOf, type Database, type Person, type World } from './world.ts';
@@ -35,6 +36,7 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
   const device = openDevice(world.cluster.balancers(random), options);
   const replica = device.database(database.name, part && { selector: part.selector });
   const writes: Write[] = [];
+  const beforeFirstSync: Write[] = [];
   const client = `the device of ${person}`;
   const untilSynced = () =>
     world.eventually('synced clients agree', async () => {
@@ -50,8 +52,11 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
       for (const write of writes) {
         if (replica.sync.refused.some(({ id }) => id === write.id))
           write.excuse = 'the device shows the edit as refused (device.md)';
+        // The card's edits from before the device has heard of the rules become one, with the time of the last (modelling.md).
+        const isJoined = write.id === cardId && beforeFirstSync.includes(write);
+        const { beganAtMs } = isJoined ? beforeFirstSync.findLast(({ id }) => id === cardId)! : write;
         // The edits of a slow request count as later (conflicts.md).
-        write.madeByMs = write.beganAtMs + slowestPushMs;
+        write.madeByMs = beganAtMs + slowestPushMs;
         database.documents.end(write, 'acknowledged');
       }
     });
@@ -65,6 +70,9 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
     );
   }
   /** The write counts as acknowledged once the device has synced at the end. */
-  const expectSynced = (write: Write) => void writes.push(write);
+  const expectSynced = (write: Write) => {
+    writes.push(write);
+    if (!replica.sync.isFilled) beforeFirstSync.push(write);
+  };
   return { replica, expectSynced, traffic };
 }

@@ -106,3 +106,12 @@ export async function lackedOf(
   const lacked = await revsDiff(Object.fromEntries(leaves.map(({ _id }) => [_id, revsOf(_id)])));
   return namesOf(leaves.filter(({ _id, _rev }) => lacked[_id]?.missing.includes(_rev!)));
 }
+
+/** An edit of a document that leaderless replicas have forgotten waits for an admin. */
+export async function acceptQuarantine(world: World, name: string): Promise<void> {
+  for (const host of world.cluster.members) {
+    const { rows = [] } = (await world.ask('admin', host, `GET /${name}/_quarantine`)).json;
+    const accept = rows.map(({ id, rev }: Record<string, string>) => ({ id, rev }));
+    if (accept.length > 0) await world.ask('admin', host, `POST /${name}/_quarantine`, { accept });
+  }
+}

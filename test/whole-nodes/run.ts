@@ -11,7 +11,7 @@ import { HeldTime } from './machines/held-time.ts';
 import type { BrokenPromise, Excuse } from './model/broken-promise.ts';
 import { Operator } from './operator.ts';
 import type { Plan } from './plan.ts';
-import { agreedLeaves } from './replicas.ts';
+import { acceptQuarantine, agreedLeaves } from './replicas.ts';
 import { setUp } from './setup.ts';
 import { steps } from './steps.ts';
 import { World } from './world.ts';
@@ -90,15 +90,6 @@ async function play(world: World, plan: Plan, met: Set<string>, prelude: RunOpti
     database.card.judge(leaves);
   }
   for (const check of world.endings.check) await check();
-}
-
-/** An edit of a document that leaderless replicas have forgotten waits for an admin. */
-async function acceptQuarantine(world: World, name: string): Promise<void> {
-  for (const host of world.cluster.members) {
-    const { rows = [] } = (await world.ask('admin', host, `GET /${name}/_quarantine`)).json;
-    const accept = rows.map(({ id, rev }: Record<string, string>) => ({ id, rev }));
-    if (accept.length > 0) await world.ask('admin', host, `POST /${name}/_quarantine`, { accept });
-  }
 }
 
 async function close(world: World): Promise<void> {

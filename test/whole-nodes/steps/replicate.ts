@@ -13,7 +13,7 @@ import { drawReplication } from '../layout.ts';
 import { type ClusterProxy, startProxy } from '../machines/proxy.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';
-import { agreedLeaves, lackedOf } from '../replicas.ts';
+import { acceptQuarantine, agreedLeaves, lackedOf } from '../replicas.ts';
 import type { Step } from '../steps.ts';
 import { type Database, isOk, type World } from '../world.ts';
 import { step as restart } from './restart.ts';
@@ -31,6 +31,7 @@ interface Mirror {
   /** Of the mirror, and of the document in `_replicator`. */
   readonly name: string;
   readonly proxy: ClusterProxy;
+  readonly isLeaderless: boolean;
 }
 
 export const step: Step = {
@@ -51,7 +52,7 @@ export const step: Step = {
     const proxy = await startProxy({ ...world.surroundings, random }, world.cluster);
     proxy.rules = random.pick(proxyRules);
     world.endings.close.push(() => proxy.close());
-    const mirror = { database, name, proxy };
+    const mirror = { database, name, proxy, isLeaderless: strategy === 'leaderless' };
     const way = random.pick(['directly', 'by a pull', 'by a push', 'by a push'] as const);
     const replication = {
       source: way === 'by a pull' ? proxy.urlOf(database.name) : database.name,
@@ -120,6 +121,13 @@ async function refuseLargeDocument(world: World, random: SeededRandom, mirror: M
   await expectNamed();
   world.say(`the proxy of ${name} takes ${large} from now on`);
   proxy.rules = rules;
+  if (!mirror.isLeaderless) return;
+  // The limit may have let only the old tombstones of a document pass. The mirror then forgets it, and its live sides wait for an admin.
+  await world.eventually(law, async () => {
+    await acceptQuarantine(world, name);
+    const named = await namedAsMissing(world, mirror);
+    return named.length === 0 ? undefined : `${name} still lacks ${named}`;
+  });
 }
 
 async function purgeReplication(world: World, random: SeededRandom, { database, name }: Mirror): Promise<void> {
@@ -139,6 +147,7 @@ async function purgeReplication(world: World, random: SeededRandom, { database, 
 function expectWhole(world: World, mirror: Mirror): Promise<void> {
   const { database, name } = mirror;
   return world.eventually(law, async () => {
+    if (mirror.isLeaderless) await acceptQuarantine(world, name);
     await agreedLeaves(world, database, name);
     const lacked = await lackedOf(
       await agreedLeaves(world, database),
