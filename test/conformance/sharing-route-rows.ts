@@ -63,6 +63,13 @@ const ofServer: readonly Row[] = [
   ...reading('server', '/_templates/_all_docs', '/_templates/_design/leaderless', '/_users/_all_docs'),
   ['POST /_cluster_setup', 'server', 201, body({ action: 'finish_cluster' })],
   ['POST /_backup', 'server', 200, body({ made_at: '2020-01-01T00:00:00.000Z' })],
+  ['POST /_backup/changes', 'server', 200, body({ scope: 'once' })],
+  ['POST /_backup/targets', 'server', 200, body({ target: '{db}', made_at: '2020-01-01T00:00:00Z', complete: true })],
+  ['GET /_backup/targets', 'server', 200],
+  ['DELETE /_backup/targets?target={db}', 'server', 200],
+  // This cluster has no bucket, and says so only to an admin.
+  ['GET /_attachments', 'server', 412],
+  ['POST /_attachments/sweep', 'server', 412, body({ steps: [] })],
   ['POST /_dbs_info', 'server', 200, body({ keys: ['{db}'] })],
   ['POST /_db_updates', 'server', 200, empty],
   ['POST /_replicate', 'server', 200, body({ source: '{db}', target: 'copy-{db}', create_target: true })],
