@@ -17,8 +17,11 @@ import gi
 # WebKit aborts without a word.
 faulthandler.enable()
 
-# This display ends with its last client.
-screen = subprocess.Popen(['Xvfb', '-displayfd', '1', '-terminate', '-nolisten', 'tcp', '-extension', 'GLX'], stdout=subprocess.PIPE)
+# This display ends with its last client. It needs a session of its own: in the process group of the tests, the end of its
+# parent would orphan that group, and a node that another test has paused would get SIGHUP.
+screen = subprocess.Popen(
+    ['Xvfb', '-displayfd', '1', '-terminate', '-nolisten', 'tcp', '-extension', 'GLX'], stdout=subprocess.PIPE, start_new_session=True
+)
 os.environ['DISPLAY'] = ':' + screen.stdout.readline().decode().strip()
 # One signal reaches this process and all that WebKit starts.
 os.setpgid(0, 0)
