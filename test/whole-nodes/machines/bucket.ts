@@ -20,6 +20,8 @@ export class Bucket {
   /** Without delays and faults. */
   readonly store: ObjectStore;
   readonly faults = new Set<BucketFault>();
+  /** The machines that have tried to put or delete an object. */
+  readonly writers = new Set<string>();
   readonly #time: HeldTime;
   readonly #random: SeededRandom;
 
@@ -45,11 +47,15 @@ export class Bucket {
       if (fault === 'lossy' && !ended.aborted) await work();
       throw new ObjectStoreError('unavailable', `${store.location} does not answer.`);
     };
+    const write: typeof request = (work, options) => {
+      this.writers.add(host);
+      return request(work, options);
+    };
     return {
       location: store.location,
-      put: (name, bytes, options) => request(() => store.put(name, bytes), options),
+      put: (name, bytes, options) => write(() => store.put(name, bytes), options),
       get: (name, options) => request(() => store.get(name, options), options),
-      delete: (name, options) => request(() => store.delete(name), options),
+      delete: (name, options) => write(() => store.delete(name), options),
       async *list(prefix, options) {
         yield* await request(async () => store.list(prefix, options), options);
       },

@@ -26,6 +26,7 @@ export type Law =
   | 'a point equals a full backup'
   | 'points stay whole'
   | 'an overwrite goes back'
+  | 'only its owner changes a bucket'
   | 'the cluster recovers'
   | 'no request gets 500'
   | 'nodes log no error'
