@@ -11,7 +11,7 @@ export interface ContentBucket {
   beginUpload(): Promise<BucketUpload | undefined>;
   /** Verified bytes. @throws BucketUnavailableError, TercetError `damaged_data` */
   read(content: BucketContent, range?: ObjectByteRange): AsyncIterable<Uint8Array>;
-  /** A record of the content was replaced or deleted, so its damage no longer counts against the node's health. */
+  /** Damage to a content whose record was replaced or deleted does not count against the health of the node. */
   forget(content: BucketContent): void;
 }
 
