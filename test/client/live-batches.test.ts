@@ -207,8 +207,8 @@ it('a live query that begins or ends during edits makes no other one read', asyn
   };
   const fetch: typeof node.fetch = async (url, init) => {
     if (!String(url).includes('/_news')) readers.push(String(init?.body));
-    // An edit comes right before the second and the third connection.
-    else if ([2, 3].includes(connections.push(init!.signal!))) await edit();
+    // An edit comes right before the third and the fourth connection.
+    else if ([3, 4].includes(connections.push(init!.signal!))) await edit();
     return send(url, init);
   };
   const seen = connect({ fetch }).database<Card>(name);
@@ -217,19 +217,21 @@ it('a live query that begins or ends during edits makes no other one read', asyn
     const results = follow(seen.live({ selector: { list } }, { signal: AbortSignal.any([stop.signal, call.signal]) }));
     return { results, stop };
   };
-  const [first, steady] = [mount('first'), mount('open')];
+  // Queries that begin together share a connection only on a quick machine.
+  const first = mount('first');
+  await connected();
+  const steady = mount('open');
   const settle = async (count: number) => {
     await expect.poll(() => connections.map(({ aborted }) => aborted).indexOf(false), often).toBe(count - 1);
     await edit();
   };
-  await connected();
-  await settle(1);
+  await settle(2);
   readers.length = 0;
   const last = mount('last');
-  await settle(2);
+  await settle(3);
   first.stop.abort();
   await edit();
-  await settle(3);
+  await settle(4);
   expect(readers.filter((body) => body.includes('"open"'))).toEqual([]);
 
   // The queries end while a connection waits for its successor.
