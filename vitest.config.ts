@@ -32,6 +32,7 @@ export default defineConfig(({ mode }) => {
         'test/seeded-cases.ts',
         'test/processor-time.ts',
         'test/async-contexts.ts',
+        'test/whole-nodes-timeout.ts',
         ...setupFiles,
       ],
       server: { deps: { external: [nativeModules] } },

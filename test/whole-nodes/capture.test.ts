@@ -94,7 +94,6 @@ it.each(isLong ? Array.from({ length: 40 }, (_, seed) => seed) : [2, 6])(
     };
     return expectToHold({ seed, steps: [] }, { prelude });
   },
-  120_000,
 );
 
 it('points that meet cuts, restarts, a switch and a lost disk end as a full backup', () =>

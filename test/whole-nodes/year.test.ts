@@ -178,8 +178,6 @@ it.each(clusters.map((regions) => [regions]))(
       expect(growth('writeBytes')).toBeLessThan(early[0]!.writeBytes / 10);
       expect(growth('memoryBytes')).toBeLessThan(1_000_000);
     }),
-  // A year takes a slow processor 40 seconds, and more beside other files. The held clock ends a run that hangs.
-  180_000,
 );
 
 it('a list that never holds more than 100 items never fills its quota', () =>
