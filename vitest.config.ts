@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { closingLine } from './test/closing-line.ts';
 import { LongestFirst } from './test/longest-first.ts';
-import { hasLongVariant, longVariants, type Tier, testFiles, tierOf } from './test/tiers.ts';
+import { hasLongVariant, longVariants, runsAlone, type Tier, testFiles, tierOf } from './test/tiers.ts';
 
 const root = fileURLToPath(new URL('.', import.meta.url))
   .replaceAll('\\', '/')
@@ -16,10 +16,13 @@ export default defineConfig(({ mode }) => {
   const switches = Object.entries(longVariants).map(([name, [value]]) => [name, process.env[name] ?? value]);
 
   // Files of different projects never share a worker.
-  const project = (tier: Tier, ...setupFiles: string[]) => ({
+  const project = (tier: Tier, { isAlone = false, setupFiles = [] as string[] } = {}) => ({
     test: {
-      name: tier,
-      include: files.filter((path) => tierOf(path) === tier && (!isLong || hasLongVariant(path))),
+      name: isAlone ? `${tier}-alone` : tier,
+      include: files.filter(
+        (path) => tierOf(path) === tier && runsAlone(path) === isAlone && (!isLong || hasLongVariant(path)),
+      ),
+      ...(isAlone && { maxWorkers: 1, sequence: { groupOrder: 1 } }),
       env: isLong ? Object.fromEntries(switches) : {},
       // A process of its own for each file would read the same modules two hundred times: a quarter of the CPU time of all tests.
       isolate: false,
@@ -50,7 +53,11 @@ export default defineConfig(({ mode }) => {
 
   return {
     test: {
-      projects: [project('daily', 'test/clean-worker.ts'), project('rest')],
+      projects: [
+        project('daily', { setupFiles: ['test/clean-worker.ts'] }),
+        project('rest'),
+        project('rest', { isAlone: true }),
+      ],
       // Two cores: tests with processes wait for half of their time, so a third worker fills the gaps. Long variants fill
       // the machine alone.
       maxWorkers: isLong ? 1 : 3,

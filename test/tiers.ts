@@ -201,6 +201,11 @@ export function tierOf(path: string): Tier {
   return longest === undefined ? 'daily' : tierByPlace[longest]!;
 }
 
+/** These files of `rest` measure the processor time of a node. Work on the other cores can make that five times as long. */
+export function runsAlone(path: string): boolean {
+  return /^test\/end-to-end\/(heavy-|long-texts\.)/.test(path);
+}
+
 export function hasLongVariant(path: string): boolean {
   return Object.values(longVariants).some(([, ...places]) => places.some((place) => path.startsWith(place)));
 }

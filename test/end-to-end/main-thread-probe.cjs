@@ -1,6 +1,6 @@
 /**
  * Loaded into a node by `main-thread.ts`. It notes each long stretch in which the main thread computed without looking for events,
- * in processor time, so that a busy machine does not count. Each line of its file is the milliseconds of one stretch.
+ * in processor time, so that waiting for a core does not count. Each line of its file is the milliseconds of one stretch.
  */
 
 const { appendFileSync, openSync, readSync } = require('node:fs');
