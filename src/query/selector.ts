@@ -28,6 +28,8 @@ export interface SelectorCostEstimate {
   patterns: number;
   /** The steps of matching for each byte of a document, without those of patterns. */
   steps: number;
+  /** Such a selector has to be copied before it is compiled. */
+  hasExactNumbers: boolean;
 }
 
 /**
@@ -36,7 +38,7 @@ export interface SelectorCostEstimate {
  */
 export function estimateSelectorCost(selector: unknown): SelectorCostEstimate {
   if (!isJsonObject(selector)) throw badRequestError('Selector error: expected a JSON object');
-  const cost = { conditions: 0, size: 0, patterns: 0, steps: 0 };
+  const cost = { conditions: 0, size: 0, patterns: 0, steps: 0, hasExactNumbers: false };
   measure(cost, selector, { name: '', depth: 0, pathLength: 0 });
   return cost;
 }
@@ -53,7 +55,7 @@ function measure(cost: SelectorCostEstimate, value: unknown, { depth, name, path
   const size = sizeOf(value) + pathLength / charactersOfValue;
   cost.conditions += 1;
   cost.steps += stepsOfCondition + size - 1;
-  grow(cost, size);
+  grow(cost, value, size);
   if (cost.conditions > limits.selectorConditionsMax) {
     const reason = `Selector error: more than ${limits.selectorConditionsMax} conditions`;
     throw failure('bad_request', reason, { limit: 'selectorConditionsMax' });
@@ -72,7 +74,7 @@ function measure(cost: SelectorCostEstimate, value: unknown, { depth, name, path
   for (const item of value as readonly unknown[]) {
     if (isLookup && isLeaf(item)) {
       largest = Math.max(largest, sizeOf(item));
-      grow(cost, sizeOf(item));
+      grow(cost, item, sizeOf(item));
     } else measure(cost, item, { name: '', depth: depth + 1, pathLength });
   }
   cost.steps += largest * stepsOfLookup;
@@ -86,7 +88,8 @@ function sizeOf(value: unknown): number {
   return typeof value === 'string' ? 1 + value.length / charactersOfValue : 1;
 }
 
-function grow(cost: SelectorCostEstimate, size: number): void {
+function grow(cost: SelectorCostEstimate, value: unknown, size: number): void {
+  cost.hasExactNumbers ||= value instanceof ExactNumber;
   cost.size += size;
   if (cost.size <= limits.selectorSizeMax) return;
   const reason = `Selector error: larger than ${limits.selectorSizeMax} values (selectorSizeMax)`;

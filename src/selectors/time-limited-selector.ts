@@ -33,6 +33,8 @@ import {
 const mainThreadStepsMax = 1_000_000;
 /** A list is sorted when it is first searched, so compiling costs many steps for each value. */
 const stepsOfValue = 80;
+/** A condition becomes new objects, and the engine makes a hidden class for each name of a field that it has not seen. */
+const stepsOfCondition = 800;
 const stepsOfPattern = 20_000;
 /** Planning may go through the whole selector for each condition and each field of an index. */
 const stepsOfPlanning = 50;
@@ -60,11 +62,11 @@ export class TimeLimitedSelector {
   private constructor(tenant: Tenant, selector: unknown) {
     this.#tenant = tenant;
     this.#cost = estimateSelectorCost(selector);
+    const { conditions, hasExactNumbers, patterns, size } = this.#cost;
     // Documents are parsed by JavaScript, which rounds long numbers, so the selector's numbers are rounded too.
-    this.#selector = exactNumbersToDoubles(selector) as JsonObject;
-    const { patterns, size } = this.#cost;
-    const isSmall = size * stepsOfValue + patterns * stepsOfPattern <= mainThreadStepsMax;
-    this.#localEvaluator = isSmall ? new SelectorEvaluator(this.#selector) : undefined;
+    this.#selector = (hasExactNumbers ? exactNumbersToDoubles(selector) : selector) as JsonObject;
+    const steps = size * stepsOfValue + conditions * stepsOfCondition + patterns * stepsOfPattern;
+    this.#localEvaluator = steps <= mainThreadStepsMax ? new SelectorEvaluator(this.#selector) : undefined;
   }
 
   /** @throws TercetError `bad_request`, `invalid_operator`, `bad_arg` */
