@@ -88,7 +88,18 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'])('a %s database', 
     expect(await found(big)).toBe(5);
     expect(await found(`{"$gt":${big}}`)).toBe(0);
     expect(await found(`{"$gt":1234567890123456789}`)).toBe(5);
+    expect(await found(`{"$in":[1,${big}]}`)).toBe(5);
   });
+});
+
+test('an index whose filter is written in slices keeps such numbers', async () => {
+  await ok(here, 'PUT', '/filtered');
+  const values = `[${Array.from({ length: 20_000 }, (_, at) => at)},${big}]`;
+  const request = `{"ddoc":"long","index":{"fields":["a"],"partial_filter_selector":{"b":{"$in":${values}}}}}`;
+  expect((await ask(`${here}/filtered/_index`, 'POST', request)).text).toContain('"created"');
+  // The design document has the filter as it was sent, and in its normal form.
+  const { text } = await ask(`${here}/filtered/_design/long`);
+  expect(text.split(values)).toHaveLength(3);
 });
 
 test('a copy, and documents with rules of their own, keep such numbers', async () => {

@@ -19,17 +19,17 @@ export type CanonicalJsonBodyOrError = Uint8Array | TercetError;
 
 /**
  * Undefined: the parser makes the body of this document itself.
- * @param isDecoded the request had it as a delta, and so may be much shorter
+ * @param mayExceedRequest the request had only a delta or a part of it, and so may be much shorter
  */
 export function canonicalizeLargeDocument(
   exchange: HttpExchange,
   value: unknown,
-  isDecoded = false,
+  mayExceedRequest = false,
 ): Promise<CanonicalJsonBodyOrError> | undefined {
   const { headers } = exchange.request;
   const isShort =
     Number(headers['content-length'] ?? requestBytesMin) < requestBytesMin && !headers['content-encoding'];
-  if ((isShort && !isDecoded) || !isJsonObject(value) || !isLargeJsonValue(value)) return undefined;
+  if ((isShort && !mayExceedRequest) || !isJsonObject(value) || !isLargeJsonValue(value)) return undefined;
   return canonicalizeInSlices(exchange, value);
 }
 

@@ -20,6 +20,7 @@ import {
   parseIncomingDocument,
   writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
+import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { limitSystemDocumentSize } from '../documents/system-document-size.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { readJsonObjectBody } from '../exchange/request-body.ts';
@@ -80,6 +81,7 @@ async function createIndex(exchange: HttpExchange, database: Database): Promise<
     throw failure('bad_request', 'Databases have no partitions on this node.');
   readIntegerField(body, 'w', { byDefault: 2, min: 1 });
   const named = readStringField(body, 'name');
+  await yieldIfTimeSliceOver(exchange.tenant);
   const digest = digestOf(named, request);
   const name = named ?? digest;
   const id = toDesignDocumentId(readStringField(body, 'ddoc') ?? digest);
@@ -112,6 +114,7 @@ async function parseCreateIndexRequest({ tenant }: HttpExchange, index: unknown)
     throw failure('invalid_selector_json', `Selector must be a JSON object, not: ${formatValueForError(filter)}`);
   }
   await (await TimeLimitedSelector.compile(tenant, filter)).normal();
+  await yieldIfTimeSliceOver(tenant);
   // The stored filter keeps long numbers as they were written.
   return { definition: index, spec, filter: normalizeSelector(filter) };
 }
@@ -208,6 +211,7 @@ async function changeOnce(
   id: string,
   change: (views: JsonObject) => JsonObject,
 ): Promise<EditOutcome | undefined> {
+  await yieldIfTimeSliceOver(exchange.tenant);
   await database.readable(id);
   const present = database.read(id);
   const document = present.kind === 'found' ? present.document : undefined;
@@ -225,7 +229,7 @@ async function changeOnce(
   const isEmpty = Object.keys(after).length === 1;
   const revision = document && { _rev: document.revision };
   const value = { ...(isEmpty ? { _deleted: true } : after), _id: id, ...revision };
-  const parsed = parseIncomingDocument(exchange, value);
+  const parsed = parseIncomingDocument(exchange, value, await canonicalizeLargeDocument(exchange, value, true));
   const incoming = await checkDocumentWrite(exchange, database, { id, parsed }, value);
   await validateDesignDocument(exchange, incoming);
   const kept = isEmpty ? [] : (document?.attachments ?? []).map(({ name }) => ({ kind: 'keep', name }) as const);
