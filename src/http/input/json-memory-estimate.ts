@@ -23,7 +23,8 @@ const tableEntryBytes = 96;
 const exactNumberBytes = 56;
 const digitsHeld = 15;
 const hashedBytesMax = 64;
-const stepBytes = 131_072;
+/** Few enough for a time slice while the code is not optimized yet, as it is at the first long body. */
+const stepBytes = 16_384;
 
 const [quote, comma, colon, zero, nine, backslash] = [0x22, 0x2c, 0x3a, 0x30, 0x39, 0x5c];
 const [point, letterE] = [0x2e, 0x65];
