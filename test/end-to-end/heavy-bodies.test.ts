@@ -107,4 +107,13 @@ describe('with the right', () => {
     },
     60_000,
   );
+
+  // skip: the processor time of a thread is read from /proc.
+  test.skipIf(probeMissing)('a merged document of half a million values is written in slices', async () => {
+    const sides = ['1-a', '1-b'];
+    for (const side of sides) await send('PUT', '/open/merged?new_edits=false', `{"_rev":"${side}"}`);
+    const body = `{"sides":${JSON.stringify(sides)},"merged":{"a":{"c":0,"b":[${'{},'.repeat(500_000)}1]}}}`;
+    const resolve = async () => expect(await send('POST', '/open/_conflicts/merged', body)).toMatch(/^201/);
+    expect(await probe.longestHoldMs([node], resolve)).toBeLessThan(holdMsMax);
+  });
 });

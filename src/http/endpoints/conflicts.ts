@@ -35,6 +35,7 @@ import {
   writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
 import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
+import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { documentBodyDepthMax, readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
@@ -173,7 +174,7 @@ async function mergedContent(
   merged: JsonObject,
 ): Promise<Content> {
   const value = { ...merged, _id: id };
-  const parsed = parseIncomingDocument(exchange, value);
+  const parsed = parseIncomingDocument(exchange, value, await canonicalizeLargeDocument(exchange, value));
   const incoming = await admitAndValidate(exchange, database, { id, parsed }, value);
   return { incoming, attachments: await storeIncomingAttachments(exchange, database, incoming) };
 }
