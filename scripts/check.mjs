@@ -6,6 +6,7 @@ const commands = [
   'tsc --noEmit',
   'tsc -p examples',
   'tsc -p console',
+  'tsc -p test/tsconfig.pages.json',
   'biome check --error-on-warnings .',
   'knip',
   'node scripts/api.mjs',

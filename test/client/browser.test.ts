@@ -53,7 +53,7 @@ it('keeps the query of a component that connects in each render, and begins it a
   const program = `
     import { createRoot } from 'react-dom/client';
     import { connect } from './src/client/client.ts';
-    import { useLive } from './src/client/react.ts';
+    import { useLive } from './src/react/react.ts';
     globalThis.renders = 0;
     function Count() {
       const live = (globalThis.live = useLive(connect('${url}').database('${name}'), {}));

@@ -10,7 +10,7 @@ import { pageChunks } from './page-bundle.ts';
 it.each([
   ["{ connect } from './src/client/client.ts'", 18.5, 5],
   ["* from './src/client/client.ts'", 26, 5],
-  ["* from './src/client/react.ts'", 0.5, 0],
+  ["* from './src/react/react.ts'", 0.5, 0],
 ])('%s is at most %d KB gzipped at first, and %d KB on demand', (names, firstKilobytes, laterKilobytes) => {
   const { first, later } = pageChunks(`export ${names}`, { minify: true, external: ['react'] });
   const sizeOf = (chunks: readonly string[]) =>

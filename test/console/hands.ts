@@ -51,7 +51,8 @@ export function handsOn(page: Page, by: 'mouse' | 'keyboard'): Hands {
 async function tabTo(target: Locator): Promise<void> {
   await target.waitFor();
   for (let tabs = 0; tabs < tabsMax; tabs += 1) {
-    const key = await target.evaluateAll(([element]) => {
+    const key = await target.evaluateAll((found) => {
+      const element = found[0]!;
       if (element.matches(':focus')) return undefined;
       const position = element.ownerDocument.activeElement.compareDocumentPosition(
         element.getRootNode().host ?? element,

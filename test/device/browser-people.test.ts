@@ -26,7 +26,7 @@ async function site(program: string, isServed = (_: string) => true): Promise<st
     react: 'preact/compat',
     'react-dom': 'preact/compat',
     'tercet/device': './src/device/device.ts',
-    'tercet/react': './src/client/react.ts',
+    'tercet/react': './src/react/react.ts',
   };
   const stdin = {
     contents: program.replace('http://127.0.0.1:5984', world.urls[0]!),

@@ -38,6 +38,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   query: ['document'],
   client: ['document', 'query', 'replication', 'leaderless/core', 'sync/core'],
   files: ['document', 'client'],
+  react: ['client'],
   'peers/heartbeat': ['runtime'],
   peers: ['runtime', 'peers/heartbeat'],
   'log/group/raft': ['replication'],
@@ -392,6 +393,7 @@ export const browserFolders: readonly string[] = [
   ...pureFolders,
   'client',
   'files',
+  'react',
   ...Object.keys(mayImport).filter((folder) => folder.startsWith('device')),
 ];
 

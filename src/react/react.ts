@@ -1,8 +1,8 @@
 /** The entry `tercet/react`: hooks with which an app's components follow a live query or the shared databases. */
 
 import { useEffect, useState } from 'react';
-import type { Database, Doc, Query, SharedDatabase, TercetClient } from './client.ts';
-import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery } from './selector-types.ts';
+import type { Database, Doc, Query, SharedDatabase, TercetClient } from '../client/client.ts';
+import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery } from '../client/selector-types.ts';
 
 export interface Live<Body> {
   /** Undefined until the first result of this query is there, and after an error. */
