@@ -86,10 +86,13 @@ export function usePermission<T extends object>(
 ): string | undefined {
   const { database, right, sync } = collection;
   const [reason, setReason] = useState<string>();
-  const { state, refused } = sync.value;
+  const { state, refused, isFilled } = sync.value;
   const isOnline = state === 'syncing' || state === 'synced';
+  // No node has a new place before its first sync, and the private one has to wait for a sign-in.
+  const isKnown = isFilled || isOnline || state === 'denied';
   useEffect(() => {
+    if (!isKnown) return setReason(undefined);
     void database.mayWrite(document).then((answer) => setReason(answer.allowed ? undefined : answer.reason));
-  }, [database, document._id, isOnline, refused.length, right.value]);
+  }, [database, document._id, isKnown, isOnline, refused.length, right.value]);
   return mayWriteIn(collection) ? reason : '';
 }

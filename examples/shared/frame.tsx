@@ -1,13 +1,14 @@
 /** What all apps have around their content: the bar with the connection, conflicts, sharing and settings. */
 
 import { effect } from '@preact/signals';
-import { Cloud, CloudOff, type LucideIcon, RefreshCw, Settings } from 'lucide-preact';
+import { Cloud, CloudOff, HardDrive, type LucideIcon, RefreshCw, Settings } from 'lucide-preact';
 import { type ComponentChildren, type ComponentType, render } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { SyncState } from 'tercet/device';
 import { Account, SignInDialog } from './account.tsx';
 import { allApps } from './apps.ts';
 import { ConflictInbox } from './conflict-inbox.tsx';
+import { user } from './device.ts';
 import { Dialog } from './dialog.tsx';
 import { IconButton } from './icon-button.tsx';
 import { chooseLanguage, dictionary, type Language, language } from './language.ts';
@@ -24,6 +25,7 @@ const words = dictionary({
     offline: 'Offline',
     syncing: 'Syncing',
     synced: 'Synced',
+    local: 'On this device',
     stopped: 'Not synced',
     unsent: (count: number) => `${count} to send`,
     settings: 'Settings',
@@ -36,6 +38,7 @@ const words = dictionary({
     offline: '오프라인',
     syncing: '동기화 중',
     synced: '동기화됨',
+    local: '이 기기에 보관',
     stopped: '동기화 안 됨',
     unsent: (count: number) => `${count}건 대기`,
     settings: '설정',
@@ -69,7 +72,11 @@ export function Frame<T extends object>(props: FrameProps<T>) {
   const collections = places.all.value;
   const syncing = places.syncing.value;
   const syncs = syncing.map(({ sync }) => sync.value);
-  const state = worstFirst.find((each) => syncs.some((sync) => sync.state === each)) ?? 'synced';
+  const states = worstFirst.filter((each) => syncs.some((sync) => sync.state === each));
+  const [state = 'synced'] = states;
+  // A person without an account has no trouble, unlike one whose sign-in has expired.
+  const isLocal = state === 'signed-out' && user === undefined;
+  const badge = isLocal ? (states.find((each) => each === 'denied' || each === 'offline') ?? 'local') : state;
   const unsent = syncs.reduce((sum, sync) => sum + sync.unsent, 0);
   const denied = syncing.filter(({ sync }) => sync.value.state === 'denied');
   const clashes = collections.flatMap(({ conflicts }) => conflicts.value);
@@ -78,10 +85,10 @@ export function Frame<T extends object>(props: FrameProps<T>) {
       <header>
         <div class="bar">
           <h1>
-            <Icon aria-hidden="true" /> {title}
+            <Icon aria-hidden="true" /> <span>{title}</span>
           </h1>
           <Status
-            state={collections.some(({ sync }) => sync.value.refused.length > 0) ? 'denied' : state}
+            state={collections.some(({ sync }) => sync.value.refused.length > 0) ? 'denied' : badge}
             unsent={unsent}
           />
           <div class="actions">
@@ -137,7 +144,7 @@ function OtherApps() {
   );
 }
 
-function Status({ state: present, unsent }: { state: SyncState; unsent: number }) {
+function Status({ state: present, unsent }: { state: SyncState | 'local'; unsent: number }) {
   const [isCalm, setCalm] = useState(true);
   useLayoutEffect(() => {
     if (present === 'syncing') setCalm(false);
@@ -145,8 +152,8 @@ function Status({ state: present, unsent }: { state: SyncState; unsent: number }
     return () => clearTimeout(timer);
   }, [present]);
   const state = present === 'synced' && !isCalm ? 'syncing' : present;
-  if (state === 'connecting' || state === 'syncing' || state === 'synced') {
-    const Icon = state === 'synced' ? Cloud : RefreshCw;
+  if (state === 'connecting' || state === 'syncing' || state === 'synced' || state === 'local') {
+    const Icon = { connecting: RefreshCw, syncing: RefreshCw, synced: Cloud, local: HardDrive }[state];
     return (
       <span class={`status ${state}`}>
         <Icon aria-hidden="true" /> <span>{words()[state]}</span>

@@ -56,7 +56,7 @@ const words = dictionary({
 export function SyncNotice({ state, forget }: { state: SyncState; forget: () => Promise<unknown> }) {
   if (state !== 'signed-out' && state !== 'denied' && state !== 'full' && state !== 'needs-reload') return null;
   return (
-    <div class="notice" role="alert">
+    <div class="notice" role={state === 'signed-out' && user === undefined ? 'status' : 'alert'}>
       <p>{words()[state]}</p>
       {state === 'signed-out' && <SignInButton />}
       {state === 'needs-reload' && <ReloadButton />}

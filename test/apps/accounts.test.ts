@@ -27,6 +27,7 @@ test('memos of `notes` and of the own database stay in sight, and the next perso
     await press(page, 'Settings');
     await Promise.all([page.waitForEvent('load'), press(page, 'Sign out')]);
   };
+  await page.getByText('On this device', { exact: true }).waitFor();
   await write('Before signing in');
   await signIn(page, 'anna', 'wrong');
   await page.getByText('Name or password is wrong.').waitFor();
@@ -159,6 +160,8 @@ test('calendar: the words in a form outlive Escape, a closed tab, a killed brows
   await context.clearCookies();
   page = await stage.visit('calendar', { context });
   await goOn('\n');
+  await page.getByText('Not synced · 1 to send').waitFor();
+  await page.getByRole('alert').getByText('Sign in to sync.').waitFor();
   await signIn(page, 'anna');
   await expect.poll(() => everythingIn('calendar')).toContain('Fetch grandma at the station');
 

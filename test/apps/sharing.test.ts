@@ -5,7 +5,7 @@ import { beforeAll, expect, test } from 'vitest';
 import { setUpExampleAppSharing } from '../../src/dev/sample-databases.ts';
 import { finish, inNewYork, listed } from './calendar-page.ts';
 import { inspect } from './inspect.ts';
-import { koreanPhone, openStage, setOffline, signUp } from './stage.ts';
+import { koreanPhone, openStage, phone, setOffline, signUp } from './stage.ts';
 import { editorOf, onScreen, press, typeAt } from './typing.ts';
 
 const stage = openStage();
@@ -32,6 +32,34 @@ async function share(page: Page, label: string, right: string): Promise<string> 
   await press(page, 'Create link');
   return page.getByLabel('Link for one person').inputValue();
 }
+
+test.each([
+  { app: 'memo', person: { viewport: phone }, add: 'New memo', calm: 'On this device' },
+  { app: 'calendar', person: { viewport: phone }, add: 'New event', calm: 'On this device' },
+  { app: 'wiki', person: koreanPhone, add: '편집', calm: '이 기기에 보관' },
+])('$app: the first private document of a newcomer causes no alarm', async ({ app, person, add, calm }) => {
+  const page = await stage.open(person);
+  const failed: string[] = [];
+  page.on('response', (answer) => answer.status() >= 400 && failed.push(`${answer.status()} ${answer.url()}`));
+  await page.goto(`${stage.url}/${app}/?place=private`);
+  await page.locator('.status.synced').waitFor();
+  await press(page, add);
+  await (app === 'calendar' ? page.keyboard.type('Mine\n') : typeAt(page, 'End', 'Mine'));
+  const badge = page.locator('.status');
+  await badge.getByText(calm).waitFor();
+  await page.getByRole('button', { name: /Sign in|로그인/ }).waitFor();
+  expect(await page.locator('.status.offline, [role=alert]').count()).toBe(0);
+  expect(await inspect(page, `${app}/newcomer`)).toEqual([]);
+  expect(failed).toEqual([]);
+
+  // Both the calm badge and the longest one have one line.
+  const oneLine = (await badge.boundingBox())!.height;
+  expect(oneLine).toBeLessThan(28);
+  await setOffline(page, true);
+  await badge.getByText('1').waitFor();
+  expect((await badge.boundingBox())!.height).toBeLessThanOrEqual(oneLine);
+  expect(await inspect(page, `${app}/newcomer-offline`)).toEqual([]);
+});
 
 test('memo: a memo from before the sign-in is private, a link lets a newcomer read, and a removed person keeps the unsent words', async () => {
   const anna = await stage.visit('memo');
