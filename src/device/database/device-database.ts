@@ -9,7 +9,7 @@ import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
 import { discardUnsentRevisions, dismissRefusedEdit } from '../core/push-offers.ts';
 import { browserGlobals } from '../ports/browser.ts';
-import type { DeviceDatabase, Permission, SyncStatus } from '../ports/device-types.ts';
+import type { Device, DeviceDatabase, Permission, SyncStatus } from '../ports/device-types.ts';
 import type { DeviceSyncContext } from '../sync/sync-link.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import { createDeviceDocumentCalls, deviceDeadlineMsDefault } from './document-calls.ts';
@@ -30,7 +30,7 @@ const permissionMs = 3_000;
 export function createDeviceDatabase<Body extends object>(
   database: OpenedDeviceDatabase<Body>,
   view: DeviceDatabaseView,
-): DeviceDatabase<Body> {
+): DeviceDatabase<Body> & Pick<Device, 'user'> {
   let status = database.status();
   let hasRequestedPersistence = false;
   let lastCheck: unknown;
@@ -97,6 +97,10 @@ export function createDeviceDatabase<Body extends object>(
     move: lazyCall('move'),
     get name() {
       return database.name;
+    },
+    // The hooks of `tercet/react` read this, so that they never show the documents of the former person.
+    get user() {
+      return database.link.replica.options.user;
     },
     get sync() {
       return status;

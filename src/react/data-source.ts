@@ -1,0 +1,11 @@
+/** Tells the hooks whose data a client, a device or one of their databases gives at this moment. */
+
+/** A device and its databases stay the same objects when another person signs in. Only they have `user` and `subscribe`. */
+export interface DataSource {
+  readonly key: string;
+  readonly user?: string | undefined;
+  subscribe?(listener: () => void): () => void;
+}
+
+/** A hook never shows a result that it got under another scope. */
+export const scopeOf = (source: DataSource): string => JSON.stringify([source.key, source.user]);

@@ -1,0 +1,116 @@
+/**
+ * The one draft that all components of a page share for a document, for `useDraft` and `useSharedText`. With a draft each, a
+ * component that mounts again would miss the keystrokes that its predecessor is still saving.
+ *
+ * 1. Changes that come before the draft is ready wait, and then apply to the stored document.
+ * 2. The draft closes when no component holds it and all its changes are saved.
+ * 3. A failure that no component can show becomes an unhandled rejection.
+ */
+
+import type { Id } from '../client/client.ts';
+import type { DeviceDatabase, Draft } from '../device/ports/device-types.ts';
+import { scopeOf } from './data-source.ts';
+
+export type DraftDatabase<Body extends object> = Pick<DeviceDatabase<Body>, 'draft' | 'key'>;
+
+export interface DraftState<Body> extends Pick<Draft<Body>, 'error' | 'isSaved' | 'value'> {
+  /** True until the device has read the document. */
+  readonly isLoading: boolean;
+}
+
+const heldDrafts = new Map<string, HeldDraft<object>>();
+
+export const otherPersonError = () => new Error('The change is not saved, because another person has signed in.');
+
+/** The caller must `hold` or `change` the result at once. */
+export function heldDraftOf<Body extends object>(database: DraftDatabase<Body>, id: Id): HeldDraft<Body> {
+  const key = scopeOf(database) + id;
+  if (!heldDrafts.has(key)) heldDrafts.set(key, new HeldDraft(database, id, () => heldDrafts.delete(key)) as never);
+  return heldDrafts.get(key) as never;
+}
+
+class HeldDraft<Body extends object> {
+  /** Undefined until it is ready. */
+  draft: Draft<Body> | undefined;
+  readonly #id: Id;
+  readonly #holders = new Set<() => void>();
+  readonly #opening: Promise<void>;
+  #forget: (() => void) | undefined;
+  #early: Partial<Body> | undefined;
+  #failure: Error | undefined;
+
+  constructor(database: DraftDatabase<Body>, id: Id, forget: () => void) {
+    this.#id = id;
+    this.#forget = forget;
+    this.#opening = this.#open(database)
+      .catch((error) => {
+        this.#failure = error;
+      })
+      .then(() => this.#notify());
+  }
+
+  get state(): DraftState<Body> {
+    const early = this.#early && ({ ...this.#early, _id: this.#id } as Draft<Body>['value']);
+    return {
+      value: this.draft?.value ?? early,
+      isLoading: !this.draft && !this.#failure,
+      isSaved: !early && (this.draft?.isSaved ?? true),
+      error: this.#failure ?? this.draft?.error,
+    };
+  }
+
+  /** Calls the listener now and after each change, until the signal ends. */
+  hold(listener: () => void, signal: AbortSignal): void {
+    this.#holders.add(listener);
+    signal.addEventListener('abort', () => {
+      this.#holders.delete(listener);
+      void this.#saveIfUnheld();
+    });
+    listener();
+  }
+
+  change(fields: Partial<Body>): void {
+    if (this.draft) {
+      this.draft.change(fields);
+      this.#failure = undefined;
+    } else if (this.#failure) throw this.#failure;
+    else this.#early = { ...this.#early, ...fields };
+    this.#notify();
+    if (this.#holders.size === 0) void this.#saveIfUnheld();
+  }
+
+  async #open(database: DraftDatabase<Body>): Promise<void> {
+    const scope = scopeOf(database);
+    const draft = database.draft(this.#id);
+    await draft.ready.catch(async (error) => {
+      await draft.close();
+      throw error;
+    });
+    draft.subscribe(() => this.#notify());
+    this.draft = draft;
+    if (!this.#early) return;
+    if (scope !== scopeOf(database)) throw otherPersonError();
+    const early = this.#early;
+    this.#early = undefined;
+    draft.change(early);
+  }
+
+  /** After a failure the draft keeps its changes and tries again, and the next component finds them there. */
+  async #saveIfUnheld(): Promise<void> {
+    const hasEarlyChanges = this.#early !== undefined;
+    await this.#opening;
+    if (this.#holders.size > 0) return;
+    await this.draft?.flush();
+    this.#notify();
+    if (hasEarlyChanges && this.#failure) throw this.#failure;
+  }
+
+  #notify(): void {
+    for (const listener of [...this.#holders]) listener();
+    const isIdle = this.draft ? this.draft.isSaved : this.#failure;
+    if (this.#holders.size > 0 || !isIdle || !this.#forget) return;
+    this.#forget();
+    this.#forget = undefined;
+    void this.draft?.close();
+  }
+}

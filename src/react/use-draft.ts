@@ -1,0 +1,43 @@
+/** The hook for a document into which a person types. */
+
+import { useCallback } from 'react';
+import type { Id } from '../client/client.ts';
+import type { DeviceDatabase, Draft } from '../device/ports/device-types.ts';
+import { scopeOf } from './data-source.ts';
+import { useResource, useScope } from './external-store.ts';
+import { type DraftState, heldDraftOf, otherPersonError } from './held-draft.ts';
+
+export interface LiveDraft<Body> extends Pick<Draft<Body>, 'error' | 'isSaved' | 'value'> {
+  /** True until the device has read the document. */
+  readonly isLoading: boolean;
+  /** Sets fields of `value` at once; undefined removes one. It also works while the draft loads, and after the component has gone. */
+  readonly change: (fields: Partial<Body>) => void;
+}
+
+const loading: DraftState<never> = { value: undefined, isLoading: true, isSaved: true, error: undefined };
+
+/**
+ * A draft of a device's document, for controlled inputs. It saves while the person types, and when the component goes.
+ * @example
+ * const { value, change } = useDraft(tasks, id);
+ * return <input value={value?.title ?? ''} onChange={(event) => change({ title: event.target.value })} />;
+ */
+export function useDraft<Body extends object>(
+  database: Pick<DeviceDatabase<Body>, 'draft' | 'key'>,
+  id: Id,
+): LiveDraft<Body> {
+  const scope = useScope(database);
+  const state = useResource<DraftState<Body>>([scope, id], loading, (show, signal) => {
+    const held = heldDraftOf(database, id);
+    held.hold(() => show(held.state), signal);
+  });
+  // biome-ignore lint/correctness/useExhaustiveDependencies: the scope stands for the database.
+  const change = useCallback(
+    (fields: Partial<Body>) => {
+      if (scope !== scopeOf(database)) throw otherPersonError();
+      heldDraftOf(database, id).change(fields);
+    },
+    [scope, id],
+  );
+  return { ...state, change };
+}

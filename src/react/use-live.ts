@@ -1,0 +1,76 @@
+/** The hooks that follow a loop of results: a live query, or the list of shared databases. */
+
+import { useEffect, useState } from 'react';
+import type { Database, Doc, Query, SharedDatabase, TercetClient } from '../client/client.ts';
+import type { DocumentTypeNarrowedByQuery, TypeCheckedQuery } from '../client/selector-types.ts';
+import { type DataSource, scopeOf } from './data-source.ts';
+
+export interface Live<Body> {
+  /** Undefined until the first result of this query is there, and after an error. */
+  readonly documents?: readonly Doc<Body>[];
+  /** With `keep`: true while `documents` are those of an earlier query. */
+  readonly isStale?: boolean;
+  /** The reason why the query has ended, such as lost access. */
+  readonly error?: Error;
+  /** Comes with an error, and begins the query again, as after a sign-in. */
+  readonly retry?: () => void;
+}
+
+export interface LiveShared extends Pick<Live<never>, 'error' | 'retry'> {
+  /** Undefined until the list is there, and after an error. */
+  readonly databases?: readonly SharedDatabase[];
+}
+
+/**
+ * The result of a query. The component renders again when the result changes. No argument needs `useMemo`. With `keep`, the rows of
+ * the former query stay until the new one answers, unless the database or the person has changed.
+ * @example const { documents, error } = useLive(tasks, { selector: { done: false } });
+ */
+export function useLive<Body extends object, const Asked = unknown>(
+  database: Pick<Database<Body>, 'key' | 'live'>,
+  query: TypeCheckedQuery<Query<Body>, Body, Asked>,
+  options?: { readonly keep?: boolean | undefined },
+): Live<DocumentTypeNarrowedByQuery<Body, Asked>> {
+  return useLatest('documents', database, query, (call) => database.live(query as Query<Body>, call), options?.keep);
+}
+
+/**
+ * The shared databases of the person, from a client or a device.
+ * @example const { databases = [] } = useShared(tercet, 'list');
+ */
+export function useShared(tercet: Pick<TercetClient, 'key' | 'shared'>, template?: string): LiveShared {
+  return useLatest('databases', tercet, template, (call) => tercet.shared(template, call));
+}
+
+type Latest = readonly [key?: string, shown?: object, scopeOfRows?: string];
+
+/** The latest result as the field `name`. Other `terms`, or another scope, begin a new loop. */
+export const useLatest = (
+  name: string,
+  source: DataSource,
+  terms: unknown,
+  results: (call: { readonly signal: AbortSignal }) => AsyncIterable<unknown> | Iterable<unknown>,
+  keep?: boolean,
+): object => {
+  const [attempt, begin] = useState(0);
+  const [[shownKey, shown, scopeOfRows], show] = useState<Latest>([]);
+  const scope = scopeOf(source);
+  const key = JSON.stringify([attempt, scope, terms]);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: the key stands for all arguments, which may be new in each render.
+  useEffect(() => {
+    const stop = new AbortController();
+    const { signal } = stop;
+    const retry = () => begin(attempt + 1);
+    const unsubscribe = source.subscribe?.(() => scope === scopeOf(source) || retry());
+    // A loop may give one more result after its end, which must not replace that of the next loop.
+    const follow = async () => {
+      for await (const result of results({ signal })) signal.aborted || show([key, { [name]: result }, scope]);
+    };
+    follow().catch((error) => signal.aborted || show([key, { error, retry }]));
+    return () => {
+      unsubscribe?.();
+      stop.abort();
+    };
+  }, [key]);
+  return shownKey === key ? shown! : keep && scopeOfRows === scope ? { ...shown, isStale: true } : {};
+};

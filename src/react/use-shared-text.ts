@@ -1,0 +1,63 @@
+/** The hook that opens a document's text for an editor. Yjs is loaded when the first text opens. */
+
+import { useEffect, useRef } from 'react';
+import type { Id } from '../client/client.ts';
+import type { DeviceDatabase } from '../device/ports/device-types.ts';
+import type { SharedText, TextDraft, TextOptions } from '../device/text/text.ts';
+import type { DataSource } from './data-source.ts';
+import { useResource, useScope } from './external-store.ts';
+import { heldDraftOf } from './held-draft.ts';
+
+export interface LiveText {
+  /** Undefined until Yjs and the document are there. It stays the same object while people type. */
+  readonly text?: SharedText | undefined;
+  /** The reason why the text did not open, or why its last save failed. */
+  readonly error?: Error | undefined;
+}
+
+/**
+ * The shared text of a device's document, to which an editor binds. `author` defaults to the name of the person who is signed in.
+ * @example const { text } = useSharedText(pages, id);
+ */
+export function useSharedText<Body extends object>(
+  database: Pick<DeviceDatabase<Body>, 'draft' | 'key'>,
+  id: Id,
+  options: Partial<TextOptions> = {},
+): LiveText {
+  const latest = useRef(options);
+  useEffect(() => {
+    latest.current = options;
+  });
+  // Functions are no part of the terms, so new ones do not open the text again.
+  return useResource<LiveText>([useScope(database), id, options], {}, (show, signal) => {
+    const held = heldDraftOf(database, id);
+    const textOptions = {
+      ...options,
+      author: () => latest.current.author?.() ?? (database as DataSource).user ?? '',
+      onVersion: () => latest.current.onVersion?.(),
+    };
+    let Text: typeof SharedText | undefined;
+    let shown: LiveText = {};
+    let failure: Error | undefined;
+    const update = () => {
+      let { text } = shown;
+      try {
+        if (Text && held.draft && !failure && !signal.aborted) text ??= new Text(held.draft as TextDraft, textOptions);
+      } catch (error) {
+        failure = error as Error;
+      }
+      const error = failure ?? held.state.error;
+      if (text === shown.text && error === shown.error) return;
+      shown = { text, error };
+      show(shown);
+    };
+    signal.addEventListener('abort', () => shown.text?.close());
+    held.hold(update, signal);
+    void import('../device/text/text.ts')
+      .then(
+        (loaded) => (Text = loaded.SharedText),
+        (error) => (failure = error),
+      )
+      .then(update);
+  });
+}
