@@ -20,7 +20,9 @@ export { orderBetween } from '../client/order-keys.ts';
 export type * from '../client/sharing-types.ts';
 export type { TokenSource } from '../client/tokens.ts';
 export type * from './ports/device-types.ts';
+export type { SqliteDatabase } from './ports/sqlite.ts';
 export { type DeviceStorage, StorageFullError, StorageLostError } from './ports/storage.ts';
+export { sqliteStorage } from './storage/sqlite-storage.ts';
 export { memoryStorage };
 
 /**
@@ -45,7 +47,8 @@ export function openDevice(
   const [urls, signed] = extractUrlCredentials(isAsked ? [] : [addresses].flat(), options);
   if (!urls.every((each) => typeof each === 'string'))
     throw new TypeError('openDevice needs URLs, a function or one node, not a list of nodes.');
-  return new BrowserDevice(isAsked ? addresses : urls, signed);
+  const storage = options.storage?.named?.(options.name) ?? options.storage;
+  return new BrowserDevice(isAsked ? addresses : urls, { ...signed, storage } as DeviceOptions);
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
- * Derives error codes from the message texts of parties that send no code: CouchDB, old nodes, LevelDB and QuickJS. The
- * client, the health overview, the store and the sandbox call it. No other file reads the text of an error.
+ * Derives error codes from the message texts of parties that send no code: CouchDB, old nodes, LevelDB, SQLite and QuickJS. The
+ * client, the device, the health overview, the store and the sandbox call it. No other file reads the text of an error.
  */
 
 import type { DiskErrorCode, ErrorSubcode } from './errors.ts';
@@ -26,6 +26,14 @@ export function errnoFromMessage(message: string): 'ENOSPC' | 'EMFILE' | 'EACCES
   if (/no space left|quota exceeded|file too large|not enough space/i.test(message)) return 'ENOSPC';
   if (/too many open files/i.test(message)) return 'EMFILE';
   return /permission denied|not permitted|read-only file/i.test(message) ? 'EACCES' : undefined;
+}
+
+export type SqliteFailure = 'full' | 'busy';
+
+/** Some drivers of SQLite pass on no result code, but all pass on its message. */
+export function sqliteFailureFromMessage(message: string): SqliteFailure | undefined {
+  if (message.includes('database or disk is full')) return 'full';
+  return /is locked|(within|inside) a transaction|connection is busy/.test(message) ? 'busy' : undefined;
 }
 
 /** QuickJS throws the same kind of error for both of its limits. */

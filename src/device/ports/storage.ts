@@ -1,4 +1,4 @@
-/** The interface by which the browser replica (`DeviceReplica`) stores data in IndexedDB or memory, and its errors. */
+/** The interface by which the browser replica (`DeviceReplica`) stores data in IndexedDB, SQLite or memory, and its errors. */
 
 import { TercetError } from '../../client/client-errors.ts';
 import type { FailedWriteOutcome } from '../../errors/errors.ts';
@@ -22,6 +22,8 @@ export interface DeviceAttachmentBlob {
   /** The SHA-256 of the content. */
   readonly hash: string;
   readonly content: Blob;
+  /** A list that reads `content` only on demand gives its size here. */
+  readonly size?: number;
   readonly storedMs: number;
 }
 
@@ -45,6 +47,8 @@ export interface DeviceStorage {
   /** Without a file, it removes the one with this hash. */
   setFile(space: string, hash: string, file?: DeviceAttachmentBlob): Promise<void>;
   readonly notes: SynchronousKeyValueStore;
+  /** Gives the part that belongs to the device with this `name`. Without this call, devices of all names share the storage. */
+  named?(name: string | undefined): DeviceStorage;
 }
 
 /** The device has no space for a write. Edits that it has stored are still sent. */
@@ -54,7 +58,7 @@ export class StorageFullError extends TercetError {
   readonly writeOutcome = 'did_not_happen';
 }
 
-/** The browser has taken the storage away from this page, or the storage does not answer. The app should offer to reload the page. */
+/** The browser has taken the storage away from this page, or the storage is closed or does not answer. The app should offer a reload. */
 export class StorageLostError extends TercetError {
   override readonly name = 'StorageLostError';
   readonly writeOutcome: FailedWriteOutcome;

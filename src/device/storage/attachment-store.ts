@@ -69,10 +69,10 @@ export class DeviceAttachmentStore {
     const files = await this.#storage.files(this.#space);
     const needed = new Set(this.#entries().filter(hasUnsentOrRefusedEdits).flatMap(attachmentHashesOf));
     let bytes = 0;
-    for (const { content, hash, storedMs } of files.toSorted((a, b) => b.storedMs - a.storedMs)) {
-      if (needed.has(hash) || storedMs > beforeMs) continue;
-      bytes += content.size;
-      if (bytes > bytesMax) await this.#storage.setFile(this.#space, hash);
+    for (const file of files.toSorted((a, b) => b.storedMs - a.storedMs)) {
+      if (needed.has(file.hash) || file.storedMs > beforeMs) continue;
+      bytes += file.size ?? file.content.size;
+      if (bytes > bytesMax) await this.#storage.setFile(this.#space, file.hash);
     }
     return bytes > bytesMax;
   }

@@ -1,7 +1,7 @@
 /** The default storage of `openDevice`: documents and attachments in IndexedDB, small values in `localStorage`. */
 
 import type { DeviceStoragePage } from '../core/pages.ts';
-import { browserGlobals, type IndexedDbObjectStore } from '../ports/browser.ts';
+import { browserGlobals } from '../ports/browser.ts';
 import { type DeviceAttachmentBlob, type DeviceStorage, StorageFullError, StorageLostError } from '../ports/storage.ts';
 import { createIndexedDbRunner } from './indexed-db-transactions.ts';
 
@@ -22,16 +22,24 @@ export function createBrowserStorage(name: string): DeviceStorage {
 
   return {
     async pages({ access, from, limit, space }, decide) {
-      const write = (found: DeviceStoragePage[], store: IndexedDbObjectStore) => {
-        const { added = [], removed = [] } = decide(found) ?? {};
-        for (const number of removed) store.delete([space, number]);
-        for (const page of added) store.put(page, [space, page.number]);
-      };
-      await run({ store: 'pages', access, limit, range: ranges.bound([space, from], [space, afterAll]), write });
+      await run<DeviceStoragePage>({
+        store: 'pages',
+        access,
+        limit,
+        range: ranges.bound([space, from], [space, afterAll]),
+        write(found, store) {
+          const write = decide(found);
+          for (const number of write?.removed ?? []) store.delete([space, number]);
+          for (const page of write?.added ?? []) store.put(page, [space, page.number]);
+        },
+      });
     },
     async files(space, hash) {
-      const range = ranges.bound([space, hash ?? ''], [space, hash ?? afterAll]);
-      const found = await run<DeviceAttachmentBlob | FileAsBytes>({ store: 'files', access: 'read', range });
+      const found = await run<DeviceAttachmentBlob | FileAsBytes>({
+        store: 'files',
+        access: 'read',
+        range: ranges.bound([space, hash ?? ''], [space, hash ?? afterAll]),
+      });
       return found.map((file) => ('type' in file ? { ...file, content: new Blob([file.content], file) } : file));
     },
     async setFile(space, hash, file) {
