@@ -1,0 +1,149 @@
+/**
+ * Follows one database's live query for a TanStack DB collection (collection-sync.ts), and passes on only the rows that differ.
+ *
+ * It also tells when the rows have a write of the app. Mostly a result brings the written revision. But the document may be outside
+ * the selector, or may have changed again. Then the query begins anew, because its first result has all earlier writes.
+ */
+
+import type { ChangeMessageOrDeleteKeyMessage } from '@tanstack/db';
+import type { Doc } from '../client/client.ts';
+import { hasHttpStatus, invalidCallError } from '../client/client-errors.ts';
+import { abortableSleep } from '../client/waiting.ts';
+import { type AnyCollectionRow, type CollectionSource, keyOfCollectionRow } from './collection-source.ts';
+import { collectionRowOf, isEqualAsJson, type WrittenRow } from './row-mutations.ts';
+
+export type CollectionRowChange = ChangeMessageOrDeleteKeyMessage<AnyCollectionRow, string>;
+
+interface AwaitedWrite extends WrittenRow {
+  /** Also those of the document's earlier writes. */
+  readonly resolvers: readonly (() => void)[];
+}
+
+const revisionWaitMs = 500;
+const deniedRetryMs = 1_000;
+
+export class FollowedDatabase {
+  hasResult = false;
+  readonly #source: CollectionSource;
+  readonly #name: string | undefined;
+  readonly #publish: (changes: readonly CollectionRowChange[]) => void;
+  readonly #stopped = new AbortController();
+  readonly #awaited = new Map<string, AwaitedWrite>();
+  #shown = new Map<string, { document: Doc<object>; readonly row: AnyCollectionRow }>();
+  #query = new AbortController();
+  #hasQueryAnswered = false;
+  #restartTimer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(
+    source: CollectionSource,
+    name: string | undefined,
+    publish: (changes: readonly CollectionRowChange[]) => void,
+  ) {
+    this.#source = source;
+    this.#name = name;
+    this.#publish = publish;
+  }
+
+  /** Runs until `stop`, or rejects. */
+  async follow(): Promise<void> {
+    const { signal } = this.#stopped;
+    while (!signal.aborted) {
+      try {
+        await this.#runQuery();
+      } catch (error) {
+        if (signal.aborted) return;
+        // The list drops a lost database a moment later, unless the person has joined again.
+        if (!this.#source.shared || !hasHttpStatus(error, 403, 404)) throw error;
+        this.#show([], new Set(this.#awaited.values()));
+        // Only `stop` rejects the sleep, and that ends the loop.
+        await Promise.allSettled([abortableSleep(deniedRetryMs, signal)]);
+      }
+    }
+  }
+
+  /** Resolves when the collection has been given this write or a later one, and at `stop`. */
+  shown(written: WrittenRow): Promise<void> {
+    return new Promise((resolve) => {
+      const resolvers = [...(this.#awaited.get(written.id)?.resolvers ?? []), resolve];
+      const awaited = { ...written, resolvers };
+      this.#awaited.set(written.id, awaited);
+      if (this.#has(written)) this.#release(awaited);
+      this.#planRestart();
+    });
+  }
+
+  /** Gives the changes that remove its rows. */
+  stop(): CollectionRowChange[] {
+    this.#stopped.abort();
+    this.#query.abort();
+    for (const awaited of this.#awaited.values()) this.#release(awaited);
+    this.#planRestart();
+    return this.#changesTo([]);
+  }
+
+  async #runQuery(): Promise<void> {
+    this.#query = new AbortController();
+    this.#hasQueryAnswered = false;
+    const { signal } = this.#query;
+    const earlier = new Set(this.#awaited.values());
+    for await (const documents of this.#source.open(this.#name).live(this.#source.query, { signal })) {
+      if (signal.aborted) return;
+      this.#hasQueryAnswered = true;
+      this.#show(documents, earlier);
+    }
+    // A query ends when the app closes its database. `open` then opens it again, unless the whole device is closed.
+    if (!this.#hasQueryAnswered) throw invalidCallError('The device is closed.', 'closed');
+  }
+
+  /** @param earlier writes from before the query */
+  #show(documents: readonly Doc<object>[], earlier: ReadonlySet<AwaitedWrite>): void {
+    this.hasResult = true;
+    this.#publish(this.#changesTo(documents));
+    for (const awaited of this.#awaited.values())
+      if (earlier.has(awaited) || this.#has(awaited)) this.#release(awaited);
+    this.#planRestart();
+  }
+
+  /** A query keeps the objects of unchanged documents, so only a new query has its documents compared. */
+  #changesTo(documents: readonly Doc<object>[]): CollectionRowChange[] {
+    const changes: CollectionRowChange[] = [];
+    const before = this.#shown;
+    this.#shown = new Map();
+    for (const document of documents) {
+      let shown = before.get(document._id);
+      if (shown?.document !== document) {
+        const row = collectionRowOf(document, this.#name);
+        if (shown?.row._rev === row._rev && isEqualAsJson(shown!.row, row)) shown!.document = document;
+        else {
+          changes.push({ type: shown ? 'update' : 'insert', value: row });
+          shown = { document, row };
+        }
+      }
+      this.#shown.set(document._id, shown!);
+    }
+    for (const id of before.keys())
+      if (!this.#shown.has(id)) changes.push({ type: 'delete', key: keyOfCollectionRow(this.#name, id) });
+    return changes;
+  }
+
+  #has({ id, rev, wasInResult }: WrittenRow): boolean {
+    const shown = this.#shown.get(id);
+    return shown ? shown.row._rev === rev : wasInResult;
+  }
+
+  #release({ id, resolvers }: AwaitedWrite): void {
+    this.#awaited.delete(id);
+    for (const resolve of resolvers) resolve();
+  }
+
+  /** A query that has not answered yet goes on, or a stream of writes could keep it from ever answering. */
+  #planRestart(): void {
+    const isNeeded = this.#awaited.size > 0 && this.#hasQueryAnswered;
+    if (!isNeeded) clearTimeout(this.#restartTimer);
+    const restart = () => {
+      this.#restartTimer = undefined;
+      if (this.#hasQueryAnswered) this.#query.abort();
+    };
+    this.#restartTimer = isNeeded ? (this.#restartTimer ?? setTimeout(restart, revisionWaitMs)) : undefined;
+  }
+}
