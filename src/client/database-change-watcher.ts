@@ -16,6 +16,10 @@ import { rowsAfterPage, touchingSelector } from './live-query-rows.ts';
 import { type AuthHeaderAcrossRetries, getBearerAuthorization } from './tokens.ts';
 import { abortableSleep, awaitWithDeadline, onAbort } from './waiting.ts';
 
+// Without this line esbuild cuts the first download into the files that this one uses and the rest. The halves compress 0.5 KB worse.
+// biome-ignore lint/performance/noBarrelFile: see above.
+export { connect } from './client.ts';
+
 /** A quiet connection for notifications is renewed, because its node may be cut off from the others. */
 const quietMsMax = 60_000;
 /** A new connection wakes its feeds, so a function that makes a new token for each read would keep a feed moving. */
