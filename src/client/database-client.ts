@@ -56,6 +56,7 @@ import {
   requestAccessRightChange,
   requestCreateInvitation,
   requestInvitationRemoval,
+  requestTitleChange,
 } from './sharing-requests.ts';
 import type { InviteOptions, NewInvitation, People, Right } from './sharing-types.ts';
 import { runClientTransaction } from './transaction.ts';
@@ -443,6 +444,16 @@ export class DatabaseClient<Body extends object> {
    */
   setRight(person: string, right: Right | 'none', options: Call = {}): Promise<void> {
     return requestAccessRightChange(createJsonRequester(this.#target.calls), this.name, { person, right }, options);
+  }
+
+  /**
+   * Gives a shared database the title that `shared()` shows: any text of up to 200 characters. The empty text removes it.
+   * On a device it works offline while the database `isPending`. Such a title never replaces one from another device.
+   * @throws RequestError 403 unless the person manages the database
+   * @example await list.setTitle('Trip to Jeju');
+   */
+  setTitle(title: string, options: Call = {}): Promise<void> {
+    return requestTitleChange(createJsonRequester(this.#target.calls), this.name, title, options);
   }
 
   /**

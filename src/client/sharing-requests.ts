@@ -93,6 +93,23 @@ export async function requestAccessRightChange(
   });
 }
 
+/** The limit is `sharedTitleCharactersMax` of the nodes. @throws RequestError 400 */
+export function checkDatabaseTitle(title: string): void {
+  if (typeof title !== 'string' || !/^.{0,200}$/su.test(title))
+    throw invalidCallError('A title is a text of at most 200 characters.');
+}
+
+export async function requestTitleChange(
+  request: JsonRequester,
+  database: string,
+  title: string,
+  call: Call,
+): Promise<void> {
+  checkCallOptions(call);
+  checkDatabaseTitle(title);
+  await request('PUT', `${clientDatabaseUrlPath(database)}/_title`, call, { title });
+}
+
 /** The name of the person whom the nodes see. @throws RequestError 401 */
 export async function fetchOwnUserName(request: JsonRequester, call: Call): Promise<string> {
   const { userCtx } = await request<{ userCtx: { name: string | null } }>('GET', '/_session', call);

@@ -13,6 +13,8 @@ export interface SharedDatabase {
   readonly template: string;
   /** `none` only on a device: the person has lost the database, and it still has edits in `sync.refused`. */
   readonly right: HeldRight | 'none';
+  /** The text that a manager has given with `setTitle`. */
+  readonly title?: string;
   /** Only on a device: the nodes have not created it yet. */
   readonly isPending?: true;
 }

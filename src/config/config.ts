@@ -114,6 +114,8 @@ export const limits = {
   /** The people whom a shared database names, and the length of each name. Every node has them in memory. */
   sharedPeopleMax: 200,
   sharedNameBytesMax: 256,
+  /** The title of a shared database, in code points. The client library checks the same number. */
+  sharedTitleCharactersMax: 200,
   /** The open invitations of a shared database, and the life of each. */
   sharedInvitationsMax: 20,
   sharedInvitationDaysMax: 30,

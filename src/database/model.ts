@@ -428,8 +428,9 @@ export interface SecurityObject {
   readonly members: SecurityGroup;
   /** Set by `tercet restore` while the database has only a part of its documents. Only server admins may use it then. */
   readonly tercet_restoring?: boolean;
-  /** See access/database-security.ts and sharing/rights.ts. Earlier releases stored any JSON under these names. */
+  /** See access/database-security.ts, sharing/rights.ts and sharing/titles.ts. Earlier releases stored any JSON under these names. */
   readonly tercet_readers?: unknown;
   readonly tercet_managers?: unknown;
   readonly tercet_invitations?: unknown;
+  readonly tercet_title?: unknown;
 }

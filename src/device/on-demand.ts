@@ -6,11 +6,13 @@ import { retryRefusedEdit } from './core/retry-refused.ts';
 import { createDeviceAccountCalls } from './database/account-calls.ts';
 import { followDeviceChanges } from './database/changes.ts';
 import { followDeviceConflicts, resolvingWriteOf } from './database/conflicts.ts';
+import { createPendingDatabaseOnServer } from './database/database-creation.ts';
 import { importPouchDbRevisions } from './database/foreign-revisions.ts';
 import type { LazyLoadedDeviceFunctions } from './database/open-device-database.ts';
 import { DeviceQuerySearch, searchDeviceIdRange } from './database/query-search.ts';
 import { createDeviceIndex } from './database/query-table.ts';
 import { DeviceSharingManager } from './database/sharing.ts';
+import { fetchWritePermission } from './database/write-permission.ts';
 import { createAttachmentPrefetcher, downloadAttachmentContent } from './sync/attachment-downloads.ts';
 import { createBatchReceiver } from './sync/batch-receiver.ts';
 import { recoverFromLostAttachments } from './sync/lost-attachments.ts';
@@ -25,8 +27,10 @@ export const lazyDeviceFunctions: LazyLoadedDeviceFunctions = {
   adopt: importPouchDbRevisions,
   changes: followDeviceChanges,
   conflicts: followDeviceConflicts,
+  create: createPendingDatabaseOnServer,
   index: createDeviceIndex,
   list: searchDeviceIdRange,
+  mayWrite: fetchWritePermission,
   Search: DeviceQuerySearch,
   retry: retryRefusedEdit,
   settle: resolvingWriteOf,

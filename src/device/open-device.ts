@@ -22,7 +22,7 @@ import { SimpleEventEmitter } from './ports/change-emitter.ts';
 import type { Addresses, DatabaseOptions, Device, DeviceDatabase, DeviceOptions } from './ports/device-types.ts';
 import { createBrowserStorage } from './storage/browser-storage.ts';
 import { DeviceReplica } from './storage/device-replica.ts';
-import { flagDatabasePendingCreation } from './storage/shared-listing.ts';
+import { flagDatabasePendingCreation, transactOnSharedDatabaseList } from './storage/shared-listing.ts';
 import { clearDeviceReplica, readSignedInUser, storeSignedInUser } from './storage/signed-in-user.ts';
 import { DeviceHttpClient, type DeviceRequestOptions } from './sync/device-http-client.ts';
 import { BrowserTabCoordinator } from './sync/tab-coordinator.ts';
@@ -154,6 +154,12 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
         await clearDeviceReplica(
           new DeviceReplica({ ...this.#components, user, database: key.slice(openedDatabaseMarkerPrefix.length) }),
         );
+    // An initial title stays, as unsent edits do.
+    await transactOnSharedDatabaseList(
+      { ...this.#components, user },
+      ({ titles }) => !!titles && {},
+      () => ({ titles: undefined }),
+    );
     await this.#signingOut;
   }
 

@@ -79,6 +79,7 @@ import {
   handleListDatabaseMembers,
   handleListSharedDatabases,
   handleRevokeInvitation,
+  handleSetDatabaseTitle,
   handleSetUserRightOnDatabase,
 } from './endpoints/sharing.ts';
 import { handleSignUp } from './endpoints/sign-up.ts';
@@ -234,6 +235,7 @@ export const httpRoutes: HttpRouteTable = {
     ],
     ['_invitations', database('signed_in', { PUT: handleCreateInvitation, DELETE: handleRevokeInvitation })],
     ['_join', database('signed_in', { POST: handleAcceptInvitation })],
+    ['_title', database('signed_in', { PUT: handleSetDatabaseTitle })],
     [
       '_replication',
       new Map([

@@ -31,6 +31,14 @@ export interface SharedDatabaseListEntry {
   readonly name: string;
   readonly template: string;
   readonly right: DatabaseRight;
+  readonly title?: string | undefined;
+}
+
+export interface SharedDatabaseTitleChange {
+  /** The empty text removes the title. */
+  readonly title: string;
+  /** The change applies only to a database that never had a title. */
+  readonly isInitial: boolean;
 }
 
 /**
@@ -54,6 +62,8 @@ export interface DatabaseSharingCommands {
     by: SharingPrincipal,
     change: { readonly name: string; readonly right: GrantableRight | 'none' },
   ): Promise<void>;
+  /** Returns the title that the database has afterwards. */
+  setTitle(database: string, by: SharingPrincipal, change: SharedDatabaseTitleChange): Promise<string | undefined>;
   /** Takes a name out of all shared databases. */
   leaveAll(name: string, by: SharingPrincipal): Promise<void>;
   /** Replaces the `_security` of any database, between its other changes. `next` checks the right, and gives undefined for no change. */
@@ -72,6 +82,8 @@ export interface DatabaseSharingServices {
   templateNames(): Promise<readonly string[]>;
   /** Undefined for a database that is not shared. */
   templateOf(database: string): string | undefined;
+  /** Undefined for a database that is not shared, or has no title. */
+  titleOf(database: string): string | undefined;
   /** Whether the name has a template, a maker and an id. */
   hasSharedForm(database: string): boolean;
   /** `{template}-{maker}-`, if the name begins with the name of a template. */
@@ -84,7 +96,7 @@ export interface DatabaseSharingServices {
   databasesOf(person: UserNameAndRoles): readonly SharedDatabaseListEntry[];
   /** False while this node cannot read the rights of some database, so that lists may lack it. */
   readonly knowsAll: boolean;
-  /** Calls back when the person's databases or the templates have changed. The returned function stops that. */
+  /** Calls back when the person's databases, their titles or the templates have changed. The returned function stops that. */
   watch(person: SharingPrincipal, listener: () => void): () => void;
   /** The invitations that can be used now. */
   invitationsOf(database: Database): readonly SharingInvitation[];

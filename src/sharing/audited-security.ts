@@ -5,8 +5,9 @@ import type { Database } from '../database/database.ts';
 import type { SecurityObject } from '../database/model.ts';
 import type { AuditTrail } from '../runtime/audit-trail.ts';
 import { listAllInvitations } from './rights.ts';
+import { sharedDatabaseTitleOf } from './titles.ts';
 
-export type SecurityAuditAction = `security.${'set' | 'right' | 'invite' | 'withdraw' | 'join' | 'leave'}`;
+export type SecurityAuditAction = `security.${'set' | 'right' | 'invite' | 'withdraw' | 'join' | 'leave' | 'title'}`;
 
 export function setSecurityAudited(
   database: Database,
@@ -34,6 +35,8 @@ function differenceOf(before: SecurityObject, after: SecurityObject): object {
     new Map(listAllInvitations(security).map((each) => [each.id, each]));
   return {
     public: isPublicDatabase(before) === isPublicDatabase(after) ? undefined : isPublicDatabase(after),
+    // Nobody can erase a line of the log, so it lacks the text.
+    title: sharedDatabaseTitleOf(before) === sharedDatabaseTitleOf(after) ? undefined : 'changed',
     people: rights('names'),
     roles: rights('roles'),
     // The id of an invitation is the hash of its secret, so it is left out.

@@ -34,6 +34,7 @@ import {
   DatabaseTemplateCache,
   databaseTemplateDefaults,
 } from './templates.ts';
+import { sharedDatabaseTitleOf } from './titles.ts';
 
 export type DatabaseSharingContext = Omit<
   LeaderSideSharingCommandsContext & DeletedAccountCleanupContext,
@@ -78,6 +79,10 @@ export class DatabaseSharing implements DatabaseSharingServices {
     return this.#index.templateOf(database);
   }
 
+  titleOf(database: string): string | undefined {
+    return this.#index.titleOf(database);
+  }
+
   hasSharedForm(database: string): boolean {
     return splitSharedDatabaseName(database) !== undefined;
   }
@@ -107,7 +112,9 @@ export class DatabaseSharing implements DatabaseSharingServices {
     const replaced = [...readDatabasesReplacedByRestore(this.#context.databases)].flatMap(([name, security]) => {
       const [template, right] = [splitSharedDatabaseName(name)?.template, grantedDatabaseRight(person, security)];
       const isBeingReplaced = template !== undefined && this.templateOf(name) === undefined;
-      return isBeingReplaced && right !== 'none' ? [{ name, template, right }] : [];
+      return isBeingReplaced && right !== 'none'
+        ? [{ name, template, right, title: sharedDatabaseTitleOf(security) }]
+        : [];
     });
     return [...this.#index.databasesOf(person), ...replaced].sort((a, b) => (a.name < b.name ? -1 : 1));
   }

@@ -1,6 +1,6 @@
 /**
- * Creates and deletes shared databases and changes their rights and invitations, on the leader of the cluster. The HTTP
- * handlers of sharing call it, and so do the tasks that follow `_users`.
+ * Creates and deletes shared databases and changes their rights, invitations and titles, on the leader of the cluster. The
+ * HTTP handlers of sharing call it, and so do the tasks that follow `_users`.
  *
  *     lock the person ─► lock the database ─► read barrier ─► the next `_security` (rights.ts) ─► one entry in the log
  *
@@ -33,6 +33,7 @@ import type { Clock } from '../runtime/ports.ts';
 import type {
   DatabaseRight,
   DatabaseSharingCommands,
+  SharedDatabaseTitleChange,
   SharingInvitation,
   SharingPrincipal,
 } from '../services/sharing.ts';
@@ -56,6 +57,7 @@ import {
   splitSharedDatabaseName,
 } from './shared-database-names.ts';
 import type { DatabaseTemplate, DatabaseTemplateCache } from './templates.ts';
+import { changeSharedDatabaseTitle, sharedDatabaseTitleOf } from './titles.ts';
 
 const minuteMs = 60_000;
 const dayMs = 86_400_000;
@@ -177,6 +179,14 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
         'not_found',
         'Nobody of this name takes part, so nobody was removed. Open invitations have ended. `_people` lists the names.',
       );
+  }
+
+  async setTitle(name: string, by: SharingPrincipal, change: SharedDatabaseTitleChange): Promise<string | undefined> {
+    const security = await this.#change('security.title', name, by, undefined, (before) => {
+      this.#requireShared(name, before, by);
+      return changeSharedDatabaseTitle(before, by, change);
+    });
+    return sharedDatabaseTitleOf(security);
   }
 
   async leaveAll(person: string, by: SharingPrincipal): Promise<void> {
@@ -331,5 +341,5 @@ function beingRestoredError(): TercetError {
 }
 
 function notSharedError(code: 'bad_request' | 'forbidden'): TercetError {
-  return failure(code, 'This database was not created from a template, so it has no managers and no invitations.');
+  return failure(code, 'This database was not created from a template, so it has no managers, invitations or title.');
 }

@@ -10,6 +10,7 @@ import { TercetError } from '../errors/errors.ts';
 import type { DatabaseRight, SharedDatabaseListEntry, UserNameAndRoles } from '../services/sharing.ts';
 import { isSharedDatabaseSecurity } from './rights.ts';
 import { type SharedDatabaseNameParts, splitSharedDatabaseName } from './shared-database-names.ts';
+import { sharedDatabaseTitleOf } from './titles.ts';
 
 type Key = `${'name' | 'role'}:${string}`;
 
@@ -44,6 +45,10 @@ export class SharedDatabaseIndex {
     return entry?.security && entry.template;
   }
 
+  titleOf(database: string): string | undefined {
+    return sharedDatabaseTitleOf(this.#entries.get(database)?.security);
+  }
+
   databasesOf(person: UserNameAndRoles): readonly SharedDatabaseListEntry[] {
     const found = new Map<string, DatabaseRight>();
     for (const key of keysOf(person))
@@ -51,7 +56,7 @@ export class SharedDatabaseIndex {
         found.set(name, higherAccessRight(right, found.get(name)));
     return [...found.keys()]
       .sort()
-      .map((name) => ({ name, template: this.templateOf(name)!, right: found.get(name)! }));
+      .map((name) => ({ name, template: this.templateOf(name)!, right: found.get(name)!, title: this.titleOf(name) }));
   }
 
   /** The shared databases that have this name in their `_security`. */
@@ -113,10 +118,11 @@ export class SharedDatabaseIndex {
 
   #replace(name: string, entry: Entry, security: SecurityObject | undefined): void {
     const [before, after] = [keyedRights(entry.security), keyedRights(security)];
+    const isRenamed = sharedDatabaseTitleOf(entry.security) !== sharedDatabaseTitleOf(security);
     entry.security = security;
     for (const key of new Set([...before.keys(), ...after.keys()])) {
       const right = after.get(key);
-      if (right === before.get(key)) continue;
+      if (right === before.get(key) && !isRenamed) continue;
       if (right === undefined) remove(this.#rights, key, name);
       else this.#rights.set(key, (this.#rights.get(key) ?? new Map()).set(name, right));
       for (const watcher of this.#watchers.get(key) ?? []) watcher();

@@ -73,6 +73,7 @@ const needingNode = {
   withdraw: ({ items }, given) => items.withdraw('9'.repeat(64), given),
   people: ({ items }, given) => items.people(given),
   setRight: ({ items }, given) => items.setRight('anna', 'read', given),
+  setTitle: ({ items }, given) => items.setTitle('Trip', given),
   leave: ({ items }, given) => items.leave(given),
 } satisfies Record<string, Attempt>;
 const onDatabase: Readonly<Record<Exclude<keyof Database<Item>, 'key' | 'name'>, Attempt>> = {

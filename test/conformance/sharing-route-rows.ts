@@ -175,6 +175,7 @@ const ofAdmins: readonly Row[] = [
 const ofPeople: readonly Row[] = [
   [`PUT /db/_invitations/${sha256('new')}`, 'manage', 201, body({ right: 'manage' })],
   [`DELETE /db/_invitations/${sha256(secrets.withdrawn)}`, 'manage', 200],
+  ['PUT /db/_title', 'manage', 200, body({ title: 'Trip' })],
   ['POST /db/_join', 'read', 200, body({ secret: secrets.ended })],
   ['POST /db/_join', 'login', 200, body({ secret: secrets.open })],
   ['PUT /db/_people/{self}', 'manage', 200, body({ right: 'manage' })],

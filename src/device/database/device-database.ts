@@ -1,6 +1,6 @@
 /** Builds the object that an app gets from a browser device's `database()`: sync status, drafts and refused edits. */
 
-import { hasHttpStatus, invalidCallError, isTransientError } from '../../client/client-errors.ts';
+import { invalidCallError } from '../../client/client-errors.ts';
 import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions, refuseMisplacedOptions } from '../../client/options.ts';
 import { abortableSleep } from '../../client/waiting.ts';
@@ -9,8 +9,7 @@ import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
 import { discardUnsentRevisions, dismissRefusedEdit } from '../core/push-offers.ts';
 import { browserGlobals } from '../ports/browser.ts';
-import type { Device, DeviceDatabase, Permission, SyncStatus } from '../ports/device-types.ts';
-import type { DeviceSyncContext } from '../sync/sync-link.ts';
+import type { Device, DeviceDatabase, SyncStatus } from '../ports/device-types.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import { createDeviceDocumentCalls, deviceDeadlineMsDefault } from './document-calls.ts';
 import { DocumentDraft } from './draft.ts';
@@ -23,9 +22,6 @@ import {
 } from './input-checks.ts';
 import { type OpenedDeviceDatabase, signedOutError } from './open-device-database.ts';
 import type { DatabaseSharingCalls } from './sharing.ts';
-
-/** A person waits for this answer before typing. */
-const permissionMs = 3_000;
 
 export function createDeviceDatabase<Body extends object>(
   database: OpenedDeviceDatabase<Body>,
@@ -93,6 +89,7 @@ export function createDeviceDatabase<Body extends object>(
     withdraw: lazyCall('withdraw'),
     people: lazyCall('people'),
     setRight: lazyCall('setRight'),
+    setTitle: lazyCall('setTitle'),
     leave: lazyCall('leave'),
     move: lazyCall('move'),
     get name() {
@@ -121,7 +118,7 @@ export function createDeviceDatabase<Body extends object>(
 
     async mayWrite(document) {
       database.checkUsable();
-      return fetchWritePermission(database.link, document);
+      return (await database.onDemand()).mayWrite(database.link, document);
     },
 
     async adopt(revisions, options) {
@@ -220,20 +217,4 @@ function isSame<Body>({ refused, ...rest }: SyncStatus<Body>, other: SyncStatus<
       JSON.stringify([{ ...other, refused: undefined }, other.refused.length]) &&
     refused.every((each, at) => each === other.refused[at])
   );
-}
-
-async function fetchWritePermission({ nodes, path, replica }: DeviceSyncContext, doc: object): Promise<Permission> {
-  const { storage, user } = replica.options;
-  const key = `refusal ${replica.space}`;
-  let reason = storage.notes.get(key);
-  try {
-    const body = { user, doc: { ...doc, _attachments: undefined } };
-    ({ reason } = await nodes.json<{ reason?: string }>(`${path}/_may_write`, { body, silenceMs: permissionMs }));
-  } catch (error) {
-    if (hasHttpStatus(error, 403)) ({ reason } = error);
-    // Edits can wait for a network, for a sign-in, and for the database.
-    else if (!isTransientError(error) && !hasHttpStatus(error, 401, 404)) throw error;
-  }
-  storage.notes.set(key, reason);
-  return reason === undefined ? { allowed: true } : { allowed: false, reason };
 }

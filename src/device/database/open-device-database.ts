@@ -15,6 +15,7 @@ import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import type { DatabaseOptions, DeviceOptions, Refused, SyncStatus } from '../ports/device-types.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
+import { transactOnSharedDatabaseList } from '../storage/shared-listing.ts';
 import { clearDeviceReplica, transferAnonymousEdits } from '../storage/signed-in-user.ts';
 import type { DeviceHttpClient } from '../sync/device-http-client.ts';
 import type { DeviceSyncContext, LazyLoadedSyncFunctions } from '../sync/sync-link.ts';
@@ -23,14 +24,16 @@ import type { BrowserTabCoordinator } from '../sync/tab-coordinator.ts';
 import type { createDeviceAccountCalls } from './account-calls.ts';
 import type { followDeviceChanges } from './changes.ts';
 import type { followDeviceConflicts, resolvingWriteOf } from './conflicts.ts';
+import type { createPendingDatabaseOnServer } from './database-creation.ts';
 import { type DeviceDatabaseView, optionTextOf } from './database-views.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 import type { importPouchDbRevisions } from './foreign-revisions.ts';
 import { validateAndSerializeDocument } from './input-checks.ts';
-import { claimAnonymousDatabase, createPendingDatabaseOnServer, databaseNameAfterSignIn } from './pending-databases.ts';
+import { claimAnonymousDatabase, databaseNameAfterSignIn } from './pending-databases.ts';
 import type { DeviceQuerySearch, searchDeviceIdRange } from './query-search.ts';
 import type { createDeviceIndex } from './query-table.ts';
 import type { DeviceSharingManager } from './sharing.ts';
+import type { fetchWritePermission } from './write-permission.ts';
 
 /** The parts that all databases of a device share. */
 export interface DeviceComponents
@@ -50,8 +53,10 @@ export interface LazyLoadedDeviceFunctions extends LazyLoadedSyncFunctions {
   readonly adopt: typeof importPouchDbRevisions;
   readonly changes: typeof followDeviceChanges;
   readonly conflicts: typeof followDeviceConflicts;
+  readonly create: typeof createPendingDatabaseOnServer;
   readonly index: typeof createDeviceIndex;
   readonly list: typeof searchDeviceIdRange;
+  readonly mayWrite: typeof fetchWritePermission;
   readonly Search: typeof DeviceQuerySearch;
   readonly retry: typeof retryRefusedEdit;
   readonly settle: typeof resolvingWriteOf;
@@ -136,7 +141,9 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
       onDemand: this.onDemand,
       createIfNew:
         parseSharedDatabaseName(this.name) &&
-        (() => createPendingDatabaseOnServer({ ...replica.options, nodes, signal })),
+        (async () =>
+          (await transactOnSharedDatabaseList(replica.options)).rights[replica.options.database] === 'new' &&
+          (await this.onDemand()).create({ ...replica.options, nodes, signal })),
       path: clientDatabaseUrlPath(this.name),
     };
     const catchUp = () => replica.catchUp().catch(onFault);

@@ -1,16 +1,14 @@
-/** Creates a shared database at the nodes that a browser device made offline or before sign-in. Its sync calls this. */
+/** Gives a person the shared databases that a browser device made before the sign-in. Opening and the list's sync call this. */
 
-import { hasHttpStatus } from '../../client/client-errors.ts';
 import {
   anonymousDatabaseCreatorHash,
   parseSharedDatabaseName,
   sharedDatabaseCreatorHashOf,
 } from '../../client/shared-database-names.ts';
 import { hasUnsentOrRefusedEdits } from '../core/document-entry.ts';
-import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
+import { DeviceReplica } from '../storage/device-replica.ts';
 import { flagDatabasePendingCreation, transactOnSharedDatabaseList } from '../storage/shared-listing.ts';
 import { transferAnonymousEdits } from '../storage/signed-in-user.ts';
-import type { DeviceHttpClient } from '../sync/device-http-client.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 
 /** The name under which the person has a database that was made while nobody was signed in. Other names stay. */
@@ -28,22 +26,9 @@ export async function claimAnonymousDatabase(to: DeviceReplica): Promise<void> {
   const from = new DeviceReplica({ ...to.options, user: undefined, database: name });
   await replayJournaledDraftSaves(from);
   await from.catchUp();
-  if (!from.pending().some(hasUnsentOrRefusedEdits) && !(await transactOnSharedDatabaseList(from.options)).rights[name])
-    return;
-  await flagDatabasePendingCreation(to.options, database);
+  const { initialTitles, rights } = await transactOnSharedDatabaseList(from.options);
+  if (!from.pending().some(hasUnsentOrRefusedEdits) && !rights[name]) return;
+  await flagDatabasePendingCreation(to.options, database, initialTitles?.[name]);
   await transferAnonymousEdits({ from, to });
   await transactOnSharedDatabaseList(from.options, () => ({ [name]: undefined }));
-}
-
-/** Gives whether the database was new. One that exists already is the person's own, from another device or an earlier attempt. */
-export async function createPendingDatabaseOnServer(
-  options: DeviceReplicaOptions & { readonly nodes: DeviceHttpClient; readonly signal?: AbortSignal | undefined },
-): Promise<boolean> {
-  const { database, nodes, signal, user } = options;
-  if ((await transactOnSharedDatabaseList(options)).rights[database] !== 'new') return false;
-  await nodes.json(`/${database}`, { method: 'PUT', signal, user }).catch((error) => {
-    if (!hasHttpStatus(error, 412)) throw error;
-  });
-  await transactOnSharedDatabaseList(options, ({ rights }) => rights[database] === 'new' && { [database]: 'manage' });
-  return true;
 }

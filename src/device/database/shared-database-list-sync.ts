@@ -34,9 +34,10 @@ import {
   sharedDatabaseListStorageKey,
   transactOnSharedDatabaseList,
 } from '../storage/shared-listing.ts';
+import { createPendingDatabaseOnServer, sendInitialDatabaseTitle } from './database-creation.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
 import type { DeviceComponents, OpenedDeviceDatabase } from './open-device-database.ts';
-import { claimAnonymousDatabase, createPendingDatabaseOnServer } from './pending-databases.ts';
+import { claimAnonymousDatabase } from './pending-databases.ts';
 
 const removal = { error: 'forbidden', reason: 'You were removed from this database, or it was deleted.' };
 const loss = { error: 'lost', reason: 'The nodes went back to a time at which you did not have this database.' };
@@ -49,6 +50,12 @@ function keptOf(entry: DeviceDocumentEntry, kept: Kept): DeviceDocumentEntry {
   return clearDeviceEntryRevisions(
     applyPushRefusal(left, buildDocumentPushOffer(left), kept === 'documents' ? loss : removal),
   );
+}
+
+/** A node that lags behind may only add to what the device knows. A database that the person has lost keeps its title. */
+function changedTitlesOf({ current, databases }: SharedDatabasesResponse, { titles }: StoredSharedDatabaseList) {
+  const changed = databases.filter(({ name, title }) => title !== titles?.[name] && (current || !titles?.[name]));
+  return Object.fromEntries(changed.map(({ name, title }) => [name, title]));
 }
 
 /** Listeners are called when `databases` may have changed. */
@@ -96,14 +103,16 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
 
   /** Undefined on a new device until a node has answered or failed, so that a program does not take the person for a newcomer. */
   async databases(): Promise<SharedDatabase[] | undefined> {
-    const { rights, turn: listingVersion } = await transactOnSharedDatabaseList(this.#options);
+    const { initialTitles, rights, titles, turn: listingVersion } = await transactOnSharedDatabaseList(this.#options);
     if (listingVersion === 0 && !this.#hasFetched && this.user !== undefined) return undefined;
     return Object.keys(rights)
       .sort()
       .map((name) => {
         const right = rights[name]!;
         const { template } = parseSharedDatabaseName(name)!;
-        return right === 'new' ? { name, template, right: 'manage', isPending: true } : { name, template, right };
+        const title = initialTitles?.[name] ?? titles?.[name];
+        const database = { name, template, ...(title && { title }) };
+        return right === 'new' ? { ...database, right: 'manage', isPending: true } : { ...database, right };
       });
   }
 
@@ -120,6 +129,31 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
     await transactOnSharedDatabaseList(this.#options, () => ({ [name]: right }));
   }
 
+  /** Gives false, and stores nothing, unless the nodes still have to create the database. */
+  async recordInitialTitle(name: string, title: string): Promise<boolean> {
+    const { rights } = await transactOnSharedDatabaseList(
+      this.#options,
+      (now) => now.rights[name] === 'new' && {},
+      (now) => ({ initialTitles: { ...now.initialTitles, [name]: title || undefined } }),
+    );
+    return rights[name] === 'new';
+  }
+
+  /** Records a title that a node has set at this device's request. */
+  async recordTitle(name: string, title: string): Promise<void> {
+    await transactOnSharedDatabaseList(
+      this.#options,
+      // A sign-out has removed the titles.
+      () => !this.#signal.aborted && {},
+      (now) => ({
+        titles: { ...now.titles, [name]: title || undefined },
+        initialTitles: { ...now.initialTitles, [name]: undefined },
+      }),
+    );
+    // A later title of somebody else may have arrived before the answer.
+    this.requestRefresh();
+  }
+
   /** Gives whether the leader has confirmed the list. */
   async refresh(): Promise<boolean> {
     for (;;) {
@@ -134,8 +168,12 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
         fits = now.turn === listingVersion;
         return fits && changes;
       };
-      if (Object.keys(changes).length > 0 || (list.mark ?? listPosition) !== listPosition)
-        await transactOnSharedDatabaseList(this.#options, decide, list.mark ? { doubted, mark: list.mark } : {});
+      const titles = changedTitlesOf(list, listing);
+      if (Object.keys({ ...changes, ...titles }).length > 0 || (list.mark ?? listPosition) !== listPosition)
+        await transactOnSharedDatabaseList(this.#options, decide, (now) => ({
+          titles: { ...now.titles, ...titles },
+          ...(list.mark && { doubted, mark: list.mark }),
+        }));
       if (fits) return list.current;
     }
   }
@@ -175,7 +213,8 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
       try {
         await this.#read();
         const hasCreated = await this.#createAll();
-        outcome = (await this.refresh()) && hasCreated ? 'settled' : 'unsettled';
+        const isCurrent = await this.refresh();
+        outcome = (await this.#sendInitialTitles()) && isCurrent && hasCreated ? 'settled' : 'unsettled';
       } catch (error) {
         if (this.#signal.aborted) break;
         onFault(error);
@@ -228,6 +267,14 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
         if (!isPermanentRequestError(error)) return false;
       }
     }
+    return true;
+  }
+
+  /** Gives false if a title has to be sent again. */
+  async #sendInitialTitles(): Promise<boolean> {
+    const options = { ...this.#options, signal: this.#signal };
+    for (const database of Object.keys((await transactOnSharedDatabaseList(options)).initialTitles ?? {}))
+      if (!(await sendInitialDatabaseTitle({ ...options, database }))) return false;
     return true;
   }
 

@@ -5,11 +5,13 @@ import { checkCallOptions } from '../../client/options.ts';
 import { anonymousDatabaseCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
 import {
   catchHandlerForStatus,
+  checkDatabaseTitle,
   fetchDatabaseMembers,
   redeemInvitation,
   requestAccessRightChange,
   requestCreateInvitation,
   requestInvitationRemoval,
+  requestTitleChange,
   requireSignedInUser,
 } from '../../client/sharing-requests.ts';
 import type { SharedDatabase } from '../../client/sharing-types.ts';
@@ -17,14 +19,14 @@ import { clientDatabaseUrlPath } from '../../client/url-paths.ts';
 import { onAbort } from '../../client/waiting.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import type { DeviceDatabase, Watched } from '../ports/device-types.ts';
+import { createPendingDatabaseOnServer } from './database-creation.ts';
 import { moveDocumentToDatabase } from './move-document.ts';
 import type { DeviceComponents, OpenedDeviceDatabase } from './open-device-database.ts';
-import { createPendingDatabaseOnServer } from './pending-databases.ts';
 import { SharedDatabaseListSync } from './shared-database-list-sync.ts';
 
 export type DatabaseSharingCalls = Pick<
   DeviceDatabase<object>,
-  'invite' | 'leave' | 'move' | 'people' | 'setRight' | 'withdraw'
+  'invite' | 'leave' | 'move' | 'people' | 'setRight' | 'setTitle' | 'withdraw'
 >;
 
 /** Listeners are called when the list may have changed, and when the device closes. */
@@ -138,11 +140,32 @@ export class DeviceSharingManager extends SimpleEventEmitter {
       await requestAccessRightChange(list.request, name, { person, right }, call);
       if (person === list.user) await list.refresh().catch(this.#components.onFault);
     };
+    const setInitialTitle = (title: string) => {
+      const storing = this.#list.recordInitialTitle(database.name, title);
+      // A sign-in waits for it, and then hands it over with the database.
+      const flush = () => Promise.allSettled([storing]);
+      database.flushes.add(flush);
+      return storing.finally(() => database.flushes.delete(flush));
+    };
+    const setTitle: DatabaseSharingCalls['setTitle'] = async (title, call = {}) => {
+      checkCallOptions(call);
+      checkDatabaseTitle(title);
+      call.signal?.throwIfAborted();
+      // The first attempt does not wait, because the sync may learn meanwhile that another device has created the database.
+      if (await setInitialTitle(title)) return;
+      // Loading takes over a database from before the sign-in.
+      await database.loaded();
+      if (await setInitialTitle(title)) return;
+      const list = this.#signedIn();
+      await requestTitleChange(list.request, database.name, title, call);
+      await list.recordTitle(database.name, title);
+    };
     return {
       invite: async (options = {}) => requestCreateInvitation((await ready(options)).request, name, options),
       withdraw: async (id, call = {}) => requestInvitationRemoval((await ready(call)).request, name, id, call),
       people: async (call = {}) => fetchDatabaseMembers((await ready(call)).request, name, call),
       setRight: changeRight,
+      setTitle,
       leave: async (call) => changeRight(requireSignedInUser(this.#list.user), 'none', call),
       move: (id, target, call = {}) =>
         moveDocumentToDatabase({ id, from: database, target, opened: this.#components.opened }, call),

@@ -7,6 +7,8 @@
 import type { SharedDatabase } from '../../client/sharing-types.ts';
 import type { DeviceReplicaOptions } from './device-replica.ts';
 
+type Titles = Readonly<Record<string, string | undefined>> | undefined;
+
 export interface StoredSharedDatabaseList {
   /** Counts the changes. A list of a node is dropped if this has moved since the device asked for it. */
   readonly turn: number;
@@ -16,6 +18,10 @@ export interface StoredSharedDatabaseList {
   readonly mark?: string | undefined;
   /** Databases that a restore has lost, and that wait for a list with their template. */
   readonly doubted?: readonly string[];
+  /** As the nodes have them. */
+  readonly titles?: Titles;
+  /** The titles that databases got while they were `new`, until a node has answered; see database-creation.ts. */
+  readonly initialTitles?: Titles;
 }
 
 export type SharedDatabaseListStorage = Pick<DeviceReplicaOptions, 'onWritten' | 'storage' | 'user'>;
@@ -24,11 +30,11 @@ export function sharedDatabaseListStorageKey(user: string | undefined): string {
   return JSON.stringify([user, '_shared']);
 }
 
-/** Gives the listing. `decide` gives the rights that change, and no other tab writes in between. */
+/** Gives the listing. `decide` gives the rights that change, `more` gives other fields, and no other tab writes in between. */
 export async function transactOnSharedDatabaseList(
   { onWritten, storage, user }: SharedDatabaseListStorage,
   decide?: (listing: StoredSharedDatabaseList) => StoredSharedDatabaseList['rights'] | false,
-  more?: Pick<StoredSharedDatabaseList, 'doubted' | 'mark'>,
+  more?: (listing: StoredSharedDatabaseList) => Omit<StoredSharedDatabaseList, 'rights' | 'turn'>,
 ): Promise<StoredSharedDatabaseList> {
   const space = sharedDatabaseListStorageKey(user);
   let listing!: StoredSharedDatabaseList;
@@ -37,7 +43,10 @@ export async function transactOnSharedDatabaseList(
     listing = page ? JSON.parse(page.text) : { turn: 0, rights: {} };
     changed = decide?.(listing);
     if (!changed) return;
-    listing = { ...listing, ...more, turn: listing.turn + 1, rights: { ...listing.rights, ...changed } };
+    listing = { ...listing, ...more?.(listing), turn: listing.turn + 1, rights: { ...listing.rights, ...changed } };
+    // A title leaves with its database.
+    for (const titles of [listing.titles, listing.initialTitles] as Record<string, unknown>[])
+      for (const name in titles) if (!listing.rights[name]) delete titles[name];
     return { added: [{ number: 0, epoch: '', facts: { sequence: 0 }, text: JSON.stringify(listing) }], removed: [0] };
   });
   if (changed) onWritten(space);
@@ -48,9 +57,11 @@ export async function transactOnSharedDatabaseList(
 export function flagDatabasePendingCreation(
   options: SharedDatabaseListStorage,
   name: string,
+  title?: string,
 ): Promise<StoredSharedDatabaseList> {
   return transactOnSharedDatabaseList(
     options,
-    ({ rights }) => (rights[name] ?? 'none') === 'none' && { [name]: 'new' },
+    ({ rights }) => ((rights[name] ?? 'none') === 'none' ? { [name]: 'new' } : !!title && {}),
+    ({ initialTitles }) => ({ initialTitles: { [name]: title, ...initialTitles } }),
   );
 }

@@ -38,6 +38,11 @@ export async function pullDocumentsIntoDevice(
   onAnswer: () => void,
 ): Promise<boolean> {
   const { create, nodes, path, replica, selector, signal } = link;
+  // A browser would log the 404 of a new database. Another device may have created it, and then it syncs without a leader.
+  if (!replica.pages.facts.position)
+    await link.createIfNew?.().catch((error) => {
+      if (!hasHttpStatus(error, 429, 503)) throw error;
+    });
   const ids = replica
     .pending()
     .filter((entry) => entry.isStale || awaitsAnswerById(entry))

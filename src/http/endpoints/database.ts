@@ -180,6 +180,7 @@ export async function databaseInfoToJson(exchange: HttpExchange, database: Datab
   return {
     db_name: info.name,
     owner: databaseOwnerUserOf(exchange, info.name),
+    title: exchange.services.sharing?.titleOf(info.name),
     doc_count: info.documentCount,
     doc_del_count: info.deletedDocumentCount,
     ...(info.openConflicts !== undefined && { open_conflicts: info.openConflicts }),

@@ -1,6 +1,7 @@
 /**
- * HTTP handlers (routes.ts) by which users share databases: `/{db}/_people`, `/{db}/_invitations`, `/{db}/_join` and
- * `/_shared`. A change runs on the cluster's leader, which checks the sender's right against the latest `_security`.
+ * HTTP handlers (routes.ts) by which users share databases: `/{db}/_people`, `/{db}/_invitations`, `/{db}/_join`,
+ * `/{db}/_title` and `/_shared`. A change runs on the cluster's leader, which checks the sender's right against the latest
+ * `_security`.
  */
 
 import {
@@ -17,6 +18,7 @@ import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { formatUnknownNameMessage } from '../../errors/nearest-name.ts';
 import { type DatabaseSharingServices, grantableRights, type SharingPrincipal } from '../../services/sharing.ts';
+import { requireSharedDatabaseTitle } from '../../sharing/titles.ts';
 import { formatSharedDatabasesCursor, wasClusterRolledBack } from '../../sync/shared-list-position.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
@@ -43,6 +45,7 @@ export async function handleListDatabaseMembers(exchange: HttpExchange, database
   const isManager = isAccessRightAtLeast(effectiveDatabaseRight(exchange.principal, security), 'manage');
   sendJsonResponse(exchange, 200, {
     template: sharing.templateOf(database.name),
+    title: sharing.titleOf(database.name),
     owner: exchange.services.userDatabases?.ownerOf(database.name),
     public: isPublicDatabase(security),
     people: [...listGrantedRights(security, 'names')].map(([name, right]) => ({ name, right })),
@@ -84,6 +87,15 @@ export async function handleAcceptInvitation(exchange: HttpExchange, database: D
   if (typeof secret !== 'string') throw failure('bad_request', '`secret` must be a text.');
   const right = await sharingOf(exchange).changes.join(database.name, senderOf(exchange), secret);
   sendJsonResponse(exchange, 200, { ok: true, right });
+}
+
+export async function handleSetDatabaseTitle(exchange: HttpExchange, database: Database): Promise<void> {
+  const body = await readKnownFields(exchange, ['title', 'initial']);
+  const isInitial = ownJsonField(body, 'initial') ?? false;
+  if (typeof isInitial !== 'boolean') throw failure('bad_request', '`initial` must be true or false.');
+  const change = { title: requireSharedDatabaseTitle(ownJsonField(body, 'title')), isInitial };
+  const title = await sharingOf(exchange).changes.setTitle(database.name, senderOf(exchange), change);
+  sendJsonResponse(exchange, 200, { ok: true, title });
 }
 
 /** A misspelt `uses` or `days` would give more than its sender meant, so unknown fields are refused. */

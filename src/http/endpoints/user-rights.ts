@@ -47,6 +47,7 @@ function rowOf(
   return {
     name: database,
     template: sharing?.templateOf(database),
+    title: sharing?.titleOf(database),
     owner: databaseOwnerUserOf(exchange, database),
     right,
     role: isByName ? undefined : person.roles.find(givesIt),

@@ -39,6 +39,7 @@ export const auditedRoutes: ReadonlyMap<string, AuditedRoute> = new Map([
   ['PUT /{db}/_invitations', below('security.invite')],
   ['DELETE /{db}/_invitations', below('security.withdraw')],
   ['POST /{db}/_join', below('security.join')],
+  ['PUT /{db}/_title', below('security.title')],
   ['DELETE /_shared', below('security.leave')],
   ['PUT /_node', { describe: describeSettingChange, isLoggedBelow: true }],
   ['DELETE /_node', { describe: describeSettingChange, isLoggedBelow: true }],

@@ -58,7 +58,7 @@ const loggedSettings: ReadonlySet<string> = new Set([
   '_replication',
 ]);
 /** Endpoints that change `_security` with every method that writes. */
-const sharingEndpoints: ReadonlySet<string> = new Set(['_people', '_invitations', '_join']);
+const sharingEndpoints: ReadonlySet<string> = new Set(['_people', '_invitations', '_join', '_title']);
 
 type StrategyRouter = (
   exchange: HttpExchange,

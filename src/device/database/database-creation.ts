@@ -1,0 +1,75 @@
+/**
+ * Brings a shared database that a device has made to the nodes: first the database, then the title that it got meanwhile.
+ * The database's sync, the sync of the list and the sharing calls all call this.
+ *
+ * 1. The initial title changes only while the database is `new`, and is sent only afterwards. So a repeated request has the same title.
+ * 2. The nodes take an initial title only for a database that never had one. So it replaces no title of another device.
+ */
+
+import { hasHttpStatus } from '../../client/client-errors.ts';
+import { catchHandlerForStatus } from '../../client/sharing-requests.ts';
+import { awaitWithDeadline } from '../../client/waiting.ts';
+import type { DeviceReplicaOptions } from '../storage/device-replica.ts';
+import { transactOnSharedDatabaseList } from '../storage/shared-listing.ts';
+import type { DeviceHttpClient } from '../sync/device-http-client.ts';
+
+type CreationOptions = DeviceReplicaOptions & {
+  readonly nodes: DeviceHttpClient;
+  readonly signal?: AbortSignal | undefined;
+};
+
+/** The latest attempt of a device for each database. A second request beside it would be refused, which browsers log. */
+const attempts = new WeakMap<DeviceHttpClient, Map<string, Promise<unknown>>>();
+
+/** Gives whether the database was new. One that exists already is the person's own, from another device or an earlier attempt. */
+export async function createPendingDatabaseOnServer(options: CreationOptions): Promise<boolean> {
+  const { database, nodes, signal } = options;
+  if (!(await isNew(options))) return false;
+  const ofDevice = attempts.get(nodes) ?? attempts.set(nodes, new Map()).get(nodes)!;
+  const earlier = Promise.allSettled([ofDevice.get(database)]);
+  const attempt = awaitWithDeadline(earlier, { signal, deadlineMs: Infinity }).then(() => create(options));
+  ofDevice.set(database, attempt);
+  await attempt.finally(() => ofDevice.get(database) === attempt && ofDevice.delete(database));
+  return true;
+}
+
+async function isNew(options: CreationOptions): Promise<boolean> {
+  return (await transactOnSharedDatabaseList(options)).rights[options.database] === 'new';
+}
+
+async function create(options: CreationOptions): Promise<void> {
+  const { database, nodes, onFault, signal, user } = options;
+  if (!(await isNew(options))) return;
+  await nodes.json(`/${database}`, { method: 'PUT', signal, user }).catch(catchHandlerForStatus(412));
+  await transactOnSharedDatabaseList(options, ({ rights }) => rights[database] === 'new' && { [database]: 'manage' });
+  // The documents do not wait for a title that fails. The sync of the list sends it again.
+  await sendInitialDatabaseTitle(options).catch(onFault);
+}
+
+/** Gives false while no node is able to take it. */
+export async function sendInitialDatabaseTitle(options: CreationOptions): Promise<boolean> {
+  const { database, nodes, onFault, signal, user } = options;
+  const { initialTitles, rights } = await transactOnSharedDatabaseList(options);
+  const title = initialTitles?.[database];
+  // Invariant 1. A database that the person has lost keeps its title on the device.
+  if (title === undefined || rights[database] === 'new' || rights[database] === 'none') return true;
+  let answer: { readonly title?: string } = {};
+  try {
+    answer = await nodes.json(`/${database}/_title`, { method: 'PUT', body: { title, initial: true }, signal, user });
+  } catch (error) {
+    if (!hasHttpStatus(error, 400, 403, 404)) throw error;
+    onFault(error);
+    // A node of an earlier release takes the path for a document's. The others say that the person does not manage the database.
+    if (hasHttpStatus(error, 400)) return false;
+  }
+  await transactOnSharedDatabaseList(
+    options,
+    (now) => now.initialTitles?.[database] === title && {},
+    (now) => ({
+      // A title that a list has brought meanwhile is at least as new as the answer.
+      titles: { ...now.titles, [database]: now.titles?.[database] ?? answer.title },
+      initialTitles: { ...now.initialTitles, [database]: undefined },
+    }),
+  );
+  return true;
+}

@@ -1,0 +1,51 @@
+/**
+ * The title of a shared database, for the sharing service and the handler of `_security`. It is the field
+ * `tercet_title` of `_security`, so the log, backups and switches carry it, and every node has it in memory. Nodes of
+ * earlier releases keep the field when they change rights.
+ *
+ * 1. A removed title stays as the empty text. So an initial title, which a device may send late, never undoes a choice.
+ * 2. A `_security` without the field keeps the title while the database stays shared, because its writer means rights.
+ */
+
+import { limits } from '../config/config.ts';
+import type { SecurityObject } from '../database/model.ts';
+import { failure } from '../errors/errors.ts';
+import type { SharedDatabaseTitleChange, SharingPrincipal } from '../services/sharing.ts';
+import { isSharedDatabaseSecurity, requireManageRight } from './rights.ts';
+
+/** Undefined for none. Earlier releases stored any JSON under this name. */
+export function sharedDatabaseTitleOf(security: SecurityObject | undefined): string | undefined {
+  const title = security?.tercet_title;
+  return isTitle(title) && title !== '' ? title : undefined;
+}
+
+/** @throws TercetError `bad_request` */
+export function requireSharedDatabaseTitle(title: unknown): string {
+  if (isTitle(title)) return title;
+  const limit = 'sharedTitleCharactersMax';
+  throw failure('bad_request', `A title is a text of at most ${limits[limit]} characters (${limit}).`, { limit });
+}
+
+/** Returns the same object if nothing changes. */
+export function changeSharedDatabaseTitle(
+  security: SecurityObject,
+  by: SharingPrincipal,
+  { isInitial, title }: SharedDatabaseTitleChange,
+): SecurityObject {
+  requireManageRight(security, by);
+  // Invariant 1.
+  const stays = isInitial ? security.tercet_title !== undefined : security.tercet_title === title;
+  return stays ? security : { ...security, tercet_title: title };
+}
+
+/** Invariant 2. */
+export function keepSharedDatabaseTitle(before: SecurityObject, after: SecurityObject): SecurityObject {
+  const isKept = isSharedDatabaseSecurity(after) && after.tercet_title === undefined && isTitle(before.tercet_title);
+  return isKept ? { ...after, tercet_title: before.tercet_title } : after;
+}
+
+/** A character is a code point, which takes one or two units of a text. */
+function isTitle(value: unknown): value is string {
+  const max = limits.sharedTitleCharactersMax;
+  return typeof value === 'string' && value.length <= 2 * max && [...value].length <= max;
+}
