@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks';
 import { rangeOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
-import { Owner } from '../databases/database-table.tsx';
+import { Owner, Title } from '../databases/database-table.tsx';
 import { useAnswer } from '../parts/answers.ts';
 import { LinesField, linesOf } from '../parts/field.tsx';
 import { FormButton } from '../parts/form-dialog.tsx';
@@ -16,6 +16,7 @@ import { words } from './words.ts';
 interface Listed {
   readonly name: string;
   readonly template?: string;
+  readonly title?: string;
   readonly owner?: string;
   readonly right: Right;
   /** The role that gives the right, unless the person's name gives as much. */
@@ -66,10 +67,11 @@ export function PersonPage({ name }: { readonly name: string }) {
         empty={words().noDatabases}
         columns={[[words().database], [words().right], [words().actions, 'number']]}
       >
-        {({ name: db, owner, public: isPublic, right, role, template }) => (
+        {({ name: db, owner, public: isPublic, right, role, template, title }) => (
           <tr key={db}>
             <th scope="row">
               <a href={linkTo('members', { db })}>{db}</a>
+              <Title text={title} />
               <Owner name={owner} />
             </th>
             <td class="breaking">

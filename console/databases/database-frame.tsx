@@ -8,7 +8,7 @@ import { refreshMs } from '../parts/listing.tsx';
 import { usePresentLinkInView } from '../parts/present-link.ts';
 import { Problem } from '../parts/problem.tsx';
 import { linkBack, place } from '../shell/place.ts';
-import { Owner, Strategy } from './database-table.tsx';
+import { Owner, Strategy, Title } from './database-table.tsx';
 import { readInfo } from './infos.ts';
 import { words } from './words.ts';
 
@@ -30,6 +30,7 @@ export function DatabaseFrame({ db, children }: { readonly db: string; readonly 
         </h1>
         {info?.sizes && (
           <p class="facts">
+            <Title text={info.title} />
             <Owner name={info.owner} />
             <Strategy db={db} replication={info.replication} />
             <small>{words().documents(shownCount(info.doc_count))}</small>

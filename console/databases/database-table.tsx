@@ -29,6 +29,7 @@ export function DatabaseTable({ opens, ...listing }: DatabaseTableProps) {
         <tr key={db}>
           <th scope="row">
             <a href={linkTo(opens, { db })}>{db}</a>
+            <Title text={info?.title} />
             <Owner name={info?.owner} />
           </th>
           <td class="wide-only">
@@ -48,6 +49,19 @@ export function DatabaseTable({ opens, ...listing }: DatabaseTableProps) {
         </tr>
       )}
     </Listing>
+  );
+}
+
+/** The text is a user's, so `bdi` keeps its direction from the words around it. */
+export function Title({ text }: { readonly text: string | undefined }) {
+  if (text === undefined) return null;
+  return (
+    <small class="owner breaking">
+      {words().title}:{' '}
+      <b>
+        <bdi>{text}</bdi>
+      </b>
+    </small>
   );
 }
 

@@ -15,7 +15,7 @@ export function DatabasesPage() {
 
 function AllDatabases() {
   const { prefix = '', from } = place.value.query;
-  const range = { ...rangeOf(prefix.trim().toLowerCase(), from), limit: rowsPerPage + 1 };
+  const range = { ...rangeOf('', from), search: prefix.trim(), limit: rowsPerPage + 1 };
   const answer = useAnswer(
     async (signal) => pageOf(await listDatabases(range, signal), ({ key }) => key),
     [range],

@@ -20,6 +20,8 @@ export interface Info {
   readonly doc_count: number;
   /** Of a user's database, or of a shared one. */
   readonly owner?: string;
+  /** Of a shared database. */
+  readonly title?: string;
   readonly open_conflicts?: number;
   /** The other sizes count only tables on the disk, which lack the latest megabytes. */
   readonly sizes: { readonly external: number };

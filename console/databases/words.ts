@@ -3,8 +3,8 @@ import { dictionary } from '../../examples/shared/language.ts';
 export const words = dictionary({
   en: {
     databases: 'Databases',
-    find: 'Name begins with…',
-    none: 'No database has such a name.',
+    find: 'Name or title…',
+    none: 'No database has such a name or title.',
     name: 'Name',
     strategy: 'Strategy',
     size: 'Size',
@@ -13,6 +13,7 @@ export const words = dictionary({
     rule: 'A name begins with a small letter.',
     open: 'Open',
     owner: 'Owner',
+    title: 'Title',
     byName: 'Only admins see the list. Open a database of which you are a member.',
     tabs: {
       documents: 'Documents',
@@ -38,8 +39,8 @@ export const words = dictionary({
   },
   ko: {
     databases: '데이터베이스',
-    find: '이름 앞부분으로 찾기',
-    none: '그런 이름의 데이터베이스가 없습니다.',
+    find: '이름이나 제목으로 찾기',
+    none: '그런 이름이나 제목의 데이터베이스가 없습니다.',
     name: '이름',
     strategy: '복제 방식',
     size: '크기',
@@ -48,6 +49,7 @@ export const words = dictionary({
     rule: '이름은 영문 소문자로 시작해야 합니다.',
     open: '열기',
     owner: '소유자',
+    title: '제목',
     byName: '목록은 관리자만 볼 수 있습니다. 구성원으로 등록된 데이터베이스를 이름으로 여세요.',
     tabs: {
       documents: '문서',

@@ -107,7 +107,10 @@ export async function requestTitleChange(
 ): Promise<void> {
   checkCallOptions(call);
   checkDatabaseTitle(title);
-  await request('PUT', `${clientDatabaseUrlPath(database)}/_title`, call, { title });
+  await request('PUT', `${clientDatabaseUrlPath(database)}/_title`, call, { title }).catch((error) => {
+    // An earlier release takes the path for a document's.
+    throw error?.error === 'illegal_docid' ? invalidCallError('Titles need nodes of Tercet 0.5.0.') : error;
+  });
 }
 
 /** The name of the person whom the nodes see. @throws RequestError 401 */

@@ -18,6 +18,7 @@ import {
   removeDeletedUserFromSharing,
   withdrawSharingInvitation,
 } from './rights.ts';
+import { changeSharedDatabaseTitle, sharedDatabaseTitleOf } from './titles.ts';
 
 const people = ['anna', 'ben', 'auth:7f3a|x', '__proto__'];
 const personOf = (name: string): SharingPrincipal => ({ name, roles: [], isAdmin: name === 'root' });
@@ -50,6 +51,15 @@ const anyStep = fc.oneof(
     arbitrary: fc.record({ kind: kind('set'), by, name, right: fc.constantFrom(...grantableRights, 'none' as const) }),
   },
   { weight: 1, arbitrary: fc.record({ kind: kind('withdraw'), by, id }) },
+  {
+    weight: 2,
+    arbitrary: fc.record({
+      kind: kind('title'),
+      by,
+      title: fc.constantFrom('', 'Trip', '제주'),
+      isInitial: fc.boolean(),
+    }),
+  },
   { weight: 1, arbitrary: fc.record({ kind: kind('depart'), name }) },
 );
 type Step = typeof anyStep extends fc.Arbitrary<infer Value> ? Value : never;
@@ -58,6 +68,8 @@ type Outcome = 'done' | 'deleted' | number;
 class Model {
   readonly rights = new Map<string, GrantableRight>([['anna', 'manage']]);
   readonly invitations = new Map<string, { right: GrantableRight; uses: number; endMs: number }>();
+  /** Undefined until somebody chooses one. */
+  title: string | undefined;
   /** The ids of all invitations, also of ended ones. */
   readonly #issued = new Set<string>();
   /** Those who may write, the earliest first. */
@@ -70,7 +82,8 @@ class Model {
     const manages = step.by === 'root' || this.rights.get(step.by) === 'manage';
     if (step.kind === 'set') return this.#change(step, manages);
     if (!manages) return 403;
-    if (step.kind === 'withdraw') this.invitations.delete(step.id);
+    if (step.kind === 'title') this.title = step.isInitial ? (this.title ?? step.title) : step.title;
+    else if (step.kind === 'withdraw') this.invitations.delete(step.id);
     else if (!this.#issued.has(step.id)) {
       this.#issued.add(step.id);
       this.invitations.set(step.id, { ...step, endMs: nowMs + step.lifeMs });
@@ -139,6 +152,8 @@ function next(security: SecurityObject, step: Step, nowMs: number): SecurityObje
       return redeemSharingInvitation(security, personOf(step.by), step.id, nowMs);
     case 'set':
       return changeSharedDatabaseMemberRight(security, personOf(step.by), step);
+    case 'title':
+      return changeSharedDatabaseTitle(security, personOf(step.by), step);
     case 'depart':
       return removeDeletedUserFromSharing(security, step.name);
   }
@@ -147,7 +162,7 @@ function next(security: SecurityObject, step: Step, nowMs: number): SecurityObje
 const stored = (security: SecurityObject) =>
   decodeDatabaseSettings(encodeDatabaseSettings({ ...defaultDatabaseSettings, security })).security;
 
-test('any requests give the answers, rights and invitations of the model, and never a public database', () => {
+test('any requests give the answers, rights, invitations and title of the model, and never a public database', () => {
   const seen = new Set<string>();
   const property = fc.property(fc.array(anyStep, { maxLength: 40, size: 'max' }), (steps) => {
     const model = new Model();
@@ -170,7 +185,9 @@ test('any requests give the answers, rights and invitations of the model, and ne
         listed: listGrantedRights(security, 'names'),
         atTheGate: people.map((each) => effectiveDatabaseRight(personOf(each), security)),
         invitations: listOpenDbInvitations(security, nowMs),
+        title: sharedDatabaseTitleOf(security),
       }).toEqual({
+        title: model.title || undefined,
         isPublic: false,
         listed: model.rights,
         atTheGate: people.map((each) => model.rights.get(each) ?? 'none'),
@@ -180,7 +197,7 @@ test('any requests give the answers, rights and invitations of the model, and ne
   });
   fc.assert(property, { numRuns: 600 });
   expect([...seen]).toEqual(
-    expect.arrayContaining(['set 403', 'set 404', 'set 409', 'join 403', 'invite 403', 'depart deleted']),
+    expect.arrayContaining(['set 403', 'set 404', 'set 409', 'join 403', 'invite 403', 'title 403', 'depart deleted']),
   );
 });
 

@@ -142,7 +142,7 @@ describe.each(chosen)('by $by, $way, $who', ({ by, way, who }) => {
     await press('Create');
     await see('Kim, 민지');
     await follow('Databases');
-    await type('Name begins with…', 'Arch');
+    await type('Name or title…', 'Arch');
     await expect.poll(() => page.getByRole('rowheader').allInnerTexts()).toEqual(['archive']);
     await follow('archive');
     await follow('Members');

@@ -284,7 +284,7 @@ test('one database among many is found and deleted, and the list asks only for a
   const [list] = await Promise.all([page.waitForResponse(/_dbs_info/), page.goto(addressOf('databases'))]);
   expect(await list.json()).toHaveLength(26);
   const db = `team-${count - 1}`;
-  await type('Name begins with…', db);
+  await type('Name or title…', db);
   await follow(db);
   await follow('Settings');
   await press(`Delete ${db}`);

@@ -49,6 +49,20 @@ async function adminAt(place: string) {
   return handsOn(page, 'keyboard');
 }
 
+test('an admin finds a database by its title, which stays text, in both languages', async () => {
+  const title = '<b>제주</b> Trip';
+  await site.call('PUT', `/${list}/_title`, { title });
+  onTestFinished(async () => void (await site.call('PUT', `/${list}/_title`, { title: '' })));
+  const { page, follow, press, type } = await adminAt('databases');
+  await type('Name or title…', 'trip');
+  await rowsOf(page).toEqual([expect.stringContaining(`${list} Title: ${title} Owner: anna`)]);
+  await follow(list);
+  await page.locator('.facts').getByText(`Title: ${title}`).waitFor();
+  await inspect(page, 'console/title-en', ['phone']);
+  await press('한국어');
+  await page.locator('.facts').getByText(`제목: ${title}`).waitFor();
+});
+
 test('an admin sees the owners of databases', async () => {
   const { page, follow } = await adminAt('databases');
   for (const db of [list, annas]) await page.getByRole('rowheader', { name: `${db} Owner: anna` }).waitFor();

@@ -183,10 +183,15 @@ it(
       [`PUT /${shared}/_people/ben`, { right: 'none' }],
       ['security.right', shared, expect.objectContaining({ people: ben('manage', 'none') })],
     );
+    await expectLines(
+      'anna',
+      [`PUT /${shared}/_title`, { title: 'Divorce' }],
+      ['security.title', shared, { title: 'changed' }],
+    );
     await expectLines('anna', [`DELETE /${shared}`], ['database.delete', shared]);
 
     const logs = world.story.filter((line) => line.includes('logs: audit')).join();
-    for (const hidden of ['hunter2', 'pbkdf2', invitation, sha256HexOfText(invitation)])
+    for (const hidden of ['hunter2', 'pbkdf2', 'Divorce', invitation, sha256HexOfText(invitation)])
       expect(logs).not.toContain(hidden);
   }),
 );

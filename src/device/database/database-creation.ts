@@ -55,12 +55,14 @@ export async function sendInitialDatabaseTitle(options: CreationOptions): Promis
   if (title === undefined || rights[database] === 'new' || rights[database] === 'none') return true;
   let answer: { readonly title?: string } = {};
   try {
-    answer = await nodes.json(`/${database}/_title`, { method: 'PUT', body: { title, initial: true }, signal, user });
+    // A person who no longer manages the database has no say in its title.
+    if (rights[database] !== 'read' && rights[database] !== 'write')
+      answer = await nodes.json(`/${database}/_title`, { method: 'PUT', body: { title, initial: true }, signal, user });
   } catch (error) {
+    // A proxy or a node of an earlier release may refuse it too. So only a list tells that the database or the right is gone.
     if (!hasHttpStatus(error, 400, 403, 404)) throw error;
     onFault(error);
-    // A node of an earlier release takes the path for a document's. The others say that the person does not manage the database.
-    if (hasHttpStatus(error, 400)) return false;
+    return false;
   }
   await transactOnSharedDatabaseList(
     options,

@@ -273,9 +273,10 @@ export class SharedDatabaseListSync extends SimpleEventEmitter {
   /** Gives false if a title has to be sent again. */
   async #sendInitialTitles(): Promise<boolean> {
     const options = { ...this.#options, signal: this.#signal };
+    let areSent = true;
     for (const database of Object.keys((await transactOnSharedDatabaseList(options)).initialTitles ?? {}))
-      if (!(await sendInitialDatabaseTitle({ ...options, database }))) return false;
-    return true;
+      if (!(await sendInitialDatabaseTitle({ ...options, database }))) areSent = false;
+    return areSent;
   }
 
   async #changesBy(

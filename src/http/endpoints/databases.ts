@@ -69,12 +69,19 @@ async function infoOrError(exchange: HttpExchange, name: string): Promise<object
 }
 
 async function requestedNames(exchange: HttpExchange): Promise<readonly string[]> {
-  if (exchange.method !== 'POST') return selectNames(exchange.services.databases.names(), exchange.query);
+  if (exchange.method !== 'POST') return selectNames(namesFoundBySearch(exchange), exchange.query);
   const keys = ownJsonField(await readJsonObjectBody(exchange), 'keys');
   if (keys === undefined) throw failure('bad_request', '`keys` member must exist.');
   if (!Array.isArray(keys)) throw failure('bad_request', '`keys` member must be an array.');
   if (keys.length > databasesInfoKeysMax) throw failure('bad_request', '`keys` has too many items.');
   return keys.map(String);
+}
+
+/** The names that begin with the parameter `search`, or whose title contains it, in any case of the letters. */
+function namesFoundBySearch({ query, services: { databases, sharing } }: HttpExchange): readonly string[] {
+  const fold = (text = '') => text.normalize().toLowerCase();
+  const search = fold(query.get('search'));
+  return databases.names().filter((name) => name.startsWith(search) || fold(sharing?.titleOf(name)).includes(search));
 }
 
 export async function handleDatabaseUpdatesFeed(exchange: HttpExchange): Promise<void> {

@@ -45,7 +45,6 @@ export async function handleListDatabaseMembers(exchange: HttpExchange, database
   const isManager = isAccessRightAtLeast(effectiveDatabaseRight(exchange.principal, security), 'manage');
   sendJsonResponse(exchange, 200, {
     template: sharing.templateOf(database.name),
-    title: sharing.titleOf(database.name),
     owner: exchange.services.userDatabases?.ownerOf(database.name),
     public: isPublicDatabase(security),
     people: [...listGrantedRights(security, 'names')].map(([name, right]) => ({ name, right })),

@@ -87,6 +87,11 @@ const routes: Readonly<Record<string, Describe>> = {
     // Lines do not name an invitation, so each later change may have ended it.
     changesNothing: ({ latestPath }) => !latestPath?.endsWith(request.names[1]!),
   }),
+  'PUT /*/_title': (request) => ({
+    ...ofFirstName('security.title')(request),
+    // Lines do not name a title, so the client may be repeating the latest one.
+    changesNothing: ({ latestPath }) => latestPath?.endsWith('/_title') === true,
+  }),
   'POST /*/_join': (request) => ({
     ...ofFirstName('security.join')(request),
     changesNothing: ({ rights }) => rights.has(request.user),
