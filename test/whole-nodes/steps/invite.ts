@@ -40,7 +40,10 @@ async function giveTitle(world: World, random: SeededRandom, database: Database)
   const { json } = await world.ask('ben', random.pick(world.cluster.members), 'GET /_shared');
   const listed = json?.current && json.databases.find(({ name }: { name: string }) => name === database.name);
   if (listed && !asked.has(listed.title))
-    throw new BrokenPromise('a title stays', `${database.name} has the title ${listed.title} after ${title}.`);
+    throw new BrokenPromise(
+      'acknowledged writes stay',
+      `${database.name} has the title ${listed.title} after ${title}.`,
+    );
 }
 
 export const step: Step = {
