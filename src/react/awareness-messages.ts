@@ -7,7 +7,7 @@
 
 const awarenessMessageType = 1;
 
-export interface AwarenessEntry {
+interface AwarenessEntry {
   readonly client: number;
   /** Grows with each state of the client. */
   readonly clock: number;

@@ -9,9 +9,9 @@
 
 import type { Id } from '../client/client.ts';
 import type { DeviceDatabase, Draft } from '../device/ports/device-types.ts';
-import { scopeOf } from './data-source.ts';
+import { type DataSource, scopeOf } from './data-source.ts';
 
-export type DraftDatabase<Body extends object> = Pick<DeviceDatabase<Body>, 'draft' | 'key'>;
+type DraftDatabase<Body extends object> = Pick<DeviceDatabase<Body>, 'draft' | 'key'>;
 
 export interface DraftState<Body> extends Pick<Draft<Body>, 'error' | 'isSaved' | 'value'> {
   /** True until the device has read the document. */
@@ -20,7 +20,14 @@ export interface DraftState<Body> extends Pick<Draft<Body>, 'error' | 'isSaved' 
 
 const heldDrafts = new Map<string, HeldDraft<object>>();
 
-export const otherPersonError = () => new Error('The change is not saved, because another person has signed in.');
+/** The returned function throws when the present person has gone. Edits of nobody go to the person who signs in. */
+export function personCheckOf(database: DataSource): () => void {
+  const { user } = database;
+  return () => {
+    if (user !== undefined && user !== database.user)
+      throw new Error('The change is not saved, because its person is not signed in any more.');
+  };
+}
 
 /** The caller must `hold` or `change` the result at once. */
 export function heldDraftOf<Body extends object>(database: DraftDatabase<Body>, id: Id): HeldDraft<Body> {
@@ -80,7 +87,7 @@ class HeldDraft<Body extends object> {
   }
 
   async #open(database: DraftDatabase<Body>): Promise<void> {
-    const scope = scopeOf(database);
+    const checkPerson = personCheckOf(database);
     const draft = database.draft(this.#id);
     await draft.ready.catch(async (error) => {
       await draft.close();
@@ -89,7 +96,7 @@ class HeldDraft<Body extends object> {
     draft.subscribe(() => this.#notify());
     this.draft = draft;
     if (!this.#early) return;
-    if (scope !== scopeOf(database)) throw otherPersonError();
+    checkPerson();
     const early = this.#early;
     this.#early = undefined;
     draft.change(early);

@@ -17,8 +17,10 @@ export interface Peer<State> {
   readonly state: Partial<State>;
 }
 
-export type PresenceDevice = Pick<Device, 'request' | 'user'>;
-export type PresenceDatabase = Pick<DeviceDatabase<object>, 'key' | 'name' | 'subscribe' | 'sync'>;
+type PresenceDevice = Pick<Device, 'request' | 'user'>;
+type PresenceDatabase = Pick<DeviceDatabase<object>, 'key' | 'name' | 'subscribe' | 'sync'> & {
+  urls?(): Promise<readonly string[]>;
+};
 
 /** A node forgets a state that is not renewed for 30 seconds. It sends each one back, which shows that the connection lives. */
 const beatMs = 10_000;
@@ -41,6 +43,8 @@ export class PresenceRoom {
   #clock = 0;
   #sentAtMs = 0;
   #failures = 0;
+  /** Counts sockets that did not open, and so chooses the node. A witness refuses them, as does a node without a replica. */
+  #refusals = 0;
   /** The node at which the device synced when the present attempt began. */
   #node: string | undefined;
   #attempt: AbortController | undefined;
@@ -80,6 +84,7 @@ export class PresenceRoom {
     const isOut = ['offline', 'signed-out', 'denied'].includes(state) || this.#device.user !== this.#user;
     if (isOut || (node && node !== this.#node)) this.#disconnect();
     if (isOut || !isFilled || !node || this.#attempt) return;
+    if (node !== this.#node) this.#refusals = 0;
     this.#node = node;
     this.#attempt = new AbortController();
     void this.#connect(node, this.#attempt.signal);
@@ -100,7 +105,11 @@ export class PresenceRoom {
     const socket = new WebSocket(url);
     this.#socket = socket;
     socket.binaryType = 'arraybuffer';
-    socket.onopen = () => this.#send();
+    this.#refusals++;
+    socket.onopen = () => {
+      this.#refusals--;
+      this.#send();
+    };
     socket.onmessage = ({ data }) => {
       isHeard = true;
       if (!signal.aborted) this.#receive(new Uint8Array(data));
@@ -111,11 +120,16 @@ export class PresenceRoom {
     };
   }
 
-  /** A WebSocket can send no header, and no cookie to another site, so its URL has a token. */
+  /** A WebSocket can send no header, and no cookie to another site, so its URL has a token. Each node takes that. */
   async #askForUrl(node: string, signal: AbortSignal): Promise<string | undefined> {
     const response = await this.#device.request(this.#path, { method: 'POST', signal });
     const { token } = (await response.json()) as { token?: string };
-    return token && `${(response.url || node + this.#path).replace(/^http/, 'ws')}?token=${encodeURIComponent(token)}`;
+    // The token is empty for somebody who is not signed in.
+    if (token === undefined) return undefined;
+    const nodes = (await this.#database.urls?.()) ?? [node];
+    const url = `${nodes[this.#refusals % nodes.length]}${this.#path}?token=${encodeURIComponent(token)}`;
+    // The address of a node may be relative to the page.
+    return (/^https?:/.test(url) ? url : new URL(url, response.url).href).replace(/^http/, 'ws');
   }
 
   #retryLater(): void {

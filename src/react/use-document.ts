@@ -1,6 +1,6 @@
 /** The hook that follows one document, as a live query for its id. */
 
-import type { Database, Doc, Id } from '../client/client.ts';
+import type { Call, Database, Doc, Id } from '../client/client.ts';
 import type { SyncStatus } from '../device/ports/device-types.ts';
 import { useWatched } from './external-store.ts';
 import { type Live, useLatest } from './use-live.ts';
@@ -20,12 +20,18 @@ export function useDocument<Body extends object>(
   database: Pick<Database<Body>, 'key' | 'live'>,
   id: Id | undefined,
 ): LiveDocument<Body> {
-  const { documents, ...failure }: Live<Body> = useLatest('documents', database, [id], (call) =>
-    id === undefined ? [] : database.live({ selector: { _id: id } } as never, call),
-  );
   const isFilling = useWatched(database, () => isInFirstSync(database as { sync?: SyncStatus<Body> }), false);
-  const document = documents?.[0];
-  const isLoading = id !== undefined && !document && !failure.error && (!documents || isFilling);
+  const follow = (call: Call) => (id === undefined ? [] : database.live({ selector: { _id: id } } as never, call));
+  // The status tells of the end of the first sync before the query does. So only a new query can say that the document is missing.
+  const { documents, isStale, ...failure }: Live<Body> = useLatest(
+    'documents',
+    database,
+    [id, isFilling],
+    follow,
+    true,
+  );
+  const document = documents?.find(({ _id }) => _id === id);
+  const isLoading = id !== undefined && !document && !failure.error && (!documents || isStale || isFilling);
   return { ...failure, document, isLoading };
 }
 

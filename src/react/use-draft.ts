@@ -1,11 +1,10 @@
 /** The hook for a document into which a person types. */
 
-import { useCallback } from 'react';
+import { useMemo } from 'react';
 import type { Id } from '../client/client.ts';
 import type { DeviceDatabase, Draft } from '../device/ports/device-types.ts';
-import { scopeOf } from './data-source.ts';
 import { useResource, useScope } from './external-store.ts';
-import { type DraftState, heldDraftOf, otherPersonError } from './held-draft.ts';
+import { type DraftState, heldDraftOf, personCheckOf } from './held-draft.ts';
 
 export interface LiveDraft<Body> extends Pick<Draft<Body>, 'error' | 'isSaved' | 'value'> {
   /** True until the device has read the document. */
@@ -32,12 +31,12 @@ export function useDraft<Body extends object>(
     held.hold(() => show(held.state), signal);
   });
   // biome-ignore lint/correctness/useExhaustiveDependencies: the scope stands for the database.
-  const change = useCallback(
-    (fields: Partial<Body>) => {
-      if (scope !== scopeOf(database)) throw otherPersonError();
+  const change = useMemo(() => {
+    const checkPerson = personCheckOf(database);
+    return (fields: Partial<Body>) => {
+      checkPerson();
       heldDraftOf(database, id).change(fields);
-    },
-    [scope, id],
-  );
+    };
+  }, [scope, id]);
   return { ...state, change };
 }

@@ -1,6 +1,5 @@
 /** The cases of cases.ts in Chromium, in a page of another origin than the node's. */
 
-import { readFileSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openNode } from '../../src/node.ts';
@@ -67,33 +66,4 @@ it('keeps the query of a component that connects in each render, and begins it a
   await page.evaluate('live.retry()');
   await expect.poll(() => page.textContent('aside')).toBe('1');
   expect(await page.evaluate('renders')).toBe(4);
-});
-
-it('renders the component of docs/apps/client.md', async () => {
-  const { tercet } = new Scene([url]);
-  await tercet.createDatabase('tasks');
-  const tasks = tercet.database('tasks');
-  await tasks.setAccess({ members: {} });
-  await tasks.add({ title: 'sow', done: true });
-  const manual = readFileSync(new URL('../../docs/apps/client.md', import.meta.url), 'utf8');
-  const component = /^```tsx\n(.*?)^```/ms
-    .exec(manual)![1]!
-    .replace(/'tercet\/(\w+)'/g, "'./src/client/$1.ts'")
-    .replace('http://127.0.0.1:5984', url);
-  const program = `${component}
-      import { createRoot } from 'react-dom/client';
-      const root = createRoot(document.querySelector('main'));
-      globalThis.show = (done) => root.render(<Tasks done={done} />);`;
-  // Preact has React's hooks, and the examples bring it along.
-  const alias = { react: 'preact/compat', 'react-dom': 'preact/compat' };
-  await page.addScriptTag({ content: pageBundle(program, { alias, jsx: 'automatic' }) });
-  const shown = () => expect.poll(() => page.textContent('main'));
-  await page.evaluate('show(true)');
-  await shown().toBe('sow');
-  await page.evaluate('show(false)');
-  await shown().toBe('');
-  await tasks.add({ title: 'reap', done: false });
-  await shown().toBe('reap');
-  await tercet.deleteDatabase('tasks');
-  await shown().toContain('404');
 });

@@ -9,7 +9,7 @@ import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
 import { discardUnsentRevisions, dismissRefusedEdit } from '../core/push-offers.ts';
 import { browserGlobals } from '../ports/browser.ts';
-import type { Device, DeviceDatabase, SyncStatus } from '../ports/device-types.ts';
+import type { DeviceDatabase, SyncStatus } from '../ports/device-types.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import { createDeviceDocumentCalls, deviceDeadlineMsDefault } from './document-calls.ts';
 import { DocumentDraft } from './draft.ts';
@@ -23,10 +23,18 @@ import {
 import { type OpenedDeviceDatabase, signedOutError } from './open-device-database.ts';
 import type { DatabaseSharingCalls } from './sharing.ts';
 
+/** `tercet/react` reads these. They are no part of the public type. */
+interface DatabaseFactsForHooks {
+  /** The owner of the replica, so that no hook shows the documents of the former person. */
+  readonly user: string | undefined;
+  /** The nodes, the present one first, because not each of them can relay presence. */
+  urls(): Promise<readonly string[]>;
+}
+
 export function createDeviceDatabase<Body extends object>(
   database: OpenedDeviceDatabase<Body>,
   view: DeviceDatabaseView,
-): DeviceDatabase<Body> & Pick<Device, 'user'> {
+): DeviceDatabase<Body> & DatabaseFactsForHooks {
   let status = database.status();
   let hasRequestedPersistence = false;
   let lastCheck: unknown;
@@ -95,7 +103,7 @@ export function createDeviceDatabase<Body extends object>(
     get name() {
       return database.name;
     },
-    // The hooks of `tercet/react` read this, so that they never show the documents of the former person.
+    urls: () => database.link.nodes.urls(),
     get user() {
       return database.link.replica.options.user;
     },
