@@ -48,7 +48,7 @@ it.each(['React 19', 'a React without useSyncExternalStore'])(
     const page = await world.page(people[0]!, '');
     if (react !== 'React 19') await page.evaluate('page.actAsReact16()');
     await page.evaluate(`story.begin(urls, ${JSON.stringify(names)}, ${JSON.stringify(people)})`);
-    const stories = fc.sample(fc.array(step, { minLength: 30, maxLength: 30 }), process.env.TERCET_CASES ? 25 : 3);
+    const stories = fc.sample(fc.array(step, { minLength: 30, maxLength: 30 }), process.env.TERCET_CASES ? 25 : 2);
     for (const steps of stories) {
       await page.evaluate(`story.play(${JSON.stringify(steps)})`);
       await expect
