@@ -28,6 +28,7 @@ import { openReadinessStageTracker } from './cluster/readiness/stage-tracker.ts'
 import { StartupCatchUp } from './cluster/readiness/startup-catch-up.ts';
 import { createContentLoggingCheck } from './cluster/release-checks.ts';
 import { StrategySwitchManager } from './cluster/switching/switch-manager.ts';
+import { createTemplateUpdates } from './cluster/template-updates.ts';
 import { LiveDocumentRegistry } from './collaborate/live-document-registry.ts';
 import { type NodeSettings, type OpenOptions, resolveNodeOptions } from './config/config.ts';
 import { DocumentRepairTask } from './database/repair/document-repair.ts';
@@ -349,6 +350,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
   });
   const sessions = parts.add(new SessionConsistencyManager({ ...base, leaderless, peers: peerNames }));
   const signOuts = createSignOutService({ ...base, peers: peerNames });
+  const templateUpdates = createTemplateUpdates({ ...base, leaderless, sharing, peers: peerNames });
   const bucketMaintenance = parts.add(
     new BucketMaintenance({ ...base, bucket, cluster, region, readiness, strategies }),
   );
@@ -368,6 +370,7 @@ async function assemble(settings: NodeSettings, machine: NodePlatform, parts: No
         bucketMaintenance,
         bucket,
         backupCatchUp,
+        templateUpdates,
       },
     },
   );

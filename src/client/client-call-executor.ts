@@ -60,6 +60,9 @@ const bytesPerMs = 16;
 const firstRoundsMax = 3;
 const isInBunOrDeno = 'Bun' in globalThis || 'Deno' in globalThis;
 
+/** The executor of each `TercetClient`, for `tercet/worker`. A public field would show the password wherever a client is printed. */
+export const executorOfClient = new WeakMap<object, ClientCallExecutor>();
+
 export class ClientCallExecutor {
   readonly session: ReadYourWritesSession;
   readonly options: ClientOptions;

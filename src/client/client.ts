@@ -6,7 +6,7 @@
 
 import { changePassword, createAccount, deleteAccount, type UserAccountHttpTransport } from './accounts.ts';
 import { ClientCallBatcher } from './client-call-batcher.ts';
-import { ClientCallExecutor, type ClientLibraryRequest } from './client-call-executor.ts';
+import { ClientCallExecutor, type ClientLibraryRequest, executorOfClient } from './client-call-executor.ts';
 import { hasHttpStatus, RequestError } from './client-errors.ts';
 import type { Call, ClientOptions, SchemaOptions, Settings } from './client-types.ts';
 import { DatabaseClient, type DatabaseClientDependencies } from './database-client.ts';
@@ -100,6 +100,7 @@ export class TercetClient {
   constructor(calls: ClientCallExecutor, { key, tabs }: { readonly key: string; readonly tabs: string | undefined }) {
     this.key = key;
     this.#calls = calls;
+    executorOfClient.set(this, calls);
     this.#components = {
       key,
       calls,
@@ -183,9 +184,9 @@ export class TercetClient {
     const request = { ...replicationRequestFor(name), deadlineMs, signal };
     const body = databaseCreationBody(settings)?.replication ?? {};
     const { id } = await this.#calls.json<{ id?: string }>({ ...request, method: 'PUT', body, write: 'once' });
-    const end =
-      id === undefined ? undefined : await waitForStrategySwitch(id, () => this.#calls.json({ ...request }), options);
-    if (end !== undefined && end.kind !== 'succeeded')
+    if (id === undefined) return;
+    const end = await waitForStrategySwitch(id, () => this.#calls.json(request), options);
+    if (end.kind !== 'succeeded')
       throw new RequestError(409, end.kind, end.reason, end.kind === 'unknown' ? 'unknown' : 'did_not_happen');
   }
 
@@ -218,7 +219,8 @@ export class TercetClient {
    */
   async newDatabase(template: string, id?: string, options: Call = {}): Promise<string> {
     checkCallOptions(options);
-    const [request, left] = [createJsonRequester(this.#calls), this.#calls.startDeadline(options)];
+    const request = createJsonRequester(this.#calls);
+    const left = this.#calls.startDeadline(options);
     const name = newSharedDatabaseName(template, await fetchOwnUserName(request, left()), id);
     await request('PUT', `/${name}`, left()).catch(async (error) => {
       catchHandlerForStatus(412)(error);

@@ -14,15 +14,13 @@ import { json } from '../peers/json-shapes.ts';
 import { declarePeerRequest, type PeerRequester, trySendPeerRequest } from '../peers/typed-requests.ts';
 import type { RandomSource } from '../runtime/ports.ts';
 import type { BackupCatchUpService } from '../services/node-services.ts';
+import { ChangedDatabaseList } from './changed-database-list.ts';
 
 const changedDatabasesPeerRequest = declarePeerRequest('changedDatabases', {
   request: json.object({ cursor: json.string.optional() }),
   response: json.object({ cursor: json.string, databases: json.strings }),
   timeoutMs: 5_000,
 });
-
-/** A longer list begins anew, and its readers get all databases once. */
-const listedNamesMax = 200_000;
 
 /** Fetches what a peer has of these databases. Resolves with those that may still lack something. */
 type PeerCatchUp = (peer: string, databases: readonly string[]) => Promise<readonly string[]>;
@@ -92,35 +90,5 @@ export class BackupCatchUp implements BackupCatchUpService {
       Array.isArray(owners) ? owners.includes(peer) : isInCatalog && !usesLogReplication({ strategy }),
     );
     return [...new Set(shared.map(({ strategy }) => `what ${peer} alone has of ${strategy} databases`))];
-  }
-}
-
-/** The names of the databases in the order of their commits. A cursor is the random name of the list, and a length that it had. */
-class ChangedDatabaseList {
-  readonly #context: Pick<BackupCatchUpContext, 'databases' | 'random'>;
-  /** The names that were added since the last cursor was given. */
-  readonly #latest = new Set<string>();
-  #names: string[] = [];
-  #id: string;
-
-  constructor(context: Pick<BackupCatchUpContext, 'databases' | 'random'>) {
-    this.#context = context;
-    this.#id = context.random.hex(8);
-    context.databases.onCommit((name) => this.#latest.add(name));
-    context.databases.follow((name) => {
-      if (context.databases.has(name)) this.#latest.add(name);
-      else this.#latest.delete(name);
-    });
-  }
-
-  /** An unknown cursor gets all databases. */
-  after(cursor = ''): { readonly cursor: string; readonly databases: readonly string[] } {
-    const { databases, random } = this.#context;
-    if (this.#names.length > listedNamesMax) [this.#id, this.#names] = [random.hex(8), []];
-    for (const name of this.#latest) this.#names.push(name);
-    this.#latest.clear();
-    const [id, length] = cursor.split('-');
-    const changed = id === this.#id ? [...new Set(this.#names.slice(Number(length)))] : databases.names();
-    return { cursor: `${this.#id}-${this.#names.length}`, databases: changed };
   }
 }

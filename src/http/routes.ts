@@ -3,6 +3,7 @@
 import { failure } from '../errors/errors.ts';
 import { handleMultiDatabaseChangeFeed } from '../sync/news-endpoint.ts';
 import { handleDeviceSync } from '../sync/pull-endpoint.ts';
+import { handleTemplateUpdates } from '../sync/template-endpoint.ts';
 import { type AllDocsScope, handleAllDocs } from './endpoints/all-documents.ts';
 import { handleRunAntiEntropy } from './endpoints/anti-entropy.ts';
 import { handleDeleteAttachment, handleGetAttachment, handlePutAttachment } from './endpoints/attachments.ts';
@@ -171,6 +172,7 @@ export const httpRoutes: HttpRouteTable = {
     ['_all_dbs', server('admin', { GET: handleListDatabases })],
     ['_dbs_info', server('admin', { GET: handleDatabasesInfo, POST: handleDatabasesInfo })],
     ['_db_updates', server('admin', { GET: handleDatabaseUpdatesFeed, POST: handleDatabaseUpdatesFeed })],
+    ['_template_updates', server('admin', { GET: handleTemplateUpdates })],
     [
       '_session',
       new Map([

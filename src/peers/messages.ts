@@ -112,6 +112,8 @@ export const peerMessageRegistry = {
   sessionLeafRevisions: { kind: 91, form: 'request', body: 'json', by: 'sessions/session-peer-requests.ts' },
   /** A browser has given up the cookie of a user. */
   signOut: { kind: 92, form: 'request', body: 'json', by: 'sessions/sign-outs.ts' },
+  /** A node at which a worker waits asks for the ends of changed leaderless databases that it does not own. */
+  templateEnds: { kind: 93, form: 'request', body: 'json', by: 'cluster/template-updates.ts' },
 
   /** A task of `tercet attachments` for one member. */
   bucketTask: { kind: 101, form: 'request', body: 'json', by: 'bucket/maintenance/bucket-maintenance.ts' },

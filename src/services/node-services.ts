@@ -29,6 +29,7 @@ import type { SessionConsistencyService, SignOutService } from './sessions.ts';
 import type { DatabaseSharingServices } from './sharing.ts';
 import type { ReplicationStrategies } from './strategy.ts';
 import type { StrategySwitchServices } from './switching.ts';
+import type { TemplateUpdatesService } from './template-updates.ts';
 import type { TlsServices } from './tls-services.ts';
 import type { PerUserDatabaseServices } from './user-databases.ts';
 
@@ -489,6 +490,7 @@ export interface NodeServices {
   readonly collaboration?: LiveEditingService;
   readonly userDatabases?: PerUserDatabaseServices;
   readonly sharing?: DatabaseSharingServices;
+  readonly templateUpdates?: TemplateUpdatesService;
   readonly departures?: NodeRemovalService;
   readonly copyProgress?: LaggingDatabasesService;
   readonly owners?: LeaderlessOwnersService;

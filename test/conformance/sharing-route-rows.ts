@@ -61,6 +61,7 @@ const ofServer: readonly Row[] = [
   ...reading('server', '/_dbs_info?limit=1', '/_db_updates', '/_backup?database={db}', '/_active_tasks'),
   ...reading('server', '/_scheduler/jobs', '/_node/_local/_config', '/_cluster', '/_cluster/overview'),
   ...reading('server', '/_templates/_all_docs', '/_templates/_design/leaderless', '/_users/_all_docs'),
+  ...reading('server', '/_template_updates?template=leaderless&timeout=0'),
   ['POST /_cluster_setup', 'server', 201, body({ action: 'finish_cluster' })],
   ['POST /_backup', 'server', 200, body({ made_at: '2020-01-01T00:00:00.000Z' })],
   ['POST /_backup/changes', 'server', 200, body({ scope: 'once' })],

@@ -116,7 +116,9 @@ function describeUserWrite({ method, segments }: HttpExchange): AuditedChange | 
   return { action: isDeletion ? 'user.delete' : 'user.change', target: id.slice(userDocumentIdPrefix.length) };
 }
 
-function describeTemplateWrite({ method, segments }: HttpExchange): AuditedChange {
+function describeTemplateWrite({ method, segments }: HttpExchange): AuditedChange | undefined {
+  // A local document, such as the position of a worker, is no template.
+  if (segments[1] === '_local' || segments[1]?.startsWith('_local/')) return undefined;
   const isDeletion = method === 'DELETE' && segments.length <= 3;
   return { action: isDeletion ? 'template.delete' : 'template.set', target: segments.slice(1).join('/') };
 }

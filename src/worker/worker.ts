@@ -1,0 +1,69 @@
+/**
+ * The entry `tercet/worker`: a program on a server follows the changes of all databases of a template.
+ *
+ * 1. A stored position is never ahead of the changes that the loop has finished. So any worker of that name may go on from it.
+ * 2. While the loop runs, each change of a database is followed by a read at a replica that has the change (template-reader.ts).
+ */
+
+import type { TercetClient } from '../client/client.ts';
+import { executorOfClient } from '../client/client-call-executor.ts';
+import { invalidCallError } from '../client/client-errors.ts';
+import type { Call, Change } from '../client/client-types.ts';
+import { isDesignDocumentId } from '../client/document-lists.ts';
+import { checkCallOptions } from '../client/options.ts';
+import { onAbort } from '../client/waiting.ts';
+import { TemplateReader } from './template-reader.ts';
+import { WorkerPositions } from './worker-positions.ts';
+
+export interface FollowTemplateOptions extends Call {
+  /** The name under which the cluster keeps the worker's positions: up to 64 letters, digits, `_`, `-` and `.`. */
+  readonly checkpoint: string;
+}
+
+export interface TemplateChange<Body> extends Omit<Change<Body>, 'doc'> {
+  /** The name of the database that has the document. */
+  readonly database: string;
+}
+
+/**
+ * Gives the latest change of each document in all databases of a template at least once, and waits for more. A change counts as
+ * done when the loop asks for the next one. The call waits for the end of an outage, and tells `onFault` of it. For server admins.
+ * @throws RequestError 401 or 403 without the rights of a server admin, 404 without the template
+ * @example for await (const { database, id } of followTemplate(tercet, 'board', { checkpoint: 'notify' })) await notify(database, id);
+ */
+export async function* followTemplate<Body extends object = Record<string, unknown>>(
+  tercet: TercetClient,
+  template: string,
+  options: FollowTemplateOptions,
+): AsyncIterable<TemplateChange<Body>> {
+  const calls = executorOfClient.get(tercet);
+  if (calls === undefined) throw new TypeError('followTemplate needs a client that `connect` has made.');
+  checkCallOptions(options, 'checkpoint');
+  if (typeof template !== 'string' || template === '')
+    throw invalidCallError('followTemplate needs the name of a template.');
+  if (typeof options?.checkpoint !== 'string' || !/^[\w.-]{1,64}$/.test(options.checkpoint))
+    throw invalidCallError('checkpoint must name the worker, with up to 64 letters, digits, _, - and dots.');
+  const { deadlineMs, signal } = options;
+  const end = new AbortController();
+  const stopListening = onAbort(signal, () => end.abort());
+  try {
+    const positions = new WorkerPositions(calls, template, options);
+    const reader = new TemplateReader<Body>(calls, template, await positions.load(), {
+      deadlineMs,
+      signal: end.signal,
+    });
+    while (!signal?.aborted) {
+      const { database, finish, row } = await reader.next();
+      if (row !== undefined && !isDesignDocumentId(row.id)) {
+        const { doc, ...change } = row;
+        yield { ...change, database, document: row.deleted ? undefined : doc };
+      }
+      await positions.store(database, finish());
+    }
+  } catch (error) {
+    if (!signal?.aborted) throw error;
+  } finally {
+    stopListening();
+    end.abort();
+  }
+}
