@@ -12,8 +12,8 @@ export type Stored<T> = Doc<Edited<T>>;
 export type Collection<T extends object> = ReturnType<typeof openCollection<T>>;
 
 const bootstrapWaitMs = 1_000;
-/** This document has the name that people gave to a shared database. */
-export const labelId = 'place~label';
+/** Some stored places have their name in this document, and no title. */
+const labelId = 'place~label';
 
 export function openCollection<T extends object>(name: string, options: DatabaseOptions<Edited<T>>) {
   const database = tercet.database<Edited<T>>(name, options);
@@ -60,6 +60,7 @@ export function openCollection<T extends object>(name: string, options: Database
   return {
     database,
     label,
+    title: signal<string>(),
     /** The person's right in a shared database. */
     right: signal<SharedDatabase['right']>(),
     documents,

@@ -2,6 +2,7 @@
 
 import type { Page } from 'playwright-core';
 import { beforeAll, expect, test } from 'vitest';
+import { connect } from '../../src/client/client.ts';
 import { setUpExampleAppSharing } from '../../src/dev/sample-databases.ts';
 import { finish, inNewYork, listed } from './calendar-page.ts';
 import { inspect } from './inspect.ts';
@@ -15,12 +16,13 @@ beforeAll(async () => {
   await setUpExampleAppSharing(stage.nodeUrl);
 });
 
+async function databasesOf(name: string): Promise<readonly { name: string }[]> {
+  return ((await stage.request('GET', `/_shared?name=${name}`)) as { databases: { name: string }[] }).databases;
+}
+
 /** The documents of all databases that a person takes part in. */
 async function everythingOf(name: string): Promise<string> {
-  const { databases } = (await stage.request('GET', `/_shared?name=${name}`)) as {
-    databases: { name: string }[];
-  };
-  return (await Promise.all(databases.map((each) => stage.everythingIn(each.name)))).join();
+  return (await Promise.all((await databasesOf(name)).map((each) => stage.everythingIn(each.name)))).join();
 }
 
 /** Makes a shared place, and leaves the window open. @returns the link that invites one person */
@@ -76,6 +78,7 @@ test('memo: a memo from before the sign-in is private, a link lets a newcomer re
 
   const link = await share(anna, 'Family', 'read');
   expect(await inspect(anna, 'memo/invite')).toEqual([]);
+  await expect.poll(() => databasesOf('anna')).toContainEqual(expect.objectContaining({ title: 'Family' }));
   await press(anna, 'Close');
   await anna.getByRole('article').getByLabel('Place').selectOption({ label: 'Family' });
   await anna.getByRole('link', { name: /^Shopping.*Family/ }).waitFor();
@@ -141,6 +144,20 @@ test('memo: a memo from before the sign-in is private, a link lets a newcomer re
   await mina.getByText('“Family” 공간이 삭제되었거나').waitFor();
   await mina.getByRole('article').waitFor({ state: 'detached' });
 }, 120_000);
+
+test('a place with a label document has that name until it gets a title', async () => {
+  const page = await stage.visit('memo');
+  await press(page, 'Sharing');
+  await signUp(page, 'erin');
+  const erin = connect(stage.nodeUrl, { credentials: { name: 'erin', password: 'secret' } });
+  const club = erin.database(await erin.newDatabase('memo'));
+  await club.put({ _id: 'place~label', label: 'Chess club' });
+  await page.reload();
+  await press(page, 'Chess club');
+  expect(await page.getByRole('link').count()).toBe(0);
+  await club.setTitle('Go club');
+  await page.getByRole('button', { name: 'Go club', pressed: true }).waitFor();
+});
 
 test('a family shares a calendar beside the private ones and the holidays, and writes a wiki together', async () => {
   const holiday = {

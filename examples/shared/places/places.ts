@@ -6,7 +6,7 @@
 import { computed, effect, signal } from '@preact/signals';
 import type { DatabaseOptions, SharedDatabase } from 'tercet/device';
 import { placeKey, setPlace } from '../address.ts';
-import { type Collection, type Edited, labelId, openCollection } from '../collection.ts';
+import { type Collection, type Edited, openCollection } from '../collection.ts';
 import { tercet, user } from '../device.ts';
 import { takeOver } from '../take-over.ts';
 import { toast } from '../toast.tsx';
@@ -36,10 +36,11 @@ export function openPlaces<T extends object>(
   // Only a new tab starts at the last choice. Otherwise another tab could turn a private page into a public one.
   if (placeKey.value === null) setPlace(localStorage.getItem(`${template}.place`) ?? '');
 
-  function placeFor({ name, right }: Pick<SharedDatabase, 'name' | 'right'>): Place<T> {
+  function placeFor({ name, right, title }: SharedDatabase): Place<T> {
     const place = opened.get(name) ?? { ...openCollection(name, options), key: name, kind: 'shared' };
     opened.set(name, place);
     place.right.value = right;
+    place.title.value = title;
     return place;
   }
 
@@ -92,9 +93,9 @@ export function openPlaces<T extends object>(
       return isUnused && others.length > 0 ? others : [own, ...others];
     }),
     choose,
-    async create(label: string): Promise<void> {
+    async create(title: string): Promise<void> {
       const name = tercet.newDatabase(template);
-      await placeFor({ name, right: 'manage' }).database.put({ _id: labelId, label } as never);
+      await placeFor({ name, template, right: 'manage', title }).database.setTitle(title);
       choose(name);
     },
   };
@@ -114,6 +115,6 @@ export function commonPlace<T extends object>(name: string, options: DatabaseOpt
   return { ...collection, key: name, kind: 'common' };
 }
 
-export function labelOf<T extends object>({ kind, label }: Place<T>): string {
-  return (kind === 'shared' && label.value) || words().kinds[kind];
+export function labelOf<T extends object>({ kind, label, title }: Place<T>): string {
+  return (kind === 'shared' && (title.value ?? label.value)) || words().kinds[kind];
 }
