@@ -12,7 +12,8 @@ export default defineConfig({
   root,
   // Relative addresses work at any place of any web server.
   base: './',
-  resolve: { tsconfigPaths: true },
+  // The hooks of `tercet/react` run on Preact.
+  resolve: { tsconfigPaths: true, alias: { react: 'preact/compat' } },
   build: {
     target: 'es2022',
     // The wiki loads its editor, which is that large, after the page.

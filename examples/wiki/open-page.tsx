@@ -9,7 +9,7 @@ import { History } from '../shared/text/history.tsx';
 import { type OpenText, useText } from '../shared/text/open-text.ts';
 import { TextNotices } from '../shared/text/text-notices.tsx';
 import { moveToTrash } from '../shared/text/trash.ts';
-import { imageUrl } from './images.ts';
+import { useImages } from './images.tsx';
 import { type Person, useLivePage } from './live-page.ts';
 import { htmlOf } from './markdown.ts';
 import { NameDialog } from './name-dialog.tsx';
@@ -98,6 +98,7 @@ function PageActions({ open }: { open: OpenText<Page> }) {
 
 function Reading({ id, text }: { id: string; text: string }) {
   const linking = pagesLinkingTo(id);
+  const { imageUrl, loaders } = useImages(text);
   // During the first sync nobody knows yet which pages are missing.
   const sync = wiki.value.sync.value;
   const isFilled = sync.isFilled || sync.state === 'signed-out';
@@ -108,6 +109,7 @@ function Reading({ id, text }: { id: string; text: string }) {
   return (
     <>
       {isFilled && text.trim() === '' && <p class="quiet">{words().empty}</p>}
+      {loaders}
       {/* markdown-it passes no HTML of the text on. */}
       <div class="text" dangerouslySetInnerHTML={{ __html: htmlOf(text, { exists, imageUrl }) }} />
       {linking.length > 0 && (

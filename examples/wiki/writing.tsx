@@ -10,7 +10,7 @@ import type { Awareness } from 'y-protocols/awareness';
 import type { Text } from 'yjs';
 import { IconButton } from '../shared/icon-button.tsx';
 import { Editor, toggleLines } from '../shared/text/editor.tsx';
-import { storeImage } from './images.ts';
+import { storeImage } from './images.tsx';
 import { words } from './words.ts';
 
 const look = HighlightStyle.define([

@@ -75,6 +75,7 @@ test('two people type into a page while a node stops, and the history says who d
   for (const page of [anna, ben]) await press(page, 'Edit');
   await anna.getByRole('listitem', { name: 'Ben' }).waitFor();
   await editorOf(ben).press('Control+End');
+  await anna.locator('.cm-ySelectionInfo', { hasText: 'Ben' }).waitFor({ state: 'attached' });
   for (const _ of 'cake.') await ben.keyboard.press('Backspace');
   await Promise.all([
     typeAt(anna, 'Home', 'Anna types while her node goes away. ', 20),

@@ -1,7 +1,8 @@
 /** An image is the attachment of a document of its own, and a text shows it by `![words](image~ID)`. */
 
-import { type Signal, signal } from '@preact/signals';
-import { TercetError } from 'tercet/device';
+import { useLayoutEffect, useState } from 'preact/hooks';
+import type { Doc } from 'tercet/device';
+import { useAttachment } from 'tercet/react';
 import { newId } from '../shared/person.ts';
 import { wiki } from './pages.ts';
 import { words } from './words.ts';
@@ -11,7 +12,6 @@ const sidePixelsMax = 1_600;
 const unchangedBytesMax = 1_000_000;
 /** An SVG could run scripts as this app when a person opens it in a tab. */
 const plainTypes = /^image\/(png|jpeg|gif|webp|avif)$/;
-const urls = new Map<string, Signal<string>>();
 
 /** @returns the Markdown that shows the image */
 export async function storeImage(file: File): Promise<string> {
@@ -37,21 +37,19 @@ async function shrunk(file: File): Promise<Blob> {
   });
 }
 
-/** Empty until the image is on this device. The calling component is then drawn again. */
-export function imageUrl(source: string): string {
-  if (!source.startsWith(prefix)) return source;
-  if (!urls.has(source)) urls.set(source, signal(''));
-  const url = urls.get(source)!;
-  if (url.value === '') void load(source, url);
-  return url.value;
+/** A page is drawn as HTML. So each of its images gets its URL from one of the `loaders`, which draw nothing. */
+export function useImages(text: string) {
+  const [urls, setUrls] = useState<Record<string, string | undefined>>({});
+  const loaders = wiki.value.documents.value
+    .filter(({ _id }) => _id.startsWith(prefix) && text.includes(_id))
+    .map((each) => (
+      <Loader key={each._id} image={each} onUrl={(url) => setUrls((all) => ({ ...all, [each._id]: url }))} />
+    ));
+  return { loaders, imageUrl: (source: string) => (source.startsWith(prefix) ? (urls[source] ?? '') : source) };
 }
 
-async function load(id: string, url: Signal<string>): Promise<void> {
-  try {
-    const image = await wiki.value.database.attachment(id, 'image');
-    if (image && plainTypes.test(image.type)) url.value ||= URL.createObjectURL(image);
-  } catch (error) {
-    // The page shows the words of the image, and asks again when the connection changes.
-    if (!(error instanceof TercetError)) throw error;
-  }
+function Loader({ image, onUrl }: { image: Doc<object>; onUrl: (url: string | undefined) => void }) {
+  const { url } = useAttachment(wiki.value.database, image, 'image');
+  useLayoutEffect(() => onUrl(url), [url]);
+  return null;
 }
