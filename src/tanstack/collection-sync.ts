@@ -16,6 +16,8 @@ export class CollectionSync {
   readonly #source: CollectionSource;
   readonly #port: SyncPort;
   readonly #databases = new Map<string | undefined, FollowedDatabase>();
+  /** Databases that a list has had. Only a list makes the collection follow them again. */
+  readonly #everListed = new Set<string | undefined>();
   #running = new AbortController();
   #hasList = false;
 
@@ -34,7 +36,8 @@ export class CollectionSync {
 
   /** The app may write to a database that it has just made or joined, before the list has it. */
   async shown(database: string | undefined, written: WrittenRow): Promise<void> {
-    if (!this.#running.signal.aborted) await this.#follow(database).shown(written);
+    const isLost = this.#everListed.has(database) && !this.#databases.has(database);
+    if (!this.#running.signal.aborted && !isLost) await this.#follow(database).shown(written);
   }
 
   close(): void {
@@ -50,13 +53,14 @@ export class CollectionSync {
   }
 
   async #followList(lists: ReturnType<NonNullable<CollectionSource['shared']>>, signal: AbortSignal): Promise<void> {
-    let listed = new Set<string>();
     for await (const list of lists) {
       if (signal.aborted) return;
-      const names = new Set(list.filter(({ right }) => right !== 'none').map(({ name }) => name));
-      const lost = [...listed].filter((name) => !names.has(name));
-      listed = names;
-      for (const name of names) this.#follow(name);
+      const names = new Set<string | undefined>(list.filter(({ right }) => right !== 'none').map(({ name }) => name));
+      const lost = [...this.#databases.keys()].filter((name) => this.#everListed.has(name) && !names.has(name));
+      for (const name of names) {
+        this.#everListed.add(name);
+        this.#follow(name);
+      }
       this.#hasList = true;
       this.#publish(this.#drop(lost));
     }

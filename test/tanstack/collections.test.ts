@@ -104,16 +104,19 @@ describe.each(['device', 'client'] as const)('a collection on the %s', (kind) =>
     const comments = await started(
       createCollection(tercetCollectionOptions(boardsOf(tercet), { selector: { type: 'comment' } })),
     );
-    cards.createIndex((row) => row.$key, { indexType: BasicIndex });
+    for (const each of [cards, comments]) each.createIndex((row) => row._database, { indexType: BasicIndex });
     const counts = await started(
       createLiveQueryCollection((q) =>
         q
           .from({ cards })
-          .innerJoin({ comments }, ({ cards, comments }) => eq(cards.$key, comments.card))
+          .innerJoin({ comments }, ({ cards, comments }) => eq(cards._database, comments._database))
+          .where(({ cards, comments }) => eq(cards.$key, comments.card))
           .groupBy(({ comments }) => comments.card)
           .select(({ comments }) => ({ card: comments.card, comments: count(comments._id) })),
       ),
     );
+    // TanStack DB empties a query that has had no subscriber for five seconds.
+    counts.subscribeChanges(() => {});
     const writes: Promise<unknown>[] = [];
     /** By database, for the card `poll`, which nobody deletes. */
     const votes = new Map(names.map((name) => [name, 0]));
@@ -360,13 +363,25 @@ it('runs the program of the manual', async () => {
   await expect.poll(() => tercet.database(name).update('milk', () => undefined)).toBeDefined();
   const manual = readFileSync(new URL('../../docs/apps/tanstack.md', import.meta.url), 'utf8');
   const program = /```ts\n(.*)```/s.exec(manual)![1]!.replace(/^import .*|: string|<Item>/gm, '');
-  const given = { board: name, count, createCollection, createLiveQueryCollection, tercet, tercetCollectionOptions };
+  let rendered: unknown;
+  const render = (rows: unknown) => {
+    rendered = rows;
+  };
+  const given = {
+    render,
+    board: name,
+    count,
+    createCollection,
+    createLiveQueryCollection,
+    tercet,
+    tercetCollectionOptions,
+  };
   const run = new Function(
     ...Object.keys(given),
     `return (async () => {${program} return [totals, cards, comments] })()`,
   );
   const collections: Collection[] = await run(...Object.values(given));
   await sent();
-  expect([collections[0]!.toArray, await board.get('milk')]).toMatchObject([[{ board: name, cards: 2 }], { votes: 1 }]);
+  expect([rendered, await board.get('milk')]).toMatchObject([[{ board: name, cards: 2 }], { votes: 1 }]);
   for (const collection of collections) await collection.cleanup();
 });
