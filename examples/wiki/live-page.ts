@@ -4,12 +4,13 @@
  */
 
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { usePresence } from 'tercet/react';
+import type { SharedText } from 'tercet/text';
 import { Awareness } from 'y-protocols/awareness';
 import { WebsocketProvider } from 'y-websocket';
 import { tercet } from '../shared/device.ts';
 import { personName } from '../shared/person.ts';
-import type { OpenText } from '../shared/text/open-text.ts';
-import { type Page, wiki } from './pages.ts';
+import { wiki } from './pages.ts';
 import { words } from './words.ts';
 
 export interface Person {
@@ -20,33 +21,23 @@ export interface Person {
 const retryMs = 3_000;
 const colours = ['#c2410c', '#0f766e', '#7c3aed', '#be185d', '#1d4ed8', '#4d7c0f', '#a16207', '#b91c1c'];
 
-export function useLivePage(id: string, open: OpenText<Page>) {
-  const awareness = useMemo(() => new Awareness(open.text.doc), [open]);
-  const [others, setOthers] = useState<readonly Person[]>([]);
+export function useLivePage(id: string, text: SharedText) {
+  const awareness = useMemo(() => new Awareness(text.doc), [text]);
   const [attempt, setAttempt] = useState(0);
   const name = personName.value || words().somebody;
+  const color = colours[awareness.clientID % colours.length]!;
+  const others = usePresence<Person>(tercet, wiki.value.database, { name, color }, { room: id });
   const { state, node } = wiki.value.sync.value;
   const isOnline = state === 'syncing' || state === 'synced';
 
-  useEffect(() => {
-    const color = colours[awareness.clientID % colours.length];
-    const show = () =>
-      setOthers(
-        [...awareness.getStates()].flatMap(([client, { user }]) =>
-          client === awareness.clientID || !user ? [] : [user],
-        ),
-      );
-    awareness.setLocalStateField('user', { name, color, colorLight: `${color}33` });
-    awareness.on('change', show);
-    return () => awareness.off('change', show);
-  }, [awareness, name]);
+  useEffect(() => awareness.setLocalStateField('user', { name, color, colorLight: `${color}33` }), [awareness, name]);
 
   useEffect(() => {
     if (!isOnline || node === undefined) return;
     let isWanted = true;
     // Each attempt needs a new token.
     const retry = () => setTimeout(() => isWanted && setAttempt(attempt + 1), retryMs);
-    const connecting = connect(node, id, open, awareness).catch((error) =>
+    const connecting = connect(node, id, text, awareness).catch((error) =>
       console.warn('Live editing has to wait:', error),
     );
     void connecting.then((provider) => (provider ? provider.once('connection-close', retry) : retry()));
@@ -54,15 +45,14 @@ export function useLivePage(id: string, open: OpenText<Page>) {
       isWanted = false;
       void connecting.then((provider) => provider?.destroy());
     };
-  }, [id, open, awareness, isOnline, node, attempt]);
+  }, [id, text, awareness, isOnline, node, attempt]);
 
   return { awareness, others };
 }
 
-async function connect(node: string, id: string, { text, flush }: OpenText<Page>, awareness: Awareness) {
+async function connect(node: string, id: string, text: SharedText, awareness: Awareness) {
   if (text.isGuessed) return undefined;
   const { database } = wiki.value;
-  await flush();
   await database.sent();
   const room = encodeURIComponent(id);
   const answer = await tercet.request(`/${database.name}/_collaborate/${room}`, { method: 'POST' });

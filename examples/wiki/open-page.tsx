@@ -1,6 +1,7 @@
 import { signal } from '@preact/signals';
 import { ArrowLeft, TextCursorInput, Trash2 } from 'lucide-preact';
 import { useEffect, useState } from 'preact/hooks';
+import type { Peer } from 'tercet/react';
 import { go, linkTo, setPlace } from '../shared/address.ts';
 import { usePermission } from '../shared/collection.ts';
 import { IconButton } from '../shared/icon-button.tsx';
@@ -32,7 +33,7 @@ export function OpenPage({ id }: { id: string }) {
 function PageViews({ id, open }: { id: string; open: OpenText<Page> }) {
   const { document, content } = open.state.value;
   const page = document ?? { _id: id, text: '' };
-  const { awareness, others } = useLivePage(id, open);
+  const { awareness, others } = useLivePage(id, open.text);
   const refusal = usePermission(wiki.value, page);
   const [wanted, setView] = useState<(typeof views)[number]>(document?.text === '' ? 'edit' : 'read');
   const isReadOnly = refusal !== undefined || document?.trashed !== undefined;
@@ -126,11 +127,11 @@ function Reading({ id, text }: { id: string; text: string }) {
   );
 }
 
-function People({ people }: { people: readonly Person[] }) {
+function People({ people }: { people: readonly Peer<Person>[] }) {
   return (
     <ul class="people" aria-label={words().here}>
-      {people.map(({ name, color }) => (
-        <li key={name + color} style={{ backgroundColor: color }} title={name} aria-label={name}>
+      {people.map(({ key, state: { name, color } }) => (
+        <li key={key} style={{ backgroundColor: color }} title={name} aria-label={name}>
           {[...String(name)][0]}
         </li>
       ))}
