@@ -35,8 +35,8 @@ export interface SharedDatabaseListEntry {
 }
 
 export interface SharedDatabaseTitleChange {
-  /** The empty text removes the title. */
-  readonly title: string;
+  /** As the request has it. The empty text removes the title. */
+  readonly title: unknown;
   /** The change applies only to a database that never had a title. */
   readonly isInitial: boolean;
 }

@@ -57,7 +57,7 @@ import {
   splitSharedDatabaseName,
 } from './shared-database-names.ts';
 import type { DatabaseTemplate, DatabaseTemplateCache } from './templates.ts';
-import { changeSharedDatabaseTitle, sharedDatabaseTitleOf } from './titles.ts';
+import { changeSharedDatabaseTitle, keepSharedDatabaseTitle, sharedDatabaseTitleOf } from './titles.ts';
 
 const minuteMs = 60_000;
 const dayMs = 86_400_000;
@@ -221,8 +221,10 @@ export class LeaderSideSharingCommands implements DatabaseSharingCommands {
     audit: AuditTrail | undefined,
   ): Promise<void> {
     return this.#withDatabaseLock(database.name, async () => {
-      const security = next(database.security());
-      if (security !== undefined) await setSecurityAudited(database, security, 'security.set', audit);
+      const before = database.security();
+      const after = next(before);
+      if (after !== undefined)
+        await setSecurityAudited(database, keepSharedDatabaseTitle(before, after), 'security.set', audit);
     });
   }
 

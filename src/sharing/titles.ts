@@ -1,7 +1,7 @@
 /**
- * The title of a shared database, for the sharing service and the handler of `_security`. It is the field
- * `tercet_title` of `_security`, so the log, backups and switches carry it, and every node has it in memory. Nodes of
- * earlier releases keep the field when they change rights.
+ * The title of a shared database, for the commands and the index of sharing. It is the field `tercet_title` of
+ * `_security`, so the log, backups and switches carry it, and every node has it in memory. Nodes of earlier releases
+ * keep the field when they change rights.
  *
  * 1. A removed title stays as the empty text. So an initial title, which a device may send late, never undoes a choice.
  * 2. A `_security` without the field keeps the title while the database stays shared, because its writer means rights.
@@ -19,29 +19,30 @@ export function sharedDatabaseTitleOf(security: SecurityObject | undefined): str
   return isTitle(title) && title !== '' ? title : undefined;
 }
 
-/** @throws TercetError `bad_request` */
-export function requireSharedDatabaseTitle(title: unknown): string {
-  if (isTitle(title)) return title;
-  const limit = 'sharedTitleCharactersMax';
-  throw failure('bad_request', `A title is a text of at most ${limits[limit]} characters (${limit}).`, { limit });
-}
-
-/** Returns the same object if nothing changes. */
+/** Returns the same object if nothing changes. @throws TercetError `forbidden`, `bad_request` */
 export function changeSharedDatabaseTitle(
   security: SecurityObject,
   by: SharingPrincipal,
   { isInitial, title }: SharedDatabaseTitleChange,
 ): SecurityObject {
   requireManageRight(security, by);
+  requireTitle(title);
   // Invariant 1.
   const stays = isInitial ? security.tercet_title !== undefined : security.tercet_title === title;
   return stays ? security : { ...security, tercet_title: title };
 }
 
-/** Invariant 2. */
+/** For a `_security` that is replaced as a whole (invariant 2). @throws TercetError `bad_request` */
 export function keepSharedDatabaseTitle(before: SecurityObject, after: SecurityObject): SecurityObject {
-  const isKept = isSharedDatabaseSecurity(after) && after.tercet_title === undefined && isTitle(before.tercet_title);
-  return isKept ? { ...after, tercet_title: before.tercet_title } : after;
+  if (!isSharedDatabaseSecurity(after)) return after;
+  if (after.tercet_title !== undefined) requireTitle(after.tercet_title);
+  return isTitle(before.tercet_title) ? { tercet_title: before.tercet_title, ...after } : after;
+}
+
+function requireTitle(title: unknown): void {
+  if (isTitle(title)) return;
+  const limit = 'sharedTitleCharactersMax';
+  throw failure('bad_request', `A title is a text of at most ${limits[limit]} characters (${limit}).`, { limit });
 }
 
 /** A character is a code point, which takes one or two units of a text. */

@@ -15,7 +15,6 @@ import { type JsonObject, keysInSourceOrder } from '../../document/json/json-val
 import { stringifyLosslessJson } from '../../document/json/lossless-json.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { findMostSimilarName } from '../../errors/nearest-name.ts';
-import { keepSharedDatabaseTitle, requireSharedDatabaseTitle } from '../../sharing/titles.ts';
 import { parseRevisionParameter } from '../documents/document-input.ts';
 import { limitSystemDocumentSize } from '../documents/system-document-size.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
@@ -62,7 +61,7 @@ export async function handleSetSecurity(exchange: HttpExchange, database: Databa
   // The change before this one may take the sender's right away.
   const next = (latest: SecurityObject) => {
     requireDatabaseAdmin(exchange.principal, latest);
-    return keepSharedDatabaseTitle(latest, security);
+    return security;
   };
   await (exchange.services.sharing?.changes.changeSecurity(database, next, exchange.audit) ??
     database.setSecurity(security));
@@ -83,7 +82,6 @@ export async function handleSetSecurity(exchange: HttpExchange, database: Databa
 function parseSecurity(object: JsonObject): SecurityObject {
   const { readers: _readers, ...rest } = object;
   const nameOfMembers = ownJsonField(object, 'members') === undefined ? 'readers' : 'members';
-  if (Object.hasOwn(object, 'tercet_title')) requireSharedDatabaseTitle(object.tercet_title);
   const addedGroups = ['tercet_readers', 'tercet_managers'].filter((name) => Object.hasOwn(object, name));
   const security = {
     ...rest,

@@ -18,7 +18,6 @@ import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { formatUnknownNameMessage } from '../../errors/nearest-name.ts';
 import { type DatabaseSharingServices, grantableRights, type SharingPrincipal } from '../../services/sharing.ts';
-import { requireSharedDatabaseTitle } from '../../sharing/titles.ts';
 import { formatSharedDatabasesCursor, wasClusterRolledBack } from '../../sync/shared-list-position.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { requireJsonContentType } from '../exchange/request-body.ts';
@@ -92,7 +91,7 @@ export async function handleSetDatabaseTitle(exchange: HttpExchange, database: D
   const body = await readKnownFields(exchange, ['title', 'initial']);
   const isInitial = ownJsonField(body, 'initial') ?? false;
   if (typeof isInitial !== 'boolean') throw failure('bad_request', '`initial` must be true or false.');
-  const change = { title: requireSharedDatabaseTitle(ownJsonField(body, 'title')), isInitial };
+  const change = { title: ownJsonField(body, 'title'), isInitial };
   const title = await sharingOf(exchange).changes.setTitle(database.name, senderOf(exchange), change);
   sendJsonResponse(exchange, 200, { ok: true, title });
 }
