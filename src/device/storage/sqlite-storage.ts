@@ -26,9 +26,9 @@ const tables = [
 const partBytes = 524_288;
 /** A synchronous call can wait for a lock only by blocking the thread. */
 const blockMs = 5_000;
-/** A step waits 30 seconds for a lock. Attempts are counted, because the clock goes on while an app is suspended. */
-const retryMs = 10;
-const retriesMax = 3_000;
+/** A step waits 30 seconds for a lock. Pauses are counted, because the clock goes on while an app is suspended. */
+const pauseMs = 25;
+const pausesMax = 1_200;
 
 interface FileHead {
   readonly hash: string;
@@ -78,19 +78,12 @@ function storageOfDevice(sql: SqliteConnection, name: string): DeviceStorage {
   const device = JSON.stringify(name);
   /** Notes that found the database busy. Undefined removes one. */
   const waitingNotes = new Map<string, string | undefined>();
-  let lastStep: Promise<unknown> = Promise.resolve();
+  const inOrder = createStepQueue();
 
   const column = <Value>(query: string, ...values: SqliteValue[]) =>
     sql.run<{ value: Value }>(query, device, ...values).map(({ value }) => value);
   const parsed = <Value>(query: string, ...values: SqliteValue[]): Value[] =>
     column<string>(query, ...values).map((text) => JSON.parse(text));
-
-  /** Invariant 1. */
-  function inOrder<Result>(step: () => Promise<Result>): Promise<Result> {
-    const running = lastStep.then(step);
-    lastStep = Promise.allSettled([running]).then(() => undefined);
-    return running;
-  }
 
   /** @param work gives whether it has removed data that must not stay readable */
   function write(access: SqliteWriteOptions['access'], work: () => boolean): void {
@@ -152,7 +145,7 @@ function storageOfDevice(sql: SqliteConnection, name: string): DeviceStorage {
         flush();
       } catch (error) {
         // If this step fails too, the next write takes the note along or reports the failure (invariant 2).
-        if (sqliteFailureOf(error) === 'busy') return void inOrder(() => whenFree(flush));
+        if (sqliteFailureOf(error) === 'busy') return void inOrder(() => flush);
         if (didWait) waitingNotes.set(key, before);
         else waitingNotes.delete(key);
         throw error;
@@ -189,11 +182,11 @@ function storageOfDevice(sql: SqliteConnection, name: string): DeviceStorage {
         // A replica gets a new epoch when it is emptied.
         return removed.length > 0 && added[0]?.epoch !== found[0]?.epoch;
       };
-      return inOrder(() => whenFree(() => void (access === 'read' ? decide(sql.read(find)) : write(access, change))));
+      return inOrder(() => () => void (access === 'read' ? decide(sql.read(find)) : write(access, change)));
     },
     files(space, hash) {
       const find = () => (hash === undefined ? listFiles(space) : [readFile(space, hash) ?? []].flat());
-      return inOrder(() => whenFree(() => sql.read(find)));
+      return inOrder(() => () => sql.read(find));
     },
     setFile: (space, hash, file) =>
       inOrder(async () => {
@@ -209,19 +202,32 @@ function storageOfDevice(sql: SqliteConnection, name: string): DeviceStorage {
           for (let at = 0; at < bytes.length; at += partBytes) add(1 + at / partBytes, bytes.slice(at, at + partBytes));
           return false;
         };
-        await whenFree(() => write('durable', change));
+        return () => write('durable', change);
       }),
   };
 }
 
-/** Waits without blocking, because the holder of the lock may need this thread to end its transaction. */
-async function whenFree<Result>(attempt: () => Result): Promise<Result> {
-  for (let retries = 0; ; retries++) {
-    try {
-      return attempt();
-    } catch (error) {
-      if (sqliteFailureOf(error) !== 'busy' || retries === retriesMax) throw error;
-    }
-    await abortableSleep(retryMs);
-  }
+/**
+ * Keeps invariant 1. A step is prepared once and attempted until the database is free. It waits without blocking, because the
+ * holder of the lock may need this thread to end its transaction. Its time in the queue counts, so a long queue fails together.
+ */
+function createStepQueue() {
+  let last: Promise<unknown> = Promise.resolve();
+  let pauses = 0;
+  return <Result>(prepare: () => (() => Result) | Promise<() => Result>): Promise<Result> => {
+    const pausesBefore = pauses;
+    const running = last.then(async () => {
+      const attempt = await prepare();
+      for (; ; pauses++) {
+        try {
+          return attempt();
+        } catch (error) {
+          if (sqliteFailureOf(error) !== 'busy' || pauses - pausesBefore >= pausesMax) throw error;
+        }
+        await abortableSleep(pauseMs);
+      }
+    });
+    last = Promise.allSettled([running]).then(() => undefined);
+    return running;
+  };
 }
