@@ -1,7 +1,8 @@
 /** The devices of a run, one for each person and database. They sync in the background, and must agree with the nodes in the end. */
 
+import sqlite from 'node-sqlite3-wasm';
 import type { SeededRandom } from '../../simulation/random.ts';
-import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { memoryStorage, openDevice, sqliteStorage } from '../../src/device/device.ts';
 import { Traffic } from '../traffic.ts';
 import { cardId } from './model/card.ts';
 import type { Revision, Write } from './model/documents.ts';
@@ -32,7 +33,10 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
   };
   const traffic = new Traffic(timedFetch);
   world.traffic.push(traffic);
-  const options = { credentials: credentialsOf(person), fetch: traffic.fetch, storage: memoryStorage() };
+  // A fork takes no number from the step, so the choice changes nothing else in the run of a seed.
+  const file = random.fork(`storage of ${person}`).chance(0.3) ? new sqlite.Database() : undefined;
+  const storage = file ? sqliteStorage(file) : memoryStorage();
+  const options = { credentials: credentialsOf(person), fetch: traffic.fetch, storage };
   const device = openDevice(world.cluster.balancers(random), options);
   const replica = device.database(database.name, part && { selector: part.selector });
   const writes: Write[] = [];
@@ -44,7 +48,7 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
       if (state !== 'synced' || unsent > 0) return `${client} is ${state}, with ${unsent} unsent: ${reason}`;
       return undefined;
     });
-  world.endings.close.push(() => device.close());
+  world.endings.close.push(() => device.close().then(() => file?.close()));
   // A guest may have lost her right.
   if (person !== 'cleo') {
     world.endings.send.push(async () => {
