@@ -43,7 +43,7 @@ const jobs: Record<string, (...values: string[]) => Promise<void>> = {
     const { device, notes } = open(url, true);
     await new Promise((resolve) => notes.subscribe(() => notes.sync.state === 'signed-out' && resolve(undefined)));
     say({ user: device.user, ...database.prepare('PRAGMA integrity_check').get() });
-    await device.signIn(device.user, password);
+    await device.signIn(device.user!, password);
     await notes.sent();
     const draft = notes.draft('draft');
     await draft.ready;
