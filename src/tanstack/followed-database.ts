@@ -32,7 +32,7 @@ export class FollowedDatabase {
   #shown = new Map<string, { document: Doc<object>; readonly row: AnyCollectionRow }>();
   #query = new AbortController();
   #hasQueryAnswered = false;
-  #restartTimer: ReturnType<typeof setTimeout> | undefined;
+  #cancelRestart: (() => void) | undefined;
 
   constructor(
     source: CollectionSource,
@@ -138,12 +138,20 @@ export class FollowedDatabase {
 
   /** A query that has not answered yet goes on, or a stream of writes could keep it from ever answering. */
   #planRestart(): void {
-    const isNeeded = this.#awaited.size > 0 && this.#hasQueryAnswered;
-    if (!isNeeded) clearTimeout(this.#restartTimer);
-    const restart = () => {
-      this.#restartTimer = undefined;
-      if (this.#hasQueryAnswered) this.#query.abort();
-    };
-    this.#restartTimer = isNeeded ? (this.#restartTimer ?? setTimeout(restart, revisionWaitMs)) : undefined;
+    if (this.#awaited.size === 0 || !this.#hasQueryAnswered) {
+      this.#cancelRestart?.();
+      this.#cancelRestart = undefined;
+    } else if (!this.#cancelRestart) void this.#restartLater();
+  }
+
+  async #restartLater(): Promise<void> {
+    let own: unknown;
+    await abortableSleep(revisionWaitMs, undefined, (wake) => {
+      own = wake;
+      this.#cancelRestart = wake;
+    });
+    if (own !== this.#cancelRestart) return;
+    this.#cancelRestart = undefined;
+    if (this.#hasQueryAnswered) this.#query.abort();
   }
 }

@@ -24,15 +24,16 @@ export interface TemplateDatabases<Body extends object> {
   readonly open: (name: string) => Pick<Database<Body>, 'live' | 'remove' | 'update'>;
 }
 
-export type TercetCollectionOptions<Row extends object> = CollectionConfig<Row, string> & {
-  readonly schema?: never;
-  readonly utils: {
-    /** The reason why the collection has the status `error`, such as lost access. It has no rows then. */
-    error(): Error | undefined;
-    /** Begins again after an error, as after a sign-in. */
-    retry(): void;
-  };
+/** The collection's `utils`. */
+export type CollectionErrorCalls = {
+  /** The reason why the collection has the status `error`, such as lost access. It has no rows then. */
+  error(): Error | undefined;
+  /** Begins again after an error, as after a sign-in. */
+  retry(): void;
 };
+
+export type TercetCollectionOptions<Row extends object> = CollectionConfig<Row, string, never, CollectionErrorCalls> &
+  Record<'utils', CollectionErrorCalls>;
 
 /**
  * A collection of the documents that `live` gives for the query. The key of a row is its `_id`.
@@ -58,7 +59,8 @@ export function tercetCollectionOptions(given: object, query: object = {}): unkn
   /** TanStack DB drops the optimistic rows when this ends, so it waits until the collection has the stored ones. */
   async function persist({ transaction }: { transaction: { mutations: readonly object[] } }): Promise<void> {
     const writes = (transaction.mutations as PendingMutation<AnyCollectionRow>[]).map(async (mutation) => {
-      const name = source.shared && mutation.modified._database;
+      const { _database } = mutation.modified;
+      const name = source.shared && _database;
       const written = await writeRowMutation(source.open(name), mutation);
       await sync?.shown(name, written);
     });
@@ -66,11 +68,11 @@ export function tercetCollectionOptions(given: object, query: object = {}): unkn
   }
 
   return {
-    getKey(row) {
-      if (typeof row._id !== 'string') throw invalidCallError('A row needs a text as its "_id".');
-      if (source.shared && parseSharedDatabaseName(row._database ?? '')?.template !== source.template)
+    getKey({ _database, _id }) {
+      if (typeof _id !== 'string') throw invalidCallError('A row needs a text as its "_id".');
+      if (source.shared && parseSharedDatabaseName(_database ?? '')?.template !== source.template)
         throw invalidCallError(`A row needs a "_database" of the template "${source.template}".`);
-      return keyOfCollectionRow(source.shared && row._database, row._id);
+      return keyOfCollectionRow(source.shared && _database, _id);
     },
     sync: {
       rowUpdateMode: 'full',
