@@ -14,7 +14,7 @@ import { json } from '../peers/json-shapes.ts';
 import { declarePeerRequest, type PeerRequester, trySendPeerRequest } from '../peers/typed-requests.ts';
 import type { RandomSource } from '../runtime/ports.ts';
 import type { BackupCatchUpService } from '../services/node-services.ts';
-import { ChangedDatabaseList } from './changed-database-list.ts';
+import { DatabaseCommitList } from './database-commit-list.ts';
 
 const changedDatabasesPeerRequest = declarePeerRequest('changedDatabases', {
   request: json.object({ cursor: json.string.optional() }),
@@ -45,9 +45,9 @@ export class BackupCatchUp implements BackupCatchUpService {
 
   constructor(context: BackupCatchUpContext) {
     this.#context = context;
-    let list: ChangedDatabaseList | undefined;
+    let list: DatabaseCommitList | undefined;
     context.inbox.handleRequest(changedDatabasesPeerRequest, (_, { cursor }) => {
-      list ??= new ChangedDatabaseList(context);
+      list ??= new DatabaseCommitList(context);
       return list.after(cursor);
     });
   }

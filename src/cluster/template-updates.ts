@@ -15,7 +15,7 @@ import { Ticker } from '../runtime/ticker.ts';
 import type { LeaderlessServices } from '../services/leaderless-services.ts';
 import type { DatabaseSharingServices } from '../services/sharing.ts';
 import type { TemplateDatabaseState, TemplateUpdatesService, TemplateWatch } from '../services/template-updates.ts';
-import { ChangedDatabaseList } from './changed-database-list.ts';
+import { DatabaseCommitList } from './database-commit-list.ts';
 
 const templateEndsPeerRequest = declarePeerRequest('templateEnds', {
   request: json.object({ template: json.string, cursor: json.string.optional() }),
@@ -39,10 +39,10 @@ interface TemplateUpdatesContext {
 
 export function createTemplateUpdates(context: TemplateUpdatesContext): TemplateUpdatesService {
   const { databases, inbox, leaderless, sharing } = context;
-  let list: ChangedDatabaseList | undefined;
+  let list: DatabaseCommitList | undefined;
   inbox.handleRequest(templateEndsPeerRequest, async (from, { cursor, template }) => {
     await untilExchanged(databases);
-    list ??= new ChangedDatabaseList(context);
+    list ??= new DatabaseCommitList(context);
     const changed = list.after(cursor);
     const names = changed.databases.filter((name) => {
       const placement = sharing.templateOf(name) === template ? leaderless.placementOf(name) : undefined;

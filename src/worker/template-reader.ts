@@ -49,10 +49,10 @@ interface Page<Body> {
 }
 
 /** A change, or only a new position. */
-interface Turn<Body> {
+interface Delivery<Body> {
   readonly database: string;
   readonly row?: Change<Body> | undefined;
-  /** Marks the turn as done. Gives the position to store, or undefined for a database that is gone. */
+  /** Marks the delivery as done. Gives the position to store, or undefined for a database that is gone. */
   readonly finish: () => string | undefined;
 }
 
@@ -82,8 +82,8 @@ export class TemplateReader<Body> {
     this.#listen(template).catch(this.#fail);
   }
 
-  /** The caller finishes a turn before it asks for the next. @throws the signal's reason, or a node's refusal of the connection */
-  async next(): Promise<Turn<Body>> {
+  /** The caller finishes a delivery before it asks for the next. @throws the signal's reason, or a node's refusal of the connection */
+  async next(): Promise<Delivery<Body>> {
     for (;;) {
       if (this.#failure !== undefined) throw this.#failure.cause;
       const gone = takeFirst(this.#gone);

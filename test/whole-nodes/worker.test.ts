@@ -97,13 +97,13 @@ it.each(
         if (boards.size > 1 && random.chance(0.5)) boards.delete(name);
         else await createBoard(world, name);
       },
-      async restartWorker() {
+      async restartWorker(way = random.pick(['stop', 'crash'] as const)) {
         const isWorking = new Promise<void>((resolve) => {
           begun = resolve;
         });
         await world.insist('anna', `PUT /${someBoard()}/slow-${++writes}`, {}, 409);
         await Promise.race([isWorking, time.wait(5_000)]);
-        await Promise.all(ends.splice(0).map((end) => end(random.pick(['stop', 'crash', 'crash'] as const))));
+        await Promise.all(ends.splice(0).map((end) => end(way)));
         await write();
         ends.push(start());
       },
@@ -133,6 +133,8 @@ it.each(
       await Operator.of(world).untilCalm();
       await worker.untilDone(boards);
     }
+    await events.restartWorker('crash');
+    await worker.untilDone(boards);
     expect(worker.done.filter((change) => strangers.includes(change.split(' ')[0]!))).toEqual([]);
     await world.eventually('erased data is gone', async () => {
       const left = (await positionIds(world)).filter((id) => !boards.has(id.split('/').at(-1)!));

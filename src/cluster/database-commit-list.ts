@@ -6,20 +6,20 @@ import type { RandomSource } from '../runtime/ports.ts';
 /** A longer list begins anew, and its readers get all databases once. */
 const listedNamesMax = 200_000;
 
-interface ChangedDatabaseListContext {
+interface DatabaseCommitListContext {
   readonly databases: Databases;
   readonly random: RandomSource;
 }
 
 /** The names of the databases in the order of their commits. A cursor is the random name of the list, and a length that it had. */
-export class ChangedDatabaseList {
-  readonly #context: ChangedDatabaseListContext;
+export class DatabaseCommitList {
+  readonly #context: DatabaseCommitListContext;
   /** The names that were added since the last cursor was given. */
   readonly #latest = new Set<string>();
   #names: string[] = [];
   #id: string;
 
-  constructor(context: ChangedDatabaseListContext) {
+  constructor(context: DatabaseCommitListContext) {
     this.#context = context;
     this.#id = context.random.hex(8);
     context.databases.onCommit((name) => this.#latest.add(name));
