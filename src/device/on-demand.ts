@@ -2,17 +2,15 @@
 
 import { PushDeltaEncoder } from './core/push-deltas.ts';
 import { withdrawRefusedMerges } from './core/refused-merges.ts';
-import { retryRefusedEdit } from './core/retry-refused.ts';
 import { createDeviceAccountCalls } from './database/account-calls.ts';
 import { followDeviceChanges } from './database/changes.ts';
 import { followDeviceConflicts, resolvingWriteOf } from './database/conflicts.ts';
 import { createPendingDatabaseOnServer } from './database/database-creation.ts';
-import { importPouchDbRevisions } from './database/foreign-revisions.ts';
+import { runOnDemandDatabaseCall } from './database/on-demand-calls.ts';
 import type { LazyLoadedDeviceFunctions } from './database/open-device-database.ts';
 import { DeviceQuerySearch, searchDeviceIdRange } from './database/query-search.ts';
 import { createDeviceIndex } from './database/query-table.ts';
 import { DeviceSharingManager } from './database/sharing.ts';
-import { fetchWritePermission } from './database/write-permission.ts';
 import { createAttachmentPrefetcher, downloadAttachmentContent } from './sync/attachment-downloads.ts';
 import { createBatchReceiver } from './sync/batch-receiver.ts';
 import { recoverFromLostAttachments } from './sync/lost-attachments.ts';
@@ -24,15 +22,13 @@ export { openDevice } from './device.ts';
 
 export const lazyDeviceFunctions: LazyLoadedDeviceFunctions = {
   accounts: createDeviceAccountCalls,
-  adopt: importPouchDbRevisions,
+  call: runOnDemandDatabaseCall,
   changes: followDeviceChanges,
   conflicts: followDeviceConflicts,
   create: createPendingDatabaseOnServer,
   index: createDeviceIndex,
   list: searchDeviceIdRange,
-  mayWrite: fetchWritePermission,
   Search: DeviceQuerySearch,
-  retry: retryRefusedEdit,
   settle: resolvingWriteOf,
   Sharing: DeviceSharingManager,
   batches: createBatchReceiver,

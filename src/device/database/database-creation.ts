@@ -7,24 +7,18 @@
  */
 
 import { hasHttpStatus } from '../../client/client-errors.ts';
-import { catchHandlerForStatus } from '../../client/sharing-requests.ts';
 import { awaitWithDeadline } from '../../client/waiting.ts';
-import type { DeviceReplicaOptions } from '../storage/device-replica.ts';
 import { transactOnSharedDatabaseList } from '../storage/shared-listing.ts';
 import type { DeviceHttpClient } from '../sync/device-http-client.ts';
-
-type CreationOptions = DeviceReplicaOptions & {
-  readonly nodes: DeviceHttpClient;
-  readonly signal?: AbortSignal | undefined;
-};
+import { type DatabaseCreationOptions, isDatabaseNew, requestDatabaseCreation } from './pending-databases.ts';
 
 /** The latest attempt of a device for each database. A second request beside it would be refused, which browsers log. */
 const attempts = new WeakMap<DeviceHttpClient, Map<string, Promise<unknown>>>();
 
-/** Gives whether the database was new. One that exists already is the person's own, from another device or an earlier attempt. */
-export async function createPendingDatabaseOnServer(options: CreationOptions): Promise<boolean> {
+/** Gives whether the database was new. */
+export async function createPendingDatabaseOnServer(options: DatabaseCreationOptions): Promise<boolean> {
   const { database, nodes, signal } = options;
-  if (!(await isNew(options))) return false;
+  if (!(await isDatabaseNew(options))) return false;
   const ofDevice = attempts.get(nodes) ?? attempts.set(nodes, new Map()).get(nodes)!;
   const earlier = Promise.allSettled([ofDevice.get(database)]);
   const attempt = awaitWithDeadline(earlier, { signal, deadlineMs: Infinity }).then(() => create(options));
@@ -33,21 +27,14 @@ export async function createPendingDatabaseOnServer(options: CreationOptions): P
   return true;
 }
 
-async function isNew(options: CreationOptions): Promise<boolean> {
-  return (await transactOnSharedDatabaseList(options)).rights[options.database] === 'new';
-}
-
-async function create(options: CreationOptions): Promise<void> {
-  const { database, nodes, onFault, signal, user } = options;
-  if (!(await isNew(options))) return;
-  await nodes.json(`/${database}`, { method: 'PUT', signal, user }).catch(catchHandlerForStatus(412));
-  await transactOnSharedDatabaseList(options, ({ rights }) => rights[database] === 'new' && { [database]: 'manage' });
+async function create(options: DatabaseCreationOptions): Promise<void> {
+  if (!(await requestDatabaseCreation(options))) return;
   // The documents do not wait for a title that fails. The sync of the list sends it again.
-  await sendInitialDatabaseTitle(options).catch(onFault);
+  await sendInitialDatabaseTitle(options).catch(options.onFault);
 }
 
 /** Gives false while no node is able to take it. */
-export async function sendInitialDatabaseTitle(options: CreationOptions): Promise<boolean> {
+export async function sendInitialDatabaseTitle(options: DatabaseCreationOptions): Promise<boolean> {
   const { database, nodes, onFault, signal, user } = options;
   const { initialTitles, rights } = await transactOnSharedDatabaseList(options);
   const title = initialTitles?.[database];

@@ -2,7 +2,7 @@
 
 import { invalidCallError } from '../../client/client-errors.ts';
 import type { Call } from '../../client/client-types.ts';
-import { checkCallOptions, refuseMisplacedOptions } from '../../client/options.ts';
+import { checkCallOptions } from '../../client/options.ts';
 import { abortableSleep } from '../../client/waiting.ts';
 import { parseRevision, type RevisionId } from '../../document/graph/revision.ts';
 import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
@@ -20,8 +20,8 @@ import {
   missingAttachmentError,
   validateAndSerializeDocument,
 } from './input-checks.ts';
+import type { OnDemandDatabaseCalls } from './on-demand-calls.ts';
 import { type OpenedDeviceDatabase, signedOutError } from './open-device-database.ts';
-import type { DatabaseSharingCalls } from './sharing.ts';
 
 /** `tercet/react` reads these. They are no part of the public type. */
 interface DatabaseFactsForHooks {
@@ -82,24 +82,19 @@ export function createDeviceDatabase<Body extends object>(
     return until(holds, { signal, deadlineMs: endMs - Date.now() });
   }
 
-  /** A call whose code comes on demand. */
-  function lazyCall<Name extends keyof DatabaseSharingCalls>(name: Name): DatabaseSharingCalls[Name] {
-    return (async (...given: never[]) => {
+  /** A call whose code comes on demand. A write belongs to the person who was signed in at the call. */
+  const lazyCall =
+    (name: string) =>
+    async (...given: unknown[]) => {
       database.checkUsable();
-      const call: (...given: never[]) => unknown = (await database.sharing()).callsOf(database as never)[name];
-      return call(...given);
-    }) as never;
-  }
+      const store = database.writer();
+      return (await database.onDemand()).call(database as never, store, name, given);
+    };
+  const lazyNames = 'adopt invite leave mayWrite move people retry setRight setTitle withdraw'.split(' ');
 
   return {
     ...createDeviceDocumentCalls(database, view),
-    invite: lazyCall('invite'),
-    withdraw: lazyCall('withdraw'),
-    people: lazyCall('people'),
-    setRight: lazyCall('setRight'),
-    setTitle: lazyCall('setTitle'),
-    leave: lazyCall('leave'),
-    move: lazyCall('move'),
+    ...(Object.fromEntries(lazyNames.map((name) => [name, lazyCall(name)])) as unknown as OnDemandDatabaseCalls<Body>),
     get name() {
       return database.name;
     },
@@ -122,18 +117,6 @@ export function createDeviceDatabase<Body extends object>(
     synced: (call) => until(() => status.state === 'synced', call),
     async *liveConflicts(call = {}) {
       yield* (await database.onDemand()).conflicts(database, call, view.selector);
-    },
-
-    async mayWrite(document) {
-      database.checkUsable();
-      return (await database.onDemand()).mayWrite(database.link, document);
-    },
-
-    async adopt(revisions, options) {
-      refuseMisplacedOptions(options, 'unsent');
-      const store = database.writer();
-      const code = await database.onDemand();
-      await store((replica) => code.adopt(replica, revisions, options?.unsent ?? true));
     },
 
     draft(id) {
@@ -178,15 +161,6 @@ export function createDeviceDatabase<Body extends object>(
       const { id, rev } = checkRefusedEditArgument(refused);
       await database.writer()((replica) =>
         replica.changeEntry(id, (entry) => ({ entry: dismissRefusedEdit(entry, rev) })),
-      );
-    },
-
-    async retry(refused) {
-      const { id, rev } = checkRefusedEditArgument(refused);
-      const store = database.writer();
-      const code = await database.onDemand();
-      await store((replica) =>
-        replica.changeEntry(id, (entry, context) => ({ entry: code.retry(entry, rev as RevisionId, context) })),
       );
     },
 

@@ -9,13 +9,11 @@ import { onAbort } from '../../client/waiting.ts';
 import type { SyncedRevision } from '../../sync/core/synced-document.ts';
 import { hasUnsentRevisions, type RefusedDocumentVersion } from '../core/document-entry.ts';
 import { unsentEditsFingerprint } from '../core/push-outbox.ts';
-import type { retryRefusedEdit } from '../core/retry-refused.ts';
 import { onWindowEvents } from '../ports/browser.ts';
 import { SimpleEventEmitter } from '../ports/change-emitter.ts';
 import type { DatabaseOptions, DeviceOptions, Refused, SyncStatus } from '../ports/device-types.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
-import { transactOnSharedDatabaseList } from '../storage/shared-listing.ts';
 import { clearDeviceReplica, transferAnonymousEdits } from '../storage/signed-in-user.ts';
 import type { DeviceHttpClient } from '../sync/device-http-client.ts';
 import type { DeviceSyncContext, LazyLoadedSyncFunctions } from '../sync/sync-link.ts';
@@ -27,13 +25,17 @@ import type { followDeviceConflicts, resolvingWriteOf } from './conflicts.ts';
 import type { createPendingDatabaseOnServer } from './database-creation.ts';
 import { type DeviceDatabaseView, optionTextOf } from './database-views.ts';
 import { replayJournaledDraftSaves } from './draft-save-journal.ts';
-import type { importPouchDbRevisions } from './foreign-revisions.ts';
 import { validateAndSerializeDocument } from './input-checks.ts';
-import { claimAnonymousDatabase, databaseNameAfterSignIn } from './pending-databases.ts';
+import type { runOnDemandDatabaseCall } from './on-demand-calls.ts';
+import {
+  claimAnonymousDatabase,
+  databaseNameAfterSignIn,
+  isDatabaseNew,
+  requestDatabaseCreation,
+} from './pending-databases.ts';
 import type { DeviceQuerySearch, searchDeviceIdRange } from './query-search.ts';
 import type { createDeviceIndex } from './query-table.ts';
 import type { DeviceSharingManager } from './sharing.ts';
-import type { fetchWritePermission } from './write-permission.ts';
 
 /** The parts that all databases of a device share. */
 export interface DeviceComponents
@@ -50,15 +52,13 @@ export interface DeviceComponents
 /** See on-demand.ts. The keys name the calls that need the code. They are short, because the first download has them. */
 export interface LazyLoadedDeviceFunctions extends LazyLoadedSyncFunctions {
   readonly accounts: typeof createDeviceAccountCalls;
-  readonly adopt: typeof importPouchDbRevisions;
+  readonly call: typeof runOnDemandDatabaseCall;
   readonly changes: typeof followDeviceChanges;
   readonly conflicts: typeof followDeviceConflicts;
   readonly create: typeof createPendingDatabaseOnServer;
   readonly index: typeof createDeviceIndex;
   readonly list: typeof searchDeviceIdRange;
-  readonly mayWrite: typeof fetchWritePermission;
   readonly Search: typeof DeviceQuerySearch;
-  readonly retry: typeof retryRefusedEdit;
   readonly settle: typeof resolvingWriteOf;
   readonly Sharing: typeof DeviceSharingManager;
 }
@@ -141,9 +141,13 @@ export class OpenedDeviceDatabase<Body> extends SimpleEventEmitter<readonly stri
       onDemand: this.onDemand,
       createIfNew:
         parseSharedDatabaseName(this.name) &&
-        (async () =>
-          (await transactOnSharedDatabaseList(replica.options)).rights[replica.options.database] === 'new' &&
-          (await this.onDemand()).create({ ...replica.options, nodes, signal })),
+        (async () => {
+          const options = { ...replica.options, nodes, signal };
+          if (!(await isDatabaseNew(options))) return false;
+          // Without that code the edits are still sent, and the title follows with the list.
+          await this.onDemand().catch(onFault);
+          return (this.loadedCode?.create ?? requestDatabaseCreation)(options);
+        }),
       path: clientDatabaseUrlPath(this.name),
     };
     const catchUp = () => replica.catchUp().catch(onFault);
