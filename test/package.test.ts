@@ -92,6 +92,7 @@ export * as device from 'tercet/device';
 export * as react from 'tercet/react';
 export * as testing from 'tercet/testing';
 export * as text from 'tercet/text';
+export * as worker from 'tercet/worker';
 
 export async function use(databases: Databases): Promise<number> {
   const replication = databases.replication('notes');
@@ -155,7 +156,9 @@ describe('the published package', () => {
 
   it('can be required from CommonJS', async () => {
     // React is an optional peer, which is not installed here.
-    const entries = ['', '/client', '/device', '/text', '/testing'].map((path) => `require('tercet${path}');`);
+    const entries = ['', '/client', '/device', '/text', '/tanstack', '/worker', '/testing'].map(
+      (path) => `require('tercet${path}');`,
+    );
     const program = `${entries.join('')} console.log(typeof require('tercet').openNode)`;
     const { stdout } = await execute(process.execPath, ['-e', program], { cwd: installed.tarball });
     expect(stdout.trim()).toBe('function');

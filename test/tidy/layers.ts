@@ -38,7 +38,9 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   query: ['document'],
   client: ['document', 'query', 'replication', 'leaderless/core', 'sync/core'],
   files: ['document', 'client'],
+  worker: ['client', 'replication', 'sync/core'],
   react: ['client'],
+  tanstack: ['client'],
   'peers/heartbeat': ['runtime'],
   peers: ['runtime', 'peers/heartbeat'],
   'log/group/raft': ['replication'],
@@ -394,6 +396,7 @@ export const browserFolders: readonly string[] = [
   'client',
   'files',
   'react',
+  'tanstack',
   ...Object.keys(mayImport).filter((folder) => folder.startsWith('device')),
 ];
 
