@@ -14,8 +14,8 @@ export function prepareAttachmentUpload(
   function content() {
     let sent = 0;
     onProgress?.(sent, size);
-    // Browsers send no streams over HTTP/1.1.
-    if (onProgress === undefined || isInBrowser) return blob;
+    // Browsers send no streams over HTTP/1.1, and React Native sends none at all.
+    if (!onProgress || isInBrowser || !ReadableStream) return blob;
     return new ReadableStream<Uint8Array>({
       async pull(controller) {
         if (sent >= size) return controller.close();

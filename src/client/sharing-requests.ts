@@ -3,7 +3,7 @@
 import { hasHttpStatus, invalidCallError, RequestError } from './client-errors.ts';
 import type { Call } from './client-types.ts';
 import { checkCallOptions } from './options.ts';
-import { randomHex } from './random-ids.ts';
+import { randomSecretHex } from './secrets.ts';
 import { sha256Hex } from './sha256.ts';
 import type {
   HeldRight,
@@ -40,7 +40,7 @@ export async function requestCreateInvitation(
   // The node refuses terms that it does not know. A misspelt `right` would otherwise let the guest write.
   const { deadlineMs, signal, right: wanted = 'write', ...more } = options;
   const terms = { right: wanted, ...more };
-  const secret = randomHex();
+  const secret = randomSecretHex();
   const path = `${clientDatabaseUrlPath(database)}/_invitations/${sha256Hex(new TextEncoder().encode(secret))}`;
   const { expires, id, right, uses } = await request<Invitation>('PUT', path, { deadlineMs, signal }, terms);
   return { code: `${database}.${secret}`, id, right, uses, expires };

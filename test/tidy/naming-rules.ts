@@ -88,7 +88,9 @@ export const noBarrels: Rule = {
     example('src/http/all.ts', "export { app } from './app.ts';\nexport type { Row } from './rows.ts';"),
   ],
   allowed: [example('src/node.ts', "export type { Row } from './http/rows.ts';\nexport function openNode() {}")],
-  find: (file) => (file.isBarrel ? [{ line: 1, message: 'a barrel file' }] : []),
+  // The entry `tercet/yjs` exists to pass on a package.
+  find: (file) =>
+    file.isBarrel && file.path !== 'src/device/text/yjs.ts' ? [{ line: 1, message: 'a barrel file' }] : [],
 };
 
 export const finishedComments: Rule = {
