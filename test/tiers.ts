@@ -28,6 +28,7 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
   'test/docker.': 'rest',
   'test/end-to-end/': 'rest',
   'test/package.': 'rest',
+  'test/react/': 'rest',
   'test/site.': 'rest',
   'test/watchdog.': 'rest',
   // Nodes in one process that wait for real time-outs, or have many users and large requests.
@@ -128,6 +129,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'test/end-to-end/tls.',
     'test/end-to-end/topologies.',
     'test/end-to-end/views.',
+    'test/react/hooks.',
     'test/scenarios/bootstrap-simulation.',
     'test/scenarios/device-simulation.',
     'test/scenarios/indexes.',
@@ -184,6 +186,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'examples/',
     'test/conformance/replication-proxies.',
     'test/device/own-edits.',
+    'test/react/hooks.',
     'test/scenarios/',
   ],
   TERCET_SITE: ['yes', 'test/site.'],

@@ -39,7 +39,6 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   client: ['document', 'query', 'replication', 'leaderless/core', 'sync/core'],
   files: ['document', 'client'],
   worker: ['client', 'replication', 'sync/core'],
-  react: ['client'],
   tanstack: ['client'],
   'peers/heartbeat': ['runtime'],
   peers: ['runtime', 'peers/heartbeat'],
@@ -304,6 +303,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'sync/core',
   ],
   device: ['client', 'device/core', 'device/ports', 'device/storage', 'device/sync', 'device/database'],
+  react: ['client', 'device/ports', 'device/text'],
   'multi-leader/gathering': [
     'document',
     'replication',
