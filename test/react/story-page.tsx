@@ -126,11 +126,13 @@ export async function screenAndDatabase() {
   for (const [slot, props] of cards) {
     const name = names[props.database]!;
     const source = name === names.at(-1) ? database(name) : remote.database<Row>(name);
-    const all = await Promise.all(ids.map(async (id) => (await source.get(id))!));
+    const all = await Promise.all(ids.map(async (id) => (await source.get(id, { conflicts: true }))!));
     const rows = all.filter(({ column }) => column === props.column).map(({ _rev }) => _rev);
-    const { _id, _rev } = all[props.id]!;
-    stored.push([[rows, null, _rev, _rev, true], await (await source.attachment(_id, 'file'))?.text()]);
+    const { _id, _rev, _conflicts = [] } = all[props.id]!;
     const { dataset, textContent } = document.querySelector<HTMLElement>(`[data-slot="${slot}"]`)!;
+    // Two attachments of one name are a conflict, in which a draft stays at its person's side.
+    const side = _conflicts.find((rev) => textContent!.includes(rev)) ?? _rev;
+    stored.push([[rows, null, _rev, side, true], await (await source.attachment(_id, 'file'))?.text()]);
     const content = dataset.url && (await fetch(dataset.url).then((response) => response.text(), String));
     screen.push([JSON.parse(textContent!), content]);
   }
