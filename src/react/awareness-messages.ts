@@ -1,5 +1,5 @@
 /**
- * Writes and reads the awareness messages of y-websocket for presence-room.ts, so that presence needs no Yjs. All numbers are
+ * Writes and reads the awareness messages of y-websocket for presence-connection.ts, so that presence needs no Yjs. All numbers are
  * unsigned LEB128:
  *
  *     1, length of the rest, number of entries, then for each: client, clock, length of the JSON, JSON

@@ -20,18 +20,18 @@ export function useDocument<Body extends object>(
   database: Pick<Database<Body>, 'key' | 'live'>,
   id: Id | undefined,
 ): LiveDocument<Body> {
-  const isFilling = useWatched(database, () => isInFirstSync(database as { sync?: SyncStatus<Body> }), false);
+  const mayStillArrive = useWatched(database, () => isInFirstSync(database as { sync?: SyncStatus<Body> }), false);
   const follow = (call: Call) => (id === undefined ? [] : database.live({ selector: { _id: id } } as never, call));
   // The status tells of the end of the first sync before the query does. So only a new query can say that the document is missing.
   const { documents, isStale, ...failure }: Live<Body> = useLatest(
     'documents',
     database,
-    [id, isFilling],
+    [id, mayStillArrive],
     follow,
     true,
   );
   const document = documents?.find(({ _id }) => _id === id);
-  const isLoading = id !== undefined && !document && !failure.error && (!documents || isStale || isFilling);
+  const isLoading = id !== undefined && !document && !failure.error && (!documents || isStale || mayStillArrive);
   return { ...failure, document, isLoading };
 }
 

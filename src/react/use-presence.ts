@@ -1,9 +1,9 @@
-/** The hook that tells who else has a database open. The components of a page share one connection for each room. */
+/** The hook that tells who else has a database open. The components of a page share one connection for each channel. */
 
 import { useEffect, useRef } from 'react';
 import type { Device, DeviceDatabase } from '../device/ports/device-types.ts';
 import { useResource, useScope } from './external-store.ts';
-import { type Peer, PresenceRoom } from './presence-room.ts';
+import { type Peer, PresenceConnection } from './presence-connection.ts';
 
 export type { Peer };
 
@@ -12,16 +12,16 @@ interface Member {
   show?: (peers: readonly Peer<object>[]) => void;
 }
 
-interface SharedRoom {
-  readonly connection: PresenceRoom;
+interface SharedChannel {
+  readonly connection: PresenceConnection;
   readonly members: Set<Member>;
   peers: readonly Peer<object>[];
 }
 
-const rooms = new Map<string, SharedRoom>();
+const channels = new Map<string, SharedChannel>();
 
 /**
- * The other tabs and devices that use this hook with the same database and `room`. The list is empty while the device is offline.
+ * The other tabs and devices that use this hook with the same database and `channel`. The list is empty while the device is offline.
  * @param state JSON that the others see. The fields of several components are joined.
  * @example const others = usePresence(tercet, board, { card: openCard });
  */
@@ -29,20 +29,20 @@ export function usePresence<State extends object = Record<string, unknown>>(
   device: Pick<Device, 'key' | 'request' | 'subscribe' | 'user'>,
   database: Pick<DeviceDatabase<object>, 'key' | 'name' | 'subscribe' | 'sync'>,
   state?: State,
-  { room = '' }: { readonly room?: string | undefined } = {},
+  { channel = '' }: { readonly channel?: string | undefined } = {},
 ): readonly Peer<State>[] {
-  const key = JSON.stringify([useScope(device), database.name, room]);
+  const key = JSON.stringify([useScope(device), database.name, channel]);
   const member = useRef<Member>({ state }).current;
   const peers = useResource<readonly Peer<object>[]>(key, [], (show, signal) => {
-    const shared: SharedRoom = rooms.get(key) ?? {
+    const shared: SharedChannel = channels.get(key) ?? {
       members: new Set(),
       peers: [],
-      connection: new PresenceRoom(device, database, room, (next) => {
+      connection: new PresenceConnection(device, database, channel, (next) => {
         shared.peers = next;
         for (const each of shared.members) each.show?.(next);
       }),
     };
-    rooms.set(key, shared);
+    channels.set(key, shared);
     member.show = show;
     shared.members.add(member);
     if (shared.peers.length > 0) show(shared.peers);
@@ -61,9 +61,9 @@ export function usePresence<State extends object = Record<string, unknown>>(
 }
 
 function update(key: string): void {
-  const shared = rooms.get(key);
+  const shared = channels.get(key);
   if (shared?.members.size === 0) {
-    rooms.delete(key);
+    channels.delete(key);
     shared.connection.close();
   } else shared?.connection.setState(Object.assign({}, ...[...shared.members].map(({ state }) => state)));
 }

@@ -59,7 +59,7 @@ it('has types that tell ids from revisions, and know the fields of a document', 
 it.each([
   ...['client', 'database-client', 'replicas'].map((name) => `client/${name}.ts`),
   ...readdirSync(new URL('../../src/react', import.meta.url)).flatMap((name) =>
-    /^use-/.test(name) ? `react/${name}` : [],
+    /^(use-|react)/.test(name) ? `react/${name}` : [],
   ),
 ])('shows an example for each function of %s', (name) => {
   const source = readFileSync(new URL(`../../src/${name}`, import.meta.url), 'utf8');

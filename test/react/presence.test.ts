@@ -56,7 +56,7 @@ it('shows a reader and a manager to each other over one connection each, until o
   expect([sockets(), await annPage.evaluate('page.counts().sockets')]).toEqual([before, 1]);
 
   await benPage.evaluate(
-    `page.probe({ others: (hooks) => hooks.usePresence(page.device, db(), {}, { room: 'a/b?' }) })`,
+    `page.probe({ others: (hooks) => hooks.usePresence(page.device, db(), {}, { channel: 'a/b?' }) })`,
   );
   await others(annPage).toEqual([]);
   await enter(benPage);

@@ -77,7 +77,7 @@ const exceptions: readonly Exception[] = [
 
 /** Code in src/ that no node runs. */
 const outsideOfNodes =
-  /^src\/((admin|backup|cli|client|dev|device|files|native)\/|testing\.ts|overview\/short-time\.ts)/;
+  /^src\/((admin|backup|cli|client|dev|device|files|native|react)\/|testing\.ts|overview\/short-time\.ts)/;
 
 const names: ReadonlySet<string> = new Set(['setTimeout', 'setInterval', 'performance', 'systemClock']);
 const members = /^(Date\.now|AbortSignal\.timeout|process\.(hrtime|uptime)|scheduler\.wait|Atomics\.wait)$/;

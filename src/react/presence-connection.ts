@@ -30,7 +30,7 @@ const retryMsMax = 15_000;
 /** The node has not understood a message, or has met a limit. */
 const faultCodes = [4400, 4413];
 
-export class PresenceRoom {
+export class PresenceConnection {
   readonly #device: PresenceDevice;
   readonly #database: PresenceDatabase;
   readonly #user: string | undefined;
@@ -55,13 +55,13 @@ export class PresenceRoom {
   constructor(
     device: PresenceDevice,
     database: PresenceDatabase,
-    room: string,
+    channel: string,
     onPeers: (peers: readonly Peer<object>[]) => void,
   ) {
     this.#device = device;
     this.#database = database;
     this.#user = device.user;
-    this.#path = `/${encodeURIComponent(database.name)}/_collaborate/${encodeURIComponent(`tercet:presence:${room}`)}`;
+    this.#path = `/${encodeURIComponent(database.name)}/_collaborate/${encodeURIComponent(`tercet:presence:${channel}`)}`;
     this.#onPeers = onPeers;
     this.#unsubscribe = database.subscribe(() => this.#followSync());
     this.#followSync();
