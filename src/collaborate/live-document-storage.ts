@@ -184,6 +184,7 @@ export class LiveDocumentStorage {
     await text.apply(edits, { origin: yjsOriginOfStoredEdits, tenant: this.#tenant, mustGoOn: () => mustFit(0) });
     // An eviction may have closed this live document, and a write of the live document may have ended meanwhile.
     if (!isWanted()) return;
+    text.dropUnwantedHistory();
     const state = decodeSnapshot(stored.state);
     this.#setVisibleLeaves(visibleLeaves);
     this.#loaded = { revisions: sides.join(), state };

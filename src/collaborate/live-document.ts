@@ -28,6 +28,7 @@ import type { MergeJobInput } from '../database/conflicts/merge-jobs.ts';
 import { scheduleMergeJob, textMergeWeightPerByte } from '../database/conflicts/merge-queue.ts';
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit, EditOutcome } from '../database/model.ts';
+import { lacksRichTextFlag } from '../document/text/rich-text.ts';
 import type { YjsUpdateFragments } from '../document/text/split-updates.ts';
 import {
   hasEditsBesideErasures,
@@ -468,10 +469,11 @@ export class LiveDocument {
     this.#dropLater();
   }
 
-  /** Adds a version to the history, once a minute while people edit, and when the last one has left. */
+  /** Adds a version to the history, once a minute while people edit, when the last one has left, and when a rich text begins. */
   async #addVersion(): Promise<void> {
     const { clock, limits } = this.#context;
-    if (clock.monotonic() - this.#versionAtMs < limits.versionMs && !this.#lacksVersion) return;
+    const isDue = clock.monotonic() - this.#versionAtMs >= limits.versionMs;
+    if (!isDue && !this.#lacksVersion && !lacksRichTextFlag(this.doc)) return;
     this.#versionAtMs = clock.monotonic();
     const user = parseOnBehalfOfHeader(this.#author)?.name;
     const version = { client: this.#versionAuthor, timeMs: clock.now(), by: user === undefined ? [] : [user] };
@@ -554,11 +556,14 @@ export class LiveDocument {
       if (!this.#stored.isUpToDate) await this.#loadStored();
       if (!this.#needsSaving) return;
       await this.#amend(() => this.#addVersion());
-      const { editing, edits, state } = await this.#text.runExclusive(this.#tenant, () => ({
-        edits: this.#edits,
-        state: snapshot(this.doc),
-        editing: this.#needsSaving ? this.#stored.edit() : undefined,
-      }));
+      const { editing, edits, state } = await this.#text.runExclusive(this.#tenant, () => {
+        this.#text.dropUnwantedHistory();
+        return {
+          edits: this.#edits,
+          state: snapshot(this.doc),
+          editing: this.#needsSaving ? this.#stored.edit() : undefined,
+        };
+      });
       const edit = await editing;
       if (edit === undefined) continue;
       const outcome = await this.#write(edit);

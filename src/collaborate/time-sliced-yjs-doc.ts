@@ -17,13 +17,16 @@ import {
   decodeSnapshot,
   encodeStateAsUpdate,
   getState,
+  Item,
   type Snapshot,
   snapshot,
   type Transaction,
 } from 'yjs';
 import { scheduleMergeJob } from '../database/conflicts/merge-queue.ts';
+import { dropUnwantedTextHistory, keepsTextHistory } from '../document/text/history-setting.ts';
 import { createEmptyYjsDoc, yjsSnapshotHasAllEditsOf } from '../document/text/shared-text.ts';
 import {
+  countValuesOfYjsItem,
   iterateYjsUpdateFragments,
   type YjsUpdateFragment,
   type YjsUpdateFragments,
@@ -125,6 +128,16 @@ export class TimeSlicedYjsDoc {
     // Edits need less space together than one by one.
     if (this.bytes > bytes) this.#bytes = encodeStateAsUpdate(this.doc).length;
     return this.bytes > bytes;
+  }
+
+  /** To be called within {@link runExclusive}. The dropped contents then count towards no limit. */
+  dropUnwantedHistory(): void {
+    if (keepsTextHistory(this.doc)) return;
+    dropUnwantedTextHistory(this.doc);
+    this.#bytes = encodeStateAsUpdate(this.doc).length;
+    this.#values = 0;
+    for (const pieces of this.doc.store.clients.values())
+      for (const piece of pieces) if (piece instanceof Item) this.#values += countValuesOfYjsItem(piece);
   }
 
   has({ snapshot: editsSnapshot }: YjsUpdateFragments): boolean {

@@ -6,6 +6,8 @@
 import { canonicalStoredJson } from '../document/json/canonical-json.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import { parseLosslessJson } from '../document/json/lossless-json.ts';
+import { isRichText } from '../document/text/rich-text.ts';
+import { decodeStoredYjsState } from '../document/text/shared-text.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
 
 /** A document as a node has it now. */
@@ -27,6 +29,14 @@ type ComparedAttachment = readonly [name: string, contentType: string, digest: s
 export function digestOfRestorableContent(body: string, attachments: readonly ComparedAttachment[]): string {
   const files = attachments.map((each) => JSON.stringify(each)).sort();
   return sha256Digest128(Buffer.from(`${files.join()}\n${body}`));
+}
+
+/** The words of a rich text do not tell its blocks and formats, so a restore sends its state too. */
+export function hasRichTextState(json: string): boolean {
+  const state = json.includes('"yjs":')
+    ? decodeStoredYjsState(parseLosslessJson(Buffer.from(json)) as JsonObject)
+    : undefined;
+  return state !== undefined && isRichText(state);
 }
 
 /** The state of a shared text only grows, also when its words are set back. So it is no part of the content. */

@@ -2,7 +2,7 @@
 
 import { randomInt } from 'node:crypto';
 import { beforeEach, expect, it, vi } from 'vitest';
-import { TextStory, type Writer } from './text-story.ts';
+import { type StoryOptions, TextStory, type Writer } from './text-story.ts';
 
 const seeds = Number(process.env.TERCET_TEXT_RUNS ?? 6);
 const { TERCET_SEED = '0' } = process.env;
@@ -12,9 +12,9 @@ const timeout = 30_000 + seeds * 2_000;
 // An editor signs its edits with the time, which would give each run of a seed other revision ids.
 beforeEach(() => void vi.spyOn(Date, 'now').mockReturnValue(1_700_000_000_000));
 
-function* stories(writers: readonly Writer[]) {
+function* stories(writers: readonly Writer[], kind: Omit<StoryOptions, 'writers'> = {}) {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-    const story = new TextStory(seed, { writers });
+    const story = new TextStory(seed, { writers, ...kind });
     const end = story.play();
     expect(story.wrong, `seed ${seed}`).toEqual([]);
     expect(end, `seed ${seed}`).not.toBe('endless');
@@ -28,6 +28,24 @@ it('what people type is always merged, to the words and the order that their edi
   for (const { end, seed, story } of stories(['typist', 'typist', 'typist']))
     expect([end, story.words], `seed ${seed}`).toEqual(['merged', story.wordsOfEdits]);
 });
+
+it.each([{ isRich: true }, { isRich: true, history: false }, { history: false }])(
+  'what people type into a text with %j is always merged, to the words of their edits',
+  { timeout },
+  (kind) => {
+    for (const { end, seed, story } of stories(['typist', 'typist', 'typist'], kind))
+      expect([end, story.words.join('')], `seed ${seed}`).toEqual(['merged', story.wordsOfEdits.join('')]);
+  },
+);
+
+it.each<Writer>(['stale', 'stateless'])(
+  'no merge drops the words that a %s client writes over a rich text',
+  { timeout },
+  (writer) => {
+    const ends = [...stories(['typist', writer], { isRich: true })].map(({ end }) => end);
+    expect(ends).toContain('conflict');
+  },
+);
 
 it.each<[readonly Writer[]]>([
   [['http', 'http']],

@@ -4,6 +4,7 @@
  */
 
 import { simpleDiffString } from 'lib0/diff';
+import type { XmlElement, XmlText } from 'yjs';
 import { SharedText, type TextMembers } from '../../src/device/text/text.ts';
 import {
   type DigestFunction,
@@ -24,12 +25,13 @@ import {
   createEmptyYjsDoc,
   decodeStoredYjsState,
   mergeYjsDocInto,
-  plainTextOfYjsDoc,
+  textFieldOfYjsDoc,
   yjsDocToBodyFields,
 } from '../../src/document/text/shared-text.ts';
 import { descendsFromTextMerge, digestWithTextMergeFlag } from '../../src/document/text/text-merge-flag.ts';
 import { textMergeFunctions } from '../../src/document/text/text-merge-rule.ts';
 import { sha256Digest128 as digest } from '../../src/runtime/digest.ts';
+import { blocksOf, paragraph } from '../support/rich-texts.ts';
 
 /**
  * - `typist`: an editor, whose revisions have the true edits.
@@ -42,6 +44,9 @@ export type Writer = 'typist' | 'http' | 'letters' | 'stale' | 'older' | 'statel
 export interface StoryOptions {
   readonly writers: readonly Writer[];
   readonly steps?: number;
+  /** Typists edit paragraphs, as Tiptap does. */
+  readonly isRich?: boolean;
+  readonly history?: boolean;
 }
 
 interface Written {
@@ -82,6 +87,27 @@ const lineOf = (word = '') => Number.parseInt(word.slice(1), 10);
 const wordsIn = (text: unknown): readonly string[] => String(text).match(/\S+/g) ?? [];
 const liveLeaves = ({ graph }: StoryNode) => graph.leaves.filter((leaf) => !leaf.deleted).map((leaf) => leaf.revision);
 
+function editPlainText({ shared }: SharedText, { index, insert, remove }: Splice): void {
+  shared.delete(index, remove);
+  shared.insert(index, insert);
+}
+
+/** A splice of a story changes words within a line, or adds or deletes whole lines. */
+function editParagraphs({ doc }: SharedText, { index, insert, remove }: Splice): void {
+  const blocks = blocksOf(doc);
+  const texts = blocks.toArray().map((block) => (block as XmlElement).firstChild as XmlText);
+  const text = texts.join('\n');
+  const before = text.slice(0, index).split('\n');
+  const [line, column] = [before.length - 1, before.at(-1)!.length];
+  const removed = text.slice(index, index + remove);
+  if (insert.includes('\n')) blocks.insert(line + Number(column > 0), insert.trim().split('\n').map(paragraph));
+  else if (removed.includes('\n')) blocks.delete(line + Number(removed[0] === '\n'));
+  else {
+    texts[line]!.delete(column, remove);
+    texts[line]!.insert(column, insert);
+  }
+}
+
 export class TextStory {
   merges = 0;
   /** The texts of the sides and of the merge, for each merge that is not right. */
@@ -112,14 +138,15 @@ export class TextStory {
 
   /** The words of all edits in the order that Yjs gives them, without any merge. */
   get wordsOfEdits(): readonly string[] {
-    return plainTextOfYjsDoc(this.#edits).match(/t\d+e\d+t/g) ?? [];
+    return textFieldOfYjsDoc(this.#edits).match(/t\d+e\d+t/g) ?? [];
   }
 
   play(): 'merged' | 'conflict' | 'endless' {
-    const { steps = 24, writers } = this.#options;
+    const { isRich, steps = 24, writers } = this.#options;
     const text = [1, 2, 3, 4].map((line) => wordOf(line, 0)).join('\n');
     const isPlain = writers.some((writer) => ['stale', 'stateless'].includes(writer)) && this.#below(2) === 0;
-    const first = this.#write(undefined, isPlain ? { text } : this.#put(undefined, text));
+    const typed = () => this.#type({}, [{ index: 0, remove: 0, insert: text }]);
+    const first = this.#write(undefined, isRich ? typed() : isPlain ? { text } : this.#put(undefined, text));
     for (const node of this.#nodes) this.#bring(node, first);
     const people = writers.map((writer): Person => ({ writer, seen: first, pulled: emptyRevisionGraph }));
     const compacts = this.#below(2) === 0;
@@ -157,6 +184,9 @@ export class TextStory {
   }
 
   #edit({ seen, writer }: Person, first: Written): Written {
+    // An editor does not show words that were written over a rich text. rich-texts.test.ts tells where they go.
+    const shown = textFieldOfYjsDoc(decodeStoredYjsState(seen.body) ?? createEmptyYjsDoc());
+    if (this.#options.isRich && writer === 'typist' && shown !== seen.body.text) return seen;
     let text = String(seen.body.text);
     const splices = Array.from({ length: 1 + this.#below(3) }, () => {
       const splice = this.#change(text);
@@ -201,17 +231,15 @@ export class TextStory {
   }
 
   #type(body: JsonObject, splices: readonly Splice[]): JsonObject {
+    const { history = true, isRich } = this.#options;
     let value = body as TextMembers;
     const change = (fields: TextMembers) => {
       value = fields;
     };
-    const editor = new SharedText({ value, change, subscribe: () => () => {} }, { author: () => 'Ann' });
+    const editor = new SharedText({ value, change, subscribe: () => () => {} }, { author: () => 'Ann', history });
     editor.doc.clientID = this.#below(2 ** 32);
     editor.doc.transact(() => {
-      for (const { index, insert, remove } of splices) {
-        editor.shared.delete(index, remove);
-        editor.shared.insert(index, insert);
-      }
+      for (const splice of splices) (isRich ? editParagraphs : editPlainText)(editor, splice);
     });
     return { ...value };
   }
@@ -333,7 +361,9 @@ export class TextStory {
   /** Whether the text has each word once that nobody deleted, and nothing else. Only a typist puts words into another line. */
   #isRight({ added, body, deleted }: Written): boolean {
     const wanted = [...added].filter((word) => !deleted.has(word));
-    if (wordsIn(body.text).toSorted().join() !== wanted.sort().join()) return false;
+    // Yjs alone joins a rich text, so two words that replace the same one may touch.
+    const words = this.#options.isRich ? (String(body.text).match(/t\d+e\d+t/g) ?? []) : wordsIn(body.text);
+    if (words.toSorted().join() !== wanted.sort().join()) return false;
     const lines = String(body.text)
       .trim()
       .split(/\s*\n\s*/);

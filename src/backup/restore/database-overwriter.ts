@@ -8,7 +8,7 @@
 
 import { adminDatabaseUrlPath } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
-import { type PresentDocument, withoutSharedTextState } from '../../database/restored-content.ts';
+import { hasRichTextState, type PresentDocument, withoutSharedTextState } from '../../database/restored-content.ts';
 import { assert } from '../../errors/errors.ts';
 import { formatCountWithNoun, formatNameList } from '../../reporting/counts.ts';
 import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
@@ -206,5 +206,6 @@ async function payloadOfEdit(
   }
   const text = backupRevisionToNewEditJson(winner!, base);
   // The node edits its own state until it has the old words. The old state could bring back a history that was erased since.
-  return { ...(await payloadOf(winner!)), origin, text: present.has_text_state ? withoutSharedTextState(text) : text };
+  const dropsState = present.has_text_state && !hasRichTextState(text);
+  return { ...(await payloadOf(winner!)), origin, text: dropsState ? withoutSharedTextState(text) : text };
 }

@@ -11,6 +11,7 @@ import {
 } from '../../document/merge/pushed-revision.ts';
 import { attachCrdtState } from '../../document/text/shared-text.ts';
 import { fragmentYjsUpdates } from '../../document/text/split-updates.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import {
   buildBodyWithEditorText,
@@ -45,9 +46,23 @@ const jobs = {
   areLeavesSuperseded: (input: ConflictMergeInput & { readonly ended: readonly RevisionId[] }) =>
     withUnpackedHistory(input, (context) => areLeavesSuperseded(input.ended, context)),
   formatConflictDifferences,
-  attachCrdtState: ({ always, before, edited, writer }: AttachCrdtStateInput) =>
-    attachCrdtState(edited, before, { always, writer, digest: sha256Digest128 }),
+  attachCrdtState: attachCrdtStateOrRefuse,
 };
+
+/** A thread passes an error on without its code, so a refusal is a result. */
+function attachCrdtStateOrRefuse({
+  always,
+  before,
+  edited,
+  writer,
+}: AttachCrdtStateInput): Uint8Array | { readonly refusal: string } {
+  try {
+    return attachCrdtState(edited, before, { always, writer, digest: sha256Digest128 });
+  } catch (error) {
+    if (error instanceof TercetError) return { refusal: error.reason };
+    throw error;
+  }
+}
 
 export type MergeJobName = keyof typeof jobs;
 export type MergeJobInput<Name extends MergeJobName> = Parameters<(typeof jobs)[Name]>[0];

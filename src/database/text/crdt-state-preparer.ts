@@ -7,8 +7,8 @@
  */
 
 import { mayNeedCrdtState } from '../../document/text/shared-text.ts';
-import type { TercetError } from '../../errors/errors.ts';
-import { type AttachCrdtStateInput, executeMergeJob } from '../conflicts/merge-jobs.ts';
+import { badRequestError, type TercetError } from '../../errors/errors.ts';
+import { type AttachCrdtStateInput, executeMergeJob, type MergeJobResult } from '../conflicts/merge-jobs.ts';
 import {
   isMergeBudgetError,
   mainThreadMergeJobWeightMax,
@@ -78,7 +78,7 @@ export class CrdtStatePreparer {
     try {
       const tenant = `database:${this.#database}` as const;
       const read = () => ({ input: edit, weight: weightOf(edit) });
-      return await scheduleMergeJob({ tenant, name: 'attachCrdtState', read });
+      return toBodyOrError(await scheduleMergeJob({ tenant, name: 'attachCrdtState', read }));
     } catch (error) {
       if (!isMergeBudgetError(error)) throw error;
       this.refusal = error;
@@ -88,11 +88,15 @@ export class CrdtStatePreparer {
 }
 
 /** Undefined when the batch cannot afford the state. */
-export function tryAddCrdtStateOnMainThread(batch: WriteBatch, edit: AttachCrdtStateInput): Uint8Array | undefined {
+export function tryAddCrdtStateOnMainThread(batch: WriteBatch, edit: AttachCrdtStateInput): BodyOrError | undefined {
   const weight = (spent.get(batch) ?? 0) + weightOf(edit);
   if (weight > mainThreadMergeJobWeightMax) return undefined;
   spent.set(batch, weight);
-  return executeMergeJob({ name: 'attachCrdtState', input: edit });
+  return toBodyOrError(executeMergeJob({ name: 'attachCrdtState', input: edit }));
+}
+
+function toBodyOrError(result: MergeJobResult<'attachCrdtState'>): BodyOrError {
+  return 'refusal' in result ? badRequestError(result.refusal) : result;
 }
 
 /** Copies each edit only when it is taken, so that the taker can pause within a long list. */

@@ -32,7 +32,9 @@ import { canonicalStoredJson } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { parseLosslessJson } from '../../document/json/lossless-json.ts';
 import { normalizeLineEndings, reconcileEditorText } from '../../document/text/editor-text.ts';
+import { keepsTextHistory } from '../../document/text/history-setting.ts';
 import { repairTextMergeSeams } from '../../document/text/merge-seams.ts';
+import { flagRichText } from '../../document/text/rich-text.ts';
 import {
   cloneYjsDoc,
   createEmptyYjsDoc,
@@ -59,7 +61,7 @@ import {
   recordInferredTextEdit,
   recordRevisionsMergedIntoText,
 } from '../../document/text/text-provenance.ts';
-import { addTextHistoryVersion, wasTextEditedLive } from '../../document/text/text-versions.ts';
+import { addTextHistoryVersion, flagTextAsEditedLive, wasTextEditedLive } from '../../document/text/text-versions.ts';
 import { intersectYjsSnapshots, subtractYjsSnapshot, unionYjsSnapshots } from '../../document/text/yjs-snapshots.ts';
 import { assert } from '../../errors/errors.ts';
 import { sha256Digest128 as digest } from '../../runtime/digest.ts';
@@ -295,9 +297,9 @@ class StoredEditsReader {
     const node = findRevisionGraphNode(this.#graph, revision);
     if (node?.stored === true && !records.has(revision)) throw new MissingAncestorError(revision);
     const record = records.get(revision);
-    if (record !== undefined) return { revision, body: parseBody(record.body) };
+    if (record !== undefined) return { revision, body: parseBody(record.body), isDeleted: node?.deleted === true };
     const isDerived = node === undefined && isDerivedTombstone(this.#graph, revision, digest);
-    return isDerived ? { revision, body: {} } : undefined;
+    return isDerived ? { revision, body: {}, isDeleted: true } : undefined;
   }
 }
 
@@ -349,7 +351,9 @@ export function computeYjsEditsForHistoryEntry({
 }: NewVersion): YjsUpdateFragments {
   return editsOf(openYjsDoc(liveState), (doc) => {
     doc.clientID = client;
-    addTextHistoryVersion(doc, { by, timeMs, nameOf: (author) => names.get(author) });
+    flagRichText(doc, digest);
+    if (keepsTextHistory(doc)) addTextHistoryVersion(doc, { by, timeMs, nameOf: (author) => names.get(author) });
+    else flagTextAsEditedLive(doc);
   });
 }
 

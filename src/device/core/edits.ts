@@ -70,8 +70,12 @@ export function applyDeviceEdit(
   let body = encodeUtf8(wanted.body);
   if (typeof rule === 'object' && !deleted) {
     const before = findRevisionInDeviceEntry(entry, parents[0])?.body;
-    const options = { digest, always: true, writer: `${parents[0]} ${writer}` };
-    body = rule.attachCrdtState(body, before === undefined ? undefined : encodeUtf8(before), options);
+    body = rule.attachCrdtState(body, before === undefined ? undefined : encodeUtf8(before), {
+      digest,
+      always: true,
+      writer: `${parents[0]} ${writer}`,
+      edit: wanted,
+    });
   }
   const attachmentDigests = attachments.map(({ blob, name }) => [name, blob] as const);
   // A node checks the id of a revision with several parents, and could not with a key.

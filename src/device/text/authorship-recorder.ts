@@ -6,14 +6,18 @@
 
 import { type Doc, getState, type Snapshot, type Transaction } from 'yjs';
 import { portableDigest128 } from '../../client/sha256.ts';
-import { textAtYjsSnapshot } from '../../document/text/shared-text.ts';
 import {
   recordTextAuthorship,
   textAuthorshipRecordsOf,
   type YjsClockRange,
   yjsTextHistoryKey,
 } from '../../document/text/text-authorship.ts';
-import { addTextHistoryVersion, listTextVersions, textAtVersion } from '../../document/text/text-versions.ts';
+import {
+  addTextHistoryVersion,
+  listTextVersions,
+  textAtVersion,
+  textFieldAtYjsSnapshot,
+} from '../../document/text/text-versions.ts';
 import { writeAsDeterministicYjsClient } from '../../document/text/yjs-snapshots.ts';
 
 const typingSpanMs = 60_000;
@@ -68,7 +72,7 @@ export class TextAuthorshipRecorder {
   #keepVersion(state: Snapshot, nowMs: number): void {
     const doc = this.#doc;
     const times = listTextVersions(doc).flatMap(({ timeMs }) => timeMs ?? []);
-    if (textAtYjsSnapshot(doc, state) === textAtVersion(doc, times.length)) return;
+    if (textFieldAtYjsSnapshot(doc, state) === textAtVersion(doc, times.length)) return;
     const signedMs = textAuthorshipRecordsOf(doc).reduce((latest, { timeMs }) => Math.max(latest, timeMs), 0);
     // Versions are in the order of their times, and the clock of this device may be behind.
     const timeMs = Math.max(signedMs || nowMs, (times.at(-1) ?? 0) + 1);

@@ -1,5 +1,5 @@
 /**
- * The entry `tercet/text`: apps bind an editor such as CodeMirror to a text in the browser's offline replica, as a Yjs
+ * The entry `tercet/text`: apps bind an editor such as CodeMirror or Tiptap to a text in the browser's offline replica, as a Yjs
  * document with a version history.
  *
  *     editor ◄──► Yjs ◄──► draft {"text": "Hello", "yjs": "AAEC…"} ◄──► replica
@@ -11,12 +11,20 @@
  * 3. When the document or its history is erased, the open text loses it too, so that the next edit does not store it again.
  */
 
-import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, snapshot } from 'yjs';
+import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, Item, snapshot, type Transaction } from 'yjs';
 import type { Conflict } from '../../client/client-types.ts';
 import { portableDigest128 } from '../../client/sha256.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { type ConcurrentLineEdit, listConcurrentLineEdits } from '../../document/text/concurrent-line-edits.ts';
 import { normalizeLineEndings, reconcileEditorText } from '../../document/text/editor-text.ts';
+import { dropUnwantedTextHistory, keepsTextHistory, turnTextHistoryOff } from '../../document/text/history-setting.ts';
+import {
+  flagRichText,
+  isRichText,
+  readRichText,
+  richTextFragmentNamesOf,
+  writeRichText,
+} from '../../document/text/rich-text.ts';
 import {
   applyDiffToYjsText,
   cloneYjsDoc,
@@ -25,9 +33,9 @@ import {
   diffYjsText,
   hasSameTextFields,
   mergeYjsDocInto,
-  plainTextOfYjsDoc,
   textFieldOfDocumentBody,
   yjsDocHasAllEditsOf,
+  yjsDocHasTextOf,
   yjsDocOfDocumentBody,
   yjsDocToBodyFields,
 } from '../../document/text/shared-text.ts';
@@ -42,11 +50,14 @@ import { listRevisionsMergedIntoText, recordInferredTextEdit } from '../../docum
 import {
   type Change,
   diffTextVersions,
+  flagTextAsEditedLive,
   listTextVersions,
   textAtVersion,
   type Version,
+  yjsSnapshotOfVersion,
 } from '../../document/text/text-versions.ts';
 import { unionYjsSnapshots } from '../../document/text/yjs-snapshots.ts';
+import { badRequestError } from '../../errors/errors.ts';
 import { TextAuthorshipRecorder, TextRestoreTransactionOrigin } from './authorship-recorder.ts';
 
 export type { Change, Version };
@@ -70,6 +81,11 @@ export interface TextOptions {
   readonly author: () => string;
   /** Called at the person's first edit, and about once a minute while they go on. */
   readonly onVersion?: () => void;
+  /**
+   * With `false`, the first edit turns the document's history off for all its editors, for good. It then has no versions, and drops
+   * deleted contents, except those of `shared`. A whiteboard stays small that way.
+   */
+  readonly history?: boolean;
 }
 
 /**
@@ -81,24 +97,27 @@ export interface TextOptions {
  * text.shared.insert(0, 'Hello');
  */
 export class SharedText {
-  /** The Yjs document, for a provider of live editing. */
+  /** The Yjs document, for a provider of live editing, an editor of rich text, or shared types of your own. */
   readonly doc: Doc = createEmptyYjsDoc();
-  /** Bind the editor to this. */
+  /** Bind an editor of plain text to this. */
   readonly shared = this.doc.getText(yjsTextKey);
   readonly #draft: TextDraft;
   /** The fields that the draft had last, and the edits of `doc` that stand for them. */
   #stored = { body: {} as JsonObject, state: snapshot(this.doc) };
 
-  constructor(draft: TextDraft, { author, onVersion }: TextOptions) {
+  constructor(draft: TextDraft, { author, history = true, onVersion }: TextOptions) {
     this.#draft = draft;
     const authorship = new TextAuthorshipRecorder(this.doc, author);
     let isEdited = false;
     let isNewVersion = false;
-    this.shared.observe((_, transaction) => {
-      if (transaction.local && authorship.edited(transaction, this.#stored.state) === 'begins') isNewVersion = true;
-    });
-    this.doc.on('afterTransaction', ({ changed, local }) => {
-      isEdited ||= local && changed.size > 0;
+    this.doc.on('afterTransaction', (transaction) => {
+      if (!transaction.local || transaction.changed.size === 0) return;
+      isEdited = true;
+      if (!history) turnTextHistoryOff(this.doc);
+      flagRichText(this.doc, portableDigest128);
+      if (!keepsTextHistory(this.doc)) flagTextAsEditedLive(this.doc);
+      else if (this.#changesText(transaction) && authorship.edited(transaction, this.#stored.state) === 'begins')
+        isNewVersion = true;
     });
     this.doc.on('afterAllTransactions', () => {
       if (!isEdited) return;
@@ -118,7 +137,7 @@ export class SharedText {
    */
   get isGuessed(): boolean {
     const { body } = this.#stored;
-    return plainTextOfYjsDoc(decodeStoredYjsState(body) ?? createEmptyYjsDoc()) !== textFieldOfDocumentBody(body);
+    return !yjsDocHasTextOf(decodeStoredYjsState(body) ?? createEmptyYjsDoc(), body);
   }
 
   /** Records of the lines that two people changed apart. `doc.getMap('clashes').delete(key)` removes one. */
@@ -134,6 +153,7 @@ export class SharedText {
 
   /** The text of a version, with the words that people added and removed since an earlier one. 0 is the empty text. */
   changes({ since, version }: { readonly since: number; readonly version: number }): readonly Change[] {
+    this.#requireHistory();
     const joined: Change[] = [];
     for (const next of diffTextVersions(this.doc, since, version)) {
       const last = joined.at(-1);
@@ -143,16 +163,20 @@ export class SharedText {
     return joined;
   }
 
-  /** Makes a new version with the text of an earlier one. */
+  /** Makes a new version with the text of an earlier one. A rich text gets its blocks and formats back. */
   restore(version: number): void {
+    this.#requireHistory();
     const timeMs = this.versions()[version - 1]?.timeMs;
     if (timeMs === undefined) return;
-    const text = textAtVersion(this.doc, version);
-    this.doc.transact(() => this.replace(text), new TextRestoreTransactionOrigin(timeMs));
+    const { doc } = this;
+    const old = isRichText(doc) ? readRichText(doc, yjsSnapshotOfVersion(doc, version)) : textAtVersion(doc, version);
+    const write = () => (typeof old === 'string' ? this.replace(old) : writeRichText(doc, old));
+    doc.transact(write, new TextRestoreTransactionOrigin(timeMs));
   }
 
-  /** Changes only the words that differ, so the cursors and edits of others keep their positions. */
+  /** Changes only the words that differ, so the cursors and edits of others keep their positions. Throws for a rich text. */
   replace(text: string): void {
+    if (isRichText(this.doc)) throw badRequestError('The document has a rich text. Change it in its editor.');
     const changes = diffYjsText(this.doc, text.replace(/\r\n/g, '\n'));
     this.doc.transact(() => applyDiffToYjsText(this.doc, changes));
   }
@@ -162,8 +186,17 @@ export class SharedText {
     this.doc.destroy();
   }
 
+  #requireHistory(): void {
+    if (!keepsTextHistory(this.doc)) throw badRequestError('The document keeps no history.');
+  }
+
+  #changesText({ changedParentTypes }: Transaction): boolean {
+    const { doc } = this;
+    return [yjsTextKey, ...richTextFragmentNamesOf(doc)].some((name) => changedParentTypes.has(doc.share.get(name)!));
+  }
+
   #store(): void {
-    const body = yjsDocToBodyFields(this.doc);
+    const body = yjsDocToBodyFields(withoutUnwantedHistory(this.doc));
     this.#stored = { body, state: snapshot(this.doc) };
     this.#draft.change(body);
   }
@@ -192,6 +225,17 @@ export class SharedText {
     this.#stored = { body, state: snapshot(next) };
     applyUpdate(this.doc, encodeStateAsUpdate(next, encodeStateVector(this.doc)), this);
   }
+}
+
+/** The document, or a copy of it if an editor holds on to deleted contents for undoing. */
+function withoutUnwantedHistory(doc: Doc): Doc {
+  if (keepsTextHistory(doc)) return doc;
+  dropUnwantedTextHistory(doc);
+  const isHeld = (piece: unknown) => piece instanceof Item && piece.deleted && piece.keep;
+  if (![...doc.store.clients.values()].some((pieces) => pieces.some(isHeld))) return doc;
+  const copy = cloneYjsDoc(doc);
+  dropUnwantedTextHistory(copy);
+  return copy;
 }
 
 /** The text with the edits of all sides, for resolving a conflict about other fields. Undefined when a person has to decide. */

@@ -17,7 +17,7 @@ import { applyTextDiff, diffTextByLines, diffTextByWords, splitTextIntoLines, ty
 import { writeAsDeterministicYjsClient } from './yjs-snapshots.ts';
 
 /** The name of the map in Yjs. Its keys follow from the records, so two nodes that find the same clash record it once. */
-const clashesName = 'clashes';
+export const clashesName = 'clashes';
 
 /** A text with more records is not compared any more. */
 const recordsMax = 100;
@@ -55,10 +55,21 @@ export function recordConcurrentLineEdits(
   const ended = (text: string) => text && `${text.replaceAll('\r\n', '\n')}\n`;
   for (const clash of records.size < recordsMax ? clashingLines(ended(before), sides.map(ended)) : []) {
     if (records.size >= recordsMax) return;
-    const key = digest(encoder.encode(JSON.stringify(clash)));
-    const name = key.slice(0, keyLength);
-    if (!records.has(name)) writeAsDeterministicYjsClient(doc, key, () => records.set(name, clash));
+    recordClash(doc, clash, digest);
   }
+}
+
+/** Keeps the lines that somebody wrote in place of those of a rich text. The record has them whole, because the text does not. */
+export function recordLinesWrittenOverRichText(doc: Doc, words: string, written: string, digest: DigestFunction): void {
+  for (const { insert, remove } of diffTextByLines(`${words}\n`, `${written}\n`))
+    recordClash(doc, { sides: [remove.slice(0, -1), insert.slice(0, -1)] }, digest);
+}
+
+function recordClash(doc: Doc, clash: ConcurrentLineEdit, digest: DigestFunction): void {
+  const records = doc.getMap<ConcurrentLineEdit>(clashesName);
+  const key = digest(encoder.encode(JSON.stringify(clash)));
+  const name = key.slice(0, keyLength);
+  if (!records.has(name)) writeAsDeterministicYjsClient(doc, key, () => records.set(name, clash));
 }
 
 /** A change of one side, in whole lines. */

@@ -12,9 +12,12 @@
 
 import { type Doc, snapshot } from 'yjs';
 import type { DigestFunction } from '../graph/revision.ts';
+import { recordLinesWrittenOverRichText } from './concurrent-line-edits.ts';
+import { flagRichText, isRichText, wordsOfRichText } from './rich-text.ts';
 import {
   applyDiffToYjsText,
   cloneYjsDoc,
+  copyRichText,
   editYjsTextAsNewAuthor,
   mergeYjsDocInto,
   plainTextOfYjsDoc,
@@ -41,6 +44,16 @@ export function reconcileEditorText(former: Doc, { states, text }: StoredNow, di
   const both = cloneYjsDoc(former);
   // The copy lacks edits that wait for unknown ones. Such edits are the unstored words of people on another node.
   mergeYjsDocInto(both, cloneYjsDoc(text));
+  // A deletion has taken the blocks from the editors, and the document has come back with them.
+  if (isRichText(text) && !isRichText(former) && wordsOfRichText(both) !== wordsOfRichText(text)) {
+    copyRichText(text, both, digest);
+    flagRichText(both, digest);
+  }
+  if (isRichText(both)) {
+    // A client has dropped the state, and may have written other words.
+    if (!isRichText(text) && wanted !== '') recordLinesWrittenOverRichText(both, wordsOfRichText(both), wanted, digest);
+    return both;
+  }
   if (forEditors(both) === wanted) return both;
   if (states.every((state) => yjsDocHasAllEditsOf(former, state)))
     return editYjsTextAsNewAuthor(former, wanted, digest);

@@ -13,6 +13,8 @@
  *
  * A revision that a replicator brings stays as it is. Every node then makes the same edit when it opens the text, so several
  * nodes that do so add the words once.
+ *
+ * A rich text (rich-text.ts) takes no such edits. A write of other words is refused, or kept as a clash where nobody can refuse it.
  */
 
 import { fromBase64, toBase64 } from 'lib0/buffer';
@@ -28,13 +30,16 @@ import {
   type Snapshot,
   snapshot,
 } from 'yjs';
-import { assert } from '../../errors/errors.ts';
+import { assert, badRequestError } from '../../errors/errors.ts';
 import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { parseLosslessJson } from '../json/lossless-json.ts';
+import { recordLinesWrittenOverRichText } from './concurrent-line-edits.ts';
+import { dropUnwantedTextHistory } from './history-setting.ts';
+import { deleteRichText, flagRichText, isRichText, readRichText, wordsOfRichText, writeRichText } from './rich-text.ts';
 import { diffTextByWords, type TextDiffHunk, wordCharacterPattern } from './text-diff.ts';
-import { recordTextErasure } from './text-erasures.ts';
+import { copyTextErasures, predatesTextErasure, recordTextErasure } from './text-erasures.ts';
 import {
   deleteYjsTextRanges,
   insertIntoYjsText,
@@ -49,13 +54,14 @@ import { writeAsDeterministicYjsClient, type YjsAuthorCategory } from './yjs-sna
 /** The number of revisions in a row without a state of their own that are followed back. */
 const revisionsMax = 100;
 const encoder = new TextEncoder();
-const stateName = encoder.encode('yjs":"');
+const stateName = encoder.encode('yjs":');
 const textName = encoder.encode('text":"');
 const firstOfLetters = new RegExp(`^${wordCharacterPattern}(?=${wordCharacterPattern})`, 'u');
 
 export interface RevisionWithJsonBody {
   readonly revision: RevisionId;
   readonly body: JsonObject;
+  readonly isDeleted?: boolean;
 }
 
 export interface TextParentBodyLookup {
@@ -71,6 +77,17 @@ export function textFieldOfDocumentBody({ text }: JsonObject): string {
 
 export function plainTextOfYjsDoc(doc: Doc): string {
   return doc.getText(yjsTextKey).toString();
+}
+
+/** The field `text` for a state. */
+export function textFieldOfYjsDoc(doc: Doc): string {
+  return isRichText(doc) ? wordsOfRichText(doc) : plainTextOfYjsDoc(doc);
+}
+
+/** Whether the state accounts for the text of a body. Releases up to 0.4.0 store the plain text beside a rich one, too. */
+export function yjsDocHasTextOf(doc: Doc, body: JsonObject): boolean {
+  const text = textFieldOfDocumentBody(body);
+  return text === plainTextOfYjsDoc(doc) || (isRichText(doc) && text === wordsOfRichText(doc));
 }
 
 /** It keeps deleted text, because the history shows it. */
@@ -92,7 +109,7 @@ export function mergeYjsDocInto(doc: Doc, from: Doc): void {
  * bytes can stand for billions of edits.
  */
 export function yjsDocToBodyFields(doc: Doc): { readonly text: string; readonly yjs: string } {
-  return { text: plainTextOfYjsDoc(doc), yjs: toBase64(encodeStateAsUpdate(doc)) };
+  return { text: textFieldOfYjsDoc(doc), yjs: toBase64(encodeStateAsUpdate(doc)) };
 }
 
 export interface CrdtStateOptions {
@@ -101,37 +118,105 @@ export interface CrdtStateOptions {
   readonly always: boolean;
   /** Tells this write from an equal one of somebody else, who may take it back later. */
   readonly writer?: string | undefined;
+  /** A device's edit. Nobody is there to take a refusal if a draft saves it, or if it replaces a former revision. */
+  readonly edit?: { readonly draft?: string | undefined; readonly formerRev?: string | undefined };
 }
 
 /**
- * The body of an edit, with the state of the text that it replaces. The plain text stays as it was sent.
+ * The body of an edit, with the state of the text that it replaces. A plain text stays as it was sent.
  * @param before the body that the edit replaces, if there is one
+ * @throws TercetError when the edit writes other words over a rich text
  */
 export function attachCrdtState(
   edited: Uint8Array,
   before: Uint8Array | undefined,
-  { always, digest, writer }: CrdtStateOptions,
+  options: CrdtStateOptions,
 ): Uint8Array {
+  const { always, digest, writer } = options;
   if (!mayNeedCrdtState(edited, before, always)) return edited;
   const body = parseLosslessJson(edited) as JsonObject;
   const parent = before === undefined ? {} : (parseLosslessJson(before) as JsonObject);
-  // A client takes the state away with `null`.
-  if (hasSameTextFields(body, parent) || body.yjs === null) return edited;
+  if (hasSameTextFields(body, parent)) return edited;
+  const withFields = (fields: JsonObject) => encoder.encode(canonicalStoredJson({ ...body, ...fields }));
   const former = decodeStoredYjsState(parent);
-  if (former === undefined && !always) return edited;
+  // A client takes the state away with `null`. The words of a rich text cannot stay without their blocks.
+  if (body.yjs === null) {
+    const staysRich = former !== undefined && isRichText(former) && body.text && body.text === wordsOfRichText(former);
+    return staysRich ? withFields(yjsDocToBodyFields(richTextWithoutHistory(former, digest))) : edited;
+  }
   const own = decodeStoredYjsState(body);
-  if (own !== undefined && isWrittenByNode(body, own, former && { body: parent, doc: former })) return edited;
+  const undoesErasure =
+    parent.yjs === null &&
+    own !== undefined &&
+    isRichText(own) &&
+    isBeforeRichTextErasure(own, yjsDocOfDocumentBody(parent, digest));
+  if (!undoesErasure) {
+    if (former === undefined && !always) return edited;
+    if (own !== undefined && isWrittenByNode(body, own, former && { body: parent, doc: former })) return edited;
+  }
   const doc = former ?? createEmptyYjsDoc();
-  if (parent.yjs === null || plainTextOfYjsDoc(doc) !== textFieldOfDocumentBody(parent)) {
+  if (parent.yjs === null || !yjsDocHasTextOf(doc, parent)) {
     const known = snapshot(doc);
     recordInferredTextEdit(editYjsDocToMatchBody(doc, parent, digest), known, digest);
   }
-  if (own !== undefined) mergeYjsDocInto(doc, own);
+  const bringsRichText = own !== undefined && isRichText(own) && body.text && body.text === wordsOfRichText(own);
+  if (bringsRichText && !isRichText(doc)) editYjsTextToMatch(doc, '', digest, writer, 'writer');
+  if (own !== undefined && !isBeforeRichTextErasure(own, doc)) mergeYjsDocInto(doc, own);
+  if (bringsRichText || isRichText(doc))
+    return withFields(yjsDocToBodyFields(editRichText(doc, { body, own, parent }, options)));
   // Documents that begin with the same text have the same state, so that later edits of both fit together.
   if (doc.store.clients.size === 0)
     flagTextAsHavingProvenance(editYjsTextToMatch(doc, textFieldOfDocumentBody(body), digest), digest);
   else editYjsTextToMatch(doc, textFieldOfDocumentBody(body), digest, writer, 'writer');
-  return encoder.encode(canonicalStoredJson({ ...body, yjs: yjsDocToBodyFields(doc).yjs }));
+  dropUnwantedTextHistory(doc);
+  return withFields({ yjs: yjsDocToBodyFields(doc).yjs });
+}
+
+/** A rich text that has lost its history is a copy, so it would stand twice in a join with a state from before. */
+function isBeforeRichTextErasure(state: Doc, other: Doc): boolean {
+  return [state, other].some(isRichText) && predatesTextErasure(state.store.clients, other.store.clients);
+}
+
+/** @param doc has the states of the parent and of the body */
+function editRichText(
+  doc: Doc,
+  { body, own, parent }: { readonly body: JsonObject; readonly own: Doc | undefined; readonly parent: JsonObject },
+  { digest, edit }: CrdtStateOptions,
+): Doc {
+  const [text, words] = [textFieldOfDocumentBody(body), wordsOfRichText(doc)];
+  const isOfOwnState = own !== undefined && body.yjs !== parent.yjs && isRichText(own) && yjsDocHasTextOf(own, body);
+  // The parent's text is passed on, also beside a newer state. But it may be a plain one that a rich text replaces.
+  const asksForOtherWords =
+    ![undefined, words].includes(body.text as string) && (body.text !== parent.text || !isRichText(doc));
+  if (asksForOtherWords && isOfOwnState) {
+    // An earlier revision is put back, unless an older release has written the state without its words.
+    if (text === wordsOfRichText(own)) copyRichText(own, doc, digest);
+  } else if (asksForOtherWords) {
+    if ((edit?.draft ?? edit?.formerRev) === undefined)
+      throw badRequestError(
+        'The document has a rich text, and `text` only shows its words. Change it in an editor, or replace it with `"yjs": null`.',
+      );
+    recordLinesWrittenOverRichText(doc, words, text, digest);
+  }
+  flagRichText(doc, digest);
+  dropUnwantedTextHistory(doc);
+  return doc;
+}
+
+function richTextWithoutHistory(former: Doc, digest: DigestFunction): Doc {
+  const doc = createEmptyYjsDoc();
+  copyTextErasures(former, doc, digest);
+  recordTextErasure(doc, digest(encodeStateAsUpdate(former)), digest);
+  copyRichText(former, doc, digest);
+  flagRichText(doc, digest);
+  return doc;
+}
+
+/** The same copy into the same state is one edit on every node. */
+export function copyRichText(from: Doc, to: Doc, digest: DigestFunction): void {
+  const content = readRichText(from);
+  const author = digest(encoder.encode(JSON.stringify([yjsDocToBodyFields(to).yjs, ...content])));
+  writeAsDeterministicYjsClient(to, author, () => writeRichText(to, content), 'writer');
 }
 
 /** False when {@link attachCrdtState} certainly leaves the edit as it is. */
@@ -160,7 +245,10 @@ export function yjsDocOfDocumentBody(body: JsonObject, digest: DigestFunction): 
 function editYjsDocToMatchBody(doc: Doc, body: JsonObject, digest: DigestFunction): Doc {
   const text = textFieldOfDocumentBody(body);
   if (body.yjs === null) recordTextErasure(doc, digest(encoder.encode(text)), digest);
-  return editYjsTextToMatch(doc, text, digest);
+  if (!isRichText(doc)) return editYjsTextToMatch(doc, text, digest);
+  if (text !== '' && !yjsDocHasTextOf(doc, body))
+    recordLinesWrittenOverRichText(doc, wordsOfRichText(doc), text, digest);
+  return doc;
 }
 
 /** The shared text that a revision stands for. */
@@ -173,7 +261,8 @@ export function yjsDocOfRevision(newest: RevisionWithJsonBody, sources: TextPare
   if (own !== undefined && isWrittenByNode(body, own, before)) return own;
   const doc =
     parent !== undefined && depth < revisionsMax ? yjsDocOfRevision(parent, sources, depth + 1) : createEmptyYjsDoc();
-  if (own !== undefined) mergeYjsDocInto(doc, own);
+  if (own !== undefined && !isBeforeRichTextErasure(own, doc)) mergeYjsDocInto(doc, own);
+  if (own === undefined && newest.isDeleted && isRichText(doc)) deleteRichText(doc);
   return editYjsDocToMatchBody(doc, body, sources.digest);
 }
 
@@ -199,8 +288,9 @@ interface OpenedBody {
 
 /** A node writes a text together with its state, which has everything that the former state has. */
 function isWrittenByNode(body: JsonObject, own: Doc, former: OpenedBody | undefined): boolean {
-  if (plainTextOfYjsDoc(own) !== textFieldOfDocumentBody(body)) return false;
+  if (textFieldOfYjsDoc(own) !== textFieldOfDocumentBody(body)) return false;
   if (former === undefined) return true;
+  if (isBeforeRichTextErasure(former.doc, own)) return true;
   return body.yjs !== former.body.yjs && yjsDocHasAllEditsOf(own, former.doc);
 }
 

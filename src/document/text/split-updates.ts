@@ -75,7 +75,7 @@ function split(encoded: readonly Uint8Array[]): YjsUpdateFragments {
   let count = pieces.length;
   // An update is a list of authors with their pieces, and then a list of authors with their deleted ranges.
   const addStep = (author: number, numbers: readonly number[], piece?: AbstractStruct) => {
-    const values = piece instanceof Item ? valuesOf(piece) : 0;
+    const values = piece instanceof Item ? countValuesOfYjsItem(piece) : 0;
     count += values;
     const update = new UpdateEncoderV1();
     for (const number of numbers) writeVarUint(update.restEncoder, number);
@@ -117,7 +117,7 @@ function* inOrder(pieces: readonly AbstractStruct[]): Generator<AbstractStruct> 
   }
 }
 
-function valuesOf({ content }: Item): number {
+export function countValuesOfYjsItem({ content }: Item): number {
   if (content instanceof ContentString) return 0;
   if (content instanceof ContentType) return valuesOfType;
   if (content instanceof ContentDoc) return valuesOfDocument + valuesIn([content.opts]);

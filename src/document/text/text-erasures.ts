@@ -27,6 +27,12 @@ export function recordTextErasure(doc: Doc, name: string, digest: DigestFunction
   writeYjsTextMetadata(doc, erasuresName, [name], true, digest, kind);
 }
 
+/** Lets a state that begins anew name the earlier erasures too, so that the order of the two states is known. */
+export function copyTextErasures(from: Doc, to: Doc, digest: DigestFunction): void {
+  for (const [name, { id }] of from.getMap(erasuresName)._map)
+    if (yjsAuthorCategoryOf(id.client) === 'erasure') recordTextErasure(to, name, digest);
+}
+
 export function hasEditsBesideErasures({ store }: Doc): boolean {
   return [...store.clients.keys()].some((author) => !erasureKinds.some((kind) => yjsAuthorCategoryOf(author) === kind));
 }

@@ -4,6 +4,7 @@
  */
 
 import type { ConflictResolverName, FieldMergeRule } from '../merge/conflict-resolution.ts';
+import { yjsStateForCopy } from './copied-state.ts';
 import { attachCrdtState } from './shared-text.ts';
 import { findTextMergeAncestry, leafSubsetsToTryMerging } from './text-ancestry.ts';
 import {
@@ -23,6 +24,7 @@ export const textMergeFunctions = {
   pickTextFields,
   omitTextFields,
   attachCrdtState,
+  yjsStateForCopy,
 };
 
 export type TextMergeFunctions = typeof textMergeFunctions;

@@ -12,14 +12,17 @@
  * 3. The text of a merge follows from the sides and their common ancestors. Nodes do not always know the same revisions in between.
  * 4. Merges in a row are counted. Two nodes may put the same lines in different orders, and each then takes the merge of the other
  *    one for a change. Without a limit they could go on for ever.
+ * 5. A rich text has no inferred edits, and a whiteboard has no words. Yjs alone joins their states, and the merge adds no record.
  */
 
 import { type Doc, snapshot } from 'yjs';
 import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { recordConcurrentLineEdits } from './concurrent-line-edits.ts';
+import { dropUnwantedTextHistory, keepsTextHistory } from './history-setting.ts';
 import { mayOldReleaseEditsGarbleMerge } from './legacy-inferred-edits.ts';
 import { repairTextMergeSeams } from './merge-seams.ts';
+import { flagRichText, isRichText } from './rich-text.ts';
 import {
   cloneYjsDoc,
   createEmptyYjsDoc,
@@ -32,9 +35,12 @@ import {
   textAtYjsSnapshot,
   textFieldOfDocumentBody,
   yjsDocHasAllEditsOf,
+  yjsDocHasTextOf,
+  yjsDocOfDocumentBody,
   yjsDocToBodyFields,
 } from './shared-text.ts';
 import { splitTextIntoWords } from './text-diff.ts';
+import { predatesTextErasure } from './text-erasures.ts';
 import { listYjsTextPieces, yjsTextKey } from './text-pieces.ts';
 import {
   inferredTextEditKeysOf,
@@ -86,11 +92,55 @@ export function tryMergeSharedTexts(
   revisions: readonly RevisionId[],
   digest: DigestFunction,
 ): Doc | undefined {
-  const sides = bodies.map(openSide);
+  const [sides, ancestors] = [bodies.map(openSide), ancestry.bodies.map(openSide)];
+  const doc = isForYjsAlone([...sides, ...ancestors])
+    ? tryJoinByYjsAlone(sides, ancestors, digest)
+    : tryMergePlainTexts(sides, ancestors, ancestry, revisions, digest);
+  if (doc !== undefined) dropUnwantedTextHistory(doc);
+  return doc;
+}
+
+/** Rule 5. */
+function isForYjsAlone(all: readonly Side[]): boolean {
+  if (all.some(({ state }) => isRichText(state))) return isRichText(unionOf(all));
+  const hasNoWords = ({ state, text }: Side) => text === '' && listYjsTextPieces(state).length === 0;
+  return all.some(({ state }) => !keepsTextHistory(state)) && all.every(hasNoWords);
+}
+
+/** Undefined when a side has words that the join would not show, or when the sides are apart by an erasure. */
+function tryJoinByYjsAlone(sides: readonly Side[], ancestors: readonly Side[], digest: DigestFunction) {
+  const changed = sides.filter(
+    ({ body, text }) =>
+      !ancestors.some((ancestor) => ancestor.text === text && [undefined, ancestor.body.yjs].includes(body.yjs)),
+  );
+  if (changed.length === 1 && changed[0]!.body.yjs === null) return yjsDocOfDocumentBody(changed[0]!.body, digest);
+  const fits = ({ body, state, text }: Side) =>
+    body.yjs !== null &&
+    (text === '' || (isRichText(state) && yjsDocHasTextOf(state, body))) &&
+    !changed.some((other) => predatesTextErasure(state.store.clients, other.state.store.clients));
+  if (!changed.every(fits)) return undefined;
+  const doc = unionOf(changed.some(({ state }) => state.store.clients.size > 0) ? changed : ancestors);
+  flagRichText(doc, digest);
+  return doc;
+}
+
+function unionOf(sides: readonly Side[]): Doc {
+  const doc = createEmptyYjsDoc();
+  for (const { state } of sides) mergeYjsDocInto(doc, state);
+  return doc;
+}
+
+function tryMergePlainTexts(
+  sides: readonly Side[],
+  ancestors: readonly Side[],
+  ancestry: TextMergeAncestry,
+  revisions: readonly RevisionId[],
+  digest: DigestFunction,
+): Doc | undefined {
   const texts = sides.map(({ text }) => text);
   const roundsOfSides = sides.map(({ isPlain, state }) => (isPlain ? 0 : roundsOf(state)));
   const rounds = Math.min(...roundsOfSides);
-  const join = joinOf(sides, ancestry, digest);
+  const join = joinOf(sides, ancestors, ancestry, digest);
   const outcome = chooseOutcome(join, ancestry, rounds);
   if (outcome.kind === 'conflict') return undefined;
   const doc = outcome.kind === 'one_state' ? bestStateOf(sides) : join.doc;
@@ -190,8 +240,12 @@ interface Join {
   readonly inferredSides: number;
 }
 
-function joinOf(sides: readonly Side[], ancestry: TextMergeAncestry, digest: DigestFunction): Join {
-  const ancestors = ancestry.bodies.map(openSide);
+function joinOf(
+  sides: readonly Side[],
+  ancestors: readonly Side[],
+  ancestry: TextMergeAncestry,
+  digest: DigestFunction,
+): Join {
   const inferredEdits = sides.map(({ state }) => inferredTextEditKeysOf(state));
   const shared = [...inferredEdits[0]!].filter((key) => inferredEdits.every((keys) => keys.has(key)));
   const inferredSides = inferredEdits.filter(({ size }) => size > shared.length).length;

@@ -10,10 +10,26 @@
  */
 
 import { fromBase64, toBase64 } from 'lib0/buffer';
-import { createSnapshot, type Doc, decodeSnapshot, encodeSnapshot, type ID, type Snapshot, snapshot } from 'yjs';
+import {
+  createSnapshot,
+  type Doc,
+  decodeSnapshot,
+  emptySnapshot,
+  encodeSnapshot,
+  type ID,
+  type Snapshot,
+  snapshot,
+} from 'yjs';
 import { isJsonObject } from '../json/json-values.ts';
+import { keepsTextHistory } from './history-setting.ts';
+import { diffRichText, isRichText } from './rich-text.ts';
 import { textAtYjsSnapshot } from './shared-text.ts';
-import { createTextDeleterLookup, textAuthorshipRecordsOf, yjsTextHistoryKey } from './text-authorship.ts';
+import {
+  createTextDeleterLookup,
+  recordTextAuthorship,
+  textAuthorshipRecordsOf,
+  yjsTextHistoryKey,
+} from './text-authorship.ts';
 import { yjsTextKey } from './text-pieces.ts';
 import { subtractYjsSnapshot, unionYjsSnapshots } from './yjs-snapshots.ts';
 
@@ -79,8 +95,14 @@ export function wasTextEditedLive(doc: Doc): boolean {
   return doc.getArray(yjsTextHistoryKey).length > 0;
 }
 
+/** A document without versions needs one entry too, because merges and erasures know the state of an editor by this list. */
+export function flagTextAsEditedLive(doc: Doc): void {
+  if (!wasTextEditedLive(doc)) recordTextAuthorship(doc, { by: '', timeMs: 0, deleted: [] });
+}
+
 /** Oldest first. */
 export function listTextVersions(doc: Doc): readonly Version[] {
+  if (!keepsTextHistory(doc)) return [];
   const latest = newEdits(doc);
   const entries = [...entriesOf(doc), ...(latest ? [{ by: [], timeMs: undefined, state: latest }] : [])];
   const versions: Version[] = entries.map(({ by, timeMs }) => ({ by, timeMs }));
@@ -106,7 +128,14 @@ export function authorNamesByYjsClient(doc: Doc): ReadonlyMap<string, string> {
 
 /** The text as it was in a version. @param count of the versions up to that one */
 export function textAtVersion(doc: Doc, count: number): string {
-  return textAtYjsSnapshot(doc, stateAt(doc, count));
+  return textFieldAtYjsSnapshot(doc, yjsSnapshotOfVersion(doc, count));
+}
+
+export function textFieldAtYjsSnapshot(doc: Doc, state: Snapshot): string {
+  if (!isRichText(doc)) return textAtYjsSnapshot(doc, state);
+  return diffRichText(doc, emptySnapshot, state)
+    .map(({ text }) => text)
+    .join('');
 }
 
 /** The text of a later version, with what was added to an earlier one and what was removed. */
@@ -119,7 +148,12 @@ export function diffTextVersions(doc: Doc, from: number, to: number): readonly C
         const name = change === 'added' ? names.get(String(id.client)) : deleterOf(id);
         return { change, ...(name !== undefined && { by: name }) };
       };
-      return doc.getText(yjsTextKey).toDelta(stateAt(doc, to), stateAt(doc, from), describe);
+      const [before, after] = [yjsSnapshotOfVersion(doc, from), yjsSnapshotOfVersion(doc, to)];
+      if (!isRichText(doc)) return doc.getText(yjsTextKey).toDelta(after, before, describe);
+      return diffRichText(doc, before, after).map(({ change, id, text }) => ({
+        insert: text,
+        attributes: { ychange: change && (id ? describe(change, id) : { change }) },
+      }));
     },
   );
   return parts.flatMap(({ attributes, insert }) =>
@@ -172,7 +206,7 @@ function isText(value: unknown): value is string {
 }
 
 /** What the text had in the first `count` versions. One more than there are stands for the present. */
-function stateAt(doc: Doc, count: number): Snapshot {
+export function yjsSnapshotOfVersion(doc: Doc, count: number): Snapshot {
   const entries = entriesOf(doc);
   if (count > entries.length) return snapshot(doc);
   return unionYjsSnapshots(entries.slice(0, count).map(({ state }) => state));
