@@ -17,7 +17,7 @@ import { portableDigest128 } from '../../client/sha256.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { type ConcurrentLineEdit, listConcurrentLineEdits } from '../../document/text/concurrent-line-edits.ts';
 import { normalizeLineEndings, reconcileEditorText } from '../../document/text/editor-text.ts';
-import { dropUnwantedTextHistory, keepsTextHistory, turnTextHistoryOff } from '../../document/text/history-setting.ts';
+import { disableTextHistory, dropUnwantedTextHistory, keepsTextHistory } from '../../document/text/history-setting.ts';
 import {
   flagRichText,
   isRichText,
@@ -113,7 +113,7 @@ export class SharedText {
     this.doc.on('afterTransaction', (transaction) => {
       if (!transaction.local || transaction.changed.size === 0) return;
       isEdited = true;
-      if (!history) turnTextHistoryOff(this.doc);
+      if (!history) disableTextHistory(this.doc);
       flagRichText(this.doc, portableDigest128);
       if (!keepsTextHistory(this.doc)) flagTextAsEditedLive(this.doc);
       else if (this.#changesText(transaction) && authorship.edited(transaction, this.#stored.state) === 'begins')

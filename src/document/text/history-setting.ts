@@ -14,7 +14,7 @@ export function keepsTextHistory(doc: Doc): boolean {
   return doc.getMap(settingsName).get('history') !== false;
 }
 
-export function turnTextHistoryOff(doc: Doc): void {
+export function disableTextHistory(doc: Doc): void {
   if (keepsTextHistory(doc)) doc.getMap(settingsName).set('history', false);
 }
 
