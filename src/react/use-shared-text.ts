@@ -15,13 +15,17 @@ export interface LiveText {
   readonly error?: Error | undefined;
 }
 
+/** With this, a text opens within the click that asks for it. So its editor gets the first key, and a phone's keyboard. */
+let Text: typeof SharedText | undefined;
+
 /**
  * The shared text of a device's document, to which an editor binds. `author` defaults to the name of the person who is signed in.
+ * Without an id it only loads Yjs, so that later texts open at once, and also offline.
  * @example const { text } = useSharedText(pages, id);
  */
 export function useSharedText<Body extends object>(
   database: Pick<DeviceDatabase<Body>, 'draft' | 'key'>,
-  id: Id,
+  id: Id | undefined,
   options: Partial<TextOptions> = {},
 ): LiveText {
   const latest = useRef(options);
@@ -30,29 +34,28 @@ export function useSharedText<Body extends object>(
   });
   // Functions are no part of the terms, so new ones do not open the text again.
   return useResource<LiveText>([useScope(database), id, options], {}, (show, signal) => {
-    const held = heldDraftOf(database, id);
+    const held = id === undefined ? undefined : heldDraftOf(database, id);
     const textOptions = {
       ...options,
       author: () => latest.current.author?.() ?? (database as DataSource).user ?? '',
       onVersion: () => latest.current.onVersion?.(),
     };
-    let Text: typeof SharedText | undefined;
     let shown: LiveText = {};
     let failure: Error | undefined;
     const update = () => {
       let { text } = shown;
       try {
-        if (Text && held.draft && !failure && !signal.aborted) text ??= new Text(held.draft as TextDraft, textOptions);
+        if (Text && held?.draft && !failure && !signal.aborted) text ??= new Text(held.draft as TextDraft, textOptions);
       } catch (error) {
         failure = error as Error;
       }
-      const error = failure ?? held.state.error;
+      const error = failure ?? held?.state.error;
       if (text === shown.text && error === shown.error) return;
       shown = { text, error };
       show(shown);
     };
     signal.addEventListener('abort', () => shown.text?.close());
-    held.hold(update, signal);
+    held?.hold(update, signal);
     void import('../device/text/text.ts')
       .then(
         (loaded) => (Text = loaded.SharedText),
