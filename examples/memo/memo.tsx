@@ -5,6 +5,7 @@ import '../shared/text/text.css';
 import './memo.css';
 import { StickyNote } from 'lucide-preact';
 import { useLayoutEffect } from 'preact/hooks';
+import { useSharedText } from 'tercet/react';
 import { address, go } from '../shared/address.ts';
 import { Frame, startApp } from '../shared/frame.tsx';
 import type { Shown } from '../shared/shown.ts';
@@ -28,6 +29,8 @@ function shown(): Shown<Memo> {
 }
 
 function App() {
+  // Loads Yjs before the first memo opens.
+  useSharedText(places.own.database, undefined);
   // Bookmarks of the list may end in "#all".
   const open = /^(all$|_|$)/.test(address.value) || !places.isLoaded.value ? undefined : memoAt(address.value);
   const full = open?.isStored ? addressOf(open.place, open.id) : address.value;

@@ -28,10 +28,10 @@ export function OpenMemo({ place, id }: { place: Place<Memo>; id: string }) {
   const refusal = usePermission(place, stored ?? { _id: id, text: '' });
   const { run, problem, isBusy: isMoving } = useRequest();
   if (open === undefined) return <article />;
-  const memo = open.state.value.document;
+  const memo = open.document;
   const isReadOnly = refusal !== undefined || memo?.trashed !== undefined || isMoving;
-  const remove = async () => {
-    if (memo !== undefined) await moveToTrash(place, open);
+  const remove = () => {
+    if (memo !== undefined) moveToTrash(place, open);
     go('', 'replace');
   };
   const targets = places.all.value.filter((each) => each.kind !== 'userdb' && mayWriteIn(each));
@@ -94,7 +94,7 @@ export function OpenMemo({ place, id }: { place: Place<Memo>; id: string }) {
 }
 
 function Colours({ open }: { open: OpenText<Memo> }) {
-  const chosen = open.state.value.document?.colour ?? 'none';
+  const chosen = open.document?.colour ?? 'none';
   return (
     <div class="colours" role="radiogroup" aria-label={words().colour}>
       {colours.map((colour) => (

@@ -31,9 +31,9 @@ export function OpenPage({ id }: { id: string }) {
 }
 
 function PageViews({ id, open }: { id: string; open: OpenText<Page> }) {
-  const { document, content } = open.state.value;
+  const { document, text } = open;
   const page = document ?? { _id: id, text: '' };
-  const { awareness, others } = useLivePage(id, open.text);
+  const { awareness, others } = useLivePage(id, text);
   const refusal = usePermission(wiki.value, page);
   const [wanted, setView] = useState<(typeof views)[number]>(document?.text === '' ? 'edit' : 'read');
   const isReadOnly = refusal !== undefined || document?.trashed !== undefined;
@@ -67,8 +67,8 @@ function PageViews({ id, open }: { id: string; open: OpenText<Page> }) {
         </div>
       </header>
       <TextNotices open={open} refusal={refusal} />
-      {view === 'read' && <Reading id={id} text={content} />}
-      {view === 'edit' && Writing && <Writing shared={open.text.shared} awareness={awareness} />}
+      {view === 'read' && <Reading id={id} text={text.shared.toString()} />}
+      {view === 'edit' && Writing && <Writing shared={text.shared} awareness={awareness} />}
       {view === 'history' && <History open={open} isReadOnly={isReadOnly} onRestored={() => setView('read')} />}
     </>
   );
@@ -76,10 +76,10 @@ function PageViews({ id, open }: { id: string; open: OpenText<Page> }) {
 
 function PageActions({ open }: { open: OpenText<Page> }) {
   const [isRenaming, setRenaming] = useState(false);
-  const page = open.state.value.document!;
-  const remove = async () => {
+  const page = open.document!;
+  const remove = () => {
     const linking = pagesLinkingTo(page._id).map(nameOf);
-    if (linking.length === 0 || confirm(words().linksBreak(linking.join(', ')))) await moveToTrash(wiki.value, open);
+    if (linking.length === 0 || confirm(words().linksBreak(linking.join(', ')))) moveToTrash(wiki.value, open);
   };
   return (
     <div class="actions">

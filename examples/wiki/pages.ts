@@ -6,8 +6,9 @@
 import { computed, effect } from '@preact/signals';
 import { go, placeKey } from '../shared/address.ts';
 import type { Stored } from '../shared/collection.ts';
+import { personName, withEdit } from '../shared/person.ts';
 import { commonPlace, openPlaces } from '../shared/places/places.ts';
-import { type OpenText, openText } from '../shared/text/open-text.ts';
+import type { OpenText } from '../shared/text/open-text.ts';
 import type { Trashable } from '../shared/text/trash.ts';
 import { linksIn, withLinksRenamed } from './markdown.ts';
 import { words } from './words.ts';
@@ -100,17 +101,21 @@ export function pagesLinkingTo(id: string): readonly Stored<Page>[] {
 }
 
 export async function renamePage(open: OpenText<Page>, name: string): Promise<void> {
-  const page = open.state.value.document!;
-  const place = wiki.value;
+  const page = open.document!;
+  const { database } = wiki.value;
   const linking = pagesLinkingTo(page._id);
   open.change({ name, formerNames: { ...page.formerNames, [nameOf(page)]: true } });
-  await open.flush();
+  const { SharedText } = await import('tercet/text');
   for (const other of linking) {
     // A link that the person may not change still leads here by the former name.
-    if (!(await place.database.mayWrite(other)).allowed) continue;
-    const { text, state, close } = await openText(place, other._id);
-    text.replace(withLinksRenamed(state.value.content, nameOf(page), name));
-    await close();
+    if (!(await database.mayWrite(other)).allowed) continue;
+    const draft = database.draft(other._id);
+    await draft.ready;
+    const onVersion = () => draft.change({ edited: withEdit(draft.value) });
+    const text = new SharedText(draft, { author: () => personName.value, onVersion });
+    text.replace(withLinksRenamed(text.shared.toString(), nameOf(page), name));
+    text.close();
+    await draft.close();
   }
 }
 

@@ -5,6 +5,7 @@ import '../shared/text/text.css';
 import './wiki.css';
 import { computed } from '@preact/signals';
 import { BookOpen } from 'lucide-preact';
+import { useSharedText } from 'tercet/react';
 import { address } from '../shared/address.ts';
 import { Frame, startApp } from '../shared/frame.tsx';
 import type { Shown } from '../shared/shown.ts';
@@ -31,6 +32,8 @@ function shown(): Shown<Page> {
 }
 
 function App() {
+  // Loads Yjs before the first page opens.
+  useSharedText(places.own.database, undefined);
   const id = openId.value;
   return (
     <Frame title={words().app} icon={BookOpen} places={places} place={wiki.value} shown={shown()}>

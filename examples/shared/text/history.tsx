@@ -8,13 +8,14 @@ import type { OpenText } from './open-text.ts';
 import { words } from './words.ts';
 
 interface HistoryProps {
-  readonly open: Pick<OpenText, 'text' | 'state'>;
+  readonly open: Pick<OpenText, 'text'>;
   readonly isReadOnly: boolean;
   readonly onRestored: () => void;
 }
 
-export function History({ open: { text, state }, isReadOnly, onRestored }: HistoryProps) {
-  const versions = useMemo(() => text.versions().map((each, at) => ({ ...each, number: at + 1 })), [state.value]);
+export function History({ open, isReadOnly, onRestored }: HistoryProps) {
+  const { text } = open;
+  const versions = useMemo(() => text.versions().map((each, at) => ({ ...each, number: at + 1 })), [open]);
   const [chosen, choose] = useState<number>();
   const [other, compareWith] = useState<number>();
   const version = chosen ?? versions.length;

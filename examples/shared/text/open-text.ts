@@ -1,43 +1,32 @@
 /** A document with a text, while a person has it open. The device saves each change, and merges those of others. */
 
-import { signal } from '@preact/signals';
-import { useLayoutEffect, useState } from 'preact/hooks';
-import type { Draft } from 'tercet/device';
-import { SharedText, type TextMembers } from 'tercet/text';
+import { options } from 'preact';
+import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
+import { useDraft, useSharedText } from 'tercet/react';
+import type { SharedText, TextMembers } from 'tercet/text';
 import type { Collection, Edited } from '../collection.ts';
 import { personName, withEdit } from '../person.ts';
+import { toast } from '../toast.tsx';
 
-export type OpenText<T extends TextMembers = TextMembers> = Awaited<ReturnType<typeof openText<T>>>;
+export type OpenText<T extends TextMembers = TextMembers> = NonNullable<ReturnType<typeof useText<T>>>;
 
 const togetherMs = 5_000;
+// As in React, effects follow a click at once. Preact would wait for a frame, and a new editor would miss the first key.
+options.requestAnimationFrame = (run) => queueMicrotask(run);
 
-export async function openText<T extends TextMembers>({ database }: Collection<T>, id: string) {
-  const draft = database.draft(id);
-  await draft.ready;
-  const change = (fields: Partial<T>) =>
-    draft.change({ ...fields, edited: withEdit(draft.value, fields) } as Partial<Edited<T>>);
-  const text = new SharedText(draft as Draft<TextMembers>, {
-    author: () => personName.value,
-    onVersion: () => change({}),
-  });
-  const read = () => ({ document: draft.value, error: draft.error, content: text.shared.toString() });
-  const state = signal(read());
-  const show = () => {
-    state.value = read();
-  };
-  draft.subscribe(show);
-  text.doc.on('update', show);
-  dropClashesWhileTyping(text, () => ['syncing', 'synced'].includes(database.sync.state));
-  return {
-    text,
-    state,
-    change,
-    flush: () => draft.flush(),
-    close() {
-      text.close();
-      return draft.close();
-    },
-  };
+/** Undefined until the document has been read from the disk. */
+export function useText<T extends TextMembers>({ database }: Collection<T>, id: string) {
+  const { value: document, change: set } = useDraft(database, id);
+  const change = (fields: Partial<T>) => set({ ...fields, edited: withEdit(document, fields) } as Partial<Edited<T>>);
+  const { text, error } = useSharedText(database, id, { author: () => personName.value, onVersion: () => change({}) });
+  // Live editing brings letters that the draft does not have yet.
+  const [update, redraw] = useState<Uint8Array>();
+  useLayoutEffect(() => {
+    text?.doc.on('update', redraw);
+    if (text) dropClashesWhileTyping(text, () => ['syncing', 'synced'].includes(database.sync.state));
+    else if (error) toast(error.message);
+  }, [text ?? error]);
+  return useMemo(() => text && { text, document, error, change }, [text, document, error, update]);
 }
 
 /** People who type in one line at the same time see each other do it, and need no note of that. */
@@ -50,15 +39,4 @@ function dropClashesWhileTyping({ doc, shared }: SharedText, isOnline: () => boo
   notes.observe(({ keysChanged }, { local }) => {
     if (!local && Date.now() - typedAtMs < togetherMs) for (const key of keysChanged) notes.delete(key);
   });
-}
-
-/** Undefined until the document has been read from the disk. */
-export function useText<T extends TextMembers>(collection: Collection<T>, id: string): OpenText<T> | undefined {
-  const [open, setOpen] = useState<OpenText<T>>();
-  useLayoutEffect(() => {
-    const opening = openText(collection, id);
-    void opening.then(setOpen);
-    return () => void opening.then(({ close }) => close());
-  }, [collection, id]);
-  return open;
 }

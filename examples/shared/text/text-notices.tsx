@@ -12,8 +12,7 @@ interface TextNoticesProps {
   readonly refusal: string | undefined;
 }
 
-export function TextNotices({ open: { text, state, change }, refusal }: TextNoticesProps) {
-  const { document, error } = state.value;
+export function TextNotices({ open: { text, document, error, change }, refusal }: TextNoticesProps) {
   if (refusal !== undefined) return <ReadOnly reason={refusal} />;
   const clashes = [...text.clashes].filter(
     ([, { sides }]) => new Set(sides.map((side) => side.replace(/\s/g, ''))).size > 1,

@@ -13,14 +13,9 @@ export interface Trashable extends TextMembers {
   readonly trashed?: Edits;
 }
 
-export async function moveToTrash<T extends Trashable>(
-  { database }: Collection<T>,
-  open: OpenText<Trashable>,
-): Promise<void> {
+export function moveToTrash<T extends Trashable>({ database }: Collection<T>, open: OpenText<Trashable>): void {
   open.change({ trashed: withEdit() });
-  await open.flush();
-  const { _id } = open.state.value.document!;
-  toast(words().trashed, () => database.update(_id, (now) => now && { ...now, trashed: undefined }));
+  toast(words().trashed, () => database.update(open.document!._id, (now) => now && { ...now, trashed: undefined }));
 }
 
 export function trashNote(trashed: unknown): string {
