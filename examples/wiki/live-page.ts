@@ -26,7 +26,7 @@ export function useLivePage(id: string, text: SharedText) {
   const [attempt, setAttempt] = useState(0);
   const name = personName.value || words().somebody;
   const color = colours[awareness.clientID % colours.length]!;
-  const others = usePresence<Person>(tercet, wiki.value.database, { name, color }, { room: id });
+  const others = usePresence<Person>(tercet, wiki.value.database, { name, color }, { channel: id });
   const { state, node } = wiki.value.sync.value;
   const isOnline = state === 'syncing' || state === 'synced';
 
