@@ -40,7 +40,7 @@ const sources = [
   ...['console', 'examples/shared', 'examples/tsconfig.json', 'simulation', 'package.json', 'package-lock.json'],
 ];
 /** The others are for tests: npm installs them too for whoever installs from git, which takes a minute and shows nothing. */
-const buildPackages = ['@types/node', '@types/ws', 'date-holidays', 'typescript'];
+const buildPackages = ['@types/node', '@types/ws', 'date-holidays', 'esbuild', 'typescript'];
 const quiet = ['--no-audit', '--no-fund', '--prefer-offline'];
 const isWindows = process.platform === 'win32';
 
@@ -135,7 +135,7 @@ describe('the published package', () => {
 
   it('holds every file that its manifest names', () => {
     const entries = Object.values(manifest.exports).flatMap((entry) =>
-      typeof entry === 'string' ? [entry] : [entry.types, entry.default],
+      typeof entry === 'string' ? [entry] : Object.values(entry),
     );
     const named = [...entries, ...Object.values(manifest.bin)].map((path) => path.replace(/^\.\//, ''));
     expect(named.filter((path) => !paths.includes(path))).toEqual([]);

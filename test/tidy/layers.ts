@@ -304,6 +304,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   device: ['client', 'device/core', 'device/ports', 'device/storage', 'device/sync', 'device/database'],
   react: ['client', 'device/ports', 'device/text'],
+  native: ['client', 'device/ports', 'device'],
   'multi-leader/gathering': [
     'document',
     'replication',
@@ -395,6 +396,7 @@ export const browserFolders: readonly string[] = [
   ...pureFolders,
   'client',
   'files',
+  'native',
   'react',
   'tanstack',
   ...Object.keys(mayImport).filter((folder) => folder.startsWith('device')),
