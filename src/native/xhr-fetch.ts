@@ -5,7 +5,7 @@
 
 import { onAbort } from '../client/waiting.ts';
 import { isAnyBlob } from './byte-blob.ts';
-import { StreamedResponse } from './streamed-response.ts';
+import { XhrResponse } from './xhr-response.ts';
 
 interface Xhr {
   readonly readyState: number;
@@ -49,7 +49,7 @@ export async function fetchByXhr(url: string, init: RequestInit = {}): Promise<R
   requestHeadersOf(init).forEach((value, name) => void request.setRequestHeader(name, value));
 
   return new Promise((resolve, reject) => {
-    let response: StreamedResponse | undefined;
+    let response: XhrResponse | undefined;
     let length = 0;
     const stopListening = onAbort(signal ?? undefined, () => fail(signal?.reason));
     const stop = () => {
@@ -74,7 +74,7 @@ export async function fetchByXhr(url: string, init: RequestInit = {}): Promise<R
     };
     request.onreadystatechange = () => {
       if (request.readyState !== headersReceived) return;
-      response = new StreamedResponse({ url, status: request.status, headers: responseHeadersOf(request) }, finish);
+      response = new XhrResponse({ url, status: request.status, headers: responseHeadersOf(request) }, finish);
       resolve(response as unknown as Response);
     };
     // An empty chunk is a sign of life, without which a long download would time out.

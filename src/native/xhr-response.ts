@@ -5,7 +5,7 @@ import { Utf8Decoder } from './utf8-decoder.ts';
 
 type ReadResult = { done: false; value: Uint8Array } | { done: true; value?: undefined };
 
-export class StreamedResponse {
+export class XhrResponse {
   readonly url: string;
   readonly status: number;
   readonly statusText = '';
