@@ -2,8 +2,8 @@
 
 import { it } from 'vitest';
 import type { ChangesOptions, Database, Doc, Found, Query } from '../../src/client/client.ts';
-import type * as hooks from '../../src/react/react.ts';
 import type { DatabaseOptions, Device, DeviceDatabase } from '../../src/device/device.ts';
+import type * as hooks from '../../src/react/react.ts';
 
 declare const useLive: typeof hooks.useLive;
 
