@@ -81,7 +81,7 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
 
 /** The variables that make tests longer: the value for a long run, and the beginnings of the paths of those tests. */
 export const longVariants: Readonly<Record<string, readonly [value: string, ...places: string[]]>> = {
-  APPS_LOOKS: ['all', 'test/apps/'],
+  APPS_LOOKS: ['all', 'test/apps/', 'test/device/browser-people.'],
   CLIENT_ROUNDS: ['10', 'test/client/failover.'],
   TERCET_BUCKET: [
     'yes',

@@ -8,7 +8,7 @@ import { useWatched } from './external-store.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is an entry of the package, which must name what callers need.
 export { type LiveAttachment, useAttachment } from './use-attachment.ts';
-export { type LiveDocument, useDocument } from './use-document.ts';
+export { type LiveDoc, useDocument } from './use-document.ts';
 export { type LiveDraft, useDraft } from './use-draft.ts';
 export { type Live, type LiveShared, useLive, useShared } from './use-live.ts';
 export { type Peer, usePresence } from './use-presence.ts';

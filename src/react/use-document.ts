@@ -5,7 +5,7 @@ import type { SyncStatus } from '../device/ports/device-types.ts';
 import { useWatched } from './external-store.ts';
 import { type Live, useLatest } from './use-live.ts';
 
-export interface LiveDocument<Body> extends Pick<Live<Body>, 'error' | 'retry'> {
+export interface LiveDoc<Body> extends Pick<Live<Body>, 'error' | 'retry'> {
   /** Undefined while it loads, when there is no such document, and after an error. */
   readonly document: Doc<Body> | undefined;
   /** Also true while a device lacks the document and its first sync may still bring it. */
@@ -19,7 +19,7 @@ export interface LiveDocument<Body> extends Pick<Live<Body>, 'error' | 'retry'> 
 export function useDocument<Body extends object>(
   database: Pick<Database<Body>, 'key' | 'live'>,
   id: Id | undefined,
-): LiveDocument<Body> {
+): LiveDoc<Body> {
   const mayStillArrive = useWatched(database, () => isInFirstSync(database as { sync?: SyncStatus<Body> }), false);
   const follow = (call: Call) => (id === undefined ? [] : database.live({ selector: { _id: id } } as never, call));
   // The status tells of the end of the first sync before the query does. So only a new query can say that the document is missing.
