@@ -6,8 +6,8 @@
 import { canonicalStoredJson } from '../document/json/canonical-json.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import { parseLosslessJson } from '../document/json/lossless-json.ts';
-import { isRichText } from '../document/text/rich-text.ts';
-import { decodeStoredYjsState } from '../document/text/shared-text.ts';
+import { flagRichText, hasRichTextFlag, isRichText, richTextFlagName } from '../document/text/rich-text.ts';
+import { decodeStoredYjsState, yjsDocOfDocumentBody, yjsDocToBodyFields } from '../document/text/shared-text.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
 
 /** A document as a node has it now. */
@@ -19,6 +19,8 @@ export interface PresentDocument {
   readonly tombstone?: string | undefined;
   /** Whether the winner has the state of a shared text. */
   readonly has_text_state?: boolean | undefined;
+  /** Whether that text is a rich one, which takes no plain words. */
+  readonly has_rich_text?: boolean | undefined;
   /** What has become of the backup's revision. Absent when the request names none. */
   readonly backed_up?: 'known' | 'unknown' | 'purged' | undefined;
 }
@@ -31,12 +33,28 @@ export function digestOfRestorableContent(body: string, attachments: readonly Co
   return sha256Digest128(Buffer.from(`${files.join()}\n${body}`));
 }
 
-/** The words of a rich text do not tell its blocks and formats, so a restore sends its state too. */
-export function hasRichTextState(json: string): boolean {
-  const state = json.includes('"yjs":')
-    ? decodeStoredYjsState(parseLosslessJson(Buffer.from(json)) as JsonObject)
-    : undefined;
-  return state !== undefined && isRichText(state);
+/** A node reads the state only if it names the flag, because that takes long. */
+export function hasFlaggedRichText(json: string): boolean {
+  const { yjs } = parseLosslessJson(Buffer.from(json)) as JsonObject;
+  if (typeof yjs !== 'string' || !Buffer.from(yjs, 'base64').includes(richTextFlagName)) return false;
+  const state = decodeStoredYjsState({ yjs });
+  return state !== undefined && hasRichTextFlag(state);
+}
+
+/** The edit of a backup, in the form that sets the text of the present document back. */
+export function withRestorableText(json: string, present: PresentDocument): string {
+  if (!present.has_text_state) return json;
+  const body = parseLosslessJson(Buffer.from(json)) as JsonObject;
+  const state = decodeStoredYjsState(body);
+  const doc = state && isRichText(state) ? yjsDocOfDocumentBody(body, sha256Digest128) : undefined;
+  if (doc && isRichText(doc)) {
+    // The words do not tell the blocks and formats. Releases up to 0.4.0 have stored neither words nor the flag.
+    flagRichText(doc, sha256Digest128);
+    return canonicalStoredJson({ ...body, ...yjsDocToBodyFields(doc) });
+  }
+  if (present.has_rich_text) return canonicalStoredJson({ ...body, yjs: null });
+  // The node edits its own state until it has the old words. The old state could bring back a history that was erased since.
+  return withoutSharedTextState(json);
 }
 
 /** The state of a shared text only grows, also when its words are set back. So it is no part of the content. */

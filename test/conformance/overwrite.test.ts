@@ -5,9 +5,12 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { Doc, encodeStateAsUpdate } from 'yjs';
 import { runBackupCommand } from '../../src/cli/backup.ts';
 import { runRestoreCommand } from '../../src/cli/restore.ts';
+import { decodeStoredYjsState } from '../../src/document/text/shared-text.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
+import { blocksOf, paragraph, textOfBlock } from '../support/rich-texts.ts';
 import { runOn, wayTo } from './backup-commands.ts';
 import { openWorld } from './replication-world.ts';
 import { openSharingWorld, type SharingWorld } from './sharing-world.ts';
@@ -122,6 +125,45 @@ test('an open editor gets the old words, also of a deleted text, and goes on typ
   expect(await restore('--overwrite')).toContain('shop: 2 there already');
   for (const { text } of editors) text.insert(0, 'still ');
   await expectEverywhere('still good words');
+}, 60_000);
+
+test('a rich text gets its old blocks, also from an earlier release, and a text that was plain is plain again', async () => {
+  const markup = '<paragraph>Buy <bold>tea</bold></paragraph>';
+  const writeBlocks = (doc: Doc) =>
+    doc.transact(() => {
+      blocksOf(doc).push([paragraph('Buy tea')]);
+      textOfBlock(doc, 0).format(4, 3, { bold: {} });
+      return doc;
+    });
+  const ids = ['rich', 'older', 'plain', 'wordless'];
+  const readAll = () => Promise.all(ids.map((id) => ask(`GET /shop/${id}`)));
+  const texts = async () => (await readAll()).map(({ text }) => text);
+  const yjs = Buffer.from(encodeStateAsUpdate(writeBlocks(new Doc()))).toString('base64');
+  await edit('/shop/older', { text: '', yjs });
+  await edit('/shop/plain', { text: 'good words' });
+  await edit('/shop/wordless', { n: 1 });
+  const editors = ids.map((id) => openEditor(world.nodes[0]!.url, 'shop', id, { headers: world.loginOf('root') }));
+  onTestFinished(() => editors.forEach((editor) => void editor.close()));
+  writeBlocks(editors[0]!.doc);
+  await expect.poll(() => statusOf('/shop/rich'), soon).toBe(200);
+  await backUp();
+
+  await expect.poll(() => [blocksOf(editors[1]!.doc).length, editors[2]!.read()], soon).toEqual([1, 'good words']);
+  for (const { doc, text } of editors)
+    doc.transact(() => {
+      text.delete(0, text.length);
+      blocksOf(doc).delete(0, blocksOf(doc).length);
+      blocksOf(doc).push([paragraph('bad')]);
+    });
+  await expect.poll(texts, soon).toEqual(ids.map(() => 'bad'));
+  expect(await restore('--overwrite')).toContain('shop: 4 set back');
+  expect(await texts()).toEqual(['Buy tea', 'Buy tea', 'good words', undefined]);
+  for (const body of (await readAll()).slice(0, 2)) expect(String(blocksOf(decodeStoredYjsState(body)!))).toBe(markup);
+  for (const { doc } of editors.slice(0, 2)) {
+    await expect.poll(() => String(blocksOf(doc)), soon).toBe(markup);
+    textOfBlock(doc, 0).insert(0, 'Go! ');
+  }
+  await expect.poll(texts, soon).toEqual(['Go! Buy tea', 'Go! Buy tea', 'good words', undefined]);
 }, 60_000);
 
 test('a document that is written between the comparison and the edit is compared again', async () => {

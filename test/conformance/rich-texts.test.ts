@@ -8,7 +8,7 @@ import { SharedText, type TextMembers, type TextOptions } from '../../src/device
 import type { JsonObject } from '../../src/document/json/json-values.ts';
 import { listConcurrentLineEdits } from '../../src/document/text/concurrent-line-edits.ts';
 import { yjsStateForCopy } from '../../src/document/text/copied-state.ts';
-import { decodeStoredYjsState } from '../../src/document/text/shared-text.ts';
+import { attachCrdtState, decodeStoredYjsState } from '../../src/document/text/shared-text.ts';
 import { mergeTextFields } from '../../src/document/text/text-merge.ts';
 import { openNode } from '../../src/node.ts';
 import { sha256Digest128 as digest } from '../../src/runtime/digest.ts';
@@ -93,7 +93,7 @@ describe('an open rich text', () => {
     fc.assert(story, { numRuns: 40 });
   });
 
-  it('names who added and who removed a word, and refuses plain words', () => {
+  it('names who added and who removed a word', () => {
     const ben = openText('Ben', writePlan(openText('Ann')).draft.value);
     textOfBlock(ben.doc, 1).delete(0, 3);
     textOfBlock(ben.doc, 1).insert(0, 'Make');
@@ -101,7 +101,41 @@ describe('an open rich text', () => {
       { text: 'Buy', change: 'removed', by: 'Ben' },
       { text: 'Make', change: 'added', by: 'Ben' },
     ]);
-    expect(() => ben.replace('flat')).toThrow('rich text');
+  });
+
+  it('has the blocks of two people who have created it apart', () => {
+    const [ann, ben] = [writePlan(openText('Ann')), openText('Ben')];
+    blocksOf(ben.doc).push([paragraph('Ham')]);
+    const merged = merge(undefined, ann.draft.value, ben.draft.value) as TextMembers;
+    expect(merged.text!.split('\n').sort()).toEqual(['Buy tea', 'Ham', 'Plan']);
+    expect(merge(undefined, ann.draft.value, { text: 'Ham' })).toBe('conflict');
+  });
+
+  it('leaves `text` to an app that writes a plain text beside it', () => {
+    const ann = writePlan(openText('Ann'));
+    const ben = openText('Ben', ann.draft.value);
+    ann.replace('Title');
+    ben.draft.change(ann.draft.value!);
+    textOfBlock(ben.doc, 0).insert(4, 's');
+    expect([ann.draft.value?.text, markupOf(ann.draft.value)]).toEqual(['Title', markup]);
+    expect(ben.draft.value?.text).toBe('Title');
+  });
+
+  it('is merged as a plain text when a replicating client writes a `text` of its own', () => {
+    const yjs = stateOf(writePlan({ doc: new Doc() }).doc);
+    const [before, ...sides] = ['a b', 'x a b', 'a b y'].map((text) => ({ text, yjs }));
+    const merged = mergeTextFields(sides, { bodies: [before!], text: 'a b' }, digest) as TextMembers;
+    expect([merged.text, markupOf(merged)]).toEqual(['x a b y', markup]);
+  });
+
+  it('does not grow by a clash with each edit of an app that writes its own `text` into the draft', () => {
+    const { doc, draft } = writePlan(openText('Ann'));
+    for (let typed = 0; typed < 120; typed++) {
+      textOfBlock(doc, 0).insert(0, 'x');
+      draft.change({ ...draft.value, text: String(blocksOf(doc)) });
+    }
+    expect(listConcurrentLineEdits(doc).size).toBeLessThanOrEqual(100);
+    expect(draft.value?.text).toBe(markupOf(draft.value));
   });
 
   it('opens what an earlier release has stored without a write, and gets its words with the next edit', () => {
@@ -211,6 +245,35 @@ describe('a rich text at a node', () => {
     await expect.poll(() => String(blocksOf(editor.doc)), soon).toBe(markup);
   });
 
+  it.each([true, false])('leaves `text` to a program that sends its own states (rule `text`: %s)', (always) => {
+    const { doc } = writePlan({ doc: new Doc() });
+    let stored: Uint8Array | undefined;
+    for (const text of ['One', 'Two', 'Three']) {
+      textOfBlock(doc, 0).insert(0, text);
+      stored = attachCrdtState(Buffer.from(JSON.stringify({ text, yjs: stateOf(doc) })), stored, { always, digest });
+      const body = JSON.parse(Buffer.from(stored).toString());
+      expect([body.text, markupOf(body)]).toEqual([text, String(blocksOf(doc))]);
+      expect(openText('Ann', body).clashes.size).toBe(0);
+    }
+  });
+
+  it('names the cause when its blocks are nested too deeply for a copy', async () => {
+    const world = await open();
+    const { doc, draft } = writePlan(openText('Ann'));
+    doc.transact(() => {
+      for (let [parent, depth] = [blocksOf(doc), 0]; depth < 5_000; depth++) {
+        const child = element('blockquote');
+        parent.push([child]);
+        parent = child;
+      }
+    });
+    await world.app.request('PUT', '/pages/a', draft.value);
+    expect(await put(world, { text: words, yjs: null })).toMatchObject({
+      status: 400,
+      json: { reason: expect.stringContaining('nested') },
+    });
+  });
+
   it('keeps the line of a replicated revision as a clash', async () => {
     const { editor, world } = await typedPlan();
     const stored = await read(world);
@@ -292,6 +355,22 @@ describe('a rich text on a device', () => {
     await notes.sent();
     expect(await lone.client.database('saves').get('a')).toMatchObject({ title: 'new', text: 'Plans\nBuy tea' });
     expect([...text.clashes.values()]).toEqual([{ sides: ['Buy tea', 'Ham'] }]);
+  });
+
+  it('keeps its unsent edits when the draft then saves other words', async () => {
+    const { draft, notes, offline, text } = await device('unsent');
+    await notes.sent();
+    await offline(async () => {
+      for (const letter of 'sn') {
+        textOfBlock(text.doc, 0).insert(4, letter);
+        await draft.flush();
+        await expect.poll(() => notes.sync.state, soon).toBe('offline');
+      }
+      text.close();
+      draft.change({ text: 'Ham' });
+      await draft.close();
+    });
+    expect((await notes.get('a'))?.text).toBe('Planns\nBuy tea');
   });
 
   it('loses its history and not its formats while it is open', async () => {

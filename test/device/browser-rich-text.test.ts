@@ -91,6 +91,8 @@ it('merges what two people type into Tiptap offline, finds their words, and name
   const { name, remote } = await world.database({ strategy: 'multi-leader', resolver: 'text' });
   const url = await site(name);
   const ann = await visit(`${url}/#ann`);
+  await typeAt(ann, 1, '');
+  expect(await ann.evaluate('draft.flush().then(() => draft.value)')).toBeUndefined();
   await typeAt(ann, 1, '## Plan\nBuy **tea**');
   await expect.poll(async () => (await remote.get('a'))?.text).toBe('Plan\nBuy tea');
   const ben = await visit(`${url}/#ben`);

@@ -8,7 +8,7 @@
 
 import { adminDatabaseUrlPath } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
-import { hasRichTextState, type PresentDocument, withoutSharedTextState } from '../../database/restored-content.ts';
+import { type PresentDocument, withRestorableText } from '../../database/restored-content.ts';
 import { assert } from '../../errors/errors.ts';
 import { formatCountWithNoun, formatNameList } from '../../reporting/counts.ts';
 import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
@@ -204,8 +204,6 @@ async function payloadOfEdit(
     const text = JSON.stringify({ _id: id, _rev: base, _deleted: true });
     return { text, origin, attachments: [], contents: Buffer.alloc(0) };
   }
-  const text = backupRevisionToNewEditJson(winner!, base);
-  // The node edits its own state until it has the old words. The old state could bring back a history that was erased since.
-  const dropsState = present.has_text_state && !hasRichTextState(text);
-  return { ...(await payloadOf(winner!)), origin, text: dropsState ? withoutSharedTextState(text) : text };
+  const text = withRestorableText(backupRevisionToNewEditJson(winner!, base), present);
+  return { ...(await payloadOf(winner!)), origin, text };
 }

@@ -23,6 +23,7 @@ import {
   isRichText,
   readRichText,
   richTextFragmentNamesOf,
+  unflagRichText,
   writeRichText,
 } from '../../document/text/rich-text.ts';
 import {
@@ -110,6 +111,9 @@ export class SharedText {
     const authorship = new TextAuthorshipRecorder(this.doc, author);
     let isEdited = false;
     let isNewVersion = false;
+    this.shared.observe((_, { local }) => {
+      if (local && this.shared.length > 0) unflagRichText(this.doc);
+    });
     this.doc.on('afterTransaction', (transaction) => {
       if (!transaction.local || transaction.changed.size === 0) return;
       isEdited = true;
@@ -174,9 +178,8 @@ export class SharedText {
     doc.transact(write, new TextRestoreTransactionOrigin(timeMs));
   }
 
-  /** Changes only the words that differ, so the cursors and edits of others keep their positions. Throws for a rich text. */
+  /** Changes only the words of `shared` that differ, so the cursors and edits of others keep their positions. */
   replace(text: string): void {
-    if (isRichText(this.doc)) throw badRequestError('The document has a rich text. Change it in its editor.');
     const changes = diffYjsText(this.doc, text.replace(/\r\n/g, '\n'));
     this.doc.transact(() => applyDiffToYjsText(this.doc, changes));
   }

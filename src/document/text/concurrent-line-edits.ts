@@ -59,6 +59,10 @@ export function recordConcurrentLineEdits(
   }
 }
 
+export function hasRoomForClashes(doc: Doc): boolean {
+  return doc.getMap(clashesName).size < recordsMax;
+}
+
 /** Keeps the lines that somebody wrote in place of those of a rich text. The record has them whole, because the text does not. */
 export function recordLinesWrittenOverRichText(doc: Doc, words: string, written: string, digest: DigestFunction): void {
   for (const { insert, remove } of diffTextByLines(`${words}\n`, `${written}\n`))

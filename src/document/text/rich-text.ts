@@ -8,6 +8,8 @@
  * 2. Words never become edits of a rich text. Only the editor's schema knows which blocks and formats they may have.
  * 3. A document has one text: a plain one with words stays the text, and a rich one that was stored stays it too. Releases up to 0.4.0
  *    copy the words of a rich text into the plain one, so a flag in the state tells that the plain one does not count.
+ * 4. An app may write a `text` of its own beside its fragments. A state without the flag then has a plain text, and an editor that
+ *    writes into the plain text removes the flag.
  */
 
 import {
@@ -32,8 +34,10 @@ import { diffTextByLines } from './text-diff.ts';
 import { isTextPieceInYjsSnapshot, yjsTextKey } from './text-pieces.ts';
 import { writeYjsTextMetadata } from './text-provenance.ts';
 
-const flagName = 'tercet:rich';
+export const richTextFlagName = 'tercet:rich';
 const flagKey = 'rich';
+/** Yjs calls itself for each level of the blocks that it inserts. */
+const copyDepthMax = 256;
 const lineBreakName = /^hard_?break$/i;
 
 /** The names of the fragments, in the order of their words. Yjs does not store the kind of a type at the root, so its content tells. */
@@ -49,11 +53,15 @@ export function richTextFragmentNamesOf(doc: Doc): readonly string[] {
 
 /** Invariant 3. */
 export function isRichText(doc: Doc): boolean {
-  return doc.getMap(flagName).has(flagKey) || lacksRichTextFlag(doc);
+  return hasRichTextFlag(doc) || lacksRichTextFlag(doc);
+}
+
+export function hasRichTextFlag(doc: Doc): boolean {
+  return doc.getMap(richTextFlagName).has(flagKey);
 }
 
 export function lacksRichTextFlag(doc: Doc): boolean {
-  if (doc.getText(yjsTextKey).length > 0 || doc.getMap(flagName).has(flagKey)) return false;
+  if (doc.getText(yjsTextKey).length > 0 || hasRichTextFlag(doc)) return false;
   return richTextFragmentNamesOf(doc).some((name) => {
     let item = doc.share.get(name)!._start;
     while (item?.deleted) item = item.right;
@@ -63,7 +71,11 @@ export function lacksRichTextFlag(doc: Doc): boolean {
 
 /** Does nothing to a plain text. */
 export function flagRichText(doc: Doc, digest: DigestFunction): void {
-  if (lacksRichTextFlag(doc)) writeYjsTextMetadata(doc, flagName, [flagKey], true, digest);
+  if (lacksRichTextFlag(doc)) writeYjsTextMetadata(doc, richTextFlagName, [flagKey], true, digest);
+}
+
+export function unflagRichText(doc: Doc): void {
+  if (hasRichTextFlag(doc)) doc.getMap(richTextFlagName).delete(flagKey);
 }
 
 export function wordsOfRichText(doc: Doc): string {
@@ -158,15 +170,16 @@ export type RichTextContent = ReadonlyMap<string, readonly RichTextNode[]>;
 
 /** @throws TercetError when a copy would lack a part */
 export function readRichText(doc: Doc, state = snapshot(doc)): RichTextContent {
-  const childrenOf = (parent: Parameters<typeof typeListToArraySnapshot>[0]): RichTextNode[] =>
+  const childrenOf = (parent: Parameters<typeof typeListToArraySnapshot>[0], depth = 0): RichTextNode[] =>
     typeListToArraySnapshot(parent, state).map((child) => {
+      if (depth >= copyDepthMax) throw badRequestError('The blocks of the rich text are nested too deeply for a copy.');
       if (!(child instanceof XmlElement || child instanceof XmlText)) throw uncopyableError();
       const attributes = typeMapGetAllSnapshot(child, state);
       const delta: readonly { insert: unknown }[] = child instanceof XmlText ? child.toDelta(state) : [];
       const values = [...Object.values(attributes), ...delta.map(({ insert }) => insert)];
       if (values.some((value) => value instanceof AbstractType)) throw uncopyableError();
       if (child instanceof XmlText) return { attributes, delta };
-      return { attributes, name: child.nodeName, children: childrenOf(child) };
+      return { attributes, name: child.nodeName, children: childrenOf(child, depth + 1) };
     });
   return doc.transact(
     () => new Map(richTextFragmentNamesOf(doc).map((name) => [name, childrenOf(doc.share.get(name)!)])),
@@ -199,7 +212,7 @@ export function writeRichText(doc: Doc, wanted: RichTextContent): void {
 export function deleteRichText(doc: Doc): void {
   for (const fragment of richTextFragmentNamesOf(doc).map((name) => doc.getXmlFragment(name)))
     fragment.delete(0, fragment.length);
-  doc.getMap(flagName).clear();
+  unflagRichText(doc);
 }
 
 function createYjsNode(node: RichTextNode): XmlElement | XmlText {

@@ -35,9 +35,19 @@ import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { parseLosslessJson } from '../json/lossless-json.ts';
-import { recordLinesWrittenOverRichText } from './concurrent-line-edits.ts';
+import { hasRoomForClashes, recordLinesWrittenOverRichText } from './concurrent-line-edits.ts';
 import { dropUnwantedTextHistory } from './history-setting.ts';
-import { deleteRichText, flagRichText, isRichText, readRichText, wordsOfRichText, writeRichText } from './rich-text.ts';
+import {
+  deleteRichText,
+  flagRichText,
+  hasRichTextFlag,
+  isRichText,
+  lacksRichTextFlag,
+  readRichText,
+  unflagRichText,
+  wordsOfRichText,
+  writeRichText,
+} from './rich-text.ts';
 import { diffTextByWords, type TextDiffHunk, wordCharacterPattern } from './text-diff.ts';
 import { copyTextErasures, predatesTextErasure, recordTextErasure } from './text-erasures.ts';
 import {
@@ -118,8 +128,12 @@ export interface CrdtStateOptions {
   readonly always: boolean;
   /** Tells this write from an equal one of somebody else, who may take it back later. */
   readonly writer?: string | undefined;
-  /** A device's edit. Nobody is there to take a refusal if a draft saves it, or if it replaces a former revision. */
-  readonly edit?: { readonly draft?: string | undefined; readonly formerRev?: string | undefined };
+  /** A device's edit. Nobody is there to take a refusal if a draft saves it, if it replaces a former revision, or upgrades one. */
+  readonly edit?: {
+    readonly draft?: string | undefined;
+    readonly formerRev?: string | undefined;
+    readonly isUpgrade?: boolean;
+  };
 }
 
 /**
@@ -152,17 +166,19 @@ export function attachCrdtState(
     isBeforeRichTextErasure(own, yjsDocOfDocumentBody(parent, digest));
   if (!undoesErasure) {
     if (former === undefined && !always) return edited;
-    if (own !== undefined && isWrittenByNode(body, own, former && { body: parent, doc: former })) return edited;
+    const isCurrent = own !== undefined && textFieldOfYjsDoc(own) === textFieldOfDocumentBody(body);
+    if (isCurrent && continuesState(body, own, former && { body: parent, doc: former })) return edited;
   }
   const doc = former ?? createEmptyYjsDoc();
   if (parent.yjs === null || !yjsDocHasTextOf(doc, parent)) {
     const known = snapshot(doc);
     recordInferredTextEdit(editYjsDocToMatchBody(doc, parent, digest), known, digest);
   }
-  const bringsRichText = own !== undefined && isRichText(own) && body.text && body.text === wordsOfRichText(own);
+  const bringsRichText = own !== undefined && hasRichTextFlag(own) && body.text && body.text === wordsOfRichText(own);
   if (bringsRichText && !isRichText(doc)) editYjsTextToMatch(doc, '', digest, writer, 'writer');
   if (own !== undefined && !isBeforeRichTextErasure(own, doc)) mergeYjsDocInto(doc, own);
-  if (bringsRichText || isRichText(doc))
+  const hasOwnText = lacksRichTextFlag(doc) && body.text !== parent.text && !yjsDocHasTextOf(doc, body);
+  if (bringsRichText || (isRichText(doc) && !hasOwnText))
     return withFields(yjsDocToBodyFields(editRichText(doc, { body, own, parent }, options)));
   // Documents that begin with the same text have the same state, so that later edits of both fit together.
   if (doc.store.clients.size === 0)
@@ -192,7 +208,7 @@ function editRichText(
     // An earlier revision is put back, unless an older release has written the state without its words.
     if (text === wordsOfRichText(own)) copyRichText(own, doc, digest);
   } else if (asksForOtherWords) {
-    if ((edit?.draft ?? edit?.formerRev) === undefined)
+    if ((edit?.draft ?? edit?.formerRev ?? edit?.isUpgrade) === undefined)
       throw badRequestError(
         'The document has a rich text, and `text` only shows its words. Change it in an editor, or replace it with `"yjs": null`.',
       );
@@ -245,10 +261,14 @@ export function yjsDocOfDocumentBody(body: JsonObject, digest: DigestFunction): 
 function editYjsDocToMatchBody(doc: Doc, body: JsonObject, digest: DigestFunction): Doc {
   const text = textFieldOfDocumentBody(body);
   if (body.yjs === null) recordTextErasure(doc, digest(encoder.encode(text)), digest);
-  if (!isRichText(doc)) return editYjsTextToMatch(doc, text, digest);
-  if (text !== '' && !yjsDocHasTextOf(doc, body))
+  if (isRichText(doc) && (text === '' || yjsDocHasTextOf(doc, body))) return doc;
+  if (hasRichTextFlag(doc) && hasRoomForClashes(doc)) {
     recordLinesWrittenOverRichText(doc, wordsOfRichText(doc), text, digest);
-  return doc;
+    return doc;
+  }
+  // An app that writes a text of its own with each edit would fill the document with clashes.
+  unflagRichText(doc);
+  return editYjsTextToMatch(doc, text, digest);
 }
 
 /** The shared text that a revision stands for. */
@@ -258,7 +278,7 @@ export function yjsDocOfRevision(newest: RevisionWithJsonBody, sources: TextPare
   const parent = body.yjs === null ? undefined : sources.parentOf(revision);
   const former = parent && decodeStoredYjsState(parent.body);
   const before = parent && former && { body: parent.body, doc: former };
-  if (own !== undefined && isWrittenByNode(body, own, before)) return own;
+  if (own !== undefined && yjsDocHasTextOf(own, body) && continuesState(body, own, before)) return own;
   const doc =
     parent !== undefined && depth < revisionsMax ? yjsDocOfRevision(parent, sources, depth + 1) : createEmptyYjsDoc();
   if (own !== undefined && !isBeforeRichTextErasure(own, doc)) mergeYjsDocInto(doc, own);
@@ -287,8 +307,7 @@ interface OpenedBody {
 }
 
 /** A node writes a text together with its state, which has everything that the former state has. */
-function isWrittenByNode(body: JsonObject, own: Doc, former: OpenedBody | undefined): boolean {
-  if (textFieldOfYjsDoc(own) !== textFieldOfDocumentBody(body)) return false;
+function continuesState(body: JsonObject, own: Doc, former: OpenedBody | undefined): boolean {
   if (former === undefined) return true;
   if (isBeforeRichTextErasure(former.doc, own)) return true;
   return body.yjs !== former.body.yjs && yjsDocHasAllEditsOf(own, former.doc);

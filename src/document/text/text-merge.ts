@@ -22,7 +22,7 @@ import { recordConcurrentLineEdits } from './concurrent-line-edits.ts';
 import { dropUnwantedTextHistory, keepsTextHistory } from './history-setting.ts';
 import { mayOldReleaseEditsGarbleMerge } from './legacy-inferred-edits.ts';
 import { repairTextMergeSeams } from './merge-seams.ts';
-import { flagRichText, isRichText } from './rich-text.ts';
+import { flagRichText, hasRichTextFlag, isRichText } from './rich-text.ts';
 import {
   cloneYjsDoc,
   createEmptyYjsDoc,
@@ -102,7 +102,12 @@ export function tryMergeSharedTexts(
 
 /** Rule 5. */
 function isForYjsAlone(all: readonly Side[]): boolean {
-  if (all.some(({ state }) => isRichText(state))) return isRichText(unionOf(all));
+  if (all.some(({ state }) => isRichText(state))) {
+    const union = unionOf(all);
+    return (
+      hasRichTextFlag(union) || (isRichText(union) && all.every(({ body, state }) => yjsDocHasTextOf(state, body)))
+    );
+  }
   const hasNoWords = ({ state, text }: Side) => text === '' && listYjsTextPieces(state).length === 0;
   return all.some(({ state }) => !keepsTextHistory(state)) && all.every(hasNoWords);
 }

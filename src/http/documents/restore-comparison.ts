@@ -12,6 +12,7 @@ import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import {
   digestOfRestorableContent,
+  hasFlaggedRichText,
   type PresentDocument,
   withoutSharedTextState,
 } from '../../database/restored-content.ts';
@@ -67,13 +68,14 @@ async function listLiveIds(database: Database, request: JsonObject): Promise<rea
 function readPresent(database: Database, id: string): PresentDocument {
   const found = database.read(id, { conflicts: true });
   if (found.kind !== 'found') return { id, sides: [], tombstone: database.allDocumentsByIds([id])[0]?.revision };
-  const { content, hasTextState, rev } = describeSide(found.document);
+  const { content, hasTextState, rev, whole } = describeSide(found.document);
   const sides = [{ rev, content }];
   for (const loser of database.openRevisions(id, found.document.conflicts ?? [])) {
     if (loser.kind === 'found')
       sides.push({ rev: loser.document.revision, content: describeSide(loser.document).content });
   }
-  return { id, sides, has_text_state: hasTextState || undefined };
+  if (!hasTextState) return { id, sides };
+  return { id, sides, has_text_state: true, has_rich_text: hasFlaggedRichText(whole) || undefined };
 }
 
 function describeSide(document: DocumentRevision) {
@@ -85,6 +87,7 @@ function describeSide(document: DocumentRevision) {
     rev: document.revision,
     content: digestOfRestorableContent(body, attachments),
     hasTextState: body !== whole,
+    whole,
   };
 }
 
