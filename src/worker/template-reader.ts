@@ -107,12 +107,20 @@ export class TemplateReader<Body> {
   async #listen(template: string): Promise<never> {
     const query = { template, heartbeat: this.#calls.heartbeatMs(this.#call) };
     const request = { ...this.#call, path: '/_template_updates', query, isLong: true };
-    for (;;) {
+    let hasConnected = false;
+    for (let round = 3; ; round++) {
       await retryOnNodeFailure(this.#call, async () => {
-        for await (const _ of this.#calls.stream(request, (chunks) => this.#readLines(chunks)));
+        for await (const _ of this.#calls.stream(request, (chunks) => this.#readLines(chunks))) {
+          hasConnected = true;
+          round = 3;
+        }
+      }).catch((error) => {
+        // A cluster that is being restored lacks the template for a while. At the start, the name is more likely misspelt.
+        if (!hasConnected || !hasHttpStatus(error, 404)) throw error;
+        this.#calls.options.onFault?.(error);
       });
       // A node ends the answer when it stops, or when a token expires.
-      await abortableSleep(jitteredBackoffMs(3), this.#call.signal);
+      await abortableSleep(jitteredBackoffMs(round), this.#call.signal);
     }
   }
 

@@ -8,7 +8,7 @@
  */
 
 import type { ClientCallExecutor } from '../client/client-call-executor.ts';
-import { undefinedIfNotFound } from '../client/client-errors.ts';
+import { hasHttpStatus, undefinedIfNotFound } from '../client/client-errors.ts';
 import type { Call } from '../client/client-types.ts';
 import { retryOnNodeFailure } from '../client/feeds.ts';
 import { documentUrlPath } from '../client/url-paths.ts';
@@ -54,11 +54,17 @@ export class WorkerPositions {
       since === undefined
         ? undefinedIfNotFound(this.#calls.json({ ...request, ...call, method: 'DELETE', write: 'idempotent' }))
         : this.#calls.json({ ...request, ...call, method: 'PUT', body: { since }, write: 'idempotent' });
-    await retryOnNodeFailure(this.#call, () => write(this.#call)).catch((error) => {
-      if (!this.#call.signal?.aborted) throw error;
-      // A worker that is stopped has finished its change, so its position is still stored.
-      return write({ deadlineMs: lastWriteMs });
-    });
+    try {
+      await retryOnNodeFailure(this.#call, () => write(this.#call)).catch((error) => {
+        if (!this.#call.signal?.aborted) throw error;
+        // A worker that is stopped has finished its change, so its position is still stored.
+        return write({ deadlineMs: lastWriteMs });
+      });
+    } catch (error) {
+      if (!hasHttpStatus(error, 404)) throw error;
+      // `_templates` is being restored. Without this position, a later worker only repeats more.
+      return this.#calls.options.onFault?.(error);
+    }
     if (since === undefined) this.#stored.delete(name);
     else this.#stored.set(name, since);
   }

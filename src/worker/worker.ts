@@ -28,7 +28,7 @@ export interface TemplateChange<Body> extends Omit<Change<Body>, 'doc'> {
 /**
  * Gives the latest change of each document in all databases of a template at least once, and waits for more. A change counts as
  * done when the loop asks for the next one. The call waits for the end of an outage, and tells `onFault` of it. For server admins.
- * @throws RequestError 401 or 403 without the rights of a server admin, 404 without the template
+ * @throws RequestError 401 or 403 without the rights of a server admin, 404 if the template is missing at the start
  * @example for await (const { database, id } of followTemplate(tercet, 'board', { checkpoint: 'notify' })) await notify(database, id);
  */
 export async function* followTemplate<Body extends object = Record<string, unknown>>(

@@ -197,6 +197,25 @@ it('leaves a node that is cut off', () =>
     heal();
   }));
 
+it('waits for templates that are gone for a while, as during a restore', () =>
+  expectToHoldOn(one, async (world) => {
+    await writeTemplates(world, {});
+    const name = await createBoard(world, boardOf(1), 1);
+    const worker = new Worker(world, 'board');
+    worker.start(world.cluster.urls);
+    await worker.untilDone([name]);
+    await world.insist('admin', 'DELETE /_templates');
+    await world.insist('admin', `PUT /${name}/without-a-position`, {});
+    await worker.untilDone([name]);
+    const host = world.cluster.members[0]!;
+    await host.kill();
+    await world.cluster.start(host);
+    await world.time.wait(60_000);
+    await writeTemplates(world, {});
+    await world.insist('anna', `PUT /${name}/late`, {}, 409);
+    await worker.untilDone([name]);
+  }));
+
 it('makes no request for an idle database, and two for a change', () =>
   expectToHoldOn(one, async (world) => {
     await writeTemplates(world, {});
