@@ -9,6 +9,7 @@ import { newSharedDatabaseName, parseSharedDatabaseName } from '../client/shared
 import type { SharedDatabase } from '../client/sharing-types.ts';
 import { viewForOptions } from './database/database-views.ts';
 import { createDeviceDatabase } from './database/device-database.ts';
+import { failuresOfLostSaves } from './database/draft-save-journal.ts';
 import {
   type DeviceComponents,
   OpenedDeviceDatabase,
@@ -184,10 +185,11 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
   }
 
   async close(): Promise<void> {
-    await this.#flush();
+    const failures = await this.#flush();
     this.#open.abort();
     for (const database of this.#opened) database.close();
     this.#components.tabs.close();
+    for (const failure of failures) if (failuresOfLostSaves.has(failure)) throw failure;
   }
 
   async #accounts() {
@@ -239,10 +241,14 @@ export class BrowserDevice extends SimpleEventEmitter implements Device {
     this.notify();
   }
 
-  /** A draft that cannot be saved is in the journal. */
-  #flush(): Promise<unknown> {
+  /** A draft that cannot be saved is in the journal, if that has room. The result has the failures. */
+  #flush(): Promise<Error[]> {
     const flushes = [...this.#opened].flatMap(({ flushes }) => [...flushes]);
-    return Promise.all(flushes.map((flush) => flush().catch(this.#components.onFault)));
+    const report = (error: Error) => {
+      this.#components.onFault(error);
+      return error;
+    };
+    return Promise.all(flushes.map((flush) => flush().catch(report))) as Promise<Error[]>;
   }
 
   #endSession(): void {

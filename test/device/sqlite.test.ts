@@ -164,6 +164,19 @@ it('keeps the old version of a document, a file and a note that find no room', a
   await notes.put({ _id: 'b' });
 });
 
+it('rejects `close` when neither the replica nor the journal has room for a draft', async () => {
+  const database = openFile();
+  const faults: unknown[] = [];
+  const storage = sqliteStorage(database);
+  const tercet = openDevice([], { storage, onFault: (fault) => faults.push(fault) });
+  const draft = tercet.database(name).draft('a');
+  await draft.ready;
+  database.exec(`PRAGMA max_page_count = ${database.get('PRAGMA page_count')!.page_count}`);
+  draft.change({ text: 'x'.repeat(100_000) });
+  await expect(tercet.close()).rejects.toThrow(StorageFullError);
+  expect(faults).toContainEqual(expect.any(StorageFullError));
+});
+
 it('trims its attachments without reading them', async () => {
   const database = openFile();
   const { notes } = offlineDevice(database);

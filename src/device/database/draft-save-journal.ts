@@ -3,10 +3,19 @@
 import type { DraftSave } from '../core/draft-saves.ts';
 import type { DeviceReplica } from '../storage/device-replica.ts';
 
-export function journalDraftSaves({ options, space }: DeviceReplica, draft: string, saves: readonly DraftSave[]): void {
+/** The failures of saves that the journal did not take either. */
+export const failuresOfLostSaves = new WeakSet<Error>();
+
+export function journalDraftSaves(
+  { options, space }: DeviceReplica,
+  draft: string,
+  saves: readonly DraftSave[],
+  failure?: Error,
+): void {
   try {
     options.storage.notes.set(`saves ${space}${draft}`, saves.length > 0 ? JSON.stringify(saves) : undefined);
   } catch (error) {
+    if (failure) failuresOfLostSaves.add(failure);
     options.onFault(error);
   }
 }

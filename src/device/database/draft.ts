@@ -137,7 +137,7 @@ export class DocumentDraft<Body> extends SimpleEventEmitter implements Draft<Bod
       if (first && last) this.#saves.splice(0, this.#saves.length, { ...last, rev: first.rev, seen: first.seen });
       throw error;
     } finally {
-      journalDraftSaves(this.#replica, this.#name, this.#saves);
+      journalDraftSaves(this.#replica, this.#name, this.#saves, this.error);
       this.#follow();
       this.notify();
     }

@@ -120,7 +120,10 @@ export interface Device extends Watched {
    * @example await tercet.request('/wiki/_design/a/_view/b')
    */
   request(path: string, init?: RequestInit): Promise<Response>;
-  /** Saves open drafts and ends the sync. Later writes are stored, and wait for the next `openDevice`. */
+  /**
+   * Saves open drafts and ends the sync. Later writes are stored, and wait for the next `openDevice`.
+   * @throws StorageFullError or StorageLostError, after closing, when the changes of a draft are stored nowhere
+   */
   close(): Promise<void>;
 }
 
