@@ -13,6 +13,7 @@ import { attachCrdtState } from '../../document/text/shared-text.ts';
 import { fragmentYjsUpdates } from '../../document/text/split-updates.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
+import { hasFlaggedRichText } from '../restored-content.ts';
 import {
   buildBodyWithEditorText,
   computeEditorReconnectRepairs,
@@ -46,6 +47,7 @@ const jobs = {
   areLeavesSuperseded: (input: ConflictMergeInput & { readonly ended: readonly RevisionId[] }) =>
     withUnpackedHistory(input, (context) => areLeavesSuperseded(input.ended, context)),
   formatConflictDifferences,
+  hasFlaggedRichText,
   attachCrdtState: attachCrdtStateOrRefuse,
 };
 

@@ -59,7 +59,7 @@ export function recordConcurrentLineEdits(
   }
 }
 
-export function hasRoomForClashes(doc: Doc): boolean {
+export function hasCapacityForClashes(doc: Doc): boolean {
   return doc.getMap(clashesName).size < recordsMax;
 }
 

@@ -35,7 +35,7 @@ import type { DigestFunction, RevisionId } from '../graph/revision.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { parseLosslessJson } from '../json/lossless-json.ts';
-import { hasRoomForClashes, recordLinesWrittenOverRichText } from './concurrent-line-edits.ts';
+import { hasCapacityForClashes, recordLinesWrittenOverRichText } from './concurrent-line-edits.ts';
 import { dropUnwantedTextHistory } from './history-setting.ts';
 import {
   deleteRichText,
@@ -262,7 +262,7 @@ function editYjsDocToMatchBody(doc: Doc, body: JsonObject, digest: DigestFunctio
   const text = textFieldOfDocumentBody(body);
   if (body.yjs === null) recordTextErasure(doc, digest(encoder.encode(text)), digest);
   if (isRichText(doc) && (text === '' || yjsDocHasTextOf(doc, body))) return doc;
-  if (hasRichTextFlag(doc) && hasRoomForClashes(doc)) {
+  if (hasRichTextFlag(doc) && hasCapacityForClashes(doc)) {
     recordLinesWrittenOverRichText(doc, wordsOfRichText(doc), text, digest);
     return doc;
   }

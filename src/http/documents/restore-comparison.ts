@@ -8,11 +8,11 @@
  */
 
 import { limits } from '../../config/config.ts';
+import { scheduleMergeJob, textMergeWeightPerByte } from '../../database/conflicts/merge-queue.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import {
   digestOfRestorableContent,
-  hasFlaggedRichText,
   type PresentDocument,
   withoutSharedTextState,
 } from '../../database/restored-content.ts';
@@ -50,7 +50,7 @@ export async function compareForRestore(
     await database.readable(id);
     const revision: unknown = revs[at];
     const backed_up = typeof revision === 'string' ? stateOfRevision(database, { id, revision }, since) : undefined;
-    documents.push({ ...readPresent(database, id), backed_up });
+    documents.push({ ...(await readPresent(database, id)), backed_up });
     await yieldIfTimeSliceOver(exchange.tenant);
   }
   return { documents };
@@ -65,7 +65,7 @@ async function listLiveIds(database: Database, request: JsonObject): Promise<rea
   return ids;
 }
 
-function readPresent(database: Database, id: string): PresentDocument {
+async function readPresent(database: Database, id: string): Promise<PresentDocument> {
   const found = database.read(id, { conflicts: true });
   if (found.kind !== 'found') return { id, sides: [], tombstone: database.allDocumentsByIds([id])[0]?.revision };
   const { content, hasTextState, rev, whole } = describeSide(found.document);
@@ -75,7 +75,9 @@ function readPresent(database: Database, id: string): PresentDocument {
       sides.push({ rev: loser.document.revision, content: describeSide(loser.document).content });
   }
   if (!hasTextState) return { id, sides };
-  return { id, sides, has_text_state: true, has_rich_text: hasFlaggedRichText(whole) || undefined };
+  const read = () => ({ input: whole, weight: whole.length * textMergeWeightPerByte });
+  const isRich = await scheduleMergeJob({ tenant: `database:${database.name}`, name: 'hasFlaggedRichText', read });
+  return { id, sides, has_text_state: true, has_rich_text: isRich || undefined };
 }
 
 function describeSide(document: DocumentRevision) {
