@@ -32,4 +32,11 @@ it.each(seeds)('keeps the promises of the manual with the seed %i', async (seed)
   expect(traffic.some(({ pushedDeltas }) => pushedDeltas > 0)).toBe(true);
 });
 
+it('keeps the words that a live editor types into a rich text, through a switch', async () => {
+  const [plan, lines] = [parsePlan('32 edit-live:6+0 switch:2+450'), [] as string[]];
+  const { broken } = await runPlan(plan, { onLine: (line) => void lines.push(line) });
+  expect(broken && failureText(plan, broken)).toBeUndefined();
+  expect(lines.join('\n')).toMatch(/has typed .*\/rich-page/);
+});
+
 it.each(Object.entries(findings))('does not show this fault: %s', (_, plan) => expectToHold(parsePlan(plan)));

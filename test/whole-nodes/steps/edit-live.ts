@@ -53,7 +53,7 @@ export const step: Step = {
       if (id === 'page') writer.text.insert(random.pick([0, writer.text.length]), word);
       else blocks.insert(random.pick([0, blocks.length]), [paragraph(word)]);
       await lookFor(place, write, random.pick([1, 10]));
-      world.say(`${person} at ${host.name} has typed ${write.token} into ${database.name}: ${write.outcome}`);
+      world.say(`${person} at ${host.name} has typed ${write.token} into ${database.name}/${id}: ${write.outcome}`);
     }
     writer.leave();
     witness.leave();
