@@ -11,7 +11,7 @@ import type { Id } from '../client/client.ts';
 import type { DeviceDatabase, Draft } from '../device/ports/device-types.ts';
 import { type DataSource, scopeOf } from './data-source.ts';
 
-type DraftDatabase<Body extends object> = Pick<DeviceDatabase<Body>, 'draft' | 'key'>;
+type DraftDatabase<Body extends object> = Pick<DeviceDatabase<Body>, 'draft' | 'key' | 'subscribe' | 'sync'>;
 
 export interface DraftState<Body> extends Pick<Draft<Body>, 'error' | 'isSaved' | 'value'> {
   /** True until the device has read the document. */
@@ -39,14 +39,17 @@ export function heldDraftOf<Body extends object>(database: DraftDatabase<Body>, 
 class HeldDraft<Body extends object> {
   /** Undefined until it is ready. */
   draft: Draft<Body> | undefined;
+  readonly #database: DraftDatabase<Body>;
   readonly #id: Id;
   readonly #holders = new Set<() => void>();
   readonly #opening: Promise<void>;
   #forget: (() => void) | undefined;
   #early: Partial<Body> | undefined;
   #failure: Error | undefined;
+  #refusal: Error | undefined;
 
   constructor(database: DraftDatabase<Body>, id: Id, forget: () => void) {
+    this.#database = database;
     this.#id = id;
     this.#forget = forget;
     this.#opening = this.#open(database)
@@ -62,14 +65,16 @@ class HeldDraft<Body extends object> {
       value: this.draft?.value ?? early,
       isLoading: !this.draft && !this.#failure,
       isSaved: !early && (this.draft?.isSaved ?? true),
-      error: this.#failure ?? this.draft?.error,
+      error: this.#failure ?? this.draft?.error ?? this.#presentRefusal(),
     };
   }
 
-  /** Calls the listener now and after each change, until the signal ends. */
+  /** Calls the listener now and after each change of the draft or the sync, until the signal ends. */
   hold(listener: () => void, signal: AbortSignal): void {
     this.#holders.add(listener);
+    const unsubscribe = this.#database.subscribe(listener);
     signal.addEventListener('abort', () => {
+      unsubscribe();
       this.#holders.delete(listener);
       void this.#saveIfUnheld();
     });
@@ -84,6 +89,16 @@ class HeldDraft<Body extends object> {
     else this.#early = { ...this.#early, ...fields };
     this.#notify();
     if (this.#holders.size === 0) void this.#saveIfUnheld();
+  }
+
+  /** A draft goes on showing a refused edit, and takes no edits of others meanwhile. An equal reason gives the same object. */
+  #presentRefusal(): Error | undefined {
+    const { reason, refused, state } = this.#database.sync;
+    const shown = (this.draft?.value as { _rev?: string } | undefined)?._rev;
+    const own = refused.find(({ id, rev }) => id === this.#id && rev === shown);
+    const message = own ? own.reason : state === 'denied' ? reason : undefined;
+    if (message !== this.#refusal?.message) this.#refusal = message === undefined ? undefined : new Error(message);
+    return this.#refusal;
   }
 
   async #open(database: DraftDatabase<Body>): Promise<void> {

@@ -7,6 +7,7 @@
 
 import type { Device, DeviceDatabase } from '../device/ports/device-types.ts';
 import { decodeAwarenessMessage, encodeAwarenessMessage } from './awareness-messages.ts';
+import type { DataSource } from './data-source.ts';
 
 /** Another tab or device. It says itself who it is: nodes check only that it may read the database. */
 export interface Peer<State> {
@@ -18,9 +19,7 @@ export interface Peer<State> {
 }
 
 type PresenceDevice = Pick<Device, 'request' | 'user'>;
-type PresenceDatabase = Pick<DeviceDatabase<object>, 'key' | 'name' | 'subscribe' | 'sync'> & {
-  urls?(): Promise<readonly string[]>;
-};
+type PresenceDatabase = Pick<DeviceDatabase<object>, 'key' | 'name' | 'subscribe' | 'sync'> & DataSource;
 
 /** A node forgets a state that is not renewed for 30 seconds. It sends each one back, which shows that the connection lives. */
 const beatMs = 10_000;
@@ -126,7 +125,7 @@ export class PresenceConnection {
     const { token } = (await response.json()) as { token?: string };
     // The token is empty for somebody who is not signed in.
     if (token === undefined) return undefined;
-    const nodes = (await this.#database.urls?.()) ?? [node];
+    const nodes = (await this.#database.link?.().nodes.urls()) ?? [node];
     const url = `${nodes[this.#refusals % nodes.length]}${this.#path}?token=${encodeURIComponent(token)}`;
     // The address of a node may be relative to the page.
     return (/^https?:/.test(url) ? url : new URL(url, response.url).href).replace(/^http/, 'ws');

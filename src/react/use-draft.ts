@@ -6,7 +6,9 @@ import type { DeviceDatabase, Draft } from '../device/ports/device-types.ts';
 import { useResource, useScope } from './external-store.ts';
 import { type DraftState, heldDraftOf, personCheckOf } from './held-draft.ts';
 
-export interface LiveDraft<Body> extends Pick<Draft<Body>, 'error' | 'isSaved' | 'value'> {
+export interface LiveDraft<Body> extends Pick<Draft<Body>, 'isSaved' | 'value'> {
+  /** The reason why the last save failed, or why the nodes refuse the shown edit or the person. */
+  readonly error: Error | undefined;
   /** True until the device has read the document. */
   readonly isLoading: boolean;
   /** Sets fields of `value` at once; undefined removes one. It also works while the draft loads, and after the component has gone. */
@@ -22,13 +24,18 @@ const loading: DraftState<never> = { value: undefined, isLoading: true, isSaved:
  * return <input value={value?.title ?? ''} onChange={(event) => change({ title: event.target.value })} />;
  */
 export function useDraft<Body extends object>(
-  database: Pick<DeviceDatabase<Body>, 'draft' | 'key'>,
+  database: Pick<DeviceDatabase<Body>, 'draft' | 'key' | 'subscribe' | 'sync'>,
   id: Id,
 ): LiveDraft<Body> {
   const scope = useScope(database);
   const state = useResource<DraftState<Body>>([scope, id], loading, (show, signal) => {
     const held = heldDraftOf(database, id);
-    held.hold(() => show(held.state), signal);
+    let shown = loading as DraftState<Body>;
+    held.hold(() => {
+      const next = held.state;
+      if (Object.entries(next).some(([name, value]) => value !== shown[name as never])) show(next);
+      shown = next;
+    }, signal);
   });
   // biome-ignore lint/correctness/useExhaustiveDependencies: the scope stands for the database.
   const change = useMemo(() => {

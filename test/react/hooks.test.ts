@@ -189,6 +189,29 @@ it('keeps a text open through new options, and names the person as its author', 
   await expect.poll(() => rows.get('a')).toMatchObject({ text: 'Hello' });
 });
 
+it('opens no text in a database that would not merge it, and says so', async () => {
+  const { page } = await scene({ _id: 'a', text: 'Hello' });
+  await page.evaluate(`plain = page.database(name, {});
+    plain.synced().then(() => page.probe({ open: (hooks) => hooks.useSharedText(plain, 'a') }))`);
+  await shown(page, 'page.latest.open.error?.message').toContain("the resolver 'text'");
+  expect(await page.evaluate('page.latest.open.text === undefined')).toBe(true);
+});
+
+it('tells of a refused edit that a draft and a text still show, until it is dismissed', async () => {
+  const { page, rows } = await scene({ _id: 'a', text: 'Hello' });
+  const validation = `function (doc) { if (/darn/.test(doc.text)) throw { forbidden: 'No swearing.' }; }`;
+  await rows.put({ _id: '_design/rules', validate_doc_update: validation });
+  await page.evaluate(`db().synced().then(() => page.probe({
+    open: (hooks) => hooks.useSharedText(db(), 'a'), draft: (hooks) => hooks.useDraft(db(), 'a') }))`);
+  await shown(page, 'page.latest.open.text?.shared.toString()').toBe('Hello');
+  await page.evaluate("page.latest.open.text.shared.insert(0, 'darn ')");
+  const errors = '[page.latest.open, page.latest.draft].map(({ error }) => error?.message ?? null)';
+  await shown(page, errors).toEqual(['No swearing.', 'No swearing.']);
+  await page.evaluate('db().dismiss(db().sync.refused[0])');
+  await shown(page, errors).toEqual([null, null]);
+  await shown(page, 'page.latest.open.text.shared.toString()').toBe('Hello');
+});
+
 it('hydrates the HTML of a server on a device that has a user and documents', async () => {
   const { page, person, rows } = await scene({ _id: 'a', title: 'tea', text: 'green' });
   const server = `

@@ -51,7 +51,7 @@ export const client = (urls: readonly string[]) => connect(urls, { token: () => 
 
 const counted = new WeakSet();
 
-export function database(name: string, options?: DatabaseOptions<Row>): DeviceDatabase<Row> {
+export function database(name: string, options: DatabaseOptions<Row> = { resolver: 'text' }): DeviceDatabase<Row> {
   const opened = device.database<Row>(name, options);
   if (counted.has(opened)) return opened;
   counted.add(opened);

@@ -303,7 +303,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'sync/core',
   ],
   device: ['client', 'device/core', 'device/ports', 'device/storage', 'device/sync', 'device/database'],
-  react: ['client', 'device/ports', 'device/text'],
+  react: ['client', 'device/ports', 'device/sync', 'device/text'],
   native: ['client', 'device/ports', 'device'],
   'multi-leader/gathering': [
     'document',

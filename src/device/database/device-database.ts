@@ -7,15 +7,15 @@ import { abortableSleep } from '../../client/waiting.ts';
 import { parseRevision, type RevisionId } from '../../document/graph/revision.ts';
 import { parseRevisionHistory } from '../../sync/core/synced-document.ts';
 import { findDescendantLeaf, findRevisionInDeviceEntry, hasUnsentRevisions } from '../core/document-entry.ts';
-import { discardUnsentRevisions, dismissRefusedEdit } from '../core/push-offers.ts';
+import { discardUnsentRevisions } from '../core/push-offers.ts';
 import { browserGlobals } from '../ports/browser.ts';
 import type { DeviceDatabase, SyncStatus } from '../ports/device-types.ts';
+import type { DeviceSyncContext } from '../sync/sync-link.ts';
 import { checkBodyInView, type DeviceDatabaseView } from './database-views.ts';
 import { createDeviceDocumentCalls, deviceDeadlineMsDefault } from './document-calls.ts';
 import { DocumentDraft } from './draft.ts';
 import {
   checkDeviceDocumentId,
-  checkRefusedEditArgument,
   documentNotFoundError,
   missingAttachmentError,
   validateAndSerializeDocument,
@@ -27,8 +27,8 @@ import { type OpenedDeviceDatabase, signedOutError } from './open-device-databas
 interface DatabaseFactsForHooks {
   /** The owner of the replica, so that no hook shows the documents of the former person. */
   readonly user: string | undefined;
-  /** The nodes, the present one first, because not each of them can relay presence. */
-  urls(): Promise<readonly string[]>;
+  /** Presence reads the nodes from it, and a shared text the rule. */
+  link(): DeviceSyncContext;
 }
 
 export function createDeviceDatabase<Body extends object>(
@@ -90,7 +90,7 @@ export function createDeviceDatabase<Body extends object>(
       const store = database.writer();
       return (await database.onDemand()).call(database as never, store, name, given);
     };
-  const lazyNames = 'adopt invite leave mayWrite move people retry setRight setTitle withdraw'.split(' ');
+  const lazyNames = 'adopt dismiss invite leave mayWrite move people retry setRight setTitle withdraw'.split(' ');
 
   return {
     ...createDeviceDocumentCalls(database, view),
@@ -98,7 +98,7 @@ export function createDeviceDatabase<Body extends object>(
     get name() {
       return database.name;
     },
-    urls: () => database.link.nodes.urls(),
+    link: () => database.link,
     get user() {
       return database.link.replica.options.user;
     },
@@ -155,13 +155,6 @@ export function createDeviceDatabase<Body extends object>(
       );
       const side = findDescendantLeaf(entry, rev);
       return side ? database.documentOf(id, side) : seen;
-    },
-
-    async dismiss(refused) {
-      const { id, rev } = checkRefusedEditArgument(refused);
-      await database.writer()((replica) =>
-        replica.changeEntry(id, (entry) => ({ entry: dismissRefusedEdit(entry, rev) })),
-      );
     },
 
     async unsentEdits() {

@@ -2,6 +2,7 @@
 
 import { refuseMisplacedOptions } from '../../client/options.ts';
 import type { RevisionId } from '../../document/graph/revision.ts';
+import { dismissRefusedEdit } from '../core/push-offers.ts';
 import { retryRefusedEdit } from '../core/retry-refused.ts';
 import type { DeviceDatabase } from '../ports/device-types.ts';
 import { importPouchDbRevisions } from './foreign-revisions.ts';
@@ -12,7 +13,7 @@ import { fetchWritePermission } from './write-permission.ts';
 
 export type OnDemandDatabaseCalls<Body extends object> = Pick<
   DeviceDatabase<Body>,
-  'adopt' | 'mayWrite' | 'retry' | keyof DatabaseSharingCalls
+  'adopt' | 'dismiss' | 'mayWrite' | 'retry' | keyof DatabaseSharingCalls
 >;
 
 export async function runOnDemandDatabaseCall(
@@ -26,6 +27,10 @@ export async function runOnDemandDatabaseCall(
     async adopt(revisions, options) {
       refuseMisplacedOptions(options, 'unsent');
       await store((replica) => importPouchDbRevisions(replica, revisions, options?.unsent ?? true));
+    },
+    async dismiss(refused) {
+      const { id, rev } = checkRefusedEditArgument(refused);
+      await store((replica) => replica.changeEntry(id, (entry) => ({ entry: dismissRefusedEdit(entry, rev) })));
     },
     async retry(refused) {
       const { id, rev } = checkRefusedEditArgument(refused);
