@@ -212,12 +212,7 @@ function replace(
   if (parents.length > 0 && parent === undefined) return applyOwnEdit(entry, next, context);
   const fields = parseStoredJson(next.body);
   // The state of a plain text starts again from the parent's, or it would keep a trace of each replaced save.
-  // A state that a copy needs has more than the words, such as blocks or shapes, and the parent's may lack some.
-  const isPlain =
-    typeof context.rule === 'object' &&
-    fields.yjs === parseStoredJson(side.body).yjs &&
-    fields.text !== parseStoredJson(side.body).text &&
-    !context.rule.yjsStateForCopy(fields);
+  const isPlain = typeof context.rule === 'object' && context.rule.isTextEdit(fields, side.body);
   const body = isPlain
     ? canonicalDocumentBodyOf({ ...fields, yjs: parent && parseStoredJson(parent.body).yjs })
     : next.body;

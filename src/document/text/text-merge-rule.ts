@@ -3,6 +3,8 @@
  * as one object, so that a browser downloads Yjs only for a database with collaborative texts.
  */
 
+import type { JsonObject } from '../json/json-values.ts';
+import { parseStoredJson } from '../json/stored-json.ts';
 import type { ConflictResolverName, FieldMergeRule } from '../merge/conflict-resolution.ts';
 import { yjsStateForCopy } from './copied-state.ts';
 import { attachCrdtState } from './shared-text.ts';
@@ -25,7 +27,14 @@ export const textMergeFunctions = {
   omitTextFields,
   attachCrdtState,
   yjsStateForCopy,
+  isTextEdit,
 };
+
+/** Whether an edit changes only the words of a plain text. A state that a copy needs has more, such as blocks or shapes. */
+function isTextEdit(body: JsonObject, before: string): boolean {
+  const { text, yjs } = parseStoredJson(before);
+  return body.yjs === yjs && body.text !== text && yjsStateForCopy(body) === undefined;
+}
 
 export type TextMergeFunctions = typeof textMergeFunctions;
 
