@@ -6,7 +6,14 @@
 import { canonicalStoredJson } from '../document/json/canonical-json.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import { parseLosslessJson } from '../document/json/lossless-json.ts';
-import { flagRichText, hasRichTextFlag, isRichText, richTextFlagName } from '../document/text/rich-text.ts';
+import { sharedTypeNamesOfApp } from '../document/text/copied-state.ts';
+import {
+  flagRichText,
+  hasRichTextFlag,
+  isRichText,
+  richTextFlagName,
+  richTextFragmentNamesOf,
+} from '../document/text/rich-text.ts';
 import { decodeStoredYjsState, yjsDocOfDocumentBody, yjsDocToBodyFields } from '../document/text/shared-text.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
 
@@ -39,6 +46,12 @@ export function hasFlaggedRichText(json: string): boolean {
   if (typeof yjs !== 'string' || !Buffer.from(yjs, 'base64').includes(richTextFlagName)) return false;
   const state = decodeStoredYjsState({ yjs });
   return state !== undefined && hasRichTextFlag(state);
+}
+
+/** Whether the state has more than a text, such as the shapes of a whiteboard. No edit of `text` sets those back. */
+export function hasSharedTypesBesideText(json: string): boolean {
+  const state = json.includes('"yjs":') && decodeStoredYjsState(parseLosslessJson(Buffer.from(json)) as JsonObject);
+  return state ? sharedTypeNamesOfApp(state).some((name) => !richTextFragmentNamesOf(state).includes(name)) : false;
 }
 
 /** The edit of a backup, in the form that sets the text of the present document back. */

@@ -166,6 +166,19 @@ test('a rich text gets its old blocks, also from an earlier release, and a text 
   await expect.poll(texts, soon).toEqual(['Go! Buy tea', 'Go! Buy tea', 'good words', undefined]);
 }, 60_000);
 
+test('a whiteboard that has changed is named, because its shapes stay', async () => {
+  const doc = new Doc();
+  const draw = (id: string, x: number) => {
+    doc.getMap('shapes').set('circle', x);
+    return edit(`/shop/${id}`, { text: '', yjs: Buffer.from(encodeStateAsUpdate(doc)).toString('base64') });
+  };
+  await draw('moved', 1);
+  await draw('still', 1);
+  await backUp();
+  await draw('moved', 2);
+  expect(await restore('--overwrite')).toMatch(/not set back in 1 document, so use --as or --replace: "?moved"?$/m);
+});
+
 test('a document that is written between the comparison and the edit is compared again', async () => {
   await edit('/shop/lamp', { n: 1 });
   await backUp();

@@ -8,7 +8,7 @@
 
 import { adminDatabaseUrlPath } from '../../admin/database-requests.ts';
 import type { RunningNodeClient } from '../../admin/running-node-client.ts';
-import { type PresentDocument, withRestorableText } from '../../database/restored-content.ts';
+import { hasSharedTypesBesideText, type PresentDocument, withRestorableText } from '../../database/restored-content.ts';
 import { assert } from '../../errors/errors.ts';
 import { formatCountWithNoun, formatNameList } from '../../reporting/counts.ts';
 import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
@@ -61,6 +61,7 @@ export class DatabaseOverwriter {
   readonly #tally: RestoreOutcomeTally;
   readonly #designIds = new Set<string>();
   readonly #closedConflicts = { count: 0, ids: [] as string[] };
+  readonly #keptSharedTypes = { count: 0, ids: [] as string[] };
   #metadata: BackupLeafMetadata | undefined;
   #batch: PendingDocument[] = [];
   #batchBytes = 0;
@@ -98,6 +99,11 @@ export class DatabaseOverwriter {
     if (count > 0)
       this.#tally.notes.push(
         `Only the backup has the losing sides of ${formatCountWithNoun(count, 'conflict')}: ${formatNameList(ids, count)}`,
+      );
+    const kept = this.#keptSharedTypes;
+    if (kept.count > 0)
+      this.#tally.notes.push(
+        `Maps and arrays of Yjs are not set back in ${formatCountWithNoun(kept.count, 'document')}, so use --as or --replace: ${formatNameList(kept.ids, kept.count)}`,
       );
     return this.#tally;
   }
@@ -155,6 +161,8 @@ export class DatabaseOverwriter {
       document.outcome ??= plan.outcome;
       document.lacksSide = plan.lacksSide;
       document.refusal = undefined;
+      if (isFirst && keepsSharedTypes(document, present) && this.#keptSharedTypes.count++ < listedIdsMax)
+        this.#keptSharedTypes.ids.push(document.id);
       if (isDryRun) continue;
       for (const leaf of plan.joinsRevisions ? document.leaves : []) joins.push([document, await payloadOf(leaf)]);
       for (const edit of plan.edits) edits.push([document, await payloadOfEdit(document, edit, present)]);
@@ -184,6 +192,12 @@ export class DatabaseOverwriter {
         some[at]![0].refusal ??= refusal;
     }
   }
+}
+
+/** The node goes on with its own state, which may have changed since the backup. */
+function keepsSharedTypes({ leaves: [winner] }: PendingDocument, present: PresentDocument): boolean {
+  const hasChanged = winner !== undefined && present.has_text_state && present.sides[0]?.rev !== winner.revision;
+  return hasChanged === true && hasSharedTypesBesideText(winner.text);
 }
 
 function isDesignId(id: string): boolean {
