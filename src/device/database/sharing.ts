@@ -99,8 +99,6 @@ export class DeviceSharingManager extends SimpleEventEmitter {
     const { name, right } = await redeemInvitation(list.request, code, call);
     await list.recordRight(name, right);
     await list.restart(name);
-    // The list has the title.
-    await list.refresh().catch(this.#components.onFault);
     return name;
   }
 
