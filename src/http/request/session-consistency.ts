@@ -79,7 +79,7 @@ export function withSessionConsistency(exchange: HttpExchange, step: SessionStep
       if (positions.length > 0) sessions.spread(database, given);
       return formatSessionPositions(given, { database: identity, node: node.name, stamp: sessions.stamp });
     };
-    // Every request passes here, and a spread would be slow (decision 32).
+    // Every request passes here, and a spread would be slow (docs/internals/node.md#hot-paths).
     const { consistencyHeaders, documents, isRepeatable, leadership, sessionPositions, writeOptions } = handling;
     return {
       consistencyHeaders,
