@@ -55,7 +55,7 @@ function openReplica(world: World, random: SeededRandom, person: Person, databas
       await untilSynced();
       for (const write of writes) {
         if (replica.sync.refused.some(({ id }) => id === write.id))
-          write.excuse = 'the device shows the edit as refused (device.md)';
+          write.excuse = 'the device shows the edit as refused';
         // The card's edits from before the device has heard of the rules become one, with the time of the last (modelling.md).
         const isJoined = write.id === cardId && beforeFirstSync.includes(write);
         const { beganAtMs } = isJoined ? beforeFirstSync.findLast(({ id }) => id === cardId)! : write;

@@ -69,10 +69,7 @@ export async function removeMember(
   if (isBack) await changeMembers(world, random, ['remove', host.name], isGone);
   // The manual names a node that is unreachable, and one that restarts during its removal.
   if (wasDisturbed || isBack)
-    operator.mayLoseUncopied(
-      'a node was removed without its data (members.md)',
-      ({ documents }) => documents.trustsOneDisk,
-    );
+    operator.mayLoseUncopied('a node was removed without its data', ({ documents }) => documents.trustsOneDisk);
   await promoteLearners(world, random);
 }
 

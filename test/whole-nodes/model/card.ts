@@ -63,7 +63,7 @@ export class Card {
     const possible = this.#tried.filter(({ write }) => write.outcome !== 'refused');
     const isWhole = sides.length <= 1;
     if (!isWhole && !this.hasRelay) this.#fail('a conflict', sides);
-    if (!isWhole) this.#count('PouchDB passed a revision on without its tallies (replication.md)');
+    if (!isWhole) this.#count('PouchDB passed a revision on without its tallies');
     const certain = possible.filter(({ write }) => isWhole && write.outcome === 'acknowledged' && !write.excuse);
     for (const side of sides.length > 0 ? sides : [{ _id: cardId }]) {
       if (!isPossibleSum(side, possible, certain)) this.#fail('a wrong sum', sides);

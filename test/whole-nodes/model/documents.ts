@@ -184,7 +184,7 @@ export class Documents {
       ({ ack, resolver }) =>
         (resolver === 'last-write-wins' && hasLaterRival) || (ack === 'async' && rivals.length > 0),
     );
-    const excuse = isOverruled ? 'a concurrent write won (conflicts.md, single-leader.md)' : edit.excuse;
+    const excuse = isOverruled ? 'a concurrent write won' : edit.excuse;
     if (excuse !== undefined) return this.#ledger.count(excuse);
     const detail = `${this.#name}/${id} lacks ${token}, and has ${JSON.stringify(live)}`;
     throw new BrokenPromise('acknowledged writes stay', detail);
@@ -196,7 +196,7 @@ export class Documents {
     const resolves = this.replications.some(({ resolver }) => !['keep', 'siblings'].includes(resolver));
     const hadConflict = others.some((one) => others.some((other) => areConcurrent(one, other)));
     const isMerged = resolves && hadConflict;
-    const excuse = deletion.excuse ?? (isMerged ? 'a merge outlived the deletion (conflicts.md)' : undefined);
+    const excuse = deletion.excuse ?? (isMerged ? 'a merge outlived the deletion' : undefined);
     if (excuse !== undefined) return this.#ledger.count(excuse);
     const detail = `${this.#name}/${id} has ${JSON.stringify(live)}, although ${token} deleted ${[...seen]}`;
     throw new BrokenPromise('deleted revisions stay deleted', detail);

@@ -72,7 +72,7 @@ describe('the model of documents', () => {
 
   it('excuses the writes during a loss, and none after it', () => {
     const { documents, state, write } = modelOf();
-    const end = documents.mayLose('the database was set back to a backup (backup.md)', () => true);
+    const end = documents.mayLose('the database was set back to a backup', () => true);
     write('edit', 'acknowledged');
     end();
     documents.judge([]);

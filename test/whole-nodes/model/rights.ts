@@ -43,7 +43,7 @@ export class Rights {
     const before = this.#people.get(person);
     return () => {
       if (this.#people.get(person) !== before || before?.right === 'possible') return;
-      if (before?.right === 'ending') return this.#count('the node had not heard of the removal (security.md)');
+      if (before?.right === 'ending') return this.#count('the node had not heard of the removal');
       throw new BrokenPromise('rights hold', `${person} has no right in ${this.#name}, but may ${request}`);
     };
   }

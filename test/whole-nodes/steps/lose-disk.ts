@@ -14,7 +14,7 @@ export const step: Step = {
       const host = random.pick(cluster.members);
       await operator.take(host, async () => {
         world.say(`${host.name} loses its disk`);
-        const excuse = 'only the lost disk had it (multi-leader.md, single-leader.md)';
+        const excuse = 'only the lost disk had it';
         operator.mayLoseUncopied(excuse, ({ documents }) => documents.trustsOneDisk);
         await host.kill();
         host.replaceDisk();

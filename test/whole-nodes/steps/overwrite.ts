@@ -20,7 +20,7 @@ export const step: Step = {
       // An attempt without an answer may still be on its way.
       await operator.untilCalm();
       documents.oldRevisionsComeFrom.add('set-back');
-      const excuse = 'the database was set back to a backup (backup.md)';
+      const excuse = 'the database was set back to a backup';
       const end = documents.mayLose(excuse, ({ endedAtMs }) => endedAtMs >= backup.beganAtMs);
       const words = [backup.file, '--database', name, '--overwrite'];
       await operator.insist(runRestoreCommand, random, ...words);

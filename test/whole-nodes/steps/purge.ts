@@ -25,7 +25,7 @@ async function purge(world: World, { documents, name }: Database, host: Host, id
   const leaves: Leaf[] = read.json.map(({ ok }: { ok: Leaf }) => ok);
   const tokens = leaves.flatMap(tokensOf);
   const endExcuse = documents.mayLose(
-    'the document was purged (multi-leader.md)',
+    'the document was purged',
     (write) => write.id === id && (write.kind === 'deletion' || tokens.includes(write.token)),
   );
   const answer = await world.ask('admin', host, `POST /${name}/_purge`, { [id]: leaves.map(({ _rev }) => _rev) });

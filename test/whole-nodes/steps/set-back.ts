@@ -14,7 +14,7 @@ export const step: Step = {
     if (backup === undefined) return;
     await operator.change(async () => {
       documents.oldRevisionsComeFrom.add('set-back');
-      const excuse = 'the database was set back to a backup (backup.md)';
+      const excuse = 'the database was set back to a backup';
       const end = documents.mayLose(excuse, ({ endedAtMs }) => endedAtMs >= backup.beganAtMs);
       await operator.insist(runRestoreCommand, random, backup.file, '--database', name, '--replace');
       // A node that is cut off takes writes into the old database until it hears of the new one.

@@ -1,0 +1,48 @@
+/**
+ * The page of guarantees and the model say the same. Each item of the page's lists is a guarantee or a loss, and ends with its checks:
+ *
+ *     - An index gives the same result as a scan (`indexes equal a scan`, `test/scenarios/indexes.test.ts`).
+ */
+
+import { existsSync, readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { sourceFiles } from '../../tiers.ts';
+import { excuses, laws } from './broken-promise.ts';
+
+const urlOf = (path: string) => new URL(`../../../${path}`, import.meta.url);
+const read = (path: string) => readFileSync(urlOf(path), 'utf8');
+const isPath = (check: string) => check.includes('/');
+
+function checksOf(item: string): readonly string[] {
+  const list = /\((`[^`]+`(?:, `[^`]+`)*)\)\.$/.exec(item.replace(/\s+/g, ' '))?.[1];
+  return list?.slice(1, -1).split('`, `') ?? [];
+}
+
+describe('docs/concepts/guarantees.md', () => {
+  const items = read('docs/concepts/guarantees.md').match(/^- .*(\n {2}.*)*/gm) ?? [];
+  const checks = items.flatMap(checksOf);
+  const ofModel: readonly string[] = [...laws, ...excuses];
+
+  it('names a check for each guarantee and each loss', () => {
+    expect(items.filter((item) => checksOf(item).length === 0)).toEqual([]);
+  });
+
+  it('has every law and every excuse of the model', () => {
+    expect(ofModel.filter((words) => !checks.includes(words))).toEqual([]);
+  });
+
+  it('names no law or excuse that the model lacks', () => {
+    expect(checks.filter((check) => !isPath(check) && !ofModel.includes(check))).toEqual([]);
+  });
+
+  it('names only tests and files of the simulator that exist', () => {
+    const isCheck = (path: string) => /^simulation\/|\.test\.ts$/.test(path) && existsSync(urlOf(path));
+    expect(checks.filter((check) => isPath(check) && !isCheck(check))).toEqual([]);
+  });
+
+  it('relies on no law or excuse that a run never uses', () => {
+    const ofRuns = sourceFiles('test/whole-nodes/').filter((path) => !/(\.test|\/broken-promise)\.ts$/.test(path));
+    const source = ofRuns.map(read).join('\n');
+    expect(ofModel.filter((words) => !source.includes(`'${words}'`))).toEqual([]);
+  });
+});
