@@ -14,12 +14,13 @@ const runFile = promisify(execFile);
 const programsIn = (path: string) =>
   [...readFileSync(join(root, path), 'utf8').matchAll(/^```ts\n([\s\S]*?)^```/gm)].map(([, program = '']) => program);
 /** The programs of a released manual have to keep working. */
-const programs = [
+const manualPrograms = [
   'test/fixtures/client-programs-of-35f39a2.txt',
   'docs/apps/client.md',
   'docs/apps/modelling.md',
-  'README.md',
 ].flatMap(programsIn);
+const readmeProgram = programsIn('README.md')[0]!;
+const programs = [...manualPrograms, readmeProgram];
 
 const harness = openHarness();
 let directory: string;
@@ -72,17 +73,29 @@ test('the programs have the types that they claim', async () => {
   expect(stdout).toBe('');
 }, 120_000);
 
-test.each(programs.map((program, index) => ({ program, number: index + 1 })))(
+async function expectPromisedOutput(program: string): Promise<void> {
+  const file = fileOf(programs.indexOf(program) + 1).replace(/ts$/, 'mjs');
+  const { stdout } = await runFile(process.execPath, [file], {
+    cwd: await harness.temporaryDirectory(),
+    timeout: 60_000,
+  });
+  expect(stdout.trimEnd().split('\n')).toEqual(promisedOutput(program));
+}
+
+test.each(manualPrograms.map((program, index) => ({ program, number: index + 1 })))(
   'program $number prints what the page says',
-  async ({ number, program }) => {
-    const { stdout } = await runFile(process.execPath, [fileOf(number).replace(/ts$/, 'mjs')], {
-      cwd: await harness.temporaryDirectory(),
-      timeout: 60_000,
-    });
-    expect(stdout.trimEnd().split('\n')).toEqual(promisedOutput(program));
-  },
+  ({ program }) => expectPromisedOutput(program),
   120_000,
 );
+
+test('the program of the README prints what it says twice, and leaves no conflict', async () => {
+  await expectPromisedOutput(readmeProgram);
+  await expectPromisedOutput(readmeProgram);
+  const answer = await fetch(`${nodes[0]!.url}/errands/_all_docs?include_docs=true&conflicts=true`);
+  const { rows } = (await answer.json()) as { readonly rows: readonly { readonly doc: unknown }[] };
+  const errand = { _id: expect.any(String), _rev: expect.any(String), title: 'Buy tea' };
+  expect(rows.map(({ doc }) => doc)).toEqual([errand, errand]);
+}, 120_000);
 
 test('the commands of docs/apps/http.md print what the page says', async () => {
   const blocks = readFileSync(join(root, 'docs/apps/http.md'), 'utf8').matchAll(/^```sh\n([\s\S]*?)^```/gm);
