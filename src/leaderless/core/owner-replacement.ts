@@ -1,6 +1,6 @@
 /**
  * Decides when a node may replace a removed owner of a leaderless database: once every other owner knows of the removal
- * (docs/internals/decisions/0029). `LeaderlessStrategy.confirmRemoved` asks before the owners are changed.
+ * (docs/internals/leaderless.md). `LeaderlessStrategy.confirmRemoved` asks before the owners are changed.
  *
  *     owners n1 n2 n3, n2 was removed        n1: members n1 n3 n4        n3: members n1 n2 n3 n4
  *                                            n3 may still count what n2 confirms: wait for it

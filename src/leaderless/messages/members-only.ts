@@ -1,7 +1,7 @@
 /**
  * Restricts the messages of leaderless replicas to members of the cluster: it wraps their transport, and the request
  * router checks senders. A removed node may still run after it was replaced, and its answers would count twice
- * (docs/internals/decisions/0029).
+ * (docs/internals/leaderless.md).
  */
 
 import { PeerRequestRefusal } from '../../peers/peer-acceptor.ts';
