@@ -23,6 +23,7 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
   'test/client/tabs.': 'rest',
   'test/conformance/store-faults.': 'rest',
   'test/console/': 'rest',
+  'test/deploying.': 'rest',
   'test/device/browser': 'rest',
   'test/device/stored-data.': 'rest',
   'test/docker.': 'rest',
