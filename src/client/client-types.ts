@@ -49,6 +49,7 @@ export interface ClientOptions {
 /** A schema of Zod, Valibot, ArkType or another library that follows Standard Schema. `Body` is the type that it takes. */
 export interface Schema<Body> {
   readonly '~standard': {
+    /** Gets a document without the fields that begin with an underscore. Only the `issues` of the result are used. */
     readonly validate: (value: unknown) => SchemaResult | Promise<SchemaResult>;
     readonly types?: { readonly input: Body } | undefined;
   };

@@ -48,7 +48,15 @@ type Widened<Value> = Value extends string | Date
         ? readonly Operand<Value[number]>[]
         : Value;
 
-type Operand<Value> = Widened<Value> | Opaque | { toJSON(): unknown } | null | undefined;
+type Operand<Value> =
+  | Widened<Value>
+  | Opaque
+  | {
+      /** The selector compares with the result of this call. */
+      toJSON(): unknown;
+    }
+  | null
+  | undefined;
 
 interface Combinations<Part> {
   readonly $and?: readonly Part[] | undefined;

@@ -46,5 +46,6 @@ export interface SwitchProgress {
 
 /** `deadlineMs` is for each request. `signal` ends the waiting, and the switch goes on. */
 export interface SwitchOptions extends Call {
+  /** Called a few times a second while the switch is under way, also when nothing has changed. */
   readonly onProgress?: ((progress: SwitchProgress) => void) | undefined;
 }

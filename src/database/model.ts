@@ -264,10 +264,15 @@ export interface ChangesQuery {
 export type ChangesFilter =
   | { readonly kind: 'ids'; readonly ids: ReadonlySet<string> }
   | { readonly kind: 'design' }
-  | { readonly kind: 'matcher'; readonly matches: (document: DocumentRevision) => boolean | Promise<boolean> }
+  | {
+      readonly kind: 'matcher';
+      /** Gets the winning revision of a changed document. The feed leaves the change out when the answer is false. */
+      readonly matches: (document: DocumentRevision) => boolean | Promise<boolean>;
+    }
   /** Decides on several documents at once, asynchronously. With `style: 'all_docs'` it decides on each leaf separately. */
   | {
       readonly kind: 'function';
+      /** Gives one answer for each revision, in the same order. True keeps the revision in the feed. */
       readonly passes: (documents: readonly DocumentRevision[]) => Promise<readonly boolean[]>;
     };
 

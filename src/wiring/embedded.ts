@@ -24,6 +24,7 @@ import type { RevisionId } from '../document/graph/revision.ts';
 export interface Databases extends DeprecatedOfDatabases {
   /** In byte order. */
   names(): readonly string[];
+  /** Also true while the node has only a part of the database, when `get` still throws. */
   has(name: string): boolean;
   /** @throws `not_found`; `service_unavailable` while the node has only a part of the database */
   get(name: string): Database;
@@ -71,6 +72,7 @@ interface Edit {
   readonly attachments: readonly KeepAttachmentEdit[];
 }
 
+/** Calls of the engine that stay for released programs. New programs use the other calls of `Databases`, or `connect(node)`. */
 interface DeprecatedOfDatabases {
   /** @deprecated */ close: EngineDatabases['close'];
   /** @deprecated */ configure: EngineDatabases['configure'];
@@ -92,6 +94,7 @@ interface DeprecatedOfDatabases {
   /** @deprecated */ sweepLater: EngineDatabases['sweepLater'];
 }
 
+/** Calls of the engine that stay for released programs. New programs use the other calls of `Database`, or `connect(node)`. */
 interface DeprecatedOfDatabase {
   /** @deprecated */ allDocumentsByIds: EngineDatabase['allDocumentsByIds'];
   /** @deprecated */ applySettings: EngineDatabase['applySettings'];

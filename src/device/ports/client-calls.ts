@@ -40,21 +40,60 @@ interface LocalWrite extends WriteOptions {
 }
 
 export interface ClientCallsOnDevice<Body extends object> extends Pick<Database<Body>, keyof Database<Body>> {
+  /**
+   * The document as this device has it, with its unsent edits. Undefined when there is none or it is deleted.
+   * @example const note = await notes.get('hello');
+   */
   get(id: Id, options?: LocalRead): Promise<Doc<Body> | undefined>;
+  /**
+   * Writes a new document, or a new revision of the one that `_rev` names. It resolves when the device has stored the write, and does
+   * not wait for a node. An edit that a node refuses later appears in `sync.refused`.
+   * @throws ConflictError when another write came first on this device
+   * @example const { rev } = await notes.put({ _id: 'hello', text: 'first' });
+   */
   put(document: New<Body> & { readonly _id: Id }, options?: LocalWrite): Promise<Written>;
+  /**
+   * Writes a new document under an id that the device makes, so it works offline.
+   * @example const { id } = await orders.add({ item: 'bread' });
+   */
   add(document: Body, options?: LocalWrite): Promise<Written>;
+  /**
+   * Deletes a document, with all sides of its conflict that the device has. A losing side is deleted alone. So is the winner once the
+   * program has read of other sides, unless `document` is the very object of a later plain `get` or of a query.
+   * @throws ConflictError when the device has a newer revision
+   * @example await notes.remove(note);
+   */
   remove(document: Stored | Written, options?: LocalWrite): Promise<Written>;
+  /**
+   * Stores many writes on the device at once. Each succeeds or fails alone; the outcomes are in the order of the documents.
+   * @example const outcomes = await notes.bulk([{ text: 'new' }, { _id, _rev, _deleted: true }]);
+   */
   bulk(documents: readonly (New<Body> | Deletion)[], options?: LocalWrite): Promise<readonly BulkOutcome[]>;
+  /**
+   * Reads a document on this device, changes it and writes it, and gives the result. When another write comes between, it begins again,
+   * so `change` may run several times. When `change` returns undefined or the same document, nothing is written. Attachments stay.
+   * @example await notes.update('hello', (now) => now && { ...now, text: 'second' });
+   */
   update(
     id: Id,
     change: (now: Doc<Body> | undefined) => Body | undefined | Promise<Body | undefined>,
     options?: LocalWrite,
   ): Promise<Doc<Body> | undefined>;
+  /**
+   * Replaces all sides of a conflict by one of them, or by a merged document. It does not wait until a node has the result.
+   * @throws ConflictError when the device has a side that `conflict` does not show
+   * @example await notes.settle(conflict, { keep: conflict.sides[1].rev });
+   */
   settle(
     conflict: Conflict<Body>,
     choice: { readonly keep: Rev } | { readonly merged: Body },
     options?: LocalWrite,
   ): Promise<Written>;
+  /**
+   * Adds a file to a document, or replaces it. `type` is its media type; the default is that of the blob. `onProgress` is called once,
+   * when the device has stored the file. The sync sends the file later.
+   * @example await notes.attach({ id, rev }, 'photo.jpg', file);
+   */
   attach(
     document: Stored | Written,
     name: string,

@@ -29,9 +29,11 @@ export interface DeviceAttachmentBlob {
 
 /** Small texts that are written at once, even while a tab closes. */
 export interface SynchronousKeyValueStore {
+  /** Undefined for a key that was never set, or was removed. */
   get(key: string): string | undefined;
   /** Undefined removes the key. */
   set(key: string, text: string | undefined): void;
+  /** All keys that have a text, in any order. */
   keys(): Iterable<string>;
 }
 

@@ -73,7 +73,9 @@ export interface TextDraft {
   readonly value: TextMembers | undefined;
   /** Whether the document that `value` had before was purged. */
   readonly isErased?: boolean;
+  /** The text calls it after an edit, with the new values of its fields. */
   change(fields: TextMembers): void;
+  /** Calls the listener after each change of `value`, until the returned function is called. */
   subscribe(listener: () => void): () => void;
 }
 
