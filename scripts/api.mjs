@@ -1,14 +1,16 @@
-// Keeps the types of the package's entries written down in api/, so that a change of the API shows in the diff.
+// Keeps the types of the package's entries written down in api/. These snapshots are the API reference, and their diff shows a change
+// of the API.
 //
-//   node scripts/api.mjs           fails if a snapshot differs from the source
+//   node scripts/api.mjs           fails if a snapshot differs from the source, or a public function, class or method has no comment
 //   node scripts/api.mjs --update  writes the snapshots anew
 //
-// A snapshot is API Extractor's report: the exports of an entry and the types that they reach, sorted by name, without paths,
-// comments and private members.
+// A snapshot is made from API Extractor's rollup: the exports of an entry and the types that they reach, sorted by name, with their
+// comments, and without paths and private members.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { CompilerState, Extractor, ExtractorConfig } from '@microsoft/api-extractor';
+import { apiPages, parseDeclarations } from './api-pages.mjs';
 import { entries, manifest } from './package-entries.mjs';
 
 /**
@@ -24,6 +26,8 @@ const engine = {
 const madeByThePackage = ['TercetClient', 'DatabaseClient', 'ReplicasClient', 'ReplicatedDatabase'];
 
 const comments = /^ *\/\*\*[\s\S]*?\*\/\n?/gm;
+/** A member of a class that begins in this way, with its comment. */
+const membersLike = (start) => new RegExp(`^( {4}/\\*\\*((?!\\*/)[^])*\\*/\\n)? {4}${start};\\n`, 'gm');
 const read = (path) => readFileSync(path, 'utf8').replaceAll('\r\n', '\n');
 
 function emitDeclarations(folder) {
@@ -40,15 +44,25 @@ function rewrite(path, pattern, replacement) {
   writeFileSync(path, text.replace(pattern, replacement));
 }
 
+/** Declarations have no empty lines, so the comment of a file would pass for that of its first export. */
+function withoutHeader(folder, file) {
+  const text = read(join(folder, file));
+  const source = read(join('src', file.replace(/\.d\.ts$/, '.ts')));
+  const [header = ''] = /^\/\*\*((?!\*\/)[\s\S])*\*\/\n(?=\n)/.exec(source) ?? [];
+  return text.startsWith(header) ? text.slice(header.length) : text;
+}
+
 /** API Extractor stops at an import that it cannot resolve. `engine:` and `entry:` are such names. */
 function cutInternals(folder) {
   const engineImport = /\{ \w+ as (Engine\w+) \} from '.*'/g;
   rewrite(join(folder, 'wiring/embedded.d.ts'), engineImport, "{ $1 } from 'engine:'");
   rewrite(join(folder, 'testing.d.ts'), /'\.\/node\.ts'/g, "'entry:'");
   for (const file of readdirSync(folder, { recursive: true }).filter((path) => path.endsWith('.d.ts'))) {
-    const text = read(join(folder, file)).replace(/^export declare class (\w+)[\s\S]*?^}/gm, (whole, name) =>
-      madeByThePackage.includes(name) ? whole.replace(/^ {4}constructor\([\s\S]*?\);\n/m, '') : whole,
-    );
+    const text = withoutHeader(folder, file)
+      .replace(membersLike('(#private|private .*)'), '')
+      .replace(/^(?:export )?declare class (\w+)[\s\S]*?^}/gm, (whole, name) =>
+        madeByThePackage.includes(name) ? whole.replace(membersLike('constructor\\([^]*?\\)'), '') : whole,
+      );
     writeFileSync(join(folder, file), text);
   }
 }
@@ -63,13 +77,7 @@ function configOf(folder, { file, name }) {
       mainEntryPointFilePath: join(folder, file),
       compiler: { overrideTsconfig: { compilerOptions, files: [file] } },
       newlineKind: 'lf',
-      apiReport: {
-        enabled: true,
-        includeForgottenExports: true,
-        reportFileName: name,
-        reportFolder: folder,
-        reportTempFolder: folder,
-      },
+      dtsRollup: { enabled: true, untrimmedFilePath: join(folder, `${name}.d.ts`) },
       messages: { extractorMessageReporting: quiet, tsdocMessageReporting: quiet },
     },
   });
@@ -82,20 +90,18 @@ function memberOf(folder, owner, name) {
   return new RegExp(`^ {4}(readonly |get )?${name}\\b(.*|.*\\n[\\s\\S]*?^ {4}\\S.*);$`, 'm').exec(body)[0];
 }
 
-function snapshotOf(folder, { name, specifier }) {
-  const types = /```ts\n([\s\S]*)```/
-    .exec(read(join(folder, `${name}.api.md`)))[1]
+function declarationsOf(folder, { name }) {
+  const ofEngine = /^( {4}(?:\/\*\* @deprecated \*\/ )?)(?:readonly )?(\w+)(?:: |\(.*<)(Engine\w+)\['(\w+)'\].*$/gm;
+  const text = read(join(folder, `${name}.d.ts`))
     .replace(/^import .* from 'engine:';\n/gm, '')
     .replaceAll("'entry:'", `'${manifest.name}'`)
-    .replace(/^.*?(\w+)(?:: |\(.*<)(Engine\w+)\['(\w+)'\].*$/gm, (_, released, owner, member) =>
-      memberOf(folder, owner, member).replace(member, released),
+    .replace(
+      ofEngine,
+      (_, start, released, owner, member) => start + memberOf(folder, owner, member).trim().replace(member, released),
     )
     // Only the keys of the table of errors are public. Its sentences may change.
-    .replace(/\{\s+readonly status: \d+;\s+readonly \w+: [\s\S]*?\n {4}\}/g, 'ErrorShape')
-    .replace(comments, '')
-    .replace(/^ *\/\/ (?!.*@deprecated).*\n/gm, '')
-    .replace(/\/\/ .*@deprecated.*\n */g, '/** @deprecated */ ');
-  return `# The types of \`${specifier}\`\n\n\`npm run api\` writes this file.\n\n\`\`\`ts\n${types.trim()}\n\`\`\`\n`;
+    .replace(/\{\s+readonly status: \d+;\s+readonly \w+: [\s\S]*?\n {4}\}/g, 'ErrorShape');
+  return parseDeclarations(text);
 }
 
 function makeSnapshots(folder) {
@@ -107,26 +113,33 @@ function makeSnapshots(folder) {
   const messageCallback = (message) => {
     message.handled = message.logLevel !== 'error';
   };
-  return entries.map((entry, at) => {
+  const declared = entries.map((entry, at) => {
     const { errorCount } = Extractor.invoke(configs[at], {
       compilerState,
       localBuild: true,
       messageCallback,
     });
     if (errorCount > 0) throw new Error(`API Extractor could not read ${entry.specifier}.`);
-    return { path: `api/${entry.name}.md`, text: snapshotOf(folder, entry) };
+    return { ...entry, ...declarationsOf(folder, entry) };
   });
+  return apiPages(declared);
 }
 
 // In dist/, the declarations find the packages that they import, and the other checks pass over them.
 mkdirSync('dist', { recursive: true });
 const folder = mkdtempSync(resolve('dist/api-'));
 try {
-  const changed = makeSnapshots(folder).filter(({ path, text }) => !existsSync(path) || read(path) !== text);
+  const snapshots = makeSnapshots(folder);
+  const changed = snapshots.filter(({ path, text }) => !existsSync(path) || read(path) !== text);
   if (process.argv.includes('--update')) for (const { path, text } of changed) writeFileSync(path, text);
   else if (changed.length > 0) {
     process.stderr.write(`The public types differ from ${changed.map(({ path }) => path).join(', ')}.
 Run "npm run api", and read the diff of api/: programs that were written for any release must keep compiling.\n`);
+    process.exitCode = 1;
+  }
+  const uncommented = new Set(snapshots.flatMap((snapshot) => snapshot.uncommented));
+  if (uncommented.size > 0) {
+    process.stderr.write(`These are public and have no comment in src/:\n  ${[...uncommented].join('\n  ')}\n`);
     process.exitCode = 1;
   }
 } finally {

@@ -1,5 +1,5 @@
-// Types, lint, unused code, the public API and the version. The tools run at once, because each of them leaves most cores idle;
-// what a failing one says comes whole.
+// Types, lint, unused code, the public API with its comments, and the version. The tools run at once, because each of them leaves
+// most cores idle; what a failing one says comes whole.
 import { spawn } from 'node:child_process';
 
 const commands = [
