@@ -1,7 +1,7 @@
-/** The site that `npm run docs` builds, as a reader uses it. */
+/** The site that `npm run docs` builds, as a reader uses it. The build itself checks the links. */
 
 import { execFile } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Browser } from 'playwright-core';
@@ -13,6 +13,7 @@ import { onlyInLongRuns } from './tiers.ts';
 const site = join(root, 'dist/site');
 const origin = 'http://127.0.0.1';
 const fileOf = ({ pathname }: URL) => join(site, decodeURI(pathname).replace(/\/$/, '/index.html'));
+const lettersOf = (text: string) => text.replace(/[^a-z]/gi, '');
 
 // skip: it installs the site's packages, and builds for a minute.
 describe.skipIf(!process.env.TERCET_SITE)(`the site (${onlyInLongRuns})`, () => {
@@ -34,26 +35,17 @@ describe.skipIf(!process.env.TERCET_SITE)(`the site (${onlyInLongRuns})`, () => 
     return page;
   }
 
-  it('has every page and heading that its links name', () => {
-    const pages = readdirSync(site, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.html'));
-    const texts = new Map(pages.map((name) => [join(site, name), readFileSync(join(site, name), 'utf8')]));
-    const links = pages.flatMap((name) =>
-      [...texts.get(join(site, name))!.matchAll(/<a [^>]*?href="([^"]+)"/g)].map(
-        ([, target = '']) => new URL(target, `${origin}/${name}`),
-      ),
+  it.each(readdirSync(join(root, 'api')))('has every name and comment of api/%s in its reference', (name) => {
+    const html = readFileSync(join(site, 'api', name.replace('.md', '.html')), 'utf8');
+    const shown = lettersOf(html.replace(/<[^>]*>|&#?\w+;/g, ''));
+    const commented =
+      /\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\s*(?:(?:export|abstract|readonly|static|get|function|class) )*(\w*)/g;
+    const pieces = [...readFileSync(join(root, 'api', name), 'utf8').matchAll(commented)].flatMap(
+      // TypeDoc moves the text of each tag to a place of its own.
+      ([, comment = '', member = '']) => [member, ...comment.split(/@(?:param )?\w+|```\w*/)],
     );
-    const isDead = (link: URL) =>
-      link.hash === '' || link.pathname === '/laboratory/'
-        ? !existsSync(fileOf(link))
-        : !texts.get(fileOf(link))?.includes(`id="${decodeURI(link.hash.slice(1))}"`);
-    expect(links.length).toBeGreaterThan(1_000);
-    expect(new Set(links.filter((link) => link.origin === origin && isDead(link)).map(String))).toEqual(new Set());
-  });
-
-  it('has the comments of the source in its reference', () => {
-    expect(readFileSync(join(site, 'api/testing.html'), 'utf8')).toContain(
-      'Opens nodes that keep their data in memory',
-    );
+    expect(pieces).not.toEqual([]);
+    expect(pieces.filter((piece) => !shown.includes(lettersOf(piece)))).toEqual([]);
   });
 
   it.each(['Merkle tree', 'hinted handoff', 'CRDT', 'split brain', 'backpressure', 'pagination', 'openDevice'])(

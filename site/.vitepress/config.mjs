@@ -9,9 +9,9 @@ const sidebar = read('docs/README.md')
   .map((part) => ({
     text: part.split('\n', 1)[0],
     collapsed: false,
-    items: [...part.matchAll(/^- \[(.+?)\]\((.+?)\)/gm)].map(([, text, target]) => ({
+    items: [...part.matchAll(/^- \[(.+?)\]\(([^)#]+)(.*?)\)/gm)].map(([, text, file, anchor]) => ({
       text,
-      link: `/${pageOf(posix.join('docs', target))}`,
+      link: `/${pageOf(posix.join('docs', file))}${anchor}`,
     })),
   }));
 
@@ -27,7 +27,7 @@ export default defineConfig({
   description: 'A replicated JSON database for TypeScript teams',
   srcDir: pagesFolder,
   ignoreDeadLinks: 'localhostLinks',
-  markdown: { anchor: { slugify }, attrs: { allowedAttributes: ['id', 'target', 'width'] } },
+  markdown: { anchor: { slugify }, attrs: { allowedAttributes: ['id', 'target'] } },
   // The index of the search is large, and loads when somebody searches.
   vite: { build: { chunkSizeWarningLimit: 2_000 } },
   themeConfig: {
