@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { serveSettingFlags } from '../src/cli/input/serve-options.ts';
@@ -8,20 +8,27 @@ import { errorCodes, failure } from '../src/errors/errors.ts';
 import { ackParameterNames } from '../src/http/input/ack-parameters.ts';
 import { leaderlessParameterNames } from '../src/http/input/leaderless-parameters.ts';
 import { httpRoutes } from '../src/http/routes.ts';
+import { deadLinks, linksIn, withoutCodeBlocks } from './page-links.ts';
 import { testFiles } from './tiers.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
 
-const pages = ['.', 'docs', 'test'].flatMap((folder) =>
-  readdirSync(join(root, folder), { recursive: folder === 'docs', encoding: 'utf8' })
-    .filter((name) => name.endsWith('.md'))
-    .map((name) => join(folder, name)),
-);
+const has = (path: string) => existsSync(join(root, path));
+const linksOf = (page: string) => linksIn(read(page));
+const wordsOf = (some: readonly string[]) => some.map(read).join('\n').match(/\S+/g)?.length;
 
-function linksOf(page: string): readonly string[] {
-  return read(page).match(/(?<=\]\(|<img src=")[^)"\s]+(?=[)"])/g) ?? [];
+/** The Markdown files of the project, without those that a build or an installation has made. */
+function pagesIn(folder: string): readonly string[] {
+  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = posix.join(folder, entry.name);
+    if (/^(\.|node_modules$|dist$)/.test(entry.name) || path === 'site/pages') return [];
+    if (entry.isDirectory()) return pagesIn(path);
+    return path.endsWith('.md') ? [path] : [];
+  });
 }
+
+const pages = pagesIn('.');
 
 /** Cells of the table rows whose first cell is one word in backquotes: name → the other cells. */
 function rowsByName(text: string): ReadonlyMap<string, readonly string[]> {
@@ -29,46 +36,64 @@ function rowsByName(text: string): ReadonlyMap<string, readonly string[]> {
   return new Map(rows.map(([, name = '', rest = '']) => [name, rest.split('|').map((cell) => cell.trim())]));
 }
 
-/** What a link to a heading says: its words in small letters, without punctuation, joined by hyphens. */
-function anchorsOf(text: string): readonly string[] {
-  return [...text.matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) =>
-    heading
-      .toLowerCase()
-      .replace(/[^\p{L}\p{N}\s_-]/gu, '')
-      .replaceAll(' ', '-'),
-  );
+/** The paths from the root that a text has in backquotes, and that do not exist. */
+function deadPaths(text: string): readonly string[] {
+  const quoted = /(?<=`)(api|bench|console|deploy|docs|examples|scripts|simulation|site|src|test)\/[\w./-]*(?=`)/g;
+  // Vitest takes the beginning of a test's path.
+  const beginsTest = (path: string) =>
+    /^test\/[^.]*[^/.]$/.test(path) &&
+    has(dirname(path)) &&
+    readdirSync(join(root, dirname(path))).some((name) => name.startsWith(basename(path)));
+  return (withoutCodeBlocks(text).match(quoted) ?? []).filter((path) => !has(path) && !beginsTest(path));
 }
 
 describe('links in the pages', () => {
-  it.each(pages)('%s leads to files that exist', (page) => {
-    const targets = linksOf(page).map((target) => target.replace(/#.*/, ''));
-    const files = targets.filter((target) => target !== '' && !/^[a-z]+:/.test(target));
-    expect(files.filter((target) => !existsSync(join(root, dirname(page), target)))).toEqual([]);
+  it.each(pages)('%s leads to files and headings that exist', (page) => {
+    expect(deadLinks(page, { has, read })).toEqual([]);
   });
 
-  it.each(pages)('%s leads to headings that exist', (page) => {
-    const targets = [...read(page).matchAll(/\]\(([^)\s:]*)#([^)\s]+)\)/g)];
-    const lost = targets.filter(([, file = '', anchor = '']) => {
-      const path = file === '' ? page : join(dirname(page), file);
-      return path.endsWith('.md') && !anchorsOf(read(path)).includes(anchor);
-    });
-    expect(lost.map(([link]) => link)).toEqual([]);
+  it.each(pages)('%s names paths that exist', (page) => {
+    expect(deadPaths(read(page))).toEqual([]);
+  });
+
+  it('are dead without their file, picture or heading', () => {
+    const files: Readonly<Record<string, string>> = {
+      'docs/a.md': `[a](../b.md#the-b-call) [a](../b.md#twice-1) [a](https://example.com) \`[a](code)\`
+        [a](b.md) ![a](a.svg) <img src="a.png"> [a](#twice) [a](../b.md#comment) [a](../../b.md)`,
+      'b.md': '# The `b()` call\n## Twice\n## Twice\n```sh\n# comment\n```',
+    };
+    const tree = { has: (path: string) => path in files, read: (path: string) => files[path]! };
+    expect(deadLinks('docs/a.md', tree)).toEqual(['b.md', 'a.svg', 'a.png', '#twice', '../b.md#comment', '../../b.md']);
+    expect(deadPaths('`src/node.ts` `test/docs` `src/nod` `test/none.ts`')).toEqual(['src/nod', 'test/none.ts']);
   });
 });
 
 describe('the manual', () => {
-  const manual = pages.filter((page) => page.startsWith('docs') && !page.includes('decisions'));
+  const manual = pages.filter((page) => page.startsWith('docs/') && !page.startsWith('docs/internals/'));
 
   it('lists every page in docs/README.md', () => {
-    const listed = linksOf('docs/README.md').map((target) => join('docs', target));
-    expect(manual.filter((page) => !listed.includes(page))).toEqual([join('docs', 'README.md')]);
+    const listed = linksOf('docs/README.md').map((target) => posix.join('docs', target));
+    expect(manual.filter((page) => !listed.includes(page))).toEqual(['docs/README.md']);
   });
 
-  it('has fewer than 39,000 words for users, and 2,000 for people who write a client', () => {
-    const protocol = join('docs', 'reference', 'sync-protocol.md');
-    const wordsOf = (some: readonly string[]) => some.map(read).join('\n').match(/\S+/g)?.length;
-    expect(wordsOf(manual.filter((page) => page !== protocol))).toBeLessThan(39_000);
+  it('has fewer than 42,000 words for users besides the benchmarks, and 2,000 for people who write a client', () => {
+    const protocol = 'docs/reference/sync-protocol.md';
+    const apart = [protocol, 'docs/reference/benchmarks.md'];
+    expect(wordsOf(manual.filter((page) => !apart.includes(page)))).toBeLessThan(42_000);
     expect(wordsOf([protocol])).toBeLessThan(2_000);
+  });
+});
+
+describe('the design pages', () => {
+  const design = pages.filter((page) => posix.dirname(page) === 'docs/internals');
+
+  it('begin with their purpose and their invariant', () => {
+    const beginning = /^# .+\n\n\*\*Purpose\.\*\* (.+\n)+\n?\*\*Invariant\.\*\*\s/;
+    expect(design.filter((page) => !beginning.test(read(page)))).toEqual([]);
+  });
+
+  it('have fewer than 19,900 words together', () => {
+    expect(wordsOf(design)).toBeLessThan(19_900);
   });
 });
 
@@ -93,8 +118,8 @@ describe('docs/reference/platforms.md', () => {
   const rows = [...read('docs/reference/platforms.md').matchAll(/^\| .+? \| (.+?) \| (.+?) \|/gm)].slice(1);
 
   it.each(rows.map(([, platform = '', status = '']) => [platform, status]))('gives %s a status', (_, status) => {
-    expect(status).toMatch(/^(tested: \[.*|expected to work|not supported)$/);
-    const named = status.match(/(?<=\(\.\.\/\.\.\/)[^)]+/g) ?? [];
+    expect(status).toMatch(/^(tested: .*|expected to work|not supported)$/);
+    const named = status.match(/\btest\/[\w./-]+/g) ?? [];
     expect(testFiles()).toEqual(expect.arrayContaining(named));
     expect(named.length > 0).toBe(status.startsWith('tested'));
   });

@@ -1,4 +1,5 @@
 import { type ExecFileOptions, execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,6 +10,7 @@ import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
 import { afterAll, assert, beforeAll, describe, expect, it } from 'vitest';
 import { makeSample } from './end-to-end/sample.ts';
+import { deadLinks } from './page-links.ts';
 import { followTutorial, installAsInTutorial } from './tutorial.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -193,9 +195,20 @@ describe('the published package', () => {
       (path) =>
         /\.test\./.test(path) ||
         (/\.ts$/.test(path) && !path.endsWith('.d.ts')) ||
-        /^(src|test|bench|simulation)\//.test(path),
+        /^(src|test|bench)\/|^(examples|simulation)\/(?!README\.md$)/.test(path),
     );
     expect(surplus).toEqual([]);
+  });
+
+  it('holds every file, picture and heading to which its pages link', () => {
+    const tree = {
+      has: (path: string) => paths.some((packed) => packed === path || packed.startsWith(`${path}/`)),
+      read: (path: string) => readFileSync(join(installed.tarball, 'node_modules/tercet', path), 'utf8'),
+    };
+    const pages = paths.filter((path) => path.endsWith('.md'));
+    expect(pages).toEqual(expect.arrayContaining(['docs/README.md', 'api/client.md', 'examples/README.md']));
+    const dead = pages.flatMap((page) => deadLinks(page, tree).map((link) => `${page}: ${link}`));
+    expect(dead, 'Name a file that is not packed by its path from the root, in backquotes').toEqual([]);
   });
 
   it('holds the pages that its help names', async () => {
