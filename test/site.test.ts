@@ -15,7 +15,7 @@ const origin = 'http://127.0.0.1';
 const fileOf = ({ pathname }: URL) => join(site, decodeURI(pathname).replace(/\/$/, '/index.html'));
 const lettersOf = (text: string) => text.replace(/[^a-z]/gi, '');
 
-// skip: it installs the site's packages, and builds for a minute.
+// skip: it installs the site's packages, and builds for three minutes.
 describe.skipIf(!process.env.TERCET_SITE)(`the site (${onlyInLongRuns})`, () => {
   let browser: Browser;
   beforeAll(async () => {
