@@ -102,16 +102,10 @@ export function formatReport({ machine, commit, settings, systems, rows, problem
   ].join('\n');
 }
 
-/** Only what was measured in full is worth keeping in the repository; .gitignore leaves the others out. */
-function suffixOf({ fullSize, isComplete, parts }: BenchSettings): string {
-  if (!fullSize) return '-quick';
-  return isComplete ? '' : `-${parts[0]}-partial`;
-}
-
 /** Writes the report beside the earlier ones; gives its path. */
 export async function writeReport(directory: string, report: BenchReport): Promise<string> {
-  const day = report.startedAt.slice(0, 10);
-  const path = join(directory, `${day}-${report.commit.id}${suffixOf(report.settings)}.json`);
+  const time = report.startedAt.slice(0, 19).replaceAll(':', '');
+  const path = join(directory, `${report.commit.id}-${time}.json`);
   await mkdir(directory, { recursive: true });
   await writeFile(path, `${JSON.stringify(report, undefined, 2)}\n`);
   return path;

@@ -53,8 +53,6 @@ export interface BenchSettings {
   readonly idleSeconds: number;
   /** Everything had the size that the targets were set for. */
   readonly fullSize: boolean;
-  /** Every part and every system. */
-  readonly isComplete: boolean;
   /** Where data directories are made; undefined for the system's temporary directory. */
   readonly directory: string | undefined;
   readonly writeResults: boolean;
@@ -62,7 +60,7 @@ export interface BenchSettings {
   readonly profileDirectory: string | undefined;
 }
 
-const full = {
+export const fullSizes = {
   rounds: 3,
   secondsPerMeasurement: 4,
   warmUpSeconds: 2,
@@ -90,7 +88,7 @@ const full = {
   fullSize: true,
 };
 
-const quick: typeof full = {
+const quick: typeof fullSizes = {
   rounds: 1,
   secondsPerMeasurement: 1,
   warmUpSeconds: 0.5,
@@ -135,10 +133,10 @@ export const usage = `npm run bench -- [options]
   --only a,b         only these parts
   --systems a,b      only these of ${systems.join(', ')}
   --rounds N         rounds per measurement; the median counts
-  --documents N      of the part growth: a multiple of 5000 (default ${full.grownDocuments})
+  --documents N      of the part growth: a multiple of 5000 (default ${fullSizes.grownDocuments})
   --strategy a,b     of ${benchStrategies.join(', ')}: people and rooms take the first,
                      returning and tombstones take each (default: all)
-  --sizes N,N        databases of returning, deleted documents of tombstones: multiples of 100 (default ${full.agedSizes})
+  --sizes N,N        databases of returning, deleted documents of tombstones: multiples of 100 (default ${fullSizes.agedSizes})
   --data DIR         where to make data directories (default: the temporary directory)
   --profile DIR      leave CPU profiles of Tercet there, and say what took the time
   --no-results       print only, write no file
@@ -163,7 +161,7 @@ export function readSettings(parameters: readonly string[], partNames: readonly 
     },
   });
   if (values.help) return 'help';
-  const size = values.quick ? quick : full;
+  const size = values.quick ? quick : fullSizes;
   const rounds = values.rounds === undefined ? size.rounds : Number(values.rounds);
   if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds wants a whole number from 1');
   const grownDocuments = Number(values.documents ?? size.grownDocuments);
@@ -178,7 +176,6 @@ export function readSettings(parameters: readonly string[], partNames: readonly 
     grownDocuments,
     fullSize: size.fullSize && values.profile === undefined,
     rounds,
-    isComplete: values.only === undefined && values.systems === undefined,
     parts: choose('--only', values.only, partNames),
     systems: choose('--systems', values.systems, systems),
     peopleStrategy: strategies[0]!,
