@@ -1,6 +1,6 @@
 /**
  * `npm run bench`: measures one Tercet node (and two, for replication) beside pouchdb-server, and three beside other
- * clusters that are installed, in the same run with the same client, prints a table with what was aimed for, and keeps the figures under bench/runs/.
+ * clusters that are installed, in the same run with the same client, prints a table with what was aimed for, and keeps the figures under dist/bench-runs/.
  */
 
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -143,7 +143,7 @@ async function main(): Promise<number> {
     const report = await measure(settings, directory);
     console.log(formatReport(report));
     if (settings.profileDirectory !== undefined) console.log(await describeProfiles(settings.profileDirectory));
-    if (settings.writeResults) console.log(`Written to ${await writeReport(join(root, 'bench/runs'), report)}`);
+    if (settings.writeResults) console.log(`Written to ${await writeReport(join(root, 'dist/bench-runs'), report)}`);
     return report.problems.length > 0 || report.rows.some((row) => row.verdict === 'missed') ? 1 : 0;
   } finally {
     killAll();
