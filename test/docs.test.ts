@@ -76,9 +76,9 @@ describe('the manual', () => {
     expect(manual.filter((page) => !listed.includes(page))).toEqual(['docs/README.md']);
   });
 
-  it('has fewer than 42,000 words for users besides the benchmarks, and 2,000 for people who write a client', () => {
+  it('has fewer than 42,000 English words for users besides the benchmarks, and 2,000 for people who write a client', () => {
     const protocol = 'docs/reference/sync-protocol.md';
-    const apart = [protocol, 'docs/reference/benchmarks.md'];
+    const apart = [protocol, 'docs/reference/benchmarks.md', 'docs/concepts/ddia.ko.md'];
     expect(wordsOf(manual.filter((page) => !apart.includes(page)))).toBeLessThan(42_000);
     expect(wordsOf([protocol])).toBeLessThan(2_000);
   });
