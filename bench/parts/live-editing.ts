@@ -1,6 +1,7 @@
 /** Live editing beside Hocuspocus, which keeps its documents in memory here and stores nothing. */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import { parseUpdateMeta } from 'yjs';
 import { startAll } from '../clusters/cluster.ts';
 import { newMembers, programOf } from '../clusters/tercet.ts';
 import { database, requestJson } from '../database-requests.ts';
@@ -72,11 +73,10 @@ async function latencyMs(server: LiveServer, isFar: boolean): Promise<number> {
 async function updatesPerSecond(server: LiveServer): Promise<number> {
   const [from, to] = (await pair(server, 'fast', false)) as [BenchEditor, BenchEditor];
   const updates = keystrokes(typedFast);
-  let arrived = 0;
+  // A server may join several edits into one message. They arrive in order, so the last character ends the wait.
   const all = new Promise<void>((resolve) => {
-    to.onUpdate = () => {
-      arrived += 1;
-      if (arrived === updates.length) resolve();
+    to.onUpdate = (update) => {
+      if ([...parseUpdateMeta(update).to.values()].includes(updates.length)) resolve();
     };
   });
   const startedAt = performance.now();
