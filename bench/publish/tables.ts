@@ -151,6 +151,13 @@ function clusterTables(figures: Figures): Record<string, string> {
       '`_find` of 25 documents through an index, requests/s': ['query-find-couchdb'],
       'writes with a validation function, requests/s': ['query-validate-couchdb'],
     }),
+    repair: alone(figures, ['Leaderless replicas', 'Tercet'], {
+      'comparing two equal replicas of a million documents, bytes': ['compare-bytes'],
+      'the same, ms': ['compare-time'],
+      'bringing 1,000 missing documents, multiple of their size': ['heal-bytes'],
+      'bringing them, ms': ['heal-time'],
+      'bringing an owner 100,000 hints, s': ['hints-replay'],
+    }),
   };
 }
 
