@@ -32,7 +32,15 @@ const userKey = 'user';
 /** Only a node can take the cookie away, so a sign-out without a network has to be finished later. */
 const pendingSignOutKey = 'leaving';
 const sessionMs = 3_000;
-const lazyDeviceFunctions = async () => (await import('./on-demand.ts')).lazyDeviceFunctions;
+/** Calls share one import, because separate ones may resolve in any order, and an earlier write would then replace a later one. */
+let loading: Promise<typeof import('./on-demand.ts')> | undefined;
+const lazyDeviceFunctions = async () => {
+  // The promise is not kept, so that an import that failed offline is tried again.
+  loading ??= import('./on-demand.ts').finally(() => {
+    loading = undefined;
+  });
+  return (await loading).lazyDeviceFunctions;
+};
 
 export class BrowserDevice extends SimpleEventEmitter implements Device {
   readonly key = randomHex();
