@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events';
 import { performance } from 'node:perf_hooks';
 import { setImmediate as nextLook } from 'node:timers/promises';
 import fc from 'fast-check';
@@ -50,6 +51,21 @@ async function whileBusy(
 describe('time slices', () => {
   it('let work go on at once while the thread has time', () => {
     expect(yieldIfTimeSliceOver('user:anna')).toBeUndefined();
+  });
+
+  it('end the wait of cancelled work at once, and only that', async () => {
+    const [cancelled, kept] = [new AbortController(), new AbortController()];
+    const resumed: string[] = [];
+    const wait = (name: string, { signal }: AbortController) =>
+      yieldIfTimeSliceOver('user:anna', signal)?.then(() => resumed.push(name));
+    await yieldIfTimeSliceOver('user:anna');
+    nowMs += 10;
+    const [first, second] = [wait('kept', kept), wait('cancelled', cancelled)];
+    cancelled.abort();
+    await Promise.all([second, wait('cancelled already', cancelled)]);
+    expect(resumed).toEqual(['cancelled', 'cancelled already']);
+    await first;
+    expect(getEventListeners(kept.signal, 'abort')).toEqual([]);
   });
 
   it('let the event loop look for events after 30 ms at most, however much work waits', async () => {

@@ -41,11 +41,22 @@ let isConnectionExpected = false;
 let servedUntil = 0;
 let emptyRounds = 0;
 
-/** Undefined: the work may go on at once. Otherwise it has to await the result first. */
-export function yieldIfTimeSliceOver(tenant: Tenant): Promise<void> | undefined {
+/**
+ * Undefined: the work may go on at once. Otherwise it has to await the result first.
+ * @param signal ends the wait early, so that cancelled work frees its memory. That work has no slice, and has to stop.
+ */
+export function yieldIfTimeSliceOver(tenant: Tenant, signal?: AbortSignal): Promise<void> | undefined {
   const now = performance.now();
   if (now < endOfSlice(now)) return undefined;
-  return new Promise((resume) => queueForNextTimeSlice(tenant, resume));
+  if (signal?.aborted === true) return Promise.resolve();
+  return new Promise((resolve) => {
+    const resume = (): void => {
+      signal?.removeEventListener('abort', resume);
+      resolve();
+    };
+    signal?.addEventListener('abort', resume);
+    queueForNextTimeSlice(tenant, resume);
+  });
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Clients that ask for much and read little: what waits for them is bounded, and nobody else notices. */
 
 import { createConnection, type Socket } from 'node:net';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startTestApp, type TestApp } from './http-app.ts';
 
 /** More than a system keeps of what was not read, for one connection. */
@@ -121,3 +121,53 @@ test.each(['/news/_changes?since=now', '/_db_updates?since=now'])(
     leave();
   },
 );
+
+describe('on a machine where each read uses up a time slice', () => {
+  const [crowd, chapterBytes, chaptersInLimit] = [60, 500_000, 10];
+
+  /** Counts the answers that have read a chapter and have not ended, because each of them holds its last one. */
+  async function slowBook(answerMemoryBytesMax: number) {
+    const book = await startTestApp({ limits: { documentBytesMax: 2 * chapterBytes, answerMemoryBytesMax } });
+    onTestFinished(async () => {
+      leave();
+      await book.close();
+      expect(book.defects).toEqual([]);
+    });
+    await book.request('PUT', '/db');
+    for (const id of 'abc') await book.request('PUT', `/db/${id}`, { text: 'x'.repeat(chapterBytes) });
+    const answers = { begun: new Set(), holding: new Set(), holdingMax: 0 };
+    async function* slowly<Batch>(batches: AsyncIterable<Batch>): AsyncIterable<Batch> {
+      try {
+        for await (const batch of batches) {
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6);
+          answers.begun.add(batches);
+          answers.holdingMax = Math.max(answers.holdingMax, answers.holding.add(batches).size);
+          yield batch;
+        }
+      } finally {
+        answers.holding.delete(batches);
+      }
+    }
+    const database = book.databases.get('db');
+    const [changes, allDocuments] = [database.changes.bind(database), database.allDocuments.bind(database)];
+    vi.spyOn(database, 'changes').mockImplementation((query) => slowly(changes(query)));
+    vi.spyOn(database, 'allDocuments').mockImplementation((query) => slowly(allDocuments(query)));
+    return { answers, book };
+  }
+
+  describe.each(['/db/_changes?include_docs=true', '/db/_all_docs?include_docs=true'])('%s', (path) => {
+    test('holds no more documents for a silent crowd than the limit has room for', async () => {
+      const { answers, book } = await slowBook(chaptersInLimit * chapterBytes);
+      for (let client = 0; client < crowd; client += 1) silentClient(book, path);
+      await expect.poll(() => answers.begun.size).toBe(crowd);
+      expect(answers.holdingMax).toBeLessThanOrEqual(chaptersInLimit);
+    });
+
+    test('gives all documents to a crowd that reads, within the limit', async () => {
+      const { book } = await slowBook(2 * crowd * chapterBytes);
+      const chapters = async () =>
+        (await (await fetch(`http://127.0.0.1:${book.port}${path}`)).text()).match(/"text"/g);
+      for (const found of await Promise.all(Array.from({ length: crowd }, chapters))) expect(found).toHaveLength(3);
+    });
+  });
+});

@@ -235,13 +235,14 @@ class FeedReader {
 
   /** The rows of some entries, in batches of bounded size, because a slow reader holds one batch in memory. */
   async *#batchesOf(entries: readonly StoreEntry[]): AsyncIterable<ChangeRow[]> {
-    const { filter, tenant } = this.#query;
+    const { filter, signal, tenant } = this.#query;
     let rows: ChangeRow[] = [];
     let bytes = 0;
     for (const { key, value } of entries) {
       const place = sequenceOrBucketOfStoreKey(key);
-      const pause = tenant === undefined ? undefined : yieldIfTimeSliceOver(tenant);
+      const pause = tenant === undefined ? undefined : yieldIfTimeSliceOver(tenant, signal);
       if (pause !== undefined) await pause;
+      if (signal?.aborted === true) break;
       const record = decodeChangesFeedRecord(value);
       const row =
         filter?.kind === 'matcher' ? await this.#matchedRow(place, record, filter.matches) : this.#row(place, record);

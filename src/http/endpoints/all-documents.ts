@@ -3,7 +3,6 @@
 import type { Database } from '../../database/database.ts';
 import type { AllDocumentsRow } from '../../database/model.ts';
 import { failure } from '../../errors/errors.ts';
-import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import {
   type DocumentResponseContext,
   responseOptionsForIncludeDocs,
@@ -120,7 +119,7 @@ async function writeByKeys(
       if (pending !== undefined) await pending;
     }
     if (stream.isFull) await stream.flush();
-    const pause = yieldIfTimeSliceOver(list.exchange.tenant);
+    const pause = list.exchange.yieldWhileConnected();
     if (pause !== undefined) await pause;
   }
   stream.text('\n]}');

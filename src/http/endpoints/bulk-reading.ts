@@ -8,7 +8,6 @@ import { type RevisionOrigin, readRevisionOrigin } from '../../database/writing/
 import { generationOf, parseRevision } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { isDamagedDataError } from '../../store/damaged-values.ts';
 import {
   type DocumentResponseOptions,
@@ -78,7 +77,7 @@ export async function handleBulkGet(exchange: HttpExchange, database: Database):
   const wanted: RequestedRow[] = [];
   for (const item of documents) {
     wanted.push(parseRequestedRow(exchange, item));
-    const pause = yieldIfTimeSliceOver(exchange.tenant);
+    const pause = exchange.yieldWhileConnected();
     if (pause !== undefined) await pause;
   }
   const kind = partsKind(exchange);
@@ -117,7 +116,7 @@ async function* lookUpRows(context: BulkGetContext, wanted: readonly RequestedRo
   let sliceContext: BulkGetContext | undefined;
   const { response, shared } = context.exchange;
   for (const [index, one] of wanted.entries()) {
-    const pause = shared.responseMemory.throttle(response) ?? yieldIfTimeSliceOver(context.exchange.tenant);
+    const pause = shared.responseMemory.throttle(response) ?? context.exchange.yieldWhileConnected();
     if (pause !== undefined) {
       sliceContext = undefined;
       await pause;
@@ -223,7 +222,7 @@ async function sendRows(context: BulkGetContext, wanted: readonly RequestedRow[]
     }
     stream.text(']}');
     if (stream.isFull) await stream.flush();
-    const pause = yieldIfTimeSliceOver(context.exchange.tenant);
+    const pause = context.exchange.yieldWhileConnected();
     if (pause !== undefined) await pause;
   }
   stream.text(wanted.length === 0 ? '{"results":[]}\n' : '\n]}\n');

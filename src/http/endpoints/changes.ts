@@ -5,7 +5,6 @@ import type { ChangeRow, ChangesFilter, ChangesQuery } from '../../database/mode
 import { isStrategySwitchedError } from '../../database/write-gate.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
-import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import {
   type DocumentResponseOptions,
   renderDocumentForReader,
@@ -75,21 +74,21 @@ async function sendRows(
   context: FeedContext,
   batches: ReturnType<Database['changes']>,
 ): Promise<{ last: string | undefined; pending: number }> {
-  const { feed } = context;
-  const { tenant } = context.exchange;
+  const { exchange, feed } = context;
   let rows = 0;
   let last: string | undefined;
   let pending = 0;
   try {
     for await (const batch of batches) {
       for (const row of batch.rows) {
-        const pause = yieldIfTimeSliceOver(tenant);
-        if (pause !== undefined) await pause;
         rows += 1;
         const rest = sendRow(context, row, rows);
         if (rest !== undefined) await rest;
         last = row.sequence;
         if (feed.stream.isFull) await feed.flush();
+        // The pause follows the row, because a document counts against the memory for answers only from its flush on.
+        const pause = exchange.yieldWhileConnected();
+        if (pause !== undefined) await pause;
       }
       last = batch.lastSequence;
       await feed.flush();

@@ -10,7 +10,6 @@ import { createHash } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import { parseRevision } from '../../document/graph/revision.ts';
 import { failure } from '../../errors/errors.ts';
-import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type {
   DesignDocumentIndexes,
   IndexService,
@@ -217,7 +216,7 @@ async function writeWithDocuments(
     if (at > 0) stream.text(',\n');
     await writeWithDocument(output, row, wanted);
     if (stream.isFull) await stream.flush();
-    const pause = yieldIfTimeSliceOver(output.exchange.tenant);
+    const pause = output.exchange.yieldWhileConnected();
     if (pause !== undefined) await pause;
   }
 }

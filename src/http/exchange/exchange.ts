@@ -10,7 +10,7 @@ import { failure, type TercetError } from '../../errors/errors.ts';
 import type { SessionPosition } from '../../replication/session-positions.ts';
 import type { AuditTrail } from '../../runtime/audit-trail.ts';
 import { peerAuthProofHeader } from '../../runtime/peer-proof-headers.ts';
-import type { Tenant } from '../../runtime/time-slices.ts';
+import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { LeadershipServices, NodeServices, Principal } from '../../services/node-services.ts';
 import { parseQueryString, type QueryParameters } from '../input/query-parameters.ts';
 import { parseRequestUrl } from '../input/request-url.ts';
@@ -187,6 +187,7 @@ export class HttpExchange {
   /** The small body of an admin's request, or a handler's summary of a larger one, for the audit log. */
   requested: JsonObject | undefined;
   isAnsweredByPeer = false;
+  #signal: AbortSignal | undefined;
 
   /** @throws TercetError `bad_request` for a target that cannot be understood */
   constructor(
@@ -229,6 +230,24 @@ export class HttpExchange {
   /** To be called after a wait, so that no more work is done for nobody. @throws clientDisconnectedError */
   mustHaveClient(): void {
     if (this.response.destroyed) throw clientDisconnectedError;
+  }
+
+  /** Aborts when the answer is complete or the client has gone. It is made on first use, because most requests need none. */
+  get signal(): AbortSignal {
+    if (this.#signal === undefined) {
+      const controller = new AbortController();
+      this.whenOver(() => controller.abort(clientDisconnectedError));
+      this.#signal = controller.signal;
+    }
+    return this.#signal;
+  }
+
+  /**
+   * {@link yieldIfTimeSliceOver} for a handler that holds documents for its answer. Their memory stops counting when the node cuts
+   * the client off, so the wait has to end at that moment. It then rejects with clientDisconnectedError.
+   */
+  yieldWhileConnected(): Promise<void> | undefined {
+    return yieldIfTimeSliceOver(this.tenant, this.signal)?.then(() => this.signal.throwIfAborted());
   }
 
   /** The handling options hold only for the replica that they were made for. @throws TercetError `service_unavailable` */

@@ -8,7 +8,6 @@
  */
 
 import { createGzip, type Gzip } from 'node:zlib';
-import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { HttpExchange } from './exchange.ts';
 import {
   clientAcceptsGzip,
@@ -96,10 +95,10 @@ export class StreamedResponse {
     response.flushHeaders();
   }
 
-  /** If this returns a promise, await it right before reading large data for this answer. */
+  /** If this returns a promise, await it right before reading large data for this answer. It may reject like `flush`. */
   throttle(bytes = 0): Promise<void> | undefined {
-    const { response, shared, tenant } = this.#exchange;
-    const pause = yieldIfTimeSliceOver(tenant);
+    const { response, shared } = this.#exchange;
+    const pause = this.#exchange.yieldWhileConnected();
     if (pause === undefined) return shared.responseMemory.throttle(response, bytes);
     return pause.then(() => shared.responseMemory.throttle(response, bytes));
   }
@@ -150,7 +149,7 @@ export class StreamedResponse {
     if (isFull) await shared.responseMemory.write({ response, target }, pieces, beside);
     else await shared.responseMemory.writeAndRest({ response, target }, pieces, beside);
     this.#isWaiting = false;
-    const pause = isFull ? yieldIfTimeSliceOver(this.#exchange.tenant) : undefined;
+    const pause = isFull ? this.#exchange.yieldWhileConnected() : undefined;
     if (pause !== undefined) await pause;
     this.#exchange.mustHaveClient();
   }

@@ -82,9 +82,8 @@ export class ChangesFeedResponse {
   readonly kind: ChangesFeedMode;
   readonly since: string;
   readonly stream: StreamedResponse;
-  readonly #clientAbort = new AbortController();
   readonly #waitAbort = new AbortController();
-  readonly signal: AbortSignal = this.#clientAbort.signal;
+  readonly signal: AbortSignal;
   /** Aborts when the client has gone or the timeout has passed. The feed then ends with the rows that it has. */
   readonly waitSignal: AbortSignal = this.#waitAbort.signal;
   readonly #exchange: HttpExchange;
@@ -106,10 +105,8 @@ export class ChangesFeedResponse {
     this.stream = settings.stream;
     this.#timing = timing;
     this.#exchange = exchange;
-    this.#stopWatching = exchange.whenOver(() => {
-      this.#clientAbort.abort(clientDisconnectedError);
-      this.#waitAbort.abort(clientDisconnectedError);
-    });
+    this.signal = exchange.signal;
+    this.#stopWatching = exchange.whenOver(() => this.#waitAbort.abort(clientDisconnectedError));
   }
 
   /** Sends the head. Before this call the request can still fail with its own status. */

@@ -10,7 +10,6 @@ import { documentFromIndexKey } from '../../query/mango/covering-index.ts';
 import type { FieldValueInterval, FieldValueIntervals } from '../../query/mango/intervals.ts';
 import type { IndexKeyRange } from '../../query/mango/key-ranges.ts';
 import type { IndexScan, MangoIndex, QueryPlan } from '../../query/mango/planner.ts';
-import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { IndexSnapshot } from '../../services/indexes.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import type { PaginationBookmark } from './bookmark.ts';
@@ -53,7 +52,7 @@ export async function* scanQueryCandidates(
   const { exchange } = execution;
   for await (const found of candidates(execution, plan)) {
     if (found !== undefined) yield found;
-    const pause = yieldIfTimeSliceOver(exchange.tenant);
+    const pause = exchange.yieldWhileConnected();
     if (pause !== undefined) await pause;
     exchange.mustHaveClient();
   }
