@@ -196,17 +196,18 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
       const db = await world.create(anna, strategy);
       const ben = await world.guest(anna, db, 'read');
       const { replaceLocal } = Database.prototype;
-      const leaving = vi.spyOn(Database.prototype, 'replaceLocal').mockImplementationOnce(async function (
-        this: Database,
-        ...given
-      ) {
-        await world.setRight(ben, db, ben, 'none');
-        await world.caughtUp();
+      let leavingStatus: number | undefined;
+      vi.spyOn(Database.prototype, 'replaceLocal').mockImplementation(async function (this: Database, ...given) {
+        // The nodes store their checkpoints with this method too, at any time.
+        if (given[0].id === '_local/first') {
+          leavingStatus ??= await world.setRight(ben, db, ben, 'none');
+          await world.caughtUp();
+        }
         return replaceLocal.apply(this, given);
       });
       const docs = [{ _id: '_local/first' }, { _id: 'smuggled' }];
       const rows = await world.must(ben, `POST /${db}/_bulk_docs`, { docs });
-      expect(leaving).toHaveBeenCalled();
+      expect(leavingStatus).toBe(200);
       expect(rows[1]).toMatchObject({ id: 'smuggled', error: 'forbidden' });
     });
   });
