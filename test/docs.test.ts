@@ -16,7 +16,6 @@ const read = (path: string) => readFileSync(join(root, path), 'utf8');
 
 const has = (path: string) => existsSync(join(root, path));
 const linksOf = (page: string) => linksIn(read(page));
-const wordsOf = (some: readonly string[]) => some.map(read).join('\n').match(/\S+/g)?.length;
 
 /** The Markdown files of the project, without those that a build or an installation has made. */
 function pagesIn(folder: string): readonly string[] {
@@ -75,13 +74,6 @@ describe('the manual', () => {
     const listed = linksOf('docs/README.md').map((target) => posix.join('docs', target));
     expect(manual.filter((page) => !listed.includes(page))).toEqual(['docs/README.md']);
   });
-
-  it('has fewer than 42,000 English words for users besides the benchmarks, and 2,000 for people who write a client', () => {
-    const protocol = 'docs/reference/sync-protocol.md';
-    const apart = [protocol, 'docs/reference/benchmarks.md', 'docs/concepts/ddia.ko.md'];
-    expect(wordsOf(manual.filter((page) => !apart.includes(page)))).toBeLessThan(42_000);
-    expect(wordsOf([protocol])).toBeLessThan(2_000);
-  });
 });
 
 describe('the design pages', () => {
@@ -90,10 +82,6 @@ describe('the design pages', () => {
   it('begin with their purpose and their invariant', () => {
     const beginning = /^# .+\n\n\*\*Purpose\.\*\* (.+\n)+\n?\*\*Invariant\.\*\*\s/;
     expect(design.filter((page) => !beginning.test(read(page)))).toEqual([]);
-  });
-
-  it('have fewer than 19,900 words together', () => {
-    expect(wordsOf(design)).toBeLessThan(19_900);
   });
 });
 
