@@ -40,6 +40,7 @@ import { readVarint } from './varint.ts';
 
 /** A batch of LevelDB is `sequence (8) count (4)`, then operations. Reference: leveldb/db/write_batch.cc. */
 const batchHeaderBytes = 12;
+const deletion = 0;
 const put = 1;
 
 /** Changed bytes of a file whose original values are known. */
@@ -249,14 +250,14 @@ class Inspector implements LevelDbInspection {
 }
 
 /**
- * The number of the commit in a record of the log: the first operation of every batch puts it under the empty key.
- * The operation is `put (1) key length (0) value length (1 or 2) commit record`.
+ * The number of the commit in a record of the log. The first operation of a batch puts it under the empty key. Release 0.5.0 may
+ * have put one operation before that one, which can be the record of the previous commit.
  */
 function commitNumberIn({ data }: LevelDbLogRecord): bigint | undefined {
-  if (data.length < 23 || data[12] !== 1 || data[13] !== 0) return undefined;
-  const isShort = data[14]! < 0x80;
-  if (isShort && data[14]! < 8) return undefined;
-  return storeCommitNumberOf(data.subarray(isShort ? 15 : 16));
+  const first = operationAt(data, batchHeaderBytes);
+  const second = first && operationAt(data, first.end);
+  const record = [second, first].find((operation) => operation?.key.length === storeCommitRecordKey.length)?.value;
+  return record === undefined || record.length < 8 ? undefined : storeCommitNumberOf(record);
 }
 
 /**
@@ -266,18 +267,29 @@ function commitNumberIn({ data }: LevelDbLogRecord): bigint | undefined {
 function isIntactBatch(data: Uint8Array, hasChecksums: boolean): boolean {
   let left = data.length < batchHeaderBytes ? -1 : readInt32LE(data, 8);
   let at = batchHeaderBytes;
-  for (; left > 0 && at < data.length; left -= 1) {
-    const key = lengthPrefixedAt(data, at + 1);
-    const value = data[at] === put && key !== undefined ? lengthPrefixedAt(data, key.end) : undefined;
-    if (key === undefined || data[at]! > put || (data[at] === put && value === undefined)) return false;
+  for (; left > 0; left -= 1) {
+    const operation = operationAt(data, at);
+    if (operation === undefined) return false;
+    const { key, value } = operation;
     // In a store that is being upgraded, the commit record always has a checksum, although other values may have none. In
     // format 1 it has none.
-    const hasChecksum = hasChecksums || (key.bytes.length === storeCommitRecordKey.length && value?.bytes.length !== 8);
-    if (value !== undefined && hasChecksum && verifyAndStripChecksum(key.bytes, value.bytes) === undefined)
-      return false;
-    at = value?.end ?? key.end;
+    const hasChecksum = hasChecksums || (key.length === storeCommitRecordKey.length && value?.length !== 8);
+    if (value !== undefined && hasChecksum && verifyAndStripChecksum(key, value) === undefined) return false;
+    at = operation.end;
   }
   return left === 0 && at === data.length;
+}
+
+/** An operation is `type (1) key` for a deletion, and `type (1) key value` for a put. Undefined when the bytes are neither. */
+function operationAt(
+  data: Uint8Array,
+  start: number,
+): { readonly key: Uint8Array; readonly value: Uint8Array | undefined; readonly end: number } | undefined {
+  const key = lengthPrefixedAt(data, start + 1);
+  if (key === undefined) return undefined;
+  if (data[start] === deletion) return { key: key.bytes, value: undefined, end: key.end };
+  const value = data[start] === put ? lengthPrefixedAt(data, key.end) : undefined;
+  return value && { key: key.bytes, value: value.bytes, end: value.end };
 }
 
 function lengthPrefixedAt(

@@ -38,7 +38,7 @@ const program = `
     return { all, file: await (await notes.attachment('n1', 'a.txt')).text() };
   };`;
 
-const releases = ['40e4e54', '5bbb012'];
+const releases = ['40e4e54', '5bbb012', '15cc93d'];
 
 it.each(releases)('opens what the device of %s stored, and sends its edits', async (release) => {
   const stored = readFileSync(new URL(`../fixtures/stored-on-device-by-${release}.json`, import.meta.url), 'utf8');

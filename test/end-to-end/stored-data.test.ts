@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { basicAuthorization } from '../../src/client/wire.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
@@ -41,6 +41,7 @@ const releases = [
   { release: '35f39a2', regions: ['seoul', 'seoul', 'oregon'] },
   { release: '40e4e54', regions: ['seoul', 'seoul', 'oregon'], hasPeople: true },
   { release: '5bbb012', regions: ['seoul', 'seoul', 'oregon'], hasPeople: true, hasSharing: true },
+  { release: '15cc93d', regions: ['seoul', 'seoul', 'oregon'], hasPeople: true, hasSharing: true },
 ];
 const databases = ['ledger', 'quick', 'shared', 'carts', 'last'];
 const authorization = `Basic ${Buffer.from('admin:secret').toString('base64')}`;
@@ -61,6 +62,11 @@ async function shown<Body>(node: TestNode, path: string, posted?: object): Promi
   });
 }
 
+async function unpack(fixture: string, directory: string): Promise<void> {
+  const archive = join(import.meta.dirname, '..', 'fixtures', `${fixture}.tar.gz`);
+  await promisify(execFile)('tar', ['xzf', archive, '-C', directory]);
+}
+
 function pathOf(id: string): string {
   return id.startsWith('_design/') ? id : encodeURIComponent(id);
 }
@@ -73,8 +79,7 @@ describe.each(releases)('stored by $release', ({ hasPeople, hasSharing, regions,
 
   beforeAll(async () => {
     directory = await harness.temporaryDirectory();
-    const fixture = join(import.meta.dirname, '..', 'fixtures', `stored-by-${release}.tar.gz`);
-    await promisify(execFile)('tar', ['xzf', fixture, '-C', directory]);
+    await unpack(`stored-by-${release}`, directory);
     picture = JSON.parse(await readFile(join(directory, 'picture.json'), 'utf8')) as Picture;
     const names = ['n1', 'n2', 'n3'];
     const ports = await freePorts(names.length);
@@ -247,4 +252,27 @@ describe.each(releases)('stored by $release', ({ hasPeople, hasSharing, regions,
     await first!.start();
     expect(await documentsOn(first!, 'ledger')).toEqual(picture.ledger!.documents);
   });
+});
+
+/** The head of `second` lies in two tables, and the log's only commit has a renewal of that key before its commit record. */
+test('a directory opens that release 0.5.0 wrote and then called damaged', async () => {
+  const harness = openHarness();
+  onTestFinished(() => harness.close());
+  const directory = await harness.temporaryDirectory();
+  await unpack('refused-by-15cc93d', directory);
+  const node = await harness.startNode({
+    name: 'n1',
+    dataDirectory: join(directory, 'n1'),
+    flags: ['--admin', 'admin:secret'],
+  });
+  const documents = [
+    { _rev: '1-0a31ebd3b55926d2157aa42b827160d7', title: 'first' },
+    { _rev: '1-088a6e1bec6cd189a7568ea6b5eafaa8', title: 'second' },
+    { _rev: '1-d0213149eca79942c9b7774f7cf733c1', title: 'third' },
+  ];
+  const read = () => Promise.all(documents.map(({ title }) => shown(node, `/notes/${title}`)));
+  expect(await read()).toMatchObject(documents);
+  await node.kill();
+  await node.start();
+  expect(await read()).toMatchObject(documents);
 });
