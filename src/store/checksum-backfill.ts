@@ -12,7 +12,7 @@
 import { decodeStoreCommitRecord, type StoreCommitRecord, storeCommitRecordKey } from './commit-record.ts';
 import { successorKey } from './keys.ts';
 import { fullValueOfStorePut, type StorePutOperation } from './large-values.ts';
-import { type LevelDb, type LevelDbReadView, readRawLevelDbValue } from './leveldb-open.ts';
+import type { LevelDb } from './leveldb-open.ts';
 import { compareStoreKeys } from './sorted-key-value-map.ts';
 import type { StoreOperation } from './store.ts';
 import { appendChecksum, appendChecksumYielding, verifyAndStripChecksum } from './value-checksums.ts';
@@ -61,9 +61,9 @@ export function decodeStoredValue(
   return hasChecksum(key, boundary) ? verifyAndStripChecksum(key, stored) : stored;
 }
 
-/** The boundary in the last visible batch, or in the last one before a snapshot was taken. */
-export function readChecksumBackfillBoundary(level: LevelDb, view?: LevelDbReadView): ChecksumBackfillBoundary {
-  const stored = readRawLevelDbValue(level, storeCommitRecordKey, view);
+/** The boundary in the last visible batch. */
+function readChecksumBackfillBoundary(level: LevelDb): ChecksumBackfillBoundary {
+  const stored = level.getSync(storeCommitRecordKey);
   return stored && decodeStoreCommitRecord(stored, true)?.noChecksumFrom;
 }
 

@@ -14,7 +14,7 @@ export const storeCommitRecordKey = new Uint8Array(0);
 
 const numberBytes = 8;
 /** The smallest key that callers can use. */
-const firstKey = Uint8Array.of(0);
+export const firstStoreKey = Uint8Array.of(0);
 
 export interface StoreCommitRecord {
   readonly number: bigint;
@@ -35,7 +35,7 @@ export function encodeStoreCommitRecord({ number, noChecksumFrom }: StoreCommitR
  */
 export function decodeStoreCommitRecord(stored: Uint8Array, mayBeFormat1: boolean): StoreCommitRecord | undefined {
   if (stored.length === numberBytes && mayBeFormat1) {
-    return { number: storeCommitNumberOf(stored), noChecksumFrom: firstKey };
+    return { number: storeCommitNumberOf(stored), noChecksumFrom: firstStoreKey };
   }
   const bytes = verifyAndStripChecksum(storeCommitRecordKey, stored);
   if (bytes === undefined || bytes.length < numberBytes) return undefined;

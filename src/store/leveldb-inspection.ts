@@ -32,7 +32,7 @@ import {
   undefinedIfFileMissing,
 } from './data-directory.ts';
 import { type LevelDbLogRecord, parseLevelDbLog, repairLevelDbLog } from './leveldb-log.ts';
-import { type LevelDbManifest, parseLevelDbManifest } from './leveldb-manifest.ts';
+import { type LevelDbManifest, parseLevelDbManifest, splitKeysIn } from './leveldb-manifest.ts';
 import { damagedDataDirectoryError } from './leveldb-open.ts';
 import { findSsTableDamage } from './leveldb-table.ts';
 import { verifyAndStripChecksum } from './value-checksums.ts';
@@ -57,7 +57,7 @@ export interface LevelDbInspection {
   readonly needsRepair: boolean;
   /** The keys of damaged values in tables. Such a value is lost, unless a later write has replaced it. */
   readonly damagedKeys: readonly Uint8Array[];
-  /** The keys that LevelDB has split since its last opening; see leveldb-split-keys.ts. */
+  /** The keys that lie in two tables of one level; see leveldb-split-repair.ts. */
   readonly splitKeys: readonly Uint8Array[];
 }
 
@@ -74,7 +74,7 @@ export async function inspectLevelDbFiles(
   try {
     const manifest = await inspector.currentManifest(state);
     if (manifest !== undefined) {
-      inspector.splitKeys = manifest.splitKeys;
+      inspector.splitKeys = splitKeysIn(manifest);
       await inspector.checkTables(manifest);
       await inspector.checkLogs(manifest);
     }

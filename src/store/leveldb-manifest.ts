@@ -1,6 +1,6 @@
 /**
  * Parses LevelDB's MANIFEST, so that the check at a node's start knows which tables and logs must exist, an
- * erasure which tables have the keys of a range, and leveldb-split-keys.ts which keys lie in two tables.
+ * erasure which tables have the keys of a range, and leveldb-split-repair.ts which keys lie in two tables.
  *
  * A MANIFEST is a log of edits, each a row of tagged fields; the state is the result of all edits.
  * Reference: leveldb/db/version_edit.cc.
@@ -8,7 +8,7 @@
 
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type LevelDbLogRecord, parseLevelDbLog } from './leveldb-log.ts';
+import { parseLevelDbLog } from './leveldb-log.ts';
 import { readVarint } from './varint.ts';
 
 export interface LevelDbManifest {
@@ -16,11 +16,10 @@ export interface LevelDbManifest {
   readonly firstLogNumber: number;
   /** By their numbers. */
   readonly tables: ReadonlyMap<number, LevelDbTable>;
-  /** Each key with which one table ended and the next one began, also when these tables are gone. */
-  readonly splitKeys: readonly Uint8Array[];
 }
 
 interface LevelDbTable {
+  readonly level: number;
   readonly bytes: number;
   readonly smallest: Uint8Array;
   readonly largest: Uint8Array;
@@ -37,17 +36,10 @@ export async function currentLevelDbManifestPath(directory: string): Promise<str
 export function parseLevelDbManifest(bytes: Uint8Array): LevelDbManifest | undefined {
   const records = parseLevelDbLog(bytes);
   if (records.length === 0 || records.some(({ brokenBefore }) => brokenBefore !== undefined)) return undefined;
-  return parseLevelDbEdits(records);
-}
-
-/** The result of these edits alone. Undefined when a record is no edit. */
-export function parseLevelDbEdits(records: readonly LevelDbLogRecord[]): LevelDbManifest | undefined {
-  const splitKeys: Uint8Array[] = [];
   const tables = new Map<number, LevelDbTable>();
   let firstLogNumber = 0;
   for (const { data } of records) {
     const fields = new FieldReader(data);
-    let previous: { readonly level: number; readonly largest: Uint8Array } | undefined;
     while (fields.remaining()) {
       switch (fields.varint()) {
         case 1: // comparator
@@ -72,12 +64,7 @@ export function parseLevelDbEdits(records: readonly LevelDbLogRecord[]): LevelDb
         }
         case 7: {
           const [level, number] = [fields.varint(), fields.varint()];
-          const table = { bytes: fields.varint(), smallest: fields.key(), largest: fields.key() };
-          tables.set(number, table);
-          // An edit lists the tables of a level in the order of their keys. Tables of level 0 may overlap.
-          if (level > 0 && previous?.level === level && Buffer.compare(previous.largest, table.smallest) === 0)
-            splitKeys.push(Uint8Array.from(table.smallest));
-          previous = { level, largest: table.largest };
+          tables.set(number, { level, bytes: fields.varint(), smallest: fields.key(), largest: fields.key() });
           break;
         }
         default:
@@ -86,7 +73,23 @@ export function parseLevelDbEdits(records: readonly LevelDbLogRecord[]): LevelDb
     }
     if (fields.overrun()) return undefined;
   }
-  return { firstLogNumber, tables, splitKeys };
+  return { firstLogNumber, tables };
+}
+
+/** Each key with which one table ends and the next one of its level begins. The tables of level 0 may overlap anyway. */
+export function splitKeysIn({ tables }: LevelDbManifest): readonly Uint8Array[] {
+  const sorted = [...tables.values()].sort(
+    (one, other) =>
+      one.level - other.level ||
+      Buffer.compare(one.smallest, other.smallest) ||
+      Buffer.compare(one.largest, other.largest),
+  );
+  return sorted
+    .filter(({ level, smallest }, at) => {
+      const before = sorted[at - 1];
+      return level > 0 && before?.level === level && Buffer.compare(before.largest, smallest) === 0;
+    })
+    .map(({ smallest }) => smallest);
 }
 
 class FieldReader {

@@ -10,23 +10,9 @@ import { errnoFromMessage } from '../errors/error-messages.ts';
 import { asDataDirectoryError, DataDirectoryError, dataDirectoryInUseError } from './data-directory.ts';
 
 export type LevelDb = ClassicLevel<Uint8Array, Uint8Array>;
-/** With `keysOnly`, the second of a pair is undefined, which classic-level's types leave out. */
-export type LevelDbIterator = Iterator<LevelDb, Uint8Array, Uint8Array | undefined>;
+export type LevelDbIterator<Value> = Iterator<LevelDb, Uint8Array, Value>;
 
-/** Read options that select a snapshot. */
-export interface LevelDbReadView {
-  readonly snapshot: ReturnType<LevelDb['snapshot']>;
-}
-
-export function readRawLevelDbValue(
-  level: LevelDb,
-  key: Uint8Array,
-  view: LevelDbReadView | undefined,
-): Uint8Array | undefined {
-  if (view === undefined) return level.getSync(key);
-  // Without the encodings, classic-level copies the options, which doubles the cost of the read.
-  return level.getSync(key, { snapshot: view.snapshot, keyEncoding: 'view', valueEncoding: 'view' });
-}
+export const behindAllLevelDbKeys = new Uint8Array(8).fill(0xff);
 
 /**
  * Measured with a million documents as three million entries (190 MB on disk): opening after a kill took 0.2 s.
@@ -55,21 +41,23 @@ export const levelDbTuning = {
   tableBytesMax: 4_194_304,
 } as const;
 
+export type LevelDbTuning = { readonly [Name in keyof typeof levelDbTuning]?: number | undefined };
+
 /** Creates the database when the directory is empty. @throws DataDirectoryError */
-export async function openLevelDb(storePath: string, options: { readonly writeBufferBytes: number }): Promise<LevelDb> {
+export async function openLevelDb(storePath: string, tuning: LevelDbTuning): Promise<LevelDb> {
   const level: LevelDb = new ClassicLevel<Uint8Array, Uint8Array>(storePath, {
     keyEncoding: 'view',
     valueEncoding: 'view',
   });
   try {
     await level.open({
-      writeBufferSize: options.writeBufferBytes,
-      cacheSize: levelDbTuning.blockCacheBytes,
-      maxOpenFiles: levelDbTuning.openFilesMax,
-      maxFileSize: levelDbTuning.tableBytesMax,
+      writeBufferSize: tuning.writeBufferBytes ?? levelDbTuning.writeBufferBytes,
+      cacheSize: tuning.blockCacheBytes ?? levelDbTuning.blockCacheBytes,
+      maxOpenFiles: tuning.openFilesMax ?? levelDbTuning.openFilesMax,
+      maxFileSize: tuning.tableBytesMax ?? levelDbTuning.tableBytesMax,
     });
   } catch (error) {
-    throw openingError(error, storePath);
+    throw levelDbOpeningError(error, storePath);
   }
   return level;
 }
@@ -83,12 +71,12 @@ export async function isLevelDbLocked(storePath: string): Promise<boolean> {
     await level.close();
     return false;
   } catch (error) {
-    const found = openingError(error, storePath);
+    const found = levelDbOpeningError(error, storePath);
     return found instanceof DataDirectoryError && found.kind === 'in_use';
   }
 }
 
-function openingError(error: unknown, storePath: string): unknown {
+export function levelDbOpeningError(error: unknown, storePath: string): unknown {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   if (!(cause instanceof Error)) return error;
   const { message } = cause;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { expect, it, onTestFinished } from 'vitest';
 import { filesHaving, incompressibleText } from '../../test/support/file-search.ts';
-import { rewriteIndexLevelDb } from './index-leveldb.ts';
+import { IndexLevelDb } from './index-leveldb.ts';
 import { openLevelDbStore } from './leveldb-store.ts';
 
 function newDirectory(): string {
@@ -16,7 +16,7 @@ function newDirectory(): string {
 
 it('removes values that a snapshot has kept in the lowest level, and leaves distant tables and live values alone', async () => {
   const directory = newDirectory();
-  const level = new ClassicLevel<Buffer, Buffer>(directory, { keyEncoding: 'buffer', valueEncoding: 'buffer' });
+  const level = new ClassicLevel<Uint8Array, Uint8Array>(directory, { keyEncoding: 'buffer', valueEncoding: 'buffer' });
   await level.open({ maxFileSize: 1_048_576 });
   onTestFinished(() => level.close());
   const keyOf = (number: number) => Buffer.from(`key ${String(number).padStart(3, '0')}`);
@@ -33,9 +33,9 @@ it('removes values that a snapshot has kept in the lowest level, and leaves dist
   expect(filesHaving(directory, secret).length).toBeGreaterThan(16);
   const before = readdirSync(directory).filter((name) => name.endsWith('.ldb'));
 
-  const ranges = [100, 30].map((from) => ({ gte: keyOf(from - 1), lt: keyOf(from === 30 ? 99 : 230) }));
+  const ranges = [100, 30].map((from) => ({ from: keyOf(from - 1), to: keyOf(from === 30 ? 99 : 230) }));
   let parts = 0;
-  for await (const _ of rewriteIndexLevelDb(level, ranges)) parts += 1;
+  for await (const _ of new IndexLevelDb(level, directory).rewrite(ranges)) parts += 1;
 
   expect(filesHaving(directory, secret)).toEqual([]);
   expect(parts).toBe(2);

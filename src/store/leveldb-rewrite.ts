@@ -3,8 +3,8 @@
  * store and the index thread call it after an erasure.
  *
  * A manual compaction is not enough. It merges each level into the next one, and leaves a table of the lowest level alone unless a
- * key arrives from above. Such a table can have a value together with its deletion: when both came in one memtable, or when a
- * snapshot was open as they met. So each table first gets a sentinel, which is the deletion of a key that does not exist:
+ * key arrives from above. Such a table can have a value together with its deletion, when both came in one memtable.
+ * So each table first gets a sentinel, which is the deletion of a key that does not exist:
  *
  *     memtable       ✕           ✕           ✕
  *     lowest level   [ a … f ]   [ g … m ]   [ n … z ]     each table meets a key, and is rewritten
@@ -18,6 +18,7 @@ import { join } from 'node:path';
 import { failure } from '../errors/errors.ts';
 import { undefinedIfFileMissing } from './data-directory.ts';
 import { currentLevelDbManifestPath, type LevelDbManifest, parseLevelDbManifest } from './leveldb-manifest.ts';
+import { behindAllLevelDbKeys } from './leveldb-open.ts';
 import { compareStoreKeys } from './sorted-key-value-map.ts';
 import type { StoreKeyRange } from './store.ts';
 
@@ -25,7 +26,6 @@ import type { StoreKeyRange } from './store.ts';
 const tablesPerPart = 16;
 /** A memtable becomes a table of level 2, or of the level above the first table that it overlaps. */
 const flushesToLevel0 = 3;
-const behindAllKeys = new Uint8Array(8).fill(0xff);
 
 export interface RewritableLevelDb {
   readonly directory: string;
@@ -34,7 +34,7 @@ export interface RewritableLevelDb {
 }
 
 /**
- * Pauses after each part. Values that an open snapshot shows stay, and so do files that an open iterator reads.
+ * Pauses after each part. Values that are kept for an open snapshot stay.
  * @param ranges they do not overlap, and their bounds are no data of users
  * @throws TercetError `service_unavailable` when a table has stayed, as on a full disk
  */
@@ -67,7 +67,7 @@ export async function* rewriteLevelDbTables(
 
 /** Also waits for a running compaction, and removes the write-ahead log and the tables that nothing reads any more. */
 export function flushLevelDbMemtable(level: Pick<RewritableLevelDb, 'compactRange'>): Promise<void> {
-  return level.compactRange(behindAllKeys, behindAllKeys);
+  return level.compactRange(behindAllLevelDbKeys, behindAllLevelDbKeys);
 }
 
 /** Ranges among the same few tables become one part, so that many small ranges cost no more than the whole store does. */
@@ -76,7 +76,7 @@ function* partsOf(ranges: readonly StoreKeyRange[], tables: LevelDbManifest['tab
   let from: Uint8Array = new Uint8Array(0);
   // The ranges from `first` up to `end` overlap the tables between `from` and `to`.
   let [first, end] = [0, 0];
-  for (const to of [...starts.filter((_, at) => (at + 1) % tablesPerPart === 0), behindAllKeys]) {
+  for (const to of [...starts.filter((_, at) => (at + 1) % tablesPerPart === 0), behindAllLevelDbKeys]) {
     while (first < ranges.length && !isBefore(from, ranges[first]!.to)) first += 1;
     while (end < ranges.length && isBefore(ranges[end]!.from, to)) end += 1;
     if (first < end) {

@@ -30,7 +30,11 @@ async function fill(bytes: number): Promise<void> {
     await store.commit([{ kind: 'put', key: Buffer.from(key), value: Buffer.alloc(bytes, key) }]);
 }
 
-/** The keys that a scan gives while every entry is deleted and new ones are written. */
+async function replaceAllKeys(): Promise<void> {
+  await store.commit(keys.map((key) => ({ kind: 'delete', key: Buffer.from(key) })));
+  await store.commit([{ kind: 'put', key: Buffer.from('kzz'), value: Buffer.from('new') }]);
+}
+
 async function keysOf(options: StoreScanOptions, betweenChunks: () => Promise<void>): Promise<string[]> {
   const seen: string[] = [];
   for await (const entries of store.scan(range, { chunkBytes: 1, ...options })) {
@@ -38,8 +42,6 @@ async function keysOf(options: StoreScanOptions, betweenChunks: () => Promise<vo
       seen.push(Buffer.from(key).toString());
       expect(Buffer.from(value).equals(Buffer.alloc(value.length, seen.at(-1)))).toBe(true);
     }
-    await store.commit(keys.map((key) => ({ kind: 'delete', key: Buffer.from(key) })));
-    await store.commit([{ kind: 'put', key: Buffer.from('kzz'), value: Buffer.from('new') }]);
     await betweenChunks();
   }
   return seen;
@@ -55,6 +57,7 @@ test.each([
   const iterators = vi.spyOn(ClassicLevel.prototype, 'iterator');
   expect(await keysOf(options, async () => {})).toEqual(expected);
   expect(iterators.mock.calls.length).toBeGreaterThanOrEqual(expected.length);
+  expect(await keysOf(options, replaceAllKeys)).toEqual(expected);
 });
 
 test.each([{}, { reverse: true }, { keysOnly: true }])(
@@ -76,7 +79,7 @@ test.each([{}, { reverse: true }, { keysOnly: true }])(
   },
 );
 
-test('a reader that comes back at once keeps its iterator', async () => {
+test('a reader that comes back at once keeps its iterator while nobody writes', async () => {
   await fill(1_000);
   const iterators = vi.spyOn(ClassicLevel.prototype, 'iterator');
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] });

@@ -4,7 +4,7 @@
  *
  * A commit is one LevelDB batch written with an fsync. LevelDB shows a batch only after that fsync (`DBImpl::Write`
  * inserts into the memtable after `Sync` returned, and moves the sequence number that readers use last of all), which
- * keeps invariants 1 to 3 of store.ts. GroupCommit keeps 4 and 6, and a LevelDB snapshot keeps 5 and 8.
+ * keeps invariants 1 to 3 of store.ts. GroupCommit keeps 4 and 6, and leveldb-snapshots.ts keeps 5 and 8.
  *
  * Every batch also puts the number of the commit under the empty key (commit-record.ts). With these numbers,
  * leveldb-inspection.ts tells whether LevelDB's log is complete, and where to cut it after a failed write.
@@ -25,7 +25,7 @@
  *
  * A write also fails when the disk does not answer for `silenceMsMax`, with `write_outcome_unknown`, because a log on
  * such a disk cannot be cut. As soon as the disk answers, the store takes the same steps and cuts the write off.
- * Until then readers see the state before the write, from a snapshot. A `reclaim` that waited behind the write makes
+ * Until then readers see the state before the write, from a snapshot. A `reclaim` that LevelDB ran behind the write makes
  * LevelDB begin another log, and then a cut does not remove the write. In this case one more commit restores the
  * values that the write replaced.
  */
@@ -40,13 +40,14 @@ import {
   encodeLargeStoredValue,
   encodeStoredValue,
   nextChecksumBackfillBatch,
-  readChecksumBackfillBoundary,
   readWithChecksumBackfillBoundary,
 } from './checksum-backfill.ts';
 import {
   decodeStoreCommitRecord,
   encodeStoreCommitRecord,
+  firstStoreKey,
   type StoreCommitRecord,
+  storeCommitNumberOf,
   storeCommitRecordKey,
 } from './commit-record.ts';
 import { damagedValueError, describeStoreKey } from './damaged-values.ts';
@@ -66,6 +67,7 @@ import { GroupCommit } from './group-commit.ts';
 import { KeyExistenceFilter } from './key-existence-filter.ts';
 import { storeKeyToString } from './keys.ts';
 import { isLargeStoreValue, type StorePutOperation } from './large-values.ts';
+import type { LevelDbSnapshot } from './leveldb-cursor.ts';
 import {
   inspectLevelDbFiles,
   type LevelDbInspection,
@@ -76,14 +78,16 @@ import {
   damagedDataDirectoryError,
   isLevelDbLocked,
   type LevelDb,
-  type LevelDbReadView,
+  levelDbOpeningError,
   levelDbTuning,
   openLevelDb,
-  readRawLevelDbValue,
 } from './leveldb-open.ts';
+import type { LevelDbEntry } from './leveldb-pages.ts';
 import { flushLevelDbMemtable, rewriteLevelDbTables } from './leveldb-rewrite.ts';
-import { type LevelDbScanEntry, LevelDbScanScheduler } from './leveldb-scans.ts';
-import { SplitKeyRenewer } from './leveldb-split-keys.ts';
+import { LevelDbScanScheduler } from './leveldb-scans.ts';
+import { LevelDbSnapshots } from './leveldb-snapshots.ts';
+import { mayHaveSplitKeys, recordNoSplitKeys, repairSplitKeys } from './leveldb-split-repair.ts';
+import { removeReplacedValues } from './replaced-values.ts';
 import type {
   KeyValueStore,
   StoreCommitOptions,
@@ -101,13 +105,16 @@ export interface LevelDbStoreOptions {
   readonly createdBy: string;
   /** Bytes of LevelDB's memtable and log; tests with small disks use less. */
   readonly writeBufferBytes?: number;
+  /** Bytes of LevelDB's tables, and of the buffers for replaced values; tests use less. */
+  readonly tableBytesMax?: number;
+  readonly replacedBufferBytes?: number;
   /** The longest wait between two tries to become writable again. */
   readonly retryMsMax?: number;
   /** Called once for each lost value, and for each file in which changed bytes were corrected. */
   readonly onDamage?: (damage: DiskDamageEvent) => void;
   /** The longest time that a write waits for the disk's answer. */
   readonly silenceMsMax?: number;
-  /** Called once when the disk fails or falls silent, and once when it takes writes again. */
+  /** Called once when the disk fails or falls silent, once when it takes writes again, and around a long repair. */
   readonly report?: (what: string) => void;
   /** Whether readers may still be at work when the store closes. Their next read is then `service_unavailable`, and no defect. */
   readonly interruptsReaders?: boolean;
@@ -142,12 +149,12 @@ const rewriteWaitMsMax = 60_000;
 const silenceMsMaxDefault = 10_000;
 const outOfFilesAdvice = 'this process may open no more files: raise its limit (ulimit -n)';
 const noBytes = new Uint8Array(0);
-/** The codes of classic-level for snapshots and iterators that were closed with their database. */
-const closedCodes: ReadonlySet<string> = new Set([
-  'LEVEL_DATABASE_NOT_OPEN',
-  'LEVEL_ITERATOR_NOT_OPEN',
-  'LEVEL_SNAPSHOT_NOT_OPEN',
-]);
+const stoppingReason = 'This node is being stopped; ask another one.';
+const reopeningReason = 'The store is being reopened after a disk failure; try again in a moment.';
+/** The codes of classic-level for reads that met the closing of their database. */
+const closedCodes: ReadonlySet<string> = new Set(['LEVEL_DATABASE_NOT_OPEN', 'LEVEL_ITERATOR_NOT_OPEN']);
+/** A scan that nobody begins to read never ends by itself, and writers would keep values for it for ever. */
+const abandonedScans = new FinalizationRegistry<() => void>((end) => end());
 
 /** Creates the data directory and the store when they are missing. @throws DataDirectoryError */
 export async function openLevelDbStore(directory: string, options: LevelDbStoreOptions): Promise<LevelDbStore> {
@@ -158,6 +165,8 @@ export async function openLevelDbStore(directory: string, options: LevelDbStoreO
     storePath,
     directory: opened,
     writeBufferBytes: options.writeBufferBytes ?? levelDbTuning.writeBufferBytes,
+    tableBytesMax: options.tableBytesMax ?? levelDbTuning.tableBytesMax,
+    replacedBufferBytes: options.replacedBufferBytes,
     retryMsMax: options.retryMsMax ?? retryMsMaxDefault,
     onDamage: options.onDamage ?? noop,
     silenceMsMax: options.silenceMsMax ?? silenceMsMaxDefault,
@@ -174,9 +183,7 @@ export async function openLevelDbStore(directory: string, options: LevelDbStoreO
     }
     if (opened.state === 'new') await opened.setState('ready');
     if (opened.state === 'format_1') await opened.setState('upgrading');
-    const store = new LevelDbBackedStore(level, { inspection, lastCommit, settings });
-    await store.renewer.start(inspection.splitKeys);
-    return store;
+    return new LevelDbBackedStore(level, { inspection, lastCommit, settings });
   } catch (error) {
     release();
     throw error;
@@ -185,24 +192,31 @@ export async function openLevelDbStore(directory: string, options: LevelDbStoreO
 
 async function openInspected(
   path: string,
-  { directory, storePath, writeBufferBytes }: Settings,
+  settings: Settings,
 ): Promise<{ readonly level: LevelDb; readonly inspection: LevelDbInspection }> {
+  const { directory, report, storePath } = settings;
   let inspection: LevelDbInspection;
+  let needsSplitRepair: boolean;
   try {
     inspection = await inspectLevelDbFiles(storePath, directory.state);
+    needsSplitRepair = directory.state !== 'new' && (await mayHaveSplitKeys(storePath));
     if (inspection.needsRepair && (await isLevelDbLocked(storePath))) throw dataDirectoryInUseError(path);
     await repairLevelDbFiles(storePath, inspection);
   } catch (error) {
     // The error may come from a running node, whose files change during the inspection.
     throw (await isLevelDbLocked(storePath)) ? dataDirectoryInUseError(path) : asDataDirectoryError(error, path);
   }
-  const level = await openLevelDb(storePath, { writeBufferBytes });
+  if (needsSplitRepair) report('an earlier release wrote the data, so this start rewrites all of it once');
+  const level = await openLevelDb(storePath, settings);
   try {
+    if (needsSplitRepair) await repairSplitKeys(level, inspection.splitKeys);
+    await recordNoSplitKeys(storePath);
     await fsyncDirectory(storePath);
     await removeDiskProbeFile(storePath);
+    await removeReplacedValues(storePath);
   } catch (error) {
     await level.close();
-    throw asDataDirectoryError(error, path);
+    throw levelDbOpeningError(error, storePath);
   }
   return { level, inspection };
 }
@@ -213,16 +227,18 @@ interface Opened {
   readonly settings: Settings;
 }
 
-interface Settings extends Required<Omit<LevelDbStoreOptions, 'createdBy'>> {
+interface Settings extends Required<Omit<LevelDbStoreOptions, 'createdBy' | 'replacedBufferBytes'>> {
+  readonly replacedBufferBytes: number | undefined;
   readonly storePath: string;
   readonly directory: DataDirectory;
   /** Lets another store of this process open the directory. */
   readonly release: () => void;
 }
 
-interface TakenView {
-  readonly level: LevelDb;
-  readonly view: LevelDbReadView;
+/** The store at one moment. */
+interface View {
+  readonly snapshots: LevelDbSnapshots;
+  readonly snapshot: LevelDbSnapshot;
   readonly boundary: ChecksumBackfillBoundary;
   /** Whether the view outlives its reader, which then must not close it. */
   readonly isShared: boolean;
@@ -231,18 +247,19 @@ interface TakenView {
 class LevelDbBackedStore implements LevelDbStore {
   readonly identity: string;
   readonly raiseToBucketFormat: DataDirectory['raiseToBucketFormat'];
-  renewer: SplitKeyRenewer;
   readonly #settings: Settings;
   readonly #group: GroupCommit;
   readonly #stallMonitor: DiskStallMonitor;
   readonly #stop = new AbortController();
   /** Undefined while the database is being reopened. */
   #level: LevelDb | undefined;
+  /** Those of the present or last opening of LevelDB. */
+  #snapshots: LevelDbSnapshots;
   /**
-   * The snapshot that readers see while an unanswered write, which will be cut off, may still become visible.
+   * The view that readers get while an unanswered write, which will be cut off, may still become visible.
    * Undefined: readers see the newest state.
    */
-  #view: LevelDbReadView | undefined;
+  #view: View | undefined;
   #lastCommit: StoreCommitRecord;
   /** The values that an unanswered write replaced. They are restored if the log cannot be cut before it. */
   #replaced: readonly Stored[] | undefined;
@@ -257,8 +274,6 @@ class LevelDbBackedStore implements LevelDbStore {
   readonly #scans = new LevelDbScanScheduler();
   readonly #keyFilter = new KeyExistenceFilter({ scan: (range) => this.scan(range) });
   #scansRunning = 0;
-  /** Those of readers that have not ended. LevelDB keeps all values that they show. */
-  readonly #openViews = new Set<LevelDbReadView>();
   #syncs = 0;
   /** The keys of lost values, by their names. */
   readonly #damaged = new Map<string, Uint8Array>();
@@ -274,7 +289,7 @@ class LevelDbBackedStore implements LevelDbStore {
     this.#level = level;
     this.#lastCommit = lastCommit;
     this.#group = new GroupCommit({ groupBytesMax, write: (operations) => this.#write(operations) });
-    this.renewer = this.#newRenewer(level);
+    this.#snapshots = this.#newSnapshots(level);
     this.#reportInspection(inspection);
     if (mayLackValueChecksums(settings.directory.state)) this.#upgrading = this.#upgrade();
   }
@@ -282,67 +297,67 @@ class LevelDbBackedStore implements LevelDbStore {
   get(key: Uint8Array): Uint8Array | undefined {
     const level = this.#openLevel();
     if (this.#keyFilter.isCertainlyAbsent(key)) return undefined;
-    const { result: stored, boundary } = this.#read(level, () => readRawLevelDbValue(level, key, this.#view), noop);
+    if (this.#view !== undefined) return this.#getIn(this.#view, key);
+    const { result: stored, boundary } = this.#read(level, () => level.getSync(key), noop);
     return this.#valueOf(key, stored, boundary);
   }
 
   scan(range: StoreKeyRange, options: StoreScanOptions = {}): AsyncIterable<readonly StoreEntry[]> {
-    return this.#scan(this.#takeView(), range, options);
+    return this.#scan(this.#takeView(range), range, options);
   }
 
   snapshot(): StoreSnapshot {
-    const taken = this.#takeView();
-    const { boundary, isShared, level, view } = taken;
-    const syncs = this.#syncs;
+    const view = this.#takeView();
     let isClosed = false;
     const requireOpen = () => {
-      if (this.#openLevel() !== level) throw reopeningError();
+      this.#openLevel();
       if (isClosed) throw failure('service_unavailable', 'The snapshot of the store is closed.');
     };
     return {
       get: (key) => {
         requireOpen();
-        try {
-          return this.#valueOf(key, readRawLevelDbValue(level, key, view), boundary);
-        } catch (error) {
-          throw this.#readFailure(error);
-        }
+        return this.#getIn(view, key);
       },
       scan: (range, options = {}) => {
         requireOpen();
-        return this.#scan({ ...taken, isShared: true }, range, options);
+        return this.#scan({ ...view, isShared: true }, range, options);
       },
       close: async () => {
         isClosed = true;
-        if (isShared) return;
-        // Only later commits give a key the versions that LevelDB may split.
-        const maySplit = this.#syncs > syncs;
-        // LevelDB drops no deletion that is newer than an open snapshot.
-        if (maySplit) await this.renewer.renew();
-        await view.snapshot.close();
-        this.#openViews.delete(view);
-        // Large values have waited for this moment.
-        if (maySplit) await this.renewer.renew();
+        closeView(view);
       },
     };
   }
 
-  #newRenewer(level: LevelDb): SplitKeyRenewer {
-    return new SplitKeyRenewer({
-      level,
-      openViews: this.#openViews,
-      commit: () => this.#group.commit([]),
-      onFailure: (error) => this.#settings.report(`LevelDB's tables could not be checked (${messageOf(error)})`),
+  #newSnapshots(level: LevelDb): LevelDbSnapshots {
+    const { replacedBufferBytes, report, storePath } = this.#settings;
+    return new LevelDbSnapshots(level, {
+      directory: storePath,
+      bufferBytes: replacedBufferBytes,
+      onFailure: (error) =>
+        report(`long reads were ended, because the disk could not keep their data (${messageOf(error)})`),
     });
   }
 
-  #takeView(): TakenView {
+  /** @param range the keys that the reader needs; undefined for all */
+  #takeView(range?: StoreKeyRange): View {
     const level = this.#openLevel();
-    const isShared = this.#view !== undefined;
-    const take = (): LevelDbReadView => this.#view ?? { snapshot: level.snapshot() };
-    const { result: view, boundary } = this.#read(level, take, ({ snapshot }) => void snapshot.close());
-    if (!isShared) this.#openViews.add(view);
-    return { level, view, boundary, isShared };
+    if (this.#view !== undefined) return this.#view;
+    const snapshots = this.#snapshots;
+    const { result: snapshot, boundary } = this.#read(
+      level,
+      () => snapshots.open(range),
+      (taken) => snapshots.close(taken),
+    );
+    return { snapshots, snapshot, boundary, isShared: false };
+  }
+
+  #getIn({ boundary, snapshot, snapshots }: View, key: Uint8Array): Uint8Array | undefined {
+    try {
+      return this.#valueOf(key, snapshots.get(snapshot, key), boundary);
+    } catch (error) {
+      throw this.#readFailure(error);
+    }
   }
 
   #valueOf(key: Uint8Array, stored: Uint8Array | undefined, boundary: ChecksumBackfillBoundary) {
@@ -352,17 +367,10 @@ class LevelDbBackedStore implements LevelDbStore {
     return value;
   }
 
-  #scan({ boundary, isShared, level, view }: TakenView, range: StoreKeyRange, options: StoreScanOptions) {
-    const { limit = Number.POSITIVE_INFINITY, keysOnly = false, chunkBytes = chunkBytesDefault } = options;
-    this.#scansRunning += 1;
-    const entriesOf = (pairs: readonly LevelDbScanEntry[]) =>
-      keysOnly ? pairs.map(([key]) => ({ key, value: noBytes })) : this.#entries(pairs, boundary, options.onLost);
-    const scanOptions = { range, limit, keysOnly, chunkBytes, reverse: options.reverse ?? false };
-    return this.#chunks(
-      this.#scans.read(level, { ...view, isShared }, scanOptions),
-      entriesOf,
-      isShared ? undefined : view,
-    );
+  #scan(view: View, range: StoreKeyRange, options: StoreScanOptions): AsyncIterable<readonly StoreEntry[]> {
+    const chunks = this.#chunks(view, range.from.length > 0 ? range : { ...range, from: firstStoreKey }, options);
+    if (!view.isShared) abandonedScans.register(chunks, closeView.bind(undefined, view), view);
+    return chunks;
   }
 
   commit(operations: readonly StoreOperation[], options?: StoreCommitOptions): Promise<void> {
@@ -394,33 +402,40 @@ class LevelDbBackedStore implements LevelDbStore {
   }
 
   async reclaim(range: StoreKeyRange): Promise<void> {
-    const level = this.#openLevel();
-    // LevelDB writes the kept entries anew before it drops the old tables. On a full disk that can only fail.
-    if (this.#health.kind === 'read_only') throw writeRefusedError(this.#health);
     this.#keyFilter.forget(range);
-    await level.compactRange(range.from, range.to);
+    await this.#compactRange(range.from, range.to);
+  }
+
+  async #compactRange(from: Uint8Array, to: Uint8Array): Promise<void> {
+    // LevelDB writes the kept entries anew before it drops the old tables. On a full disk that can only fail.
+    const writableLevel = () => {
+      const level = this.#openLevel();
+      if (this.#health.kind === 'read_only') throw writeRefusedError(this.#health);
+      return level;
+    };
+    writableLevel();
+    // The write for which the compaction waits may fail.
+    await this.#snapshots.compact(() => writableLevel().compactRange(from, to));
   }
 
   async rewrite(ranges: readonly StoreKeyRange[]): Promise<void> {
     const level = {
       directory: this.#settings.storePath,
-      compactRange: async (from: Uint8Array, to: Uint8Array) => {
-        if (this.#health.kind === 'read_only') throw writeRefusedError(this.#health);
-        await this.#openLevel().compactRange(from, to);
-      },
+      compactRange: (from: Uint8Array, to: Uint8Array) => this.#compactRange(from, to),
       deleteKeys: (keys: readonly Uint8Array[]) => this.commit(keys.map((key) => ({ kind: 'delete', key }))),
     };
     await this.#presentReadersEnded();
     for await (const _ of rewriteLevelDbTables(level, ranges)) this.#stop.signal.throwIfAborted();
-    // Readers that began meanwhile keep the former files.
+    // Readers that began meanwhile may share a file of replaced values with the earlier ones.
     await this.#presentReadersEnded();
+    await this.#snapshots.filesRemoved();
     await flushLevelDbMemtable(level);
   }
 
   async #presentReadersEnded(): Promise<void> {
-    const present = [...this.#openViews];
+    const present = [...this.#snapshots.openSnapshots];
     const deadline = performance.now() + rewriteWaitMsMax;
-    while (present.some((view) => this.#openViews.has(view))) {
+    while (present.some(({ closedBecause }) => closedBecause === undefined)) {
       if (performance.now() > deadline)
         throw failure('service_unavailable', 'A long reader, such as a backup, still sees erased data.');
       await sleep(10, undefined, { signal: this.#stop.signal });
@@ -442,41 +457,41 @@ class LevelDbBackedStore implements LevelDbStore {
     await this.#upgrading;
     await this.#group.idle();
     await this.#recovery;
-    await this.renewer.close();
+    await this.#snapshots.closeAll(stoppingReason);
     await this.#level?.close();
     this.#settings.release();
   }
 
   async #write(operations: readonly StoreOperation[]): Promise<void> {
     if (this.#health.kind === 'read_only') throw writeRefusedError(this.#health);
-    assert(this.#level !== undefined, 'a writable store has its database open');
+    const level = this.#level;
+    assert(level !== undefined, 'a writable store has its database open');
     this.#keyFilter.beforeWrite(operations);
     const { number, noChecksumFrom } = this.#lastCommit;
-    const backfill = this.#isBackfillDue ? await backfillFrom(this.#level, noChecksumFrom) : undefined;
+    const backfill = this.#isBackfillDue ? await backfillFrom(level, noChecksumFrom) : undefined;
     this.#isBackfillDue = false;
     this.#isBackfilling = backfill !== undefined;
     const boundary = backfill === undefined ? noChecksumFrom : backfill.boundary;
     const commit = { number: number + 1n, noChecksumFrom: boundary };
     // A chained batch, because the array form clones every operation and takes ten times as long on the main thread.
-    const batch = this.#level.batch();
-    this.renewer.addRenewalTo(batch);
+    const batch = level.batch();
     batch.put(storeCommitRecordKey, encodeStoreCommitRecord(commit));
     if (backfill !== undefined) await putAll(batch, backfill.operations, boundary);
     const putting = putAll(batch, operations, boundary);
     if (putting !== undefined) await putting;
-    const writing = batch.write({ sync: true });
+    const written = backfill === undefined ? operations : [...backfill.operations, ...operations];
+    const writing = this.#snapshots.write({
+      operations: written,
+      run: () => batch.write({ sync: true }),
+      isVisible: () => visibleCommitNumberIn(level) === commit.number,
+    });
     const outcome = await this.#stallMonitor.waitForDisk(writing, this.#settings.silenceMsMax).catch(async (error) => {
       throw await this.#refuseWritesAfter(error);
     });
-    if (outcome === 'silent') {
-      const replacing = [...(backfill?.operations ?? []), ...operations];
-      throw this.#refuseWritesDuring(writing, replacing);
-    }
+    if (outcome === 'silent') await this.#refuseWritesDuring(writing, written);
     this.#lastCommit = commit;
     this.#isBackfilling = false;
     this.#syncs += 1;
-    this.renewer.afterWrite(operations);
-    if (backfill !== undefined) this.renewer.afterWrite(backfill.operations);
     if (this.#damaged.size > 0) for (const { key } of operations) this.#damaged.delete(storeKeyToString(key));
   }
 
@@ -498,9 +513,7 @@ class LevelDbBackedStore implements LevelDbStore {
   /** Reads, and gives the boundary that held for the read: keys before it have values with checksums. */
   #read<Result>(level: LevelDb, read: () => Result, discard: (result: Result) => void) {
     try {
-      if (this.#isBackfilling && this.#view === undefined)
-        return readWithChecksumBackfillBoundary(level, read, discard);
-      if (this.#isBackfilling) return { result: read(), boundary: readChecksumBackfillBoundary(level, this.#view) };
+      if (this.#isBackfilling) return readWithChecksumBackfillBoundary(level, read, discard);
       return { result: read(), boundary: this.#lastCommit.noChecksumFrom };
     } catch (error) {
       throw this.#readFailure(error);
@@ -539,23 +552,27 @@ class LevelDbBackedStore implements LevelDbStore {
 
   /**
    * The write may still happen when the disk answers again, or after a crash. If this process is still running when
-   * the disk answers, it cuts the write off.
+   * the disk answers, it cuts the write off. Resolves only if the disk has answered at the last moment.
    */
-  #refuseWritesDuring(writing: Promise<void>, operations: readonly StoreOperation[]): TercetError {
+  async #refuseWritesDuring(writing: Promise<void>, operations: readonly StoreOperation[]): Promise<void> {
+    const snapshots = this.#snapshots;
+    const snapshot = snapshots.open();
+    if (snapshot.write > snapshots.endedWrites) {
+      snapshots.close(snapshot);
+      return writing;
+    }
     const detail = `it has not answered ${formatStallDuration(this.#settings.silenceMsMax)}`;
     this.#health = { kind: 'read_only', cause: 'disk_silent', detail };
-    const level = this.#level!;
-    const view = { snapshot: level.snapshot() };
-    this.#view = view;
+    this.#view = { snapshots, snapshot, boundary: this.#lastCommit.noChecksumFrom, isShared: true };
     const answered = writing
       .then(() => {
-        this.#replaced = operations.map(({ key }) => ({ key, stored: readRawLevelDbValue(level, key, view) }));
+        this.#replaced = operations.map(({ key }) => ({ key, stored: snapshots.get(snapshot, key) }));
       })
       .catch(noop);
     const { signal } = this.#stop;
     const stopped = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()));
     this.#recovery = Promise.race([answered, stopped]).then(() => this.#recover());
-    return failure('write_outcome_unknown', `The disk is silent: ${detail}. The write may still happen.`);
+    throw failure('write_outcome_unknown', `The disk is silent: ${detail}. The write may still happen.`);
   }
 
   /** Tries at growing intervals until the store is writable again or closed. Never rejects. */
@@ -581,15 +598,15 @@ class LevelDbBackedStore implements LevelDbStore {
     // is space for that, because reads would fail without it.
     await probeDiskWithTestWrite(storePath, 2 * writeBufferBytes + 2_097_152);
     await this.#scansEnded();
-    const splitKeys = await this.renewer.close();
+    await this.#snapshots.closeAll(reopeningReason);
     await this.#level?.close();
     this.#level = undefined;
     this.#view = undefined;
-    this.#openViews.clear();
     // While closing, LevelDB may write bytes of the failed write that it still held in memory.
     await truncateLevelDbLogAfterCommit(storePath, this.#lastCommit.number);
-    const level = await openLevelDb(storePath, { writeBufferBytes });
+    const level = await openLevelDb(storePath, this.#settings);
     try {
+      await recordNoSplitKeys(storePath);
       await this.#undoUncutWrite(level);
     } catch (error) {
       await level.close();
@@ -597,9 +614,7 @@ class LevelDbBackedStore implements LevelDbStore {
     }
     this.#replaced = undefined;
     this.#level = level;
-    this.renewer = this.#newRenewer(level);
-    // Not awaited: a renewal can be written only after this method has returned.
-    void this.renewer.start(splitKeys);
+    this.#snapshots = this.#newSnapshots(level);
   }
 
   /** Undoes a write that was not cut off, by restoring the values that it replaced. */
@@ -626,23 +641,36 @@ class LevelDbBackedStore implements LevelDbStore {
     while (this.#scansRunning > 0 && performance.now() < deadline && !this.#stop.signal.aborted) await sleep(10);
   }
 
-  async *#chunks(
-    chunks: AsyncIterable<readonly LevelDbScanEntry[]>,
-    entriesOf: (pairs: readonly LevelDbScanEntry[]) => readonly StoreEntry[],
-    ownView: LevelDbReadView | undefined,
-  ): AsyncGenerator<readonly StoreEntry[]> {
+  async *#chunks(view: View, range: StoreKeyRange, options: StoreScanOptions): AsyncGenerator<readonly StoreEntry[]> {
+    const { boundary, isShared, snapshot, snapshots } = view;
+    const {
+      limit = Number.POSITIVE_INFINITY,
+      keysOnly = false,
+      chunkBytes = chunkBytesDefault,
+      reverse = false,
+    } = options;
+    const cursor = snapshots.cursor(snapshot, range, { reverse, values: keysOnly ? 'none' : 'bytes' });
+    this.#scansRunning += 1;
     try {
-      for await (const pairs of chunks) yield entriesOf(pairs);
+      if (this.#view !== undefined && snapshots.areCursorsWaiting)
+        throw failure('service_unavailable', 'The disk is silent during a compaction; ask another node.');
+      for await (const pairs of this.#scans.read(cursor, { limit, chunkBytes })) {
+        if (!isShared) snapshot.range = cursor.rest;
+        yield keysOnly
+          ? pairs.map(([key]) => ({ key, value: noBytes }))
+          : this.#entries(pairs, boundary, options.onLost);
+      }
     } catch (error) {
       throw this.#readFailure(error);
     } finally {
       this.#scansRunning -= 1;
-      if (ownView !== undefined) this.#openViews.delete(ownView);
+      abandonedScans.unregister(view);
+      closeView(view);
     }
   }
 
   #entries(
-    pairs: readonly LevelDbScanEntry[],
+    pairs: readonly LevelDbEntry<'bytes' | 'none'>[],
     boundary: ChecksumBackfillBoundary,
     onLost: StoreScanOptions['onLost'],
   ): readonly StoreEntry[] {
@@ -689,7 +717,7 @@ class LevelDbBackedStore implements LevelDbStore {
 
   #openLevel(): LevelDb {
     if (this.#closing !== undefined && this.#settings.interruptsReaders)
-      throw failure('service_unavailable', 'This node is being stopped; ask another one.');
+      throw failure('service_unavailable', stoppingReason);
     this.#assertOpen();
     if (this.#level === undefined) throw reopeningError();
     return this.#level;
@@ -725,7 +753,16 @@ function writeRefusedError({ cause, detail }: ReadOnly): TercetError {
 }
 
 function reopeningError(): TercetError {
-  return failure('service_unavailable', 'The store is being reopened after a disk failure; try again in a moment.');
+  return failure('service_unavailable', reopeningReason);
+}
+
+function closeView({ isShared, snapshot, snapshots }: View): void {
+  if (!isShared) snapshots.close(snapshot);
+}
+
+function visibleCommitNumberIn(level: LevelDb): bigint | undefined {
+  const stored = level.getSync(storeCommitRecordKey);
+  return stored && storeCommitNumberOf(stored);
 }
 
 function messageOf(error: unknown): string {

@@ -78,3 +78,21 @@ test.each([
   expect(await readIn(reopened)).toEqual(['newer', 'newer']);
   await reopened.close();
 });
+
+test('a scan fails at once that would have to wait for the silent disk', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'tercet-silent-'));
+  directories.push(directory);
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  const store = await openLevelDbStore(directory, { createdBy: '0.0.0', silenceMsMax: 250 });
+  await store.commit(put('old'));
+  const answer = holdNextWrite();
+  const writing = store.commit(put('new'));
+  while (vi.getTimerCount() === 0) await setImmediate();
+  const reclaiming = store.reclaim({ from: key, to: Uint8Array.of(2) });
+  vi.advanceTimersByTime(250);
+  await expect(writing).rejects.toMatchObject({ code: 'write_outcome_unknown' });
+  await expect(readIn(store)).rejects.toThrow('The disk is silent during a compaction');
+  await Promise.all([answer(), expect(reclaiming).rejects.toMatchObject({ code: 'disk_failure' })]);
+  expect(await readIn(store)).toEqual(['old', 'old']);
+  await store.close();
+});

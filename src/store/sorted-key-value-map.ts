@@ -36,7 +36,7 @@ export class SortedKeyValueMap {
 
   get(key: Uint8Array): Uint8Array | undefined {
     const entries = this.#pages[this.#pageOf(key)]?.entries ?? [];
-    const index = firstAtLeast(entries, key);
+    const index = firstKeyAtLeast(entries, key);
     const entry = entries[index];
     return entry !== undefined && compareStoreKeys(entry.key, key) === 0 ? entry.value : undefined;
   }
@@ -44,7 +44,7 @@ export class SortedKeyValueMap {
   put(entry: StoreEntry): void {
     const at = Math.max(this.#pageOf(entry.key), 0);
     const page = this.#writable(at);
-    const index = firstAtLeast(page.entries, entry.key);
+    const index = firstKeyAtLeast(page.entries, entry.key);
     const found = page.entries[index];
     const replaced = found !== undefined && compareStoreKeys(found.key, entry.key) === 0;
     page.entries.splice(index, replaced ? 1 : 0, entry);
@@ -56,7 +56,7 @@ export class SortedKeyValueMap {
   delete(key: Uint8Array): void {
     const at = this.#pageOf(key);
     if (at < 0) return;
-    const index = firstAtLeast(this.#pages[at]!.entries, key);
+    const index = firstKeyAtLeast(this.#pages[at]!.entries, key);
     const found = this.#pages[at]!.entries[index];
     if (found === undefined || compareStoreKeys(found.key, key) !== 0) return;
     const page = this.#writable(at);
@@ -79,8 +79,8 @@ export class SortedKeyValueMap {
     const step = reverse ? -1 : 1;
     for (let at = reverse ? last : first; at >= first && at <= last; at += step) {
       const { entries } = this.#pages[at]!;
-      const start = firstAtLeast(entries, from);
-      const end = firstAtLeast(entries, to);
+      const start = firstKeyAtLeast(entries, from);
+      const end = firstKeyAtLeast(entries, to);
       for (let index = reverse ? end - 1 : start; index >= start && index < end; index += step) {
         yield entries[index]!;
       }
@@ -108,7 +108,8 @@ export class SortedKeyValueMap {
   }
 }
 
-function firstAtLeast(entries: readonly StoreEntry[], key: Uint8Array): number {
+/** The position in a sorted list at which a key is, or would be inserted. */
+export function firstKeyAtLeast(entries: readonly { readonly key: Uint8Array }[], key: Uint8Array): number {
   let low = 0;
   let high = entries.length;
   while (low < high) {

@@ -83,9 +83,9 @@ export interface StoreReader {
   scan(range: StoreKeyRange, options?: StoreScanOptions): AsyncIterable<readonly StoreEntry[]>;
 }
 
-/** The whole store at one moment. The disk keeps everything that is replaced or deleted afterwards, until `close`. */
+/** The whole store at one moment. Later commits keep the values that they replace or delete, until `close`. */
 export interface StoreSnapshot extends StoreReader {
-  /** Reads then fail with `service_unavailable`, as they do after the store has recovered from a failed disk. */
+  /** Reads then fail with `service_unavailable`, as they do once the disk has failed or had no room for those values. */
   close(): Promise<void>;
 }
 

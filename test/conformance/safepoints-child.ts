@@ -12,16 +12,16 @@ const { data: directory, state } = workerData as WorkerThreadData<string>;
 enableThreadSafepoints(state);
 const level = await openIndexLevelDb(directory);
 /** The addon copies a bound while it opens an iterator. A long one keeps the thread in that call. */
-const range = { gte: Buffer.alloc(1_000_000) };
+const range = { from: Buffer.alloc(1_000_000), to: Buffer.of(1) };
 
 serveThreadRequests<Work>(async (work) => {
   while (work !== 'nothing') {
-    const iterators = Array.from({ length: 20 }, () => level.iterator(range));
+    const scans = Array.from({ length: 20 }, () => level.entries(range));
     if (work !== 'reads')
       runAllowingThreadTermination(() => {
         while (work === 'an endless function');
       });
-    await Promise.all(iterators.map((iterator) => iterator.all()));
+    await Promise.all(scans);
   }
   return 'open';
 }, String);

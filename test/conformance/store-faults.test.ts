@@ -1,11 +1,14 @@
 /** The LevelDB store on disks that fill up and fail, and in processes that are killed. */
 
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { TercetError } from '../../src/errors/errors.ts';
 import { openLevelDbStore } from '../../src/store/leveldb-store.ts';
 import type { KeyValueStore } from '../../src/store/store.ts';
+import { builtDirectory } from '../end-to-end/build.ts';
 import { waitUntil } from '../waiting.ts';
 import { batchOf, presenceOf } from './store-faults-batches.ts';
 import {
@@ -15,10 +18,23 @@ import {
   temporaryDirectory,
   type Writer,
 } from './store-faults-world.ts';
+import { kindsOfWrites, openForWrites, writtenKey } from './store-writes.ts';
 
 const options = { createdBy: '0.0.0', writeBufferBytes: 65_536, retryMsMax: 300 } as const;
 
 let directory: string;
+
+/** Has a data directory for each kind of write, which a process had open when it was killed. */
+let killedDirectories: string;
+
+beforeAll(async () => {
+  killedDirectories = await temporaryDirectory();
+  const script = join(builtDirectory(), 'store-writes-child.js');
+  const child = spawn(process.execPath, [script, killedDirectories], { stdio: 'inherit' });
+  expect(await once(child, 'exit')).toEqual([null, 'SIGKILL']);
+});
+
+afterAll(() => rm(killedDirectories, { recursive: true }));
 
 beforeEach(async () => {
   directory = await temporaryDirectory();
@@ -27,6 +43,28 @@ beforeEach(async () => {
 afterEach(async () => {
   await rm(directory, { recursive: true });
 });
+
+describe.each(Object.entries(kindsOfWrites).map(([name, write], at) => ({ name, write, at })))(
+  'after $name',
+  ({ at, write }) => {
+    async function expectOpens(path: string): Promise<void> {
+      // The second opening reads the log that the first one has continued.
+      for (const _ of [1, 2]) {
+        const store = await openForWrites(path);
+        expect(Buffer.from(store.get(writtenKey)!.subarray(0, 4)).toString()).toBe('last');
+        await store.commit(batchOf(1));
+        await store.close();
+      }
+    }
+
+    test('the store opens after a clean stop', async () => {
+      await (await write(directory)).close();
+      await expectOpens(directory);
+    });
+
+    test('the store opens after kill -9', () => expectOpens(join(killedDirectories, String(at))));
+  },
+);
 
 describe('a full disk', () => {
   test('refuses writes, goes on reading, and takes writes again once there is room', async (context) => {

@@ -27,10 +27,10 @@ export const root = fileURLToPath(new URL('../..', import.meta.url)).replace(/[/
 
 const builds = join(root, 'dist', 'test');
 const mainName = 'compiled-main.cjs';
-/** A process that many tests start, and the module that it has from them. */
-const storeWriter = ['store-faults-child.ts', 'store-faults-batches.ts'].map((name) =>
-  join(root, 'test', 'conformance', name),
-);
+const inConformance = (name: string) => join(root, 'test', 'conformance', name);
+/** Processes that tests of the store start, and the modules that they have from these tests. */
+const storeWriters = ['store-faults-child.ts', 'store-writes-child.ts'].map(inConformance);
+const storeWriterModules = ['store-faults-batches.ts', 'store-writes.ts'].map(inConformance);
 const keptMs = 60 * 60 * 1000;
 let built: string | undefined;
 
@@ -52,7 +52,7 @@ function build(): string {
   if (existsSync(directory)) return directory;
   removeOldBuilds();
   const unfinished = `${directory}.${process.pid}`;
-  compile(root, unfinished, storeWriter.slice(0, 1));
+  compile(root, unfinished, storeWriters);
   return finish(unfinished, directory);
 }
 
@@ -174,7 +174,7 @@ function sourceDigest(): string {
   const found = readdirSync(sources, { recursive: true, encoding: 'utf8' });
   const program = found.filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts')).sort();
   const ways = ['build.ts', mainName].map((name) => join(root, 'test', 'end-to-end', name));
-  for (const file of [...program.map((name) => join(sources, name)), ...ways, ...storeWriter]) {
+  for (const file of [...program.map((name) => join(sources, name)), ...ways, ...storeWriters, ...storeWriterModules]) {
     hash.update(relative(root, file)).update('\0').update(readFileSync(file)).update('\0');
   }
   return hash.digest('hex').slice(0, 16);

@@ -5,6 +5,7 @@ import { loadCollationTable } from '../../src/indexes/thread/collation.ts';
 import { SortKeyEncoder } from '../../src/query/sort-key.ts';
 import { TextCollationEncoder } from '../../src/query/text-collation.ts';
 import { openIndexLevelDb } from '../../src/store/index-leveldb.ts';
+import { behindAllLevelDbKeys } from '../../src/store/leveldb-open.ts';
 import type { StoreEntry } from '../../src/store/store.ts';
 import type { Host } from './machines/host.ts';
 import { BrokenPromise } from './model/broken-promise.ts';
@@ -74,7 +75,7 @@ async function indexRecordsOf({ time }: World, { indexDirectory }: Host): Promis
   time.hiddenWork.set(work, () => true);
   try {
     const level = await openIndexLevelDb(copy);
-    const entries = await level.iterator().all();
+    const entries = await level.entries({ from: Buffer.alloc(0), to: behindAllLevelDbKeys });
     await level.close();
     return entries.map(([key, value]) => ({ key, value }));
   } finally {

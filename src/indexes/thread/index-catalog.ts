@@ -15,7 +15,7 @@ import type { IndexedReplicaIdentity, IndexThreadRequestOf } from '../thread-mes
 import { encodeUint32, keyRangeOfWholeIndex } from './row-keys.ts';
 
 const lastNumberKey = Buffer.of(0, 0, 0, 0);
-const rewriteKeys = { gte: Buffer.of(0, 0, 0, 0, 2), lt: Buffer.of(0, 0, 0, 0, 3) };
+const rewriteKeys = { from: Buffer.of(0, 0, 0, 0, 2), to: Buffer.of(0, 0, 0, 0, 3) };
 
 export class StoredIndexList {
   readonly #level: IndexLevelDb;
@@ -27,12 +27,12 @@ export class StoredIndexList {
     this.#close = close;
   }
 
-  async find(database: IndexedReplicaIdentity, definition: IndexDefinition): Promise<number | undefined> {
-    return (await this.#level.get(catalogKey(database, definition)))?.readUInt32BE();
+  find(database: IndexedReplicaIdentity, definition: IndexDefinition): number | undefined {
+    return this.#level.get(catalogKey(database, definition))?.readUInt32BE();
   }
 
   async nextNumber(): Promise<number> {
-    const last = await this.#level.get(lastNumberKey);
+    const last = this.#level.get(lastNumberKey);
     const number = (last?.readUInt32BE() ?? 0) + 1;
     await this.#level.put(lastNumberKey, encodeUint32(number));
     return number;
@@ -59,37 +59,37 @@ export class StoredIndexList {
   }
 
   async keepDatabases(numbers: ReadonlySet<number>): Promise<void> {
-    const range = { gte: databasePrefix(0), lt: rewriteKeys.gte };
-    for (const [key, value] of await this.#level.iterator(range).all()) {
+    const range = { from: databasePrefix(0), to: rewriteKeys.from };
+    for (const [key, value] of await this.#level.entries(range)) {
       const database = key.readUInt32BE(databasePrefix(0).length - 4);
       if (!numbers.has(database)) await this.#remove(key, decodeEntry(value).number);
     }
   }
 
   noteRewrite(index: number, reason: 'erased' | 'removed'): Promise<void> {
-    return this.#level.put(Buffer.concat([rewriteKeys.gte, encodeUint32(index)]), Buffer.from(reason));
+    return this.#level.put(Buffer.concat([rewriteKeys.from, encodeUint32(index)]), Buffer.from(reason));
   }
 
   /** The indexes whose files have to be rewritten. `finish` forgets those that were not removed meanwhile. */
   async dueRewrites(): Promise<{ readonly indexes: readonly number[]; finish(): Promise<void> }> {
-    const notes = await this.#level.iterator(rewriteKeys).all();
+    const notes = await this.#level.entries(rewriteKeys);
     const finish = async () => {
       const reasons = await this.#level.getMany(notes.map(([key]) => key));
       const done = notes.filter(([, reason], at) => reasons[at]?.equals(reason));
-      await this.#level.batch(done.map(([key]) => ({ type: 'del', key })));
+      await this.#level.delete(done.map(([key]) => key));
     };
-    return { indexes: notes.map(([key]) => key.readUInt32BE(rewriteKeys.gte.length)), finish };
+    return { indexes: notes.map(([key]) => key.readUInt32BE(rewriteKeys.from.length)), finish };
   }
 
-  #entriesOf(database: number): Promise<[Buffer, Buffer][]> {
-    return this.#level.iterator({ gte: databasePrefix(database), lt: databasePrefix(database + 1) }).all();
+  #entriesOf(database: number): ReturnType<IndexLevelDb['entries']> {
+    return this.#level.entries({ from: databasePrefix(database), to: databasePrefix(database + 1) });
   }
 
   async #remove(key: Buffer, number: number): Promise<void> {
     this.#close(number);
     await this.#level.clear(keyRangeOfWholeIndex(number));
     await this.noteRewrite(number, 'removed');
-    await this.#level.del(key);
+    await this.#level.delete([key]);
   }
 }
 

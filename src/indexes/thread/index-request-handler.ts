@@ -10,7 +10,7 @@ import { findBuiltInReducer, type ViewReducer } from '../../query/built-in-reduc
 import { SortKeyEncoder } from '../../query/sort-key.ts';
 import { TextCollationEncoder } from '../../query/text-collation.ts';
 import type { IndexDefinition, IndexStats, ReduceFunctionSource } from '../../services/indexes.ts';
-import { type IndexLevelDb, openIndexLevelDb, rewriteIndexLevelDb } from '../../store/index-leveldb.ts';
+import { type IndexLevelDb, openIndexLevelDb } from '../../store/index-leveldb.ts';
 import {
   type IndexBuildState,
   type IndexedReplicaIdentity,
@@ -153,7 +153,7 @@ export class IndexThreadDispatcher {
   }
 
   async #open(database: IndexedReplicaIdentity, definition: IndexDefinition): Promise<IndexBuildState> {
-    const known = await this.#catalog.find(database, definition);
+    const known = this.#catalog.find(database, definition);
     const number = known ?? (await this.#catalog.nextNumber());
     if (!this.#opened.has(number)) this.#opened.set(number, await this.#openIndex(number, definition));
     this.#indexOf(number);
@@ -205,11 +205,15 @@ export class IndexThreadDispatcher {
   }
 
   async #describe(database: IndexedReplicaIdentity, definition: IndexDefinition): Promise<IndexStats | undefined> {
-    const number = await this.#catalog.find(database, definition);
+    const number = this.#catalog.find(database, definition);
     if (number === undefined) return undefined;
     const { failures = 0, lastFailure, place = 0 } = (await this.#rowsOf(number)).header ?? {};
-    const { gte, lt } = keyRangeOfWholeIndex(number);
-    return { place, failures, lastFailure, fileBytes: await this.#level.approximateSize(gte, lt) };
+    return {
+      place,
+      failures,
+      lastFailure,
+      fileBytes: await this.#level.approximateBytes(keyRangeOfWholeIndex(number)),
+    };
   }
 
   /** The rows of an index that need not be open, for the present request. */
@@ -229,7 +233,7 @@ export class IndexThreadDispatcher {
 
   async *#rewrite(): AsyncGenerator<undefined, void> {
     const { finish, indexes } = await this.#catalog.dueRewrites();
-    yield* rewriteIndexLevelDb(this.#level, indexes.map(keyRangeOfWholeIndex));
+    yield* this.#level.rewrite(indexes.map(keyRangeOfWholeIndex));
     await finish();
   }
 

@@ -29,9 +29,9 @@ export class IndexSizeTracker {
   async bytes(database: number, { reclaims }: { readonly reclaims: boolean }): Promise<number> {
     let bytes = 0;
     for (const index of await this.#catalog.indexesOf(database)) {
-      const { gte, lt } = keyRangeOfWholeIndex(index);
-      if (reclaims) await this.#level.compactRange(gte, lt);
-      bytes += await this.#level.approximateSize(gte, lt);
+      const range = keyRangeOfWholeIndex(index);
+      if (reclaims) await this.#level.compact(range);
+      bytes += await this.#level.approximateBytes(range);
     }
     if (reclaims) this.#written.delete(database);
     return bytes + (this.#written.get(database) ?? 0);

@@ -90,9 +90,9 @@ export class IndexKeyLayout {
   }
 }
 
-/** The keys of all entries of an index, in the form that LevelDB takes. */
-export function keyRangeOfWholeIndex(index: number): { readonly gte: Buffer; readonly lt: Buffer } {
-  return { gte: encodeUint32(index), lt: encodeUint32(index + 1) };
+/** The keys of all entries of an index. */
+export function keyRangeOfWholeIndex(index: number): IndexRowKeyRange {
+  return { from: encodeUint32(index), to: encodeUint32(index + 1) };
 }
 
 export function intersectKeyRanges(one: IndexRowKeyRange, other: IndexRowKeyRange): IndexRowKeyRange {

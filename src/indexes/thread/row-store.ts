@@ -14,7 +14,9 @@
 import type { ViewReducer } from '../../query/built-in-reduces.ts';
 import { compareCollatedWithTieBreak } from '../../query/collation.ts';
 import type { SortKeyEncoder } from '../../query/sort-key.ts';
-import type { IndexLevelDb, IndexLevelDbSnapshot } from '../../store/index-leveldb.ts';
+import type { IndexLevelDb } from '../../store/index-leveldb.ts';
+import type { LevelDbSnapshot } from '../../store/leveldb-cursor.ts';
+import type { StoreOperation } from '../../store/store.ts';
 import { CachedIndexRows, IndexRowCache } from './row-cache.ts';
 import { type KeyGroupReduction, type ReduceGroupingOptions, reduceRowsByGroup } from './row-groups.ts';
 import {
@@ -34,10 +36,6 @@ import {
   summarizeRowSpans,
 } from './row-spans.ts';
 
-/** Entries that are read at once: few at first, since most queries want a page. */
-const entriesAtFirst = 125;
-const entriesAtOnceMax = 2_000;
-const bytesAtOnceMax = 131_072;
 /** A longer page is read in one scan, which is quicker than many reads of spans. */
 const shortPageSpansMax = 6;
 
@@ -80,7 +78,7 @@ export class IndexRowStore<Header> {
     cache = new IndexRowCache(),
   ): Promise<IndexRowStore<Header>> {
     const index = new IndexRowStore<Header>(level, number, sortKeys, cache);
-    const stored = await level.get(index.keys.header);
+    const stored = level.get(index.keys.header);
     index.#header = stored && (JSON.parse(stored.toString()) as StoredHeader<Header>);
     const found: IndexRowSpan[] = [];
     for await (const [key, value] of index.#scan(index.keys.spans))
@@ -113,36 +111,36 @@ export class IndexRowStore<Header> {
     { areNew = false }: { readonly areNew?: boolean } = {},
   ): Promise<void> {
     const documents = [...new Map(changed.map((one) => [one.id, one])).values()];
-    const batch = this.#level.batch();
+    const batch: StoreOperation[] = [];
     const stale = new Set<number>();
     let count = this.rowCount;
     const documentKeys = documents.map(({ id }) => this.keys.ofDocument(id));
     const former = areNew ? [] : await this.#level.getMany(documentKeys);
     documents.forEach(({ id, rows }, position) => {
       for (const rowKey of this.keys.unpackKeys(former[position])) {
-        batch.del(rowKey);
+        batch.push(deletion(rowKey));
         count -= 1;
         stale.add(this.#spans.positionOf(rowKey));
       }
       const ordered = inOrder(rows);
       const rowKeys = rows.length > 0 ? this.keys.ofRows(id, ordered) : [];
       rowKeys.forEach((rowKey, at) => {
-        batch.put(rowKey, Buffer.from(rowText(id, ordered[at]!)));
+        batch.push(put(rowKey, Buffer.from(rowText(id, ordered[at]!))));
         stale.add(this.#spans.positionOf(rowKey));
       });
       count += rows.length;
-      if (rows.length > 0) batch.put(documentKeys[position]!, this.keys.packKeys(rowKeys));
-      else if (former[position] !== undefined) batch.del(documentKeys[position]!);
+      if (rows.length > 0) batch.push(put(documentKeys[position]!, this.keys.packKeys(rowKeys)));
+      else if (former[position] !== undefined) batch.push(deletion(documentKeys[position]!));
     });
     const spans = this.#spans.all.map((span, position) => {
       if (span.summary === undefined || !stale.has(position)) return span;
       this.#cache.forget(span);
-      batch.put(replaceIndexKeyKind(span.from, 'span'), Buffer.alloc(0));
+      batch.push(put(replaceIndexKeyKind(span.from, 'span'), Buffer.alloc(0)));
       return { from: span.from, summary: undefined };
     });
     const stored = { rows: count, about: header };
-    batch.put(this.keys.header, Buffer.from(JSON.stringify(stored)));
-    await batch.write({ sync: false });
+    batch.push(put(this.keys.header, Buffer.from(JSON.stringify(stored))));
+    await this.#level.write(batch);
     this.#header = stored;
     this.#spans = new IndexRowSpanList(spans, this.keys.rows);
   }
@@ -226,12 +224,12 @@ export class IndexRowStore<Header> {
 
   async *groups(range: IndexRowKeyRange, options: ReduceGroupingOptions): AsyncIterable<KeyGroupReduction> {
     await this.refresh(options.reducer);
-    const snapshot = this.#level.snapshot();
+    const snapshot = this.#level.openSnapshot(range);
     const scan = (part: IndexRowKeyRange) => this.#scan(part, options.descending, snapshot);
     try {
       yield* reduceRowsByGroup({ keys: this.keys, scan, spans: this.#spans }, range, options);
     } finally {
-      await snapshot.close();
+      this.#level.closeSnapshot(snapshot);
     }
   }
 
@@ -250,7 +248,7 @@ export class IndexRowStore<Header> {
       summary !== undefined && (reducer === undefined || summary.count === 0 || reducer.name in summary.reductions);
     const { all } = this.#spans;
     if (all.every(isFresh)) return true;
-    const batch = this.#level.batch();
+    const batch: StoreOperation[] = [];
     const refreshed: IndexRowSpan[] = [];
     let rows = 0;
     const isEnough = () => rows >= rowsMax || (rows > 0 && performance.now() > endsAt);
@@ -270,18 +268,18 @@ export class IndexRowStore<Header> {
         if (isEnough()) {
           // A later call refreshes the rest, which may begin in the middle of a long span.
           const isBegun = from !== before.from;
-          if (isBegun) batch.put(replaceIndexKeyKind(from, 'span'), Buffer.alloc(0));
+          if (isBegun) batch.push(put(replaceIndexKeyKind(from, 'span'), Buffer.alloc(0)));
           refreshed.push(isBegun ? { from, summary: undefined } : before, ...run.slice(place + 1));
           break;
         }
-        if (from === before.from) batch.del(replaceIndexKeyKind(from, 'span'));
+        if (from === before.from) batch.push(deletion(replaceIndexKeyKind(from, 'span')));
         if (summary.count === 0 && refreshed.length > 0) continue;
-        batch.put(replaceIndexKeyKind(from, 'span'), Buffer.from(JSON.stringify(summary)));
+        batch.push(put(replaceIndexKeyKind(from, 'span'), Buffer.from(JSON.stringify(summary))));
         refreshed.push({ from, summary });
         rows += summary.count;
       }
     }
-    await batch.write({ sync: false });
+    await this.#level.write(batch);
     this.#spans = new IndexRowSpanList(refreshed, this.keys.rows);
     return refreshed.every(isFresh);
   }
@@ -290,7 +288,7 @@ export class IndexRowStore<Header> {
   async mergeSpansOfRemovedRows(): Promise<void> {
     const [first, ...others] = this.#spans.all;
     const exists = await this.#level.hasMany(others.map(({ from }) => from));
-    const batch = this.#level.batch();
+    const batch: StoreOperation[] = [];
     const spans = [first!];
     for (const [at, span] of others.entries()) {
       if (exists[at]) {
@@ -299,11 +297,11 @@ export class IndexRowStore<Header> {
       }
       const before = spans.pop()!;
       for (const each of [before, span]) this.#cache.forget(each);
-      batch.del(replaceIndexKeyKind(span.from, 'span'));
-      batch.put(replaceIndexKeyKind(before.from, 'span'), Buffer.alloc(0));
+      batch.push(deletion(replaceIndexKeyKind(span.from, 'span')));
+      batch.push(put(replaceIndexKeyKind(before.from, 'span'), Buffer.alloc(0)));
       spans.push({ from: before.from, summary: undefined });
     }
-    await batch.write({ sync: false });
+    await this.#level.write(batch);
     this.#spans = new IndexRowSpanList(spans, this.keys.rows);
   }
 
@@ -313,37 +311,17 @@ export class IndexRowStore<Header> {
     this.#spans = new IndexRowSpanList([], this.keys.rows);
   }
 
-  async *#scan({ from, to }: IndexRowKeyRange, reverse = false, snapshot?: IndexLevelDbSnapshot): IndexRowStream {
-    // LevelDB returns texts much faster than bytes.
-    const options = {
-      gte: from,
-      lt: to,
-      reverse,
-      valueEncoding: 'utf8',
-      highWaterMarkBytes: bytesAtOnceMax,
-      ...(snapshot && { snapshot }),
-    };
-    const iterator = this.#level.iterator<Buffer, string>(options);
-    try {
-      let reading = iterator.nextv(entriesAtFirst);
-      for (let size = entriesAtFirst; ; ) {
-        const entries = await reading;
-        if (entries.length === 0) return;
-        size = Math.min(size * 4, entriesAtOnceMax);
-        // LevelDB reads in threads of its own, so a long scan lets it read ahead.
-        const isLong = size === entriesAtOnceMax;
-        if (isLong) {
-          reading = iterator.nextv(size);
-          // If it fails, the error is thrown when these entries are awaited.
-          reading.catch(() => undefined);
-        }
-        yield* entries;
-        if (!isLong) reading = iterator.nextv(size);
-      }
-    } finally {
-      await iterator.close();
-    }
+  #scan(range: IndexRowKeyRange, reverse = false, snapshot?: LevelDbSnapshot): IndexRowStream {
+    return this.#level.scan(range, { values: 'text', reverse, snapshot });
   }
+}
+
+function put(key: Buffer, value: Buffer): StoreOperation {
+  return { kind: 'put', key, value };
+}
+
+function deletion(key: Buffer): StoreOperation {
+  return { kind: 'delete', key };
 }
 
 /** Sorts the rows of one document with the same key by their values. */
