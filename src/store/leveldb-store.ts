@@ -114,7 +114,7 @@ export interface LevelDbStoreOptions {
   readonly onDamage?: (damage: DiskDamageEvent) => void;
   /** The longest time that a write waits for the disk's answer. */
   readonly silenceMsMax?: number;
-  /** Called once when the disk fails or falls silent, once when it takes writes again, and around a long repair. */
+  /** Called once when the disk fails or falls silent, once when it takes writes again, and before a long repair. */
   readonly report?: (what: string) => void;
   /** Whether readers may still be at work when the store closes. Their next read is then `service_unavailable`, and no defect. */
   readonly interruptsReaders?: boolean;
@@ -206,10 +206,12 @@ async function openInspected(
     // The error may come from a running node, whose files change during the inspection.
     throw (await isLevelDbLocked(storePath)) ? dataDirectoryInUseError(path) : asDataDirectoryError(error, path);
   }
-  if (needsSplitRepair) report('an earlier release wrote the data, so this start rewrites all of it once');
   const level = await openLevelDb(storePath, settings);
   try {
-    if (needsSplitRepair) await repairSplitKeys(level, inspection.splitKeys);
+    if (needsSplitRepair) {
+      report('an earlier release wrote the data, so this start rewrites all of it once');
+      await repairSplitKeys(level, inspection.splitKeys);
+    }
     await recordNoSplitKeys(storePath);
     await fsyncDirectory(storePath);
     await removeDiskProbeFile(storePath);
