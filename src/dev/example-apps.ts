@@ -13,6 +13,7 @@ import { extname, join, normalize } from 'node:path';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { isLoopbackHost } from '../config/config.ts';
+import { cachePolicies } from '../runtime/cache-control.ts';
 
 export interface ExampleAppLink {
   readonly name: string;
@@ -44,6 +45,7 @@ export async function serveExampleApps(options: ExampleAppServerOptions): Promis
   const names = listBuiltExampleApps(directory);
   if (names.length === 0) return [];
   const server = createServer((request, response) => {
+    response.setHeader(...cachePolicies.unstored);
     // A foreign page can point its own host name to this machine. It must not learn the invitation.
     const isLocal = isLoopbackHost(request.headers.host?.replace(/:\d+$/, '') ?? '');
     if (requestPathWithoutQuery(request) === '/dev.json' && isLocal) {
@@ -86,11 +88,12 @@ export async function sendExampleAppFile(
     const content = await readFile(path);
     const takesGzip = /\bgzip\s*(,|$)/.test(response.req.headers['accept-encoding'] ?? '');
     const body = takesGzip ? await promisify(gzip)(content) : content;
+    const isAsset = requestPath.startsWith('/assets/');
+    const [header, policy] = isAsset ? cachePolicies.privateAsset : cachePolicies.revalidated;
     response
       .writeHead(200, {
         'Content-Type': contentTypes[extname(path)] ?? 'application/octet-stream',
-        // The names in assets/ contain a hash of the content.
-        'Cache-Control': requestPath.startsWith('/assets/') ? 'max-age=31536000, immutable' : 'no-cache',
+        [header]: policy,
         Vary: 'Accept-Encoding',
         ...(takesGzip && { 'Content-Encoding': 'gzip' }),
       })
@@ -103,7 +106,5 @@ export async function sendExampleAppFile(
 }
 
 function sendJson(response: ServerResponse, value: unknown): void {
-  response
-    .writeHead(200, { 'Content-Type': 'application/json', 'Cache-Control': 'no-store' })
-    .end(JSON.stringify(value));
+  response.writeHead(200, { 'Content-Type': 'application/json' }).end(JSON.stringify(value));
 }

@@ -17,6 +17,7 @@ import {
 } from 'node:http';
 import { type Duplex, pipeline } from 'node:stream';
 import { OptionsError } from '../config/config.ts';
+import { cachePolicies } from '../runtime/cache-control.ts';
 import {
   type ExampleAppServerOptions,
   listBuiltExampleApps,
@@ -60,6 +61,7 @@ export async function startDevLanProxy(options: ProxyOptions): Promise<string> {
 function handleRequest(request: IncomingMessage, response: ServerResponse, options: ProxyOptions): void {
   const upstream = openUpstreamRequest(request, options);
   if (upstream !== undefined) return proxyRequest(response, upstream);
+  response.setHeader(...cachePolicies.unstored);
   const { key, directory, nodes } = options;
   const path = requestPathWithoutQuery(request);
   if (equalsSecret(path, `/join/${key}`)) {

@@ -19,6 +19,7 @@
  */
 
 import { STATUS_CODES } from 'node:http';
+import { unstoredHeaderLine } from '../runtime/cache-control.ts';
 import { peerAuthProofHeader, peerProofToHeaders } from '../runtime/peer-proof-headers.ts';
 import {
   bucketPeerProtocol,
@@ -193,7 +194,7 @@ export function formatHandshakeRefusal({ status, error, reason }: PeerHandshakeR
       ? [`Upgrade: ${supportedPeerProtocols.join(', ')}`, 'Connection: Upgrade, close']
       : ['Connection: close'];
   const headers = [...versions, 'Content-Type: application/json', `Content-Length: ${Buffer.byteLength(body)}`];
-  return headOf(status, headers) + body;
+  return headOf(status, [...headers, unstoredHeaderLine]) + body;
 }
 
 function headOf(status: number, headers: readonly string[]): string {

@@ -50,6 +50,11 @@ export function httpChecks({ newDatabase, url }: Context): Record<string, () => 
       });
       expect([status, headers.get('content-length')]).toEqual([304, null]);
     },
+    'cache-control': async () => {
+      const { path } = await attach();
+      const policies = [await get(path), await get('/_uuids')].map(({ headers }) => headers.get('cache-control'));
+      expect(policies).toEqual(['private, no-cache', 'private, no-store']);
+    },
     ranges: async () => {
       const { path } = await attach();
       expect((await get(path, { range: 'bytes=0-' })).status).toBe(206);

@@ -356,5 +356,5 @@ test('a local document needs a name', async () => {
 
 test('no cache may repeat new ids', async () => {
   const { headers, json } = await app.request('GET', '/_uuids?count=2');
-  expect([headers.get('cache-control'), json.uuids.length]).toEqual(['must-revalidate, no-cache', 2]);
+  expect([headers.get('cache-control'), json.uuids.length]).toEqual(['private, no-store', 2]);
 });

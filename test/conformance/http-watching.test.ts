@@ -36,7 +36,7 @@ test.each(['*/*', 'text/html, application/json', 'text/html, image/gif, image/jp
 
 test('the page has a strict policy and is never cached, and its files are compressed and cached for ever', async () => {
   const page = await get('/_console/');
-  expect(page.headers.get('cache-control')).toBe('no-store');
+  expect(page.headers.get('cache-control')).toBe('private, no-store');
   expect(page.headers.get('content-security-policy')).toMatch(
     new RegExp(
       `^default-src 'none'; script-src 'self';.* connect-src 'self' ${site.urls[0]} ${site.urls[2]} ${site.urls[1]};`,

@@ -1,6 +1,6 @@
 /**
  * Every route is tried by every kind of person, in each strategy. A refused request goes to all nodes, changes nothing and shows
- * nothing. Each other request succeeds, which also shows that the refused ones were valid.
+ * nothing. Each other request succeeds, which also shows that the refused ones were valid. No shared cache may store any answer.
  */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -124,6 +124,10 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
         ...(body !== undefined && { body: fill(JSON.stringify(body)) }),
       });
       const text = await answer.text();
+      const cachePolicy = answer.headers.get('cache-control');
+      expect(cachePolicy, line).toMatch(/^private, (no-store(, no-transform)?|no-cache)$/);
+      // A browser may keep only what it can revalidate.
+      if (cachePolicy!.includes('no-cache')) expect([line, answer.headers.has('etag')]).toEqual([line, true]);
       // Some endpoints refuse in the body of a successful answer.
       const isDenied = answer.ok && /"error":"forbidden"|"allowed":false/.test(text);
       return { status: isDenied ? 403 : answer.status, shown: JSON.stringify([...answer.headers]) + text };

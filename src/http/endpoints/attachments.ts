@@ -6,6 +6,7 @@ import type { AttachmentEdit, BlobReference, DocumentEdit, DocumentRevision } fr
 import { checkAttachmentName, checkContentType, isValidContentType } from '../../document/attachment-input.ts';
 import { type AttachmentStub, checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors/errors.ts';
+import { cachePolicies } from '../../runtime/cache-control.ts';
 import { Md5AndLengthStream } from '../../runtime/gzip-content.ts';
 import {
   buildDocumentEdit,
@@ -53,7 +54,7 @@ export async function handleGetAttachment(
 async function sendContent(exchange: HttpExchange, database: Database, attachment: AttachmentStub): Promise<void> {
   const digest = attachment.digest.replace(/^md5-/, '');
   const etag = `"${digest}"`;
-  if (sendIfNotModified(exchange, etag)) return;
+  if (sendIfNotModified(exchange, etag, cachePolicies.revalidated)) return;
   database.blobs.requireContent(attachment.blob);
   // New content types are checked on arrival, but older data may have one that no header can carry.
   const contentType = isValidContentType(attachment.contentType) ? attachment.contentType : contentTypeDefault;
@@ -63,8 +64,8 @@ async function sendContent(exchange: HttpExchange, database: Database, attachmen
     'Accept-Ranges': 'bytes',
     // Users store arbitrary files as attachments: a browser must not run them with the node's own rights.
     'Content-Security-Policy': 'sandbox',
-    'Cache-Control': 'must-revalidate',
   }).flat();
+  headers.push(...cachePolicies.revalidated);
   const { length } = attachment;
   const condition = exchange.header('if-range');
   const range = condition === undefined || condition === etag ? exchange.header('range') : undefined;

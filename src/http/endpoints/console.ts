@@ -3,6 +3,7 @@
 import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
 import { failure } from '../../errors/errors.ts';
+import { cachePolicies } from '../../runtime/cache-control.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { clientAcceptsGzip, sendEmptyResponse, writeResponseHead } from '../exchange/respond.ts';
 import { proxyPathPrefixOf } from '../request/browser-guard.ts';
@@ -40,15 +41,14 @@ export async function handleConsoleAssets(exchange: HttpExchange): Promise<void>
     'Content-Length': String(content.length),
     ...(compressed && { 'Content-Encoding': 'gzip' }),
     Vary: 'Accept-Encoding',
-    // The names in assets/ contain a hash of the content.
-    'Cache-Control': names[0] === 'assets' ? 'public, max-age=31536000, immutable' : 'no-store',
     'Content-Security-Policy': contentPolicy(exchange),
     'X-Content-Type-Options': 'nosniff',
     'Referrer-Policy': 'no-referrer',
   };
+  const cachePolicy = names[0] === 'assets' ? cachePolicies.publicAsset : cachePolicies.unstored;
   // A shared cache must not keep a session together with the file.
   exchange.renewedCookie = undefined;
-  writeResponseHead(exchange, 200, Object.entries(headers).flat());
+  writeResponseHead(exchange, 200, [...Object.entries(headers), cachePolicy].flat());
   const { response, shared } = exchange;
   await shared.responseMemory.end({ response, target: response }, [content]);
 }
@@ -78,7 +78,7 @@ export function redirectToConsole(exchange: HttpExchange): void {
   const ofRoot = prefix === undefined ? '' : `${prefix}/`;
   const root = length === 0 ? ofRoot : '../'.repeat(endsWithSlash(exchange) ? length : length - 1);
   const location = `${root}_console/`;
-  sendEmptyResponse(exchange, 302, ['Location', location, 'Cache-Control', 'no-store', 'Content-Length', '0']);
+  sendEmptyResponse(exchange, 302, ['Location', location, 'Content-Length', '0']);
 }
 
 function endsWithSlash({ request }: HttpExchange): boolean {

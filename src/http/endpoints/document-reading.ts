@@ -4,6 +4,7 @@ import type { Database } from '../../database/database.ts';
 import type { DocumentReadOptions, DocumentRevision, OpenRevsReadOutcome } from '../../database/model.ts';
 import type { DocumentReader } from '../../database/reading/overlay-reads.ts';
 import { failure } from '../../errors/errors.ts';
+import { cachePolicies } from '../../runtime/cache-control.ts';
 import { parseRevisionParameter } from '../documents/document-input.ts';
 import {
   attachmentsToSend,
@@ -26,6 +27,7 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendBytesResponse, sendIfNotModified, sendJsonResponse } from '../exchange/respond.ts';
 import { StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
 import { booleanQueryParameter, jsonQueryParameter, type QueryParameters } from '../input/query-parameters.ts';
+import { documentAccessHooksOf } from '../request/access-control.ts';
 import { fetchMissingRevisions } from '../request/roaming.ts';
 import type { DocumentOrAttachmentPath } from '../request/router.ts';
 import { handleExplainConflict } from './conflicts.ts';
@@ -74,8 +76,11 @@ function readAndSend(
 
 function sendDocument(exchange: HttpExchange, database: Database, document: DocumentRevision, isStable: boolean): void {
   const etag = `"${document.revision}"`;
-  if (isStable && sendIfNotModified(exchange, etag)) return;
-  const headers = isStable ? ['ETag', etag] : [];
+  // Hooks show one revision differently to each reader, and two people may use one browser.
+  const hasHooks = documentAccessHooksOf(exchange, database) !== undefined;
+  const cachePolicy = hasHooks ? cachePolicies.unstored : cachePolicies.revalidated;
+  if (isStable && sendIfNotModified(exchange, etag, cachePolicy)) return;
+  const headers = isStable ? ['ETag', etag, ...cachePolicy] : [];
   if (document.body.length < largeBytes || exchange.method === 'HEAD') {
     sendBytesResponse(exchange, 200, documentType, renderDocumentForReader(exchange, database, document), headers);
     return;

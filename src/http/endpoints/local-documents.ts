@@ -11,6 +11,7 @@ import type { Database } from '../../database/database.ts';
 import { renderDocument } from '../../document/document.ts';
 import { type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
+import { cachePolicies } from '../../runtime/cache-control.ts';
 import { parseIncomingDocument } from '../documents/document-input.ts';
 import { type CanonicalJsonBodyOrError, canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { parseEntityTag } from '../exchange/entity-tag.ts';
@@ -49,7 +50,8 @@ export async function handleGetLocalDocument(
     throw failure('not_found', 'missing');
   }
   const etag = `"${local.revision}"`;
-  if (sendIfNotModified(exchange, etag)) return;
+  // These revisions only count writes. Another node, or a document that was deleted and made again, has other content under them.
+  if (sendIfNotModified(exchange, etag, cachePolicies.unstored)) return;
   sendBytesResponse(exchange, 200, 'application/json', renderLocalDocument(id, local), ['ETag', etag]);
 }
 

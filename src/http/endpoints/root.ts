@@ -3,7 +3,7 @@
 import { failure } from '../../errors/errors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { bufferRawBody, readJsonObjectBody } from '../exchange/request-body.ts';
-import { sendJsonResponse, writeResponseHead } from '../exchange/respond.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
 import { integerQueryParameter } from '../input/query-parameters.ts';
 import { ownJsonField } from '../input/request-json.ts';
 import { redirectToConsole, shouldRedirectToConsole } from './console.ts';
@@ -42,19 +42,8 @@ export function handleUpCheck(exchange: HttpExchange): void {
 export function handleGetUuids(exchange: HttpExchange): void {
   const wanted = integerQueryParameter(exchange.query, 'count') ?? 1;
   if (wanted > uuidsMax) throw failure('bad_request', 'count parameter too large');
-  const list = Array.from({ length: wanted }, exchange.shared.newId);
-  const text = `${JSON.stringify({ uuids: list })}\n`;
-  const headers = {
-    'Content-Type': 'application/json',
-    'Content-Length': String(text.length),
-    // A cache that repeated this answer would give two clients the same ids.
-    'Cache-Control': 'must-revalidate, no-cache',
-    Pragma: 'no-cache',
-    ETag: `"${exchange.shared.newId()}"`,
-  };
-  writeResponseHead(exchange, 200, Object.entries(headers).flat());
-  exchange.response.end(text);
-  exchange.shared.responseMemory.watch(exchange.response);
+  const uuids = Array.from({ length: wanted }, exchange.shared.newId);
+  sendJsonResponse(exchange, 200, { uuids }, ['ETag', `"${exchange.shared.newId()}"`]);
 }
 
 export function handleGetMembership(exchange: HttpExchange): void {

@@ -29,6 +29,7 @@ import { formatOnBehalfOfHeader, onBehalfOfHeader } from '../../access/on-behalf
 import type { PeerNode } from '../../config/config.ts';
 import { strategySwitchedError } from '../../database/write-gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
+import { relayedCachePolicy } from '../../runtime/cache-control.ts';
 import { sharedDnsLookup } from '../../runtime/dns-lookups.ts';
 import { peerAuthProofHeader, secondSignatureHeader } from '../../runtime/peer-proof-headers.ts';
 import type { Clock } from '../../runtime/ports.ts';
@@ -66,7 +67,7 @@ const notForwarded: ReadonlySet<string> = new Set([
   onBehalfOfHeader,
   forwardedByNodeHeader,
 ]);
-const notRelayed: ReadonlySet<string> = new Set([...hopByHopHeaders, 'date', 'x-couch-request-id']);
+const notRelayed: ReadonlySet<string> = new Set([...hopByHopHeaders, 'cache-control', 'date', 'x-couch-request-id']);
 
 export type RequestForwardingResult =
   /** The client has the other node's answer, or the part of it that arrived. */
@@ -305,7 +306,7 @@ function isSentBack(reply: IncomingMessage): boolean {
 }
 
 function relayResponse(exchange: HttpExchange, reply: IncomingMessage): void {
-  const headers: string[] = [];
+  const headers = [...relayedCachePolicy(reply.headers['cache-control'])];
   for (let at = 0; at < reply.rawHeaders.length; at += 2) {
     const name = reply.rawHeaders[at] ?? '';
     if (!notRelayed.has(name.toLowerCase())) headers.push(name, reply.rawHeaders[at + 1] ?? '');

@@ -2,6 +2,7 @@
 
 import { gzip } from 'node:zlib';
 import { type FailedWriteOutcome, failure, TercetError } from '../../errors/errors.ts';
+import { withCachePolicy } from '../../runtime/cache-control.ts';
 import { corsResponseHeaders } from './cors.ts';
 import { matchesEntityTag } from './entity-tag.ts';
 import { clientDisconnectedError, type HttpExchange } from './exchange.ts';
@@ -38,7 +39,8 @@ export function writeResponseHead(exchange: HttpExchange, status: number, header
   countResponseStatus(exchange.shared.counters, finalStatus);
   recordRequestLatency(exchange.shared.counters, (exchange.services.clock.monotonic() - exchange.startedAtMs) / 1_000);
   const cors = corsResponseHeaders(exchange);
-  let all = cors === undefined ? headers : [...headers, ...cors];
+  let all = withCachePolicy(headers);
+  if (cors !== undefined) all = [...all, ...cors];
   if (exchange.renewedCookie !== undefined) all = [...all, 'Set-Cookie', exchange.renewedCookie];
   if (consistencyHeaders !== undefined) all = [...all, ...consistencyHeaders.headers()];
   if (position !== undefined) all = [...all, 'Tercet-Position', position()];
@@ -198,11 +200,14 @@ export function clientAcceptsGzip(exchange: HttpExchange): boolean {
   return accepted?.includes('gzip') === true && !/gzip\s*;\s*q=0(\.0*)?\s*(,|$)/.test(accepted);
 }
 
-/** Sends 304 if the client already has the version that `etag` (with its quotes) names. */
-export function sendIfNotModified(exchange: HttpExchange, etag: string): boolean {
+/**
+ * Sends 304 if the client already has the version that `etag` (with its quotes) names.
+ * @param cachePolicy that of the whole answer, because a browser replaces its stored headers by those of the 304
+ */
+export function sendIfNotModified(exchange: HttpExchange, etag: string, cachePolicy: FlatHeaderList): boolean {
   const known = exchange.header('if-none-match');
   if (known === undefined || !matchesEntityTag(known, etag)) return false;
-  sendEmptyResponse(exchange, 304, ['ETag', etag]);
+  sendEmptyResponse(exchange, 304, ['ETag', etag, ...cachePolicy]);
   return true;
 }
 
@@ -228,8 +233,7 @@ function finish(
 }
 
 function contentHeaders(contentType: string, length: number): string[] {
-  const size = String(length);
-  return ['Content-Type', contentType, 'Content-Length', size, 'Cache-Control', 'must-revalidate'];
+  return ['Content-Type', contentType, 'Content-Length', String(length)];
 }
 
 function latin1Of(bytes: Uint8Array): string {

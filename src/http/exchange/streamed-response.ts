@@ -8,6 +8,7 @@
  */
 
 import { createGzip, type Gzip } from 'node:zlib';
+import { unbufferedHeader } from '../../runtime/cache-control.ts';
 import type { HttpExchange } from './exchange.ts';
 import {
   clientAcceptsGzip,
@@ -36,6 +37,7 @@ export interface StreamedResponseOptions {
   readonly headers?: FlatHeaderList;
   /** Turns compression off, for feeds whose rows must not wait for each other. */
   readonly live?: boolean;
+  readonly hasHeartbeat?: boolean;
 }
 
 /** Undefined for HEAD, which is answered here, so that no handler reads a list that is not sent. */
@@ -257,10 +259,10 @@ export class StreamedResponse {
 }
 
 function streamHeaders(settings: StreamedResponseOptions): string[] {
-  const { contentType = 'application/json', headers = [], live } = settings;
-  // By default nginx gathers answers, which would delay rows.
-  const unbuffered = live === true ? ['X-Accel-Buffering', 'no'] : [];
-  return ['Content-Type', contentType, 'Cache-Control', 'must-revalidate', ...unbuffered, ...headers];
+  const { contentType = 'application/json', headers = [], live, hasHeartbeat } = settings;
+  // Other answers may be gathered by a proxy, which frees the node from slow clients.
+  const unbuffered = live === true || hasHeartbeat === true ? unbufferedHeader : [];
+  return ['Content-Type', contentType, ...unbuffered, ...headers];
 }
 
 function concatPieces(pieces: readonly Uint8Array[]): Uint8Array {

@@ -37,7 +37,8 @@ export function startFeedResponse(
   const timing = timingOf(query);
   const since = (kind === 'eventsource' ? exchange.header('last-event-id') : undefined) ?? query.get('last-event-id');
   const contentType = kind === 'eventsource' ? 'text/event-stream' : 'application/json';
-  const stream = startStreamedResponse(exchange, { contentType, live: kind !== 'normal' });
+  const hasHeartbeat = timing.heartbeatMs !== undefined;
+  const stream = startStreamedResponse(exchange, { contentType, live: kind !== 'normal', hasHeartbeat });
   if (stream === undefined) return undefined;
   return new ChangesFeedResponse(exchange, { kind, since: since ?? query.get('since') ?? '0', stream }, timing);
 }

@@ -5,6 +5,7 @@
 
 import type { Duplex } from 'node:stream';
 import { failure, type TercetError } from '../../errors/errors.ts';
+import { unstoredHeaderLine } from '../../runtime/cache-control.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { HttpServerState } from '../exchange/exchange.ts';
 import type { ClientSocket, HttpRequestAndResponse } from '../memory/client-socket.ts';
@@ -112,6 +113,7 @@ function rawResponse(error: TercetError): string {
     `HTTP/1.1 ${error.status} ${error.error}`,
     'Content-Type: application/json',
     `Content-Length: ${Buffer.byteLength(body)}`,
+    unstoredHeaderLine,
     'Tercet-Write: did_not_happen',
     'Connection: close',
     '',
