@@ -44,9 +44,5 @@ export function isAddressable(name: string): boolean {
 
 /** The parameters for the names that begin with `prefix`. */
 export function rangeOf(prefix: string, from = prefix): Query {
-  return { startkey: JSON.stringify(from), endkey: JSON.stringify(endOfPrefix(prefix)) };
-}
-
-export function endOfPrefix(prefix: string): string {
-  return `${prefix}\u{10ffff}`;
+  return { startkey: JSON.stringify(from), endkey: JSON.stringify(`${prefix}\u{10ffff}`) };
 }

@@ -3,7 +3,7 @@
 import { parseFieldPath, valueAtFieldPath } from '../../src/document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../src/document/json/json-values.ts';
 import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
-import { endOfPrefix, pathOf, rangeOf } from '../api/paths.ts';
+import { pathOf, rangeOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import { readObject } from '../json/reading.ts';
 import { pageOf, type Rows, rowsPerPage } from '../parts/listing.tsx';
@@ -56,7 +56,7 @@ export function queryOf({ prefix, selector, sort }: Search): JsonObject {
   return {
     ...query,
     ...(prefix !== '' && {
-      selector: { $and: [query.selector, { _id: { $gte: prefix, $lt: endOfPrefix(prefix) } }] },
+      selector: { $and: [query.selector, { _id: { $beginsWith: prefix } }] },
     }),
     ...(sort && { sort: [{ [sort.field]: sort.direction }] }),
   };

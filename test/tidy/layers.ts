@@ -153,6 +153,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'runtime',
     'http/input',
     'http/exchange',
+    'query',
     'query/mango',
     'http/documents',
   ],

@@ -6,6 +6,7 @@
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import { failure } from '../../errors/errors.ts';
+import { compareCodeUnits } from '../../query/code-units.ts';
 import { documentFromIndexKey } from '../../query/mango/covering-index.ts';
 import type { FieldValueInterval, FieldValueIntervals } from '../../query/mango/intervals.ts';
 import type { IndexKeyRange } from '../../query/mango/key-ranges.ts';
@@ -15,6 +16,7 @@ import type { HttpExchange } from '../exchange/exchange.ts';
 import type { PaginationBookmark } from './bookmark.ts';
 import type { MangoFindRequest } from './find-request.ts';
 import { cachedIndexDefinitionsOf, mangoIndexDefinitionOf } from './index-documents.ts';
+import { type IdScan, type StoredIdRange, scanIdsByCodeUnits } from './scan-ids.ts';
 
 /** Most ids that a union holds in memory. If there are more, all documents are read instead, which needs no such list. */
 const unionIdsMax = 100_000;
@@ -81,23 +83,18 @@ async function* scanById(execution: MangoQueryExecution, ids: FieldValueInterval
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
   const isSkipped = await skippedByKey(execution, []);
+  const read = ({ from, to }: StoredIdRange) => {
+    const [startKey, endKey] = descending ? [to, from] : [from, to];
+    const ends = { ...(startKey !== undefined && { startKey }), ...(endKey !== undefined && { endKey }) };
+    return database.allDocuments({ ...ends, descending, conflicts: request.conflicts, includeDocuments: true });
+  };
   for (const interval of descending ? ids.toReversed() : ids) {
-    const range = idRange(interval);
-    if (range === undefined) continue;
-    const [start, end] = descending ? [range.high, range.low] : [range.low, range.high];
-    const isAfterBookmark = (id: string) => after === undefined || compareIds(id, after) * (descending ? -1 : 1) > 0;
-    if (end !== undefined && !isAfterBookmark(end)) continue;
-    const startKey = start === undefined || !isAfterBookmark(start) ? after : start;
-    const query = {
-      descending,
-      conflicts: request.conflicts,
-      includeDocuments: true,
-      ...(startKey !== undefined && { startKey }),
-      ...(end !== undefined && { endKey: end }),
-    };
-    for await (const rows of database.allDocuments(query)) {
+    const scan = idScanOf(interval, descending, after);
+    if (scan === undefined) continue;
+    for await (const rows of scanIdsByCodeUnits(read, scan)) {
+      if (rows.length === 0) yield undefined;
       for (const { document, id } of rows) {
-        const isWanted = document !== undefined && !id.startsWith('_design/') && isAfterBookmark(id);
+        const isWanted = document !== undefined && !id.startsWith('_design/') && id !== after;
         if (isWanted) counts.keys += 1;
         yield isWanted && !(await isSkipped(id, [])) ? await found(execution, document, { id }) : undefined;
       }
@@ -105,19 +102,19 @@ async function* scanById(execution: MangoQueryExecution, ids: FieldValueInterval
   }
 }
 
-/** Undefined if the interval contains no text. */
-function idRange({ high, low }: FieldValueInterval): { readonly low?: string; readonly high?: string } | undefined {
-  const isNone = (low !== null && typeof low === 'object') || (high !== undefined && isBelowTexts(high));
-  if (isNone) return undefined;
-  return { ...(typeof low === 'string' && { low: low.toWellFormed() }), ...(typeof high === 'string' && { high }) };
+/** The part of an interval from the bookmark on. Undefined if the interval contains no text. */
+function idScanOf(interval: FieldValueInterval, descending: boolean, after: string | undefined): IdScan | undefined {
+  const isAboveTexts = interval.low !== null && typeof interval.low === 'object';
+  if (isAboveTexts || isBelowTexts(interval.high)) return undefined;
+  const low = typeof interval.low === 'string' ? interval.low : '';
+  const high = typeof interval.high === 'string' ? interval.high : undefined;
+  if (after === undefined) return { low, high, descending };
+  if (descending) return { low, high: high !== undefined && high < after ? high : after, descending };
+  return { low: low > after ? low : after, high, descending };
 }
 
 function isBelowTexts(value: unknown): boolean {
   return value === null || typeof value === 'boolean' || typeof value === 'number';
-}
-
-function compareIds(a: string, b: string): number {
-  return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }
 
 // --- through indexes
@@ -167,9 +164,9 @@ async function* scanUnion(execution: MangoQueryExecution, scans: readonly IndexS
     }
   }
   const sign = descending ? -1 : 1;
-  const inOrder = [...ids].sort((a, b) => sign * compareIds(a, b));
+  const inOrder = [...ids].sort((a, b) => sign * compareCodeUnits(a, b));
   for (const id of inOrder) {
-    const isAfterBookmark = after === undefined || sign * compareIds(id, after) > 0;
+    const isAfterBookmark = after === undefined || sign * compareCodeUnits(id, after) > 0;
     yield isAfterBookmark ? await readCandidateById(execution, id, { id }) : undefined;
   }
 }

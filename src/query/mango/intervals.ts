@@ -97,7 +97,7 @@ function operatorIntervals(
       if (order === 'code_units' && typeof argument !== 'string') return operator.startsWith('$g') ? everything : [];
       return [comparison(operator, argument)];
     case '$beginsWith':
-      return [prefixInterval(argument as string, order)];
+      return [order === 'code_units' ? idPrefixInterval(argument as string) : prefixInterval(argument as string)];
     case '$type':
       return Object.hasOwn(ofTypes, argument as string) ? [ofTypes[argument as string]!] : [];
     case '$regex':
@@ -125,17 +125,24 @@ function comparison(operator: string, argument: unknown): FieldValueInterval {
   return isAbove ? { low: firstArray, high: undefined } : { low: null, high: firstObject };
 }
 
+function idPrefixInterval(prefix: string): FieldValueInterval {
+  let last = prefix.length - 1;
+  while (prefix[last] === '\uffff') last -= 1;
+  const high = last < 0 ? texts.high : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
+  return { low: prefix, high };
+}
+
 /** Characters beyond ASCII may combine with the next one and then sort elsewhere. */
-function prefixInterval(prefix: string, order: CollationMode): FieldValueInterval {
+function prefixInterval(prefix: string): FieldValueInterval {
   const [start] = asciiStart.exec(prefix) as unknown as readonly [string];
   if (start === '') return texts;
   // No ending such as U+FFFF would do, because a text can go on behind it.
-  return { low: start, high: start.slice(0, -1) + characterAfter(start.at(-1)!, order) };
+  return { low: start, high: start.slice(0, -1) + characterAfter(start.at(-1)!) };
 }
 
 /** For an ASCII character. The collation has signs, then digits, then Latin letters whatever their case, then Greek ones. */
-function characterAfter(character: string, order: CollationMode): string {
-  if (order === 'code_units' || /[0-8a-y]/i.test(character)) return String.fromCharCode(character.charCodeAt(0) + 1);
+function characterAfter(character: string): string {
+  if (/[0-8a-y]/i.test(character)) return String.fromCharCode(character.charCodeAt(0) + 1);
   if (character === '9') return 'a';
   return /z/i.test(character) ? '\u03b1' : '0';
 }
