@@ -21,6 +21,8 @@ let local: string;
 beforeAll(async () => {
   mkdirSync(join(directory, 'memo'), { recursive: true });
   writeFileSync(join(directory, 'memo', 'index.html'), 'memos');
+  mkdirSync(join(directory, 'assets'));
+  writeFileSync(join(directory, 'assets', 'app.js'), '');
   writeFileSync(join(folder, 'beside.json'), '{}');
   cluster = await openTestCluster({ nodes: 1 });
   const [port, second, closed] = (await freePorts(3)) as [number, number, number];
@@ -64,6 +66,14 @@ test('the nodes answer the pages of an invited browser, and nobody else', async 
   }
   await expect(statusOf(shared, '/nodes/0a1b/n2/')).rejects.toThrow('socket hang up');
 });
+
+test.each(['/join/0a1b', '/memo/', '/memo', '/assets/app.js', '/nodes.json', '/nodes/0a1b/n1/', '/absent'])(
+  'no shared cache may give %s to a browser without the invitation',
+  async (path) => {
+    const { headers } = await fetch(shared + path, { headers: { cookie }, redirect: 'manual' });
+    expect(headers.get('cache-control')).toMatch(/^private,/);
+  },
+);
 
 test('live editing needs the invitation, too', async () => {
   await fetch(`${shared}/nodes/0a1b/n1/wiki?strategy=multi-leader&resolver=text`, { method: 'PUT' });
