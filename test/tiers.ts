@@ -98,6 +98,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
     'src/backup/capture/merge-pieces.',
     'src/database/conflicts/background-resolver.',
     'src/database/writing/write-batch-cost.',
+    'src/store/leveldb-snapshots.',
     'test/apps/accounts.',
     'test/apps/publishing.',
     'test/apps/typed-words.',

@@ -36,7 +36,7 @@ test('no iterator is open while LevelDB may flush a write that it lacks, and eve
           ),
         );
       const read = async () => {
-        while (gate.turn !== undefined) await gate.turn;
+        while (gate.blockingWrite !== undefined) await gate.blockingWrite;
         const iterator = { shows: level.shown };
         const unregister = gate.register(() => {});
         await during(

@@ -28,8 +28,8 @@ export class LevelDbIteratorGate {
   #write: Promise<void> | undefined;
   #compactions = 0;
 
-  /** Undefined: an iterator may open in this tick. Otherwise the caller awaits it, and asks again. */
-  get turn(): Promise<void> | undefined {
+  /** The write whose end a new iterator must await, and then ask again. Undefined: an iterator may open in this tick. */
+  get blockingWrite(): Promise<void> | undefined {
     return this.#compactions > 0 ? this.#write : undefined;
   }
 
@@ -38,7 +38,7 @@ export class LevelDbIteratorGate {
    * @param release asks the iterator to close after the page that it is reading
    */
   register(release: () => void): () => void {
-    assert(this.turn === undefined, 'no iterator opens during a write that a compaction may flush');
+    assert(this.blockingWrite === undefined, 'no iterator opens during a write that a compaction may flush');
     const closed = createSignal();
     this.#iterators.set(closed.promise, release);
     if (this.#write !== undefined) queueMicrotask(release);

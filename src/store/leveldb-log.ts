@@ -17,7 +17,7 @@
 
 import { type ByteCorrection, findCrcByteCorrection, hasValidCrc32c } from './crc32c.ts';
 
-export const levelDbLogBlockBytes = 32_768;
+const levelDbLogBlockBytes = 32_768;
 const headerBytes = 7;
 
 const fragmentType = { full: 1, first: 2, middle: 3, last: 4 } as const;

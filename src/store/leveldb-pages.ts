@@ -57,7 +57,7 @@ export class LevelDbPageReader<Form extends LevelDbValueForm> {
   /** Unless `release` was called in between, `range` must be what the last page has left, and `bytesMax` must be the same. */
   async read(range: StoreKeyRange, limits: LevelDbPageLimits): Promise<LevelDbPage<Form>> {
     if (this.#open?.isReleased !== false) {
-      while (this.#gate.turn !== undefined) await this.#gate.turn;
+      while (this.#gate.blockingWrite !== undefined) await this.#gate.blockingWrite;
       const { reverse, values } = this.#options;
       const iterator = this.#level.iterator<Uint8Array, LevelDbValueForms[Form]>({
         gte: range.from,

@@ -47,7 +47,7 @@ export class LevelDbScanScheduler {
     try {
       for (let [left, queue] = [limit, this.#toBegin]; left > 0; queue = this.#toContinue) {
         const limits = { entriesMax: Math.min(left, chunkEntriesMax), bytesMax: chunkBytes };
-        const entries = await this.#inTurn(queue, () => cursor.next(limits));
+        const entries = await this.#inSlot(queue, () => cursor.next(limits));
         if (entries.length === 0) return;
         left -= entries.length;
         this.#waiting.set(cursor, performance.now());
@@ -61,7 +61,7 @@ export class LevelDbScanScheduler {
     }
   }
 
-  async #inTurn<Chunk>(queue: (() => void)[], read: () => Promise<Chunk>): Promise<Chunk> {
+  async #inSlot<Chunk>(queue: (() => void)[], read: () => Promise<Chunk>): Promise<Chunk> {
     if (this.#reading < readingMax) this.#reading += 1;
     else await new Promise<void>((resolve) => queue.push(resolve));
     try {

@@ -61,7 +61,7 @@ export class LevelDbSnapshots {
 
   /** Whether cursors wait for the end of the running write, as they do during a manual compaction. */
   get areCursorsWaiting(): boolean {
-    return this.#gate.turn !== undefined;
+    return this.#gate.blockingWrite !== undefined;
   }
 
   get openSnapshots(): ReadonlySet<LevelDbSnapshot> {
@@ -87,7 +87,7 @@ export class LevelDbSnapshots {
   close(snapshot: LevelDbSnapshot, reason = 'The snapshot of the store is closed.'): void {
     if (!this.#open.delete(snapshot)) return;
     snapshot.closedBecause = reason;
-    this.#replaced.prune();
+    this.#replaced.dropNeedless();
   }
 
   get(snapshot: LevelDbSnapshot, key: Uint8Array): Uint8Array | undefined {
@@ -118,7 +118,7 @@ export class LevelDbSnapshots {
     } finally {
       this.#running = undefined;
       this.#endedWrites += 1;
-      this.#replaced.prune();
+      this.#replaced.dropNeedless();
     }
   }
 

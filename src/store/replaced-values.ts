@@ -93,7 +93,7 @@ export class ReplacedValues {
   }
 
   /** Drops the parts that no snapshot needs. */
-  prune(): void {
+  dropNeedless(): void {
     if (this.#buffers.length + this.#files.length === 0) return;
     const [write = 0] = this.#readableWrites();
     this.#buffers = this.#buffers.filter(({ lastWrite }) => lastWrite > write);
