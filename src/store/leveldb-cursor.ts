@@ -23,10 +23,10 @@ import { compareStoreKeys } from './sorted-key-value-map.ts';
 import type { StoreKeyRange } from './store.ts';
 
 /**
- * The largest page among entries that are all newer than the snapshot. It is larger than a group of commits, so the cursor
- * overtakes a writer who appends keys ahead of it.
+ * The largest page among entries that are all newer than the snapshot. A writer appends less during the few ticks
+ * that a page takes, so the cursor overtakes it.
  */
-const skipLimits: LevelDbPageLimits = { entriesMax: 8_192, bytesMax: 8_388_608 };
+const skipLimits: LevelDbPageLimits = { entriesMax: 2_048, bytesMax: 8_388_608 };
 const replacedKeysMin = 1_000;
 
 export interface LevelDbSnapshot {

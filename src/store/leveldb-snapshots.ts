@@ -22,7 +22,7 @@ import { compareStoreKeys, firstKeyAtLeast } from './sorted-key-value-map.ts';
 import type { StoreKeyRange } from './store.ts';
 
 /** Reading so many replaced values takes some milliseconds. */
-const keptPerTick = 1_000;
+const keptPerTick = 250;
 const notKeptReason = 'The disk could not keep the data of this long read.';
 
 export interface LevelDbWrite {

@@ -66,7 +66,7 @@ export class ReplacedValuesFile {
    * @param readableWrites only the values that a key had after one of these writes are stored
    */
   async append(
-    { entries, lastWrite }: { readonly entries: Iterable<ReplacedKey>; readonly lastWrite: number },
+    { entries, lastWrite }: { readonly entries: readonly ReplacedKey[]; readonly lastWrite: number },
     readableWrites: readonly number[],
   ): Promise<void> {
     this.lastWrite = lastWrite;
@@ -74,9 +74,10 @@ export class ReplacedValuesFile {
     this.#values ??= await open(join(this.#directory, 'values'), 'a+');
     this.#keys ??= await openLevelDb(join(this.#directory, 'keys'), tuning);
     const values: Uint8Array[] = [];
+    const records = await this.#keys.getMany(entries.map(({ key }) => key));
     const batch = this.#keys.batch();
-    for (const { key, versions } of entries) {
-      const stored = this.#versionsOf(key);
+    for (const [at, { key, versions }] of entries.entries()) {
+      const stored = decodeVersions(key, records[at]);
       const all = [...stored];
       for (const { read, replacedBy } of versions) {
         const since = all.at(-1)?.replacedBy ?? 0;
@@ -93,7 +94,7 @@ export class ReplacedValuesFile {
   }
 
   find(key: Uint8Array, after: number): ReplacedValue | undefined {
-    const found = this.#versionsOf(key).find(({ replacedBy }) => replacedBy > after);
+    const found = decodeVersions(key, this.#keys?.getSync(key)).find(({ replacedBy }) => replacedBy > after);
     return found && { replacedBy: found.replacedBy, read: () => this.#read(found) };
   }
 
@@ -114,16 +115,6 @@ export class ReplacedValuesFile {
     await rm(this.#directory, { recursive: true, force: true });
   }
 
-  #versionsOf(key: Uint8Array): readonly StoredVersion[] {
-    const stored = this.#keys?.getSync(key);
-    if (stored === undefined) return [];
-    const record = verifyAndStripChecksum(key, stored);
-    if (record === undefined) throw changedFileError();
-    return Array.from({ length: record.length / versionBytes }, (_, at) =>
-      decodeVersion(Buffer.from(record.buffer, record.byteOffset + at * versionBytes, versionBytes)),
-    );
-  }
-
   #read({ length, offset }: StoredVersion): Uint8Array | undefined {
     if (length === absent) return undefined;
     const value = Buffer.allocUnsafe(length);
@@ -140,8 +131,19 @@ function encodeVersion({ length, offset, replacedBy }: StoredVersion): Buffer {
   return bytes;
 }
 
-function decodeVersion(bytes: Buffer): StoredVersion {
-  return { replacedBy: bytes.readUIntBE(0, 6), offset: bytes.readUIntBE(6, 6), length: bytes.readInt32BE(12) };
+function decodeVersions(key: Uint8Array, stored: Uint8Array | undefined): readonly StoredVersion[] {
+  if (stored === undefined) return [];
+  const record = verifyAndStripChecksum(key, stored);
+  if (record === undefined) throw changedFileError();
+  const bytes = Buffer.from(record.buffer, record.byteOffset, record.length);
+  const versions: StoredVersion[] = [];
+  for (let at = 0; at < bytes.length; at += versionBytes)
+    versions.push({
+      replacedBy: bytes.readUIntBE(at, 6),
+      offset: bytes.readUIntBE(at + 6, 6),
+      length: bytes.readInt32BE(at + 12),
+    });
+  return versions;
 }
 
 function changedFileError(): Error {

@@ -78,8 +78,10 @@ export class ReplacedValues {
 
   /** The value that a key had after a write; undefined when no later write has replaced it. */
   find(key: Uint8Array, after: number): ReplacedValue | undefined {
+    if (this.#buffers.length + this.#files.length === 0) return undefined;
+    const name = storeKeyToString(key);
     for (const part of this.#partsAfter(after)) {
-      const found = part.find(key, after);
+      const found = part instanceof ReplacedValuesFile ? part.find(key, after) : part.find(name, after);
       if (found !== undefined) return found;
     }
     return undefined;
@@ -136,8 +138,8 @@ class ReplacedValuesBuffer {
     this.firstWrite = firstWrite;
   }
 
-  get entries(): Iterable<ReplacedKey> {
-    return this.#byName.values();
+  get entries(): readonly ReplacedKey[] {
+    return [...this.#byName.values()];
   }
 
   keep(key: Uint8Array, value: Uint8Array | undefined, write: number): void {
@@ -154,8 +156,8 @@ class ReplacedValuesBuffer {
     this.lastWrite = write;
   }
 
-  find(key: Uint8Array, after: number): ReplacedValue | undefined {
-    return this.#byName.get(storeKeyToString(key))?.versions.find(({ replacedBy }) => replacedBy > after);
+  find(name: string, after: number): ReplacedValue | undefined {
+    return this.#byName.get(name)?.versions.find(({ replacedBy }) => replacedBy > after);
   }
 
   keysIn({ from, to }: StoreKeyRange, { limit, reverse }: ReplacedKeysQuery): readonly Buffer[] {

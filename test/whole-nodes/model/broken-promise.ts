@@ -44,7 +44,7 @@ export class BrokenPromise extends Error {
   }
 }
 
-/** The exceptions that the same page names. The model excuses no other one. */
+/** The exceptions that the same page or docs/concepts/known-defects.md names. The model excuses no other one. */
 export const excuses = [
   'only the lost disk had it',
   'a node was removed without its data',

@@ -1,5 +1,5 @@
 /**
- * The page of guarantees and the model say the same. Each item of the page's lists is a guarantee or a loss, and ends with its checks:
+ * The pages of guarantees and of known defects say the same as the model. Each item of their lists is a guarantee or a loss, and ends with its checks:
  *
  *     - An index gives the same result as a scan (`indexes equal a scan`, `test/scenarios/indexes.test.ts`).
  */
@@ -18,8 +18,9 @@ function checksOf(item: string): readonly string[] {
   return list?.slice(1, -1).split('`, `') ?? [];
 }
 
-describe('docs/concepts/guarantees.md', () => {
-  const items = read('docs/concepts/guarantees.md').match(/^- .*(\n {2}.*)*/gm) ?? [];
+describe('the manual', () => {
+  const pages = ['guarantees', 'known-defects'].map((name) => read(`docs/concepts/${name}.md`));
+  const items = pages.join('\n').match(/^- .*(\n {2}.*)*/gm) ?? [];
   const checks = items.flatMap(checksOf);
   const ofModel: readonly string[] = [...laws, ...excuses];
 
